@@ -30,3 +30,6 @@ func diskUsage(dir string) (free, total uint64, err error) {
 }
 
 func lockFile(name string) (io.Closer, error) { return vfs.Default.Lock(name) }
+
+// ReleaseCode does nothing on this system.
+func ReleaseCode() error { return nil }

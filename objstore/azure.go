@@ -1,0 +1,159 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+)
+
+// azureStore speaks to Azure Blob Storage. Objects are block blobs, each written by one Put Blob.
+//
+// Credentials: AZURE_STORAGE_CONNECTION_STRING, else AZURE_STORAGE_KEY, else AZURE_STORAGE_SAS_TOKEN, else Azure's default chain: a service
+// principal in AZURE_CLIENT_ID and its neighbours, the workload identity of a pod, a managed identity, or who has logged in with az. The account is
+// the URL's, or AZURE_STORAGE_ACCOUNT.
+type azureStore struct{ c *container.Client }
+
+func openAzure(name string, options url.Values) (backend, error) {
+	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
+		Transport: &http.Client{Transport: newTransport()},
+		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store does that
+	}}
+	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && len(options) == 0 {
+		c, err := container.NewClientFromConnectionString(s, name, o)
+		if err != nil {
+			return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING can't be read")
+		}
+		return &azureStore{c}, nil
+	}
+	account := firstOf(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
+	if account == "" {
+		return nil, errors.New("the storage account is missing: set the option account, or AZURE_STORAGE_ACCOUNT")
+	}
+	endpoint := firstOf(options.Get("endpoint"), "https://"+account+".blob.core.windows.net")
+	address := strings.TrimRight(endpoint, "/") + "/" + name
+	if key := os.Getenv("AZURE_STORAGE_KEY"); key != "" {
+		shared, err := container.NewSharedKeyCredential(account, key)
+		if err != nil {
+			return nil, errors.New("AZURE_STORAGE_KEY is not base64")
+		}
+		return azureClient(container.NewClientWithSharedKeyCredential(address, shared, o))
+	}
+	if sas := os.Getenv("AZURE_STORAGE_SAS_TOKEN"); sas != "" {
+		return azureClient(container.NewClientWithNoCredential(address+"?"+strings.TrimPrefix(sas, "?"), o))
+	}
+	chain, err := azidentity.NewDefaultAzureCredential(nil)
+	if err != nil {
+		return nil, err
+	}
+	return azureClient(container.NewClient(address, chain, o))
+}
+
+func azureClient(c *container.Client, err error) (backend, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &azureStore{c}, nil
+}
+
+func azureError(err error) error {
+	var r *azcore.ResponseError
+	if !errors.As(err, &r) {
+		return unanswered(err)
+	}
+	e := answered(r.StatusCode, r.ErrorCode, "")
+	if r.ErrorCode == "BlobAlreadyExists" {
+		e.kind = ErrConflict
+	}
+	return e
+}
+
+func (a *azureStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	condition := &blob.ModifiedAccessConditions{}
+	if replaces == Absent {
+		any := azcore.ETagAny
+		condition.IfNoneMatch = &any
+	} else {
+		tag := azcore.ETag(replaces)
+		condition.IfMatch = &tag
+	}
+	body := struct {
+		io.ReadSeeker
+		io.Closer
+	}{io.NewSectionReader(content, 0, content.Size()), io.NopCloser(nil)}
+	resp, err := a.c.NewBlockBlobClient(name).Upload(ctx, body, &blockblob.UploadOptions{AccessConditions: &blob.AccessConditions{ModifiedAccessConditions: condition}})
+	if err != nil {
+		return "", replaced(azureError(err), "BlobNotFound")
+	}
+	return azureVersion(resp.ETag), nil
+}
+
+func azureVersion(tag *azcore.ETag) Version {
+	if tag == nil {
+		return Absent
+	}
+	return Version(*tag)
+}
+
+func (a *azureStore) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+	o := &blob.DownloadStreamOptions{Range: blob.HTTPRange{Offset: from, Count: max(length, 0)}}
+	if is != Absent {
+		tag := azcore.ETag(is)
+		o.AccessConditions = &blob.AccessConditions{ModifiedAccessConditions: &blob.ModifiedAccessConditions{IfMatch: &tag}}
+	}
+	resp, err := a.c.NewBlobClient(name).DownloadStream(ctx, o)
+	if err != nil {
+		return Object{}, nil, azureError(err)
+	}
+	h := http.Header{}
+	if resp.ContentRange != nil {
+		h.Set("Content-Range", *resp.ContentRange)
+	}
+	sent := int64(0)
+	if resp.ContentLength != nil {
+		sent = *resp.ContentLength
+	}
+	return Object{Size: wholeSize(h, sent), Version: azureVersion(resp.ETag)}, resp.Body, nil
+}
+
+func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
+	most := int32(longestPage)
+	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &most}
+	if token != "" {
+		o.Marker = &token
+	}
+	resp, err := a.c.NewListBlobsFlatPager(o).NextPage(ctx)
+	if err != nil {
+		return nil, "", azureError(err)
+	}
+	var page []Object
+	for _, b := range resp.Segment.BlobItems {
+		found := Object{Name: *b.Name}
+		if p := b.Properties; p != nil && p.ContentLength != nil && p.LastModified != nil {
+			found.Size, found.Modified = *p.ContentLength, *p.LastModified
+		}
+		page = append(page, found)
+	}
+	next := ""
+	if resp.NextMarker != nil {
+		next = *resp.NextMarker
+	}
+	return page, next, nil
+}
+
+func (a *azureStore) delete(ctx context.Context, name string) error {
+	if _, err := a.c.NewBlobClient(name).Delete(ctx, nil); err != nil {
+		return azureError(err)
+	}
+	return nil
+}

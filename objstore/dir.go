@@ -1,0 +1,346 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// dirStore keeps objects as files below a directory, which may be shared by several machines if its file system locks files for all of them, as NFS
+// version 4 does. The directory must exist: one that is not mounted shall not be filled in its place.
+//
+// A file is written under another name in .tmp, synced, and renamed while .lock is locked. Its version is its time and size; a file that replaces
+// another one gets a later time.
+type dirStore struct {
+	root  string
+	clock env.Clock
+	swept sync.Once
+	mu    sync.Mutex // before .lock, so that those of this process do not poll for it
+}
+
+func openDir(u *url.URL, o Options) (*Store, error) {
+	if u.Host != "" || !filepath.IsAbs(u.Path) {
+		return nil, fmt.Errorf("file://%s%s: a directory is file:// and an absolute path", u.Host, u.Path)
+	}
+	root := filepath.Clean(u.Path)
+	return newStore("file://"+root, "", &dirStore{root: root, clock: o.Env.Clock}, o), nil
+}
+
+func dirVersion(info fs.FileInfo) Version {
+	return Version(strconv.FormatInt(info.ModTime().UnixNano(), 36) + "-" + strconv.FormatInt(info.Size(), 36))
+}
+
+func dirError(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return answered(http.StatusNotFound, "", err.Error())
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return unanswered(err)
+	}
+	return final(err)
+}
+
+func (d *dirStore) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+func (d *dirStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	half, err := d.write(ctx, content)
+	if err != nil {
+		return "", dirError(err)
+	}
+	defer os.Remove(half)
+	unlock, err := d.lock(ctx)
+	if err != nil {
+		return "", dirError(err)
+	}
+	defer unlock()
+	path := d.path(name)
+	switch old, err := os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		if replaces != Absent {
+			return "", answered(http.StatusPreconditionFailed, "", "")
+		}
+	case err != nil:
+		return "", dirError(err)
+	case replaces != dirVersion(old):
+		return "", answered(http.StatusPreconditionFailed, "", "")
+	default:
+		if err := makeLater(half, old.ModTime()); err != nil {
+			return "", dirError(err)
+		}
+	}
+	above := filepath.Dir(path) // the highest directory that gets a new entry
+	for ; len(above) > len(d.root); above = filepath.Dir(above) {
+		if _, err := os.Stat(above); err == nil {
+			break
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return "", final(err)
+	}
+	info, err := os.Stat(half)
+	if err == nil {
+		err = os.Rename(half, path)
+	}
+	if err != nil {
+		return "", dirError(err)
+	}
+	// An error here leaves open whether the file outlives a power cut, so it is one without an answer.
+	for dir := filepath.Dir(path); len(dir) >= len(above); dir = filepath.Dir(dir) {
+		if err := syncDir(dir); err != nil {
+			return "", unanswered(err)
+		}
+	}
+	return dirVersion(info), nil
+}
+
+// write returns the path of a synced file with the content.
+func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
+	if _, err := os.Stat(d.root); err != nil {
+		return "", err
+	}
+	tmp := filepath.Join(d.root, ".tmp")
+	if err := os.MkdirAll(tmp, 0o755); err != nil {
+		return "", err
+	}
+	d.swept.Do(func() { removeOld(tmp, d.clock.Now().Add(-24*time.Hour)) })
+	f, err := os.CreateTemp(tmp, "put-")
+	if err != nil {
+		return "", err
+	}
+	_, err = io.Copy(f, &whileWanted{ctx, io.NewSectionReader(content, 0, content.Size())})
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		os.Remove(f.Name())
+		return "", err
+	}
+	return f.Name(), nil
+}
+
+// removeOld removes what processes that died have left.
+func removeOld(dir string, before time.Time) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.ModTime().Before(before) {
+			os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
+}
+
+// whileWanted ends when the context does.
+type whileWanted struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (w *whileWanted) Read(p []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		return 0, context.Cause(w.ctx)
+	}
+	return w.r.Read(p)
+}
+
+// makeLater gives a file a time after old, on file systems too that keep only even seconds.
+func makeLater(path string, old time.Time) error {
+	for _, step := range []time.Duration{0, time.Microsecond, time.Second, 2 * time.Second, 4 * time.Second} {
+		if step > 0 {
+			if err := os.Chtimes(path, time.Time{}, old.Add(step)); err != nil {
+				return err
+			}
+		}
+		info, err := os.Stat(path)
+		if err != nil {
+			return err
+		}
+		if info.ModTime().After(old) {
+			return nil
+		}
+	}
+	return fmt.Errorf("the file system of %s keeps no times of files, so versions can't be told apart", path)
+}
+
+func syncDir(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// lock keeps other processes, and other goroutines of this one, from renaming and removing.
+func (d *dirStore) lock(ctx context.Context) (unlock func(), err error) {
+	d.mu.Lock()
+	defer func() {
+		if err != nil {
+			d.mu.Unlock()
+		}
+	}()
+	f, err := os.OpenFile(filepath.Join(d.root, ".lock"), os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		if err == nil {
+			return func() {
+				f.Close()
+				d.mu.Unlock()
+			}, nil
+		}
+		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
+			f.Close()
+			return nil, err
+		}
+		t := d.clock.NewTimer(2 * time.Millisecond)
+		select {
+		case <-t.C():
+		case <-ctx.Done():
+			t.Stop()
+			f.Close()
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (d *dirStore) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return Object{}, nil, dirError(err)
+	}
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		err = dirError(err)
+	case info.IsDir():
+		err = answered(http.StatusNotFound, "", "")
+	case is != Absent && is != dirVersion(info):
+		err = answered(http.StatusPreconditionFailed, "", "")
+	case from >= info.Size() && (from > 0 || length >= 0):
+		err = answered(http.StatusRequestedRangeNotSatisfiable, "", "")
+	}
+	if err != nil {
+		f.Close()
+		return Object{}, nil, err
+	}
+	body := struct {
+		io.Reader
+		io.Closer
+	}{&whileWanted{ctx, io.NewSectionReader(f, from, info.Size()-from)}, f}
+	return Object{Size: info.Size(), Version: dirVersion(info)}, body, nil
+}
+
+func (d *dirStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
+	if _, err := os.Stat(d.root); err != nil {
+		return nil, "", dirError(err)
+	}
+	w := dirWalk{ctx: ctx, root: d.root, prefix: prefix, after: token}
+	if err := w.walk(""); err != nil {
+		return nil, "", dirError(err)
+	}
+	if len(w.page) < longestPage {
+		return w.page, "", nil
+	}
+	return w.page, w.page[len(w.page)-1].Name, nil
+}
+
+// dirWalk collects a page of names in the order of their bytes.
+type dirWalk struct {
+	ctx           context.Context
+	root          string
+	prefix, after string
+	page          []Object
+}
+
+// walk looks into a directory, whose name is empty or ends with a slash.
+func (w *dirWalk) walk(dir string) error {
+	if w.ctx.Err() != nil {
+		return context.Cause(w.ctx)
+	}
+	entries, err := os.ReadDir(filepath.Join(w.root, dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // removed meanwhile
+	}
+	if err != nil {
+		return err
+	}
+	names := make([]string, 0, len(entries))
+	for _, e := range entries {
+		switch name := dir + e.Name(); {
+		case e.Name()[0] == '.':
+		case e.IsDir():
+			names = append(names, name+"/")
+		default:
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names) // a/b stands behind a-b
+	for _, name := range names {
+		if len(w.page) == longestPage {
+			return nil
+		}
+		if strings.HasSuffix(name, "/") {
+			if (strings.HasPrefix(name, w.prefix) || strings.HasPrefix(w.prefix, name)) && (name > w.after || strings.HasPrefix(w.after, name)) {
+				if err := w.walk(name); err != nil {
+					return err
+				}
+			}
+			continue
+		}
+		if !strings.HasPrefix(name, w.prefix) || name <= w.after {
+			continue
+		}
+		info, err := os.Stat(filepath.Join(w.root, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		w.page = append(w.page, Object{Name: name, Size: info.Size(), Modified: info.ModTime()})
+	}
+	return nil
+}
+
+// delete removes the directories too that are empty then.
+func (d *dirStore) delete(ctx context.Context, name string) error {
+	if _, err := os.Stat(d.root); err != nil {
+		return final(err)
+	}
+	unlock, err := d.lock(ctx)
+	if err != nil {
+		return dirError(err)
+	}
+	defer unlock()
+	path := d.path(name)
+	if info, err := os.Stat(path); err != nil || info.IsDir() {
+		if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+			return nil
+		}
+		return dirError(err)
+	}
+	if err := os.Remove(path); err != nil {
+		return dirError(err)
+	}
+	dir := filepath.Dir(path)
+	for ; len(dir) > len(d.root) && os.Remove(dir) == nil; dir = filepath.Dir(dir) {
+	}
+	if err := syncDir(dir); err != nil {
+		return unanswered(err)
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package objstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/google"
+)
+
+// gcsStore speaks the JSON API of Google Cloud Storage. A version is an object's generation.
+//
+// Credentials are Google's application default ones: the file that GOOGLE_APPLICATION_CREDENTIALS names, that of `gcloud auth application-default
+// login`, or the service account of the machine or pod. Over plain HTTP, which only emulators speak, none are looked for. STORAGE_EMULATOR_HOST
+// stands for the option endpoint.
+type gcsStore struct {
+	endpoint string // without a slash at its end
+	bucket   string
+	http     *http.Client
+	// token is nil without credentials.
+	token func() (*oauth2.Token, error)
+}
+
+const gcsScope = "https://www.googleapis.com/auth/devstorage.read_write"
+
+func openGCS(bucket string, options url.Values) (backend, error) {
+	address := firstOf(options.Get("endpoint"), os.Getenv("STORAGE_EMULATOR_HOST"), "https://storage.googleapis.com")
+	if !strings.Contains(address, "://") {
+		address = "http://" + address
+	}
+	endpoint, err := parseEndpoint(address)
+	if err != nil {
+		return nil, err
+	}
+	g := &gcsStore{endpoint: strings.TrimRight(endpoint.String(), "/"), bucket: bucket, http: &http.Client{Transport: newTransport()}}
+	if endpoint.Scheme == "https" {
+		g.token = googleToken()
+	}
+	return g, nil
+}
+
+// googleToken looks for credentials with the first request, as that may ask the machine's metadata server.
+func googleToken() func() (*oauth2.Token, error) {
+	var mu sync.Mutex
+	var source oauth2.TokenSource
+	return func() (*oauth2.Token, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if source == nil {
+			ctx := context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: 10 * time.Second})
+			found, err := google.FindDefaultCredentials(ctx, gcsScope)
+			if err != nil {
+				return nil, err
+			}
+			source = found.TokenSource
+		}
+		return source.Token()
+	}
+}
+
+// send returns the answer of a request that succeeded.
+func (g *gcsStore) send(ctx context.Context, method, path string, query url.Values, header http.Header, content Content) (*http.Response, error) {
+	var body io.Reader
+	if content != nil {
+		body = io.NewSectionReader(content, 0, content.Size())
+	}
+	r, err := http.NewRequestWithContext(ctx, method, g.endpoint+path+"?"+query.Encode(), body)
+	if err != nil {
+		return nil, final(err)
+	}
+	if header != nil {
+		r.Header = header
+	}
+	if content != nil {
+		r.ContentLength = content.Size()
+		r.Header.Set("Content-Type", "application/octet-stream")
+		if r.ContentLength == 0 {
+			r.Body = http.NoBody
+		}
+	}
+	if g.token != nil {
+		token, err := g.token()
+		if err != nil {
+			return nil, unanswered(fmt.Errorf("no credentials: %w", err))
+		}
+		token.SetAuthHeader(r)
+	}
+	resp, err := g.http.Do(r)
+	if err != nil {
+		return nil, unanswered(err)
+	}
+	if resp.StatusCode/100 == 2 {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 16<<10))
+	var answer struct {
+		Error struct {
+			Message string
+			Errors  []struct{ Reason string }
+		}
+	}
+	code := ""
+	if json.Unmarshal(text, &answer) == nil && answer.Error.Message != "" {
+		text = []byte(answer.Error.Message)
+		if len(answer.Error.Errors) > 0 {
+			code = answer.Error.Errors[0].Reason
+		}
+	}
+	return nil, answered(resp.StatusCode, code, string(text))
+}
+
+// decode reads a JSON answer.
+func decode(resp *http.Response, into any) error {
+	defer resp.Body.Close()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 16<<20)).Decode(into); err != nil {
+		return unanswered(err)
+	}
+	return nil
+}
+
+func (g *gcsStore) objectPath(name string) string {
+	return "/storage/v1/b/" + g.bucket + "/o/" + url.PathEscape(name)
+}
+
+func (g *gcsStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	generation := "0"
+	if replaces != Absent {
+		generation = string(replaces)
+	}
+	query := url.Values{"uploadType": {"media"}, "name": {name}, "ifGenerationMatch": {generation}, "fields": {"generation"}}
+	resp, err := g.send(ctx, http.MethodPost, "/upload/storage/v1/b/"+g.bucket+"/o", query, nil, content)
+	if err != nil {
+		return "", err
+	}
+	var made struct{ Generation string }
+	if err := decode(resp, &made); err != nil {
+		return "", err
+	}
+	return Version(made.Generation), nil
+}
+
+func (g *gcsStore) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+	query, header := url.Values{"alt": {"media"}}, http.Header{}
+	if r := rangeHeader(from, length); r != "" {
+		header.Set("Range", r)
+	}
+	if is != Absent {
+		query.Set("ifGenerationMatch", string(is))
+	}
+	resp, err := g.send(ctx, http.MethodGet, g.objectPath(name), query, header, nil)
+	if err != nil {
+		return Object{}, nil, err
+	}
+	return Object{Size: wholeSize(resp.Header, resp.ContentLength), Version: Version(resp.Header.Get("X-Goog-Generation"))}, resp.Body, nil
+}
+
+func (g *gcsStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
+	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(longestPage)}, "fields": {"nextPageToken,items(name,size,updated)"}}
+	if token != "" {
+		query.Set("pageToken", token)
+	}
+	resp, err := g.send(ctx, http.MethodGet, "/storage/v1/b/"+g.bucket+"/o", query, nil, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	var answer struct {
+		NextPageToken string
+		Items         []struct {
+			Name    string
+			Size    int64 `json:",string"`
+			Updated time.Time
+		}
+	}
+	if err := decode(resp, &answer); err != nil {
+		return nil, "", err
+	}
+	page := make([]Object, len(answer.Items))
+	for i, o := range answer.Items {
+		page[i] = Object{Name: o.Name, Size: o.Size, Modified: o.Updated}
+	}
+	return page, answer.NextPageToken, nil
+}
+
+func (g *gcsStore) delete(ctx context.Context, name string) error {
+	resp, err := g.send(ctx, http.MethodDelete, g.objectPath(name), url.Values{}, nil, nil)
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}

@@ -1,0 +1,223 @@
+package objstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"encoding/hex"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// Mem is a bucket in memory, for tests and the simulator. It behaves as S3 does: the version of an object is the MD5 of its bytes, so equal bytes are
+// the same version again. Several Stores may use one Mem, as several nodes use one bucket.
+type Mem struct {
+	clock env.Clock
+
+	mu      sync.Mutex
+	objects map[string]memObject
+	faults  func(call, name string) Fault
+}
+
+type memObject struct {
+	data     []byte // never changed
+	version  Version
+	modified time.Time
+}
+
+// Fault is what goes wrong with one request. The zero value is a request that succeeds at once.
+type Fault struct {
+	Delay            time.Duration // before the request is carried out
+	Status           int           // of HTTP, answered without carrying it out
+	Lost             bool          // carried out, but the connection breaks before the answer
+	Late             time.Duration // the connection breaks at once, and a put or delete is carried out that much later
+	Cut              int64         // a get's connection breaks after so many bytes
+	IgnoresCondition bool          // a put is carried out although its condition does not hold
+}
+
+// NewMem returns an empty bucket.
+func NewMem(clock env.Clock) *Mem {
+	return &Mem{clock: clock, objects: map[string]memObject{}, faults: func(string, string) Fault { return Fault{} }}
+}
+
+// SetFaults has f decide on the fault of each request from now on: call is put, get, list or delete. f may be called by several goroutines.
+func (m *Mem) SetFaults(f func(call, name string) Fault) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.faults = f
+}
+
+// Store returns a Store of that prefix in the bucket.
+func (m *Mem) Store(prefix string, o Options) *Store { return newStore("mem://bucket", prefix, m, o) }
+
+// Names returns the names of all objects with that prefix, sorted. It is no request, so it has no fault.
+func (m *Mem) Names(prefix string) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var names []string
+	for name := range m.objects {
+		if strings.HasPrefix(name, prefix) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Peek returns an object's bytes, which must not be changed, or nil if there is none.
+func (m *Mem) Peek(name string) []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.objects[name].data
+}
+
+// Poke replaces an object behind the back of all who use the bucket; nil deletes it.
+func (m *Mem) Poke(name string, data []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if data == nil {
+		delete(m.objects, name)
+		return
+	}
+	m.store(name, data)
+}
+
+func (m *Mem) store(name string, data []byte) Version {
+	sum := md5.Sum(data)
+	v := Version(hex.EncodeToString(sum[:]))
+	m.objects[name] = memObject{data, v, m.clock.Now()}
+	return v
+}
+
+var errBroken = errors.New("the connection broke")
+
+// begin waits as the fault says, and returns it.
+func (m *Mem) begin(ctx context.Context, call, name string) (Fault, error) {
+	m.mu.Lock()
+	faults := m.faults
+	m.mu.Unlock()
+	f := faults(call, name)
+	if f.Delay > 0 {
+		t := m.clock.NewTimer(f.Delay)
+		defer t.Stop()
+		select {
+		case <-t.C():
+		case <-ctx.Done():
+			return f, unanswered(context.Cause(ctx))
+		}
+	}
+	if f.Status != 0 {
+		return f, answered(f.Status, "", http.StatusText(f.Status))
+	}
+	return f, nil
+}
+
+// change carries out a put or a delete, in time or late.
+func (m *Mem) change(ctx context.Context, call, name string, do func(f Fault) error) error {
+	f, err := m.begin(ctx, call, name)
+	switch {
+	case err != nil:
+		return err
+	case f.Late > 0:
+		m.clock.AfterFunc(f.Late, func() { _ = do(f) })
+		return unanswered(errBroken)
+	}
+	if err := do(f); err != nil && !f.Lost {
+		return err
+	}
+	if f.Lost {
+		return unanswered(errBroken)
+	}
+	return nil
+}
+
+func (m *Mem) put(ctx context.Context, name string, content Content, replaces Version) (v Version, err error) {
+	data := make([]byte, content.Size())
+	if _, err := io.ReadFull(io.NewSectionReader(content, 0, content.Size()), data); err != nil {
+		return "", final(err)
+	}
+	err = m.change(ctx, "put", name, func(f Fault) error {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.objects[name].version != replaces && !f.IgnoresCondition {
+			return answered(http.StatusPreconditionFailed, "PreconditionFailed", "")
+		}
+		made := m.store(name, data)
+		if f.Late == 0 {
+			v = made
+		}
+		return nil
+	})
+	return v, err
+}
+
+func (m *Mem) delete(ctx context.Context, name string) error {
+	return m.change(ctx, "delete", name, func(Fault) error {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.objects, name)
+		return nil
+	})
+}
+
+func (m *Mem) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+	f, err := m.begin(ctx, "get", name)
+	if err != nil {
+		return Object{}, nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o, ok := m.objects[name]
+	size := int64(len(o.data))
+	switch {
+	case f.Lost || f.Late > 0:
+		return Object{}, nil, unanswered(errBroken)
+	case !ok:
+		return Object{}, nil, answered(http.StatusNotFound, "NoSuchKey", "")
+	case is != Absent && is != o.version:
+		return Object{}, nil, answered(http.StatusPreconditionFailed, "PreconditionFailed", "")
+	case from >= size && (from > 0 || length >= 0):
+		return Object{}, nil, answered(http.StatusRequestedRangeNotSatisfiable, "InvalidRange", "")
+	}
+	data := o.data[from:]
+	if length >= 0 {
+		data = data[:min(length, int64(len(data)))]
+	}
+	if f.Cut > 0 && f.Cut < int64(len(data)) {
+		data = data[:f.Cut]
+	}
+	return Object{Size: size, Version: o.version}, io.NopCloser(bytes.NewReader(data)), nil
+}
+
+func (m *Mem) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
+	f, err := m.begin(ctx, "list", prefix)
+	if err == nil && (f.Lost || f.Late > 0) {
+		err = unanswered(errBroken)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	var page []Object
+	for _, name := range m.Names(prefix) {
+		if name <= token {
+			continue
+		}
+		m.mu.Lock()
+		o, ok := m.objects[name]
+		m.mu.Unlock()
+		if ok {
+			page = append(page, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
+		}
+		if len(page) == longestPage {
+			return page, name, nil
+		}
+	}
+	return page, "", nil
+}

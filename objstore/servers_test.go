@@ -1,0 +1,149 @@
+package objstore
+
+import (
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// The servers here answer as Google's and Azure's documentation says, for the calls that this package makes, from a bucket in memory. The
+// compatibility tests run the same suite on the emulators that others wrote.
+
+func serve(t testing.TB, h http.HandlerFunc) string {
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// sendObject answers a GET, with a range or without.
+func sendObject(w http.ResponseWriter, r *http.Request, m *Mem, name string, is Version) error {
+	from, length := int64(0), int64(-1)
+	header := r.Header.Get("Range") + r.Header.Get("X-Ms-Range")
+	if first, last, ok := strings.Cut(strings.TrimPrefix(header, "bytes="), "-"); ok {
+		from, _ = strconv.ParseInt(first, 10, 64)
+		if end, err := strconv.ParseInt(last, 10, 64); err == nil {
+			length = end - from + 1
+		}
+	}
+	o, body, err := m.get(r.Context(), name, from, length, is)
+	if err != nil {
+		return err
+	}
+	data, _ := io.ReadAll(body)
+	w.Header().Set("X-Goog-Generation", string(o.Version))
+	w.Header().Set("ETag", `"`+string(o.Version)+`"`)
+	w.Header().Set("Content-Length", strconv.Itoa(len(data)))
+	if header != "" {
+		w.Header().Set("Content-Range", "bytes "+strconv.FormatInt(from, 10)+"-"+strconv.FormatInt(from+int64(len(data))-1, 10)+"/"+strconv.FormatInt(o.Size, 10))
+		w.WriteHeader(http.StatusPartialContent)
+	}
+	w.Write(data)
+	return nil
+}
+
+func body(r *http.Request) Content {
+	data, _ := io.ReadAll(r.Body)
+	return strings.NewReader(string(data))
+}
+
+func fakeGCS(t testing.TB) string { return serveGCS(t, NewMem(env.System().Clock)) }
+
+func serveGCS(t testing.TB, m *Mem) string {
+	return serve(t, func(w http.ResponseWriter, r *http.Request) {
+		q := r.URL.Query()
+		name, _ := strings.CutPrefix(r.URL.Path, "/storage/v1/b/bucket/o/")
+		is := Version(q.Get("ifGenerationMatch"))
+		var err error
+		switch {
+		case r.Method == http.MethodPost && r.URL.Path == "/upload/storage/v1/b/bucket/o" && q.Get("uploadType") == "media":
+			if is == "0" {
+				is = Absent
+			}
+			var v Version
+			if v, err = m.put(r.Context(), q.Get("name"), body(r), is); err == nil {
+				json.NewEncoder(w).Encode(map[string]any{"generation": v})
+			}
+		case r.Method == http.MethodGet && r.URL.Path == "/storage/v1/b/bucket/o":
+			page, next, _ := m.list(r.Context(), q.Get("prefix"), q.Get("pageToken"))
+			items := []map[string]any{}
+			for _, o := range page {
+				items = append(items, map[string]any{"name": o.Name, "size": strconv.FormatInt(o.Size, 10), "updated": o.Modified.UTC().Format(time.RFC3339Nano)})
+			}
+			json.NewEncoder(w).Encode(map[string]any{"items": items, "nextPageToken": next})
+		case r.Method == http.MethodGet && q.Get("alt") == "media":
+			err = sendObject(w, r, m, name, is)
+		case r.Method == http.MethodDelete:
+			if err = m.delete(r.Context(), name); err == nil {
+				w.WriteHeader(http.StatusNoContent)
+			}
+		default:
+			err = answered(http.StatusBadRequest, "", r.URL.Path)
+		}
+		var e *Error
+		if errors.As(err, &e) {
+			w.WriteHeader(e.Status)
+			json.NewEncoder(w).Encode(map[string]any{"error": map[string]any{"message": "told by Google", "errors": []any{map[string]any{"reason": "conditionNotMet"}}}})
+		}
+	})
+}
+
+func fakeAzure(t testing.TB) string {
+	type blob struct {
+		Name         string `xml:"Name"`
+		LastModified string `xml:"Properties>Last-Modified"`
+		Length       int64  `xml:"Properties>Content-Length"`
+	}
+	type results struct {
+		XMLName xml.Name `xml:"EnumerationResults"`
+		Blobs   []blob   `xml:"Blobs>Blob"`
+		Next    string   `xml:"NextMarker"`
+	}
+	m := NewMem(env.System().Clock)
+	return serve(t, func(w http.ResponseWriter, r *http.Request) {
+		name := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/bucket"), "/")
+		is := Version(strings.Trim(r.Header.Get("If-Match"), `"`))
+		var err error
+		switch {
+		case r.Method == http.MethodPut && r.Header.Get("X-Ms-Blob-Type") == "BlockBlob" && (is != Absent || r.Header.Get("If-None-Match") == "*"):
+			var v Version
+			if v, err = m.put(r.Context(), name, body(r), is); err == nil {
+				w.Header().Set("ETag", `"`+string(v)+`"`)
+				w.WriteHeader(http.StatusCreated)
+			}
+		case r.Method == http.MethodGet && r.URL.Query().Get("comp") == "list":
+			page, next, _ := m.list(r.Context(), r.URL.Query().Get("prefix"), r.URL.Query().Get("marker"))
+			out := results{Next: next}
+			for _, o := range page {
+				out.Blobs = append(out.Blobs, blob{o.Name, o.Modified.UTC().Format(http.TimeFormat), o.Size})
+			}
+			w.Header().Set("Content-Type", "application/xml")
+			xml.NewEncoder(w).Encode(out)
+		case r.Method == http.MethodGet:
+			err = sendObject(w, r, m, name, is)
+		case r.Method == http.MethodDelete:
+			if err = m.delete(r.Context(), name); err == nil {
+				w.WriteHeader(http.StatusAccepted)
+			}
+		default:
+			err = answered(http.StatusBadRequest, "InvalidHeaderValue", "")
+		}
+		var e *Error
+		if errors.As(err, &e) {
+			code := map[error]string{ErrNotFound: "BlobNotFound", ErrConflict: "ConditionNotMet"}[e.kind]
+			if e.kind == ErrConflict && is == Absent {
+				e.Status, code = http.StatusConflict, "BlobAlreadyExists"
+			}
+			w.Header().Set("X-Ms-Error-Code", code)
+			w.WriteHeader(e.Status)
+		}
+	})
+}

@@ -1,0 +1,345 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// Version tells one content of an object from others. S3 makes it of the content: the same bytes are the same version again. So whoever replaces
+// an object must give it bytes that it never had before, such as a counter.
+type Version string
+
+// Absent is the version of an object that does not exist.
+const Absent Version = ""
+
+// Object is what a store says of an object.
+type Object struct {
+	Name     string
+	Size     int64     // of the whole object
+	Version  Version   // of Get alone
+	Modified time.Time // by the store's clock; of List alone
+}
+
+// Options of a Store. Only Env is needed.
+type Options struct {
+	Env env.Env // Clock and Rand
+	// MaxInFlight bounds the requests in flight, 32 if 0. A store that is busy gets fewer.
+	MaxInFlight int
+	// Patience is how long a request may take beside the time for its bytes, 15 s if 0. LeastSpeed is how many bytes a second it must move beyond
+	// that, 256 KiB if 0. A request that is slower is given up and tried again.
+	Patience   time.Duration
+	LeastSpeed int64
+	// Attempts is how often a request is sent, 8 if 0. The pauses between them are 0.5 s at first and double up to 30 s; a random half of each is
+	// left out.
+	Attempts int
+	// Observe is called at the end of each attempt, if it is set. It must not block.
+	Observe func(Request)
+}
+
+// Request is an attempt of a call, for metrics.
+type Request struct {
+	Call  string // put, get, list, delete
+	Bytes int64  // of objects: sent or received
+	Took  time.Duration
+	Err   error
+}
+
+const (
+	firstPause = 500 * time.Millisecond
+	lastPause  = 30 * time.Second
+)
+
+// Store is one prefix in a bucket, container or directory. All methods may be called from several goroutines. A call ends early when its
+// context does; the error is then the context's, with ErrUncertain if something may have been changed.
+type Store struct {
+	name   string // scheme://bucket/prefix
+	prefix string // before each object's name: empty, or with a slash at its end
+	b      backend
+	o      Options
+	gate   *gate
+}
+
+// backend sends one request to a store, once. Its errors are of type *Error, without Store, Call and Object.
+type backend interface {
+	put(ctx context.Context, name string, content Content, replaces Version) (Version, error)
+	// get opens length bytes from from on (-1: all), if the object has the version is (Absent: any). Fewer come if the object ends before.
+	get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error)
+	// list returns names in the order of their bytes, and the token that the next page begins with, empty after the last one.
+	list(ctx context.Context, prefix, token string) (page []Object, next string, err error)
+	delete(ctx context.Context, name string) error
+}
+
+func newStore(name, prefix string, b backend, o Options) *Store {
+	if o.MaxInFlight <= 0 {
+		o.MaxInFlight = 32
+	}
+	if o.Patience <= 0 {
+		o.Patience = 15 * time.Second
+	}
+	if o.LeastSpeed <= 0 {
+		o.LeastSpeed = 256 << 10
+	}
+	if o.Attempts <= 0 {
+		o.Attempts = 8
+	}
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		name, prefix = name+"/"+prefix, prefix+"/"
+	}
+	return &Store{name: name, prefix: prefix, b: b, o: o, gate: newGate(o.MaxInFlight)}
+}
+
+// String is the store's URL without options: scheme://bucket/prefix.
+func (s *Store) String() string { return s.name }
+
+// Put writes a whole object in one request. With Absent it creates one, and fails with ErrConflict if there is one already; else it replaces the
+// version that is named. It is tried again after a failure, which the condition makes safe.
+func (s *Store) Put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	var v Version
+	err := s.call(ctx, "put", name, write, content.Size(), func(ctx context.Context, _ env.Timer) (n int64, err error) {
+		v, err = s.b.put(ctx, s.prefix+name, content, replaces)
+		return content.Size(), err
+	})
+	return v, err
+}
+
+// Get writes length bytes of an object to w, from from on; -1 stands for all that there are. Fewer come if the object ends before. If a transfer
+// breaks, Get goes on where it stopped, so w gets each byte once, in order. What w has got when Get fails is the object's beginning of the range.
+func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.Writer) (Object, error) {
+	if from < 0 || length == 0 || length < -1 {
+		return Object{}, fmt.Errorf("objstore: get %q: no range begins at %d with %d bytes", name, from, length)
+	}
+	out := &output{w: w}
+	var found Object
+	err := s.call(ctx, "get", name, read, max(length, 0), func(ctx context.Context, limit env.Timer) (int64, error) {
+		before, rest := out.n, length
+		if length >= 0 {
+			rest = length - before
+		}
+		o, body, err := s.b.get(ctx, s.prefix+name, from+before, rest, found.Version)
+		if err != nil {
+			return 0, err
+		}
+		defer body.Close()
+		found = Object{Name: name, Size: o.Size, Version: o.Version}
+		want := o.Size - from - before
+		if rest >= 0 {
+			want = min(want, rest)
+		}
+		if want <= 0 && (from > 0 || length > 0) { // some servers answer with nothing
+			return 0, answered(http.StatusRequestedRangeNotSatisfiable, "", "")
+		}
+		limit.Reset(s.patience(want))
+		_, err = io.Copy(out, io.LimitReader(body, want))
+		switch got := out.n - before; {
+		case out.err != nil:
+			return got, final(out.err)
+		case err != nil:
+			return got, unanswered(err)
+		case got < want:
+			return got, unanswered(fmt.Errorf("%w: %d of %d bytes came", io.ErrUnexpectedEOF, got, want))
+		}
+		return want, nil
+	})
+	return found, err
+}
+
+// output counts what a caller's writer has taken, and keeps its error.
+type output struct {
+	w   io.Writer
+	n   int64
+	err error
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	n, err := o.w.Write(p)
+	o.n += int64(n)
+	if err == nil && n < len(p) {
+		err = io.ErrShortWrite
+	}
+	o.err = err
+	return n, err
+}
+
+// ReadFrom lets the caller's writer read the body itself, if it can.
+func (o *output) ReadFrom(r io.Reader) (int64, error) {
+	w, ok := o.w.(io.ReaderFrom)
+	if !ok {
+		return io.Copy(struct{ io.Writer }{o}, r)
+	}
+	body := &source{r: r}
+	n, err := w.ReadFrom(body)
+	o.n += n
+	if body.err == nil {
+		o.err = err
+	}
+	return n, err
+}
+
+// source keeps the error of a body, which is not the writer's.
+type source struct {
+	r   io.Reader
+	err error
+}
+
+func (s *source) Read(p []byte) (int, error) {
+	n, err := s.r.Read(p)
+	if err != nil && err != io.EOF {
+		s.err = err
+	}
+	return n, err
+}
+
+// List returns the objects whose names begin with prefix, in the order of their names' bytes. It asks for a page when the one before is used up, so
+// what is created or deleted meanwhile may or may not be there. After an error it ends.
+func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		for token := ""; ; {
+			var page []Object
+			var next string
+			err := s.call(ctx, "list", prefix, read, 0, func(ctx context.Context, _ env.Timer) (_ int64, err error) {
+				page, next, err = s.b.list(ctx, s.prefix+prefix, token)
+				return 0, err
+			})
+			if err != nil {
+				yield(Object{}, err)
+				return
+			}
+			for _, o := range page {
+				o.Name = strings.TrimPrefix(o.Name, s.prefix)
+				if !yield(o, nil) {
+					return
+				}
+			}
+			if token = next; token == "" {
+				return
+			}
+		}
+	}
+}
+
+// Delete deletes an object. It is no error if there is none.
+func (s *Store) Delete(ctx context.Context, name string) error {
+	err := s.call(ctx, "delete", name, write, 0, func(ctx context.Context, _ env.Timer) (int64, error) {
+		return 0, s.b.delete(ctx, s.prefix+name)
+	})
+	var e *Error
+	if errors.As(err, &e) && e.kind == ErrNotFound && e.Code != "NoSuchBucket" && e.Code != "ContainerNotFound" {
+		return nil
+	}
+	return err
+}
+
+// patience is how long a request with that many bytes may take.
+func (s *Store) patience(bytes int64) time.Duration {
+	return s.o.Patience + time.Duration(float64(bytes)/float64(s.o.LeastSpeed)*float64(time.Second))
+}
+
+var errTooSlow = errors.New("the store answers too slowly")
+
+// call sends a request until it is answered, or until that makes no sense any more. send gets the timer that ends the attempt, and returns how
+// many bytes of the object went over the wire.
+func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
+	uncertain := false
+	failed := func(e *Error) error {
+		e.Store, e.Call, e.Object = s.name, call, name
+		e.Uncertain = uncertain && e.kind != ErrNotFound
+		return e
+	}
+	if err := checkName(s.prefix+name, call == "list"); err != nil {
+		return failed(final(err))
+	}
+	for attempt := 1; ; attempt++ {
+		err := s.attempt(ctx, call, kind, bytes, send)
+		if err == nil {
+			return nil
+		}
+		e := unanswered(err)
+		uncertain = uncertain || (call == "put" || call == "delete") && e.again() && !errors.Is(e.cause, errNotSent)
+		if ctx.Err() != nil || !e.again() || attempt == s.o.Attempts {
+			return failed(e)
+		}
+		if err := s.pause(ctx, attempt); err != nil {
+			return failed(unanswered(err))
+		}
+	}
+}
+
+// errNotSent marks what ended before a request began.
+var errNotSent = errors.New("not sent")
+
+func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
+	cuts, err := s.gate.enter(ctx, kind)
+	if err != nil {
+		return &Error{Text: short(err.Error()), cause: errors.Join(errNotSent, err)}
+	}
+	began := s.o.Env.Clock.Now()
+	inner, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := s.o.Env.Clock.AfterFunc(s.patience(bytes), func() { cancel(errTooSlow) })
+	moved, err := send(inner, limit)
+	limit.Stop()
+	took := s.o.Env.Clock.Now().Sub(began)
+	var e *Error
+	if err != nil {
+		if e = unanswered(err); e.Status == 0 && inner.Err() != nil {
+			e = unanswered(context.Cause(inner))
+			if errors.Is(e.cause, errTooSlow) {
+				e.Text = fmt.Sprintf("no complete answer within %v", took.Round(time.Millisecond))
+			}
+		}
+		err = e
+	}
+	s.gate.leave(cuts, e != nil && ctx.Err() == nil && e.busy(), e == nil)
+	if s.o.Observe != nil {
+		s.o.Observe(Request{Call: call, Bytes: moved, Took: took, Err: err})
+	}
+	return err
+}
+
+// pause waits before attempt+1.
+func (s *Store) pause(ctx context.Context, attempt int) error {
+	d := min(lastPause, firstPause<<min(attempt-1, 10))
+	d = d/2 + time.Duration(s.o.Env.Rand.Uint64()%uint64(d/2+1))
+	t := s.o.Env.Clock.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C():
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// longestName is S3's and GCS's limit, and Azure's.
+const longestName = 1024
+
+// checkName refuses what one of the stores can't hold or would change. A prefix may be empty or end with a slash.
+func checkName(name string, prefix bool) error {
+	if prefix {
+		if name = strings.TrimSuffix(name, "/"); name == "" {
+			return nil
+		}
+	}
+	if name == "" || len(name) > longestName {
+		return fmt.Errorf("the name has %d bytes; it may have 1 to %d", len(name), longestName)
+	}
+	for part := range strings.SplitSeq(name, "/") {
+		if part == "" || part[0] == '.' || len(part) > 255 {
+			return fmt.Errorf("the name has the part %q; no part may be empty, begin with a dot, or have more than 255 bytes", part)
+		}
+	}
+	for _, c := range []byte(name) {
+		if c <= ' ' || c > '~' || strings.IndexByte("\\?#%*:|\"<>", c) >= 0 {
+			return fmt.Errorf("the name has the byte %q, which not every store takes", c)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package objstore
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"crypto/tls"
+)
+
+// Open returns the store that a URL names. It makes no request, so a store that can't be reached is found by the first call; see Probe.
+//
+//	s3://bucket/prefix?region=eu-west-1&endpoint=https://minio:9000&path-style=true
+//	gs://bucket/prefix?endpoint=http://127.0.0.1:4443
+//	azblob://container/prefix?account=name&endpoint=http://127.0.0.1:10000/name
+//	file:///mnt/archive/prefix
+//
+// All options may be left out, and so may the prefix. Credentials are never part of the URL; each file says where they come from.
+func Open(address string, o Options) (*Store, error) {
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("%q is not a URL", withoutOptions(address))
+	}
+	k, ok := kinds[u.Scheme]
+	if !ok {
+		return nil, fmt.Errorf("%q: a store is %s", withoutOptions(address), strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")+" with :// behind it")
+	}
+	name := u.Scheme + "://" + u.Host
+	if u.User != nil || u.Fragment != "" {
+		return nil, fmt.Errorf("%s: a store's URL has neither a user and password nor a #; credentials come from the environment", name)
+	}
+	options, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return nil, fmt.Errorf("%s: the options behind ? can't be read", name)
+	}
+	for option, values := range options {
+		if !slices.Contains(k.options, option) || len(values) != 1 {
+			return nil, fmt.Errorf("%s: option %q is unknown or there twice; there are %q", name, option, k.options)
+		}
+	}
+	if u.Scheme == "file" {
+		return openDir(u, o)
+	}
+	prefix := strings.Trim(u.Path, "/")
+	if u.Host == "" {
+		return nil, fmt.Errorf("%s: the name of a bucket or container is missing", name)
+	}
+	if err := checkName(prefix, true); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if e := options.Get("endpoint"); e != "" {
+		if _, err := parseEndpoint(e); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	b, err := k.open(u.Host, options)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return newStore(name, prefix, b, o), nil
+}
+
+// kinds are the schemes, with what may stand behind the question mark.
+var kinds = map[string]struct {
+	options []string
+	open    func(bucket string, options url.Values) (backend, error)
+}{
+	"s3":     {[]string{"endpoint", "path-style", "region"}, openS3},
+	"gs":     {[]string{"endpoint"}, openGCS},
+	"azblob": {[]string{"account", "endpoint"}, openAzure},
+	"file":   {nil, nil},
+}
+
+// withoutOptions leaves out of a broken URL what may be a secret.
+func withoutOptions(address string) string {
+	if i := strings.LastIndexByte(address, '@'); i >= 0 {
+		address = address[i+1:]
+	}
+	address, _, _ = strings.Cut(address, "?")
+	return short(address)
+}
+
+func parseEndpoint(address string) (*url.URL, error) {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
+		return nil, fmt.Errorf("endpoint %q is not http://host:port or https://host:port", withoutOptions(address))
+	}
+	return u, nil
+}
+
+// newTransport is for large bodies: one connection for each request in flight, as those of HTTP/2 would share one window.
+func newTransport() *http.Transport {
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	t.ForceAttemptHTTP2, t.TLSNextProto = false, map[string]func(string, *tls.Conn) http.RoundTripper{}
+	t.MaxIdleConns, t.MaxIdleConnsPerHost = 0, 64
+	t.IdleConnTimeout = time.Minute
+	t.WriteBufferSize, t.ReadBufferSize = 256<<10, 64<<10
+	t.DisableCompression = true
+	return t
+}
