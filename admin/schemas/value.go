@@ -1,0 +1,37 @@
+package schemas
+
+import (
+	"errors"
+	"fmt"
+)
+
+// mostValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
+const mostValue = 256 << 10
+
+// Schema reads the values that were written by it.
+type Schema struct {
+	Format string // Avro or Protobuf; empty: values need no schema to be read
+	read   func([]byte) (any, error)
+}
+
+// Object is a record of Avro, a message of Protobuf, or a map of either.
+type Object []Field
+
+// Field is a part of an Object.
+type Field struct {
+	Name  string
+	Value any
+}
+
+// Read returns a value, without the id of the schema before it, as nil, bool, number, json.Number, string, []byte, time.Time, []any or Object.
+// Fields are in the order of the schema.
+func (s *Schema) Read(b []byte) (any, error) {
+	if len(b) > mostValue {
+		return nil, fmt.Errorf("only values of up to %d KiB are read by their schema", mostValue>>10)
+	}
+	v, err := s.read(b)
+	if err != nil {
+		return nil, errors.New("the value does not fit its schema")
+	}
+	return v, nil
+}
