@@ -1,5 +1,8 @@
-// Package admin serves HTTP beside Kafka's protocol: health checks, metrics and profiles of the process. It has no state. Package
-// node starts it, and passes the functions that check the health and the handler of /metrics. This is its only file.
+// Package admin serves HTTP beside Kafka's protocol: health checks, metrics and profiles of the process, and the admin API, as gRPC, gRPC-Web,
+// Connect and JSON for curl. It has no state, and never decides who may do what. Package node starts it, and passes the functions that check
+// the health and the logins. Read this file first, then guard.go, which finds out who makes a request of the API. The calls are in rpc/, their
+// addresses for curl in rest/, and their messages in api/. ui/ has the web console, schemas/ reads records for it by the
+// schemas of a registry, and proxy/ has the calls of another product's API. nodes.go serves what other nodes ask for.
 package admin
 
 import (
@@ -11,6 +14,14 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"time"
+
+	"connectrpc.com/connect/v2/connecthttp"
+
+	"github.com/streambus/streambus/admin/proxy"
+	"github.com/streambus/streambus/admin/rest"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/admin/schemas"
+	"github.com/streambus/streambus/admin/ui"
 )
 
 // Options has the functions and handlers that a Server calls.
@@ -24,6 +35,19 @@ type Options struct {
 	Ready func() error
 	// MayProfile returns nil if a request may see profiles of the process. ErrNoLogin asks the client to log in. nil: everybody may.
 	MayProfile func(*http.Request) error
+	// API has the calls of the API. nil: there is none, and the two functions below are not called.
+	API *rpc.Server
+	// Login returns who makes a request. Its errors are ErrNoLogin, an ErrRefused, or say why the login has failed.
+	Login func(*http.Request) (rpc.User, error)
+	// LogIn checks the password of a user, and returns a cookie by which Login knows him. LogOut returns the cookie that ends this.
+	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
+	LogOut func(*http.Request) *http.Cookie
+	// KnownHost tells whether the listener is called by a name, beside localhost.
+	KnownHost func(name string) bool
+	// Schemas has those by which records were written, for the console. nil: there is no registry.
+	Schemas *schemas.Registry
+	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
+	RESTProxy bool
 }
 
 // ErrNoLogin: nobody has logged in.
@@ -43,8 +67,13 @@ const (
 
 // Server is the admin listener.
 type Server struct {
-	http *http.Server
-	log  *slog.Logger
+	http      *http.Server
+	api       *rpc.Server
+	proxy     *proxy.Server // nil: not served
+	proxyHTTP *http.Server
+	nodes     *handedOver // connections of other nodes
+	nodesHTTP *http.Server
+	log       *slog.Logger
 }
 
 // New makes a server; Serve starts it.
@@ -56,15 +85,41 @@ func New(o Options) *Server {
 	for path, handler := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace} {
 		mux.HandleFunc("GET /debug/pprof/"+path, guarded(o.MayProfile, handler))
 	}
-	return &Server{
-		log: o.Logger,
-		http: &http.Server{
-			Handler:           mux,
-			MaxHeaderBytes:    maxHeaderBytes,
-			ReadHeaderTimeout: headerTimeout,
-			IdleTimeout:       idleTimeout,
-			ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		},
+	if o.API != nil {
+		calls := http.NewServeMux()
+		calls.Handle("/v1/", rest.New(o.API.Server))
+		connecthttp.Mount(calls, o.API.Server, callOptions...)
+		g := &guard{login: o.Login, knownHost: o.KnownHost, next: calls}
+		mux.Handle("/v1/", g)
+		for spec := range o.API.Specs() {
+			mux.Handle(spec.Procedure, g)
+		}
+		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, Schemas: o.Schemas})
+		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, next: console})
+	}
+	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
+	if o.API != nil {
+		s.nodesHTTP = newHTTP(o, nodeCalls(o.API))
+	}
+	if o.RESTProxy {
+		s.proxy = proxy.New(o.API)
+		s.proxyHTTP = newHTTP(o, &guard{login: o.Login, knownHost: o.KnownHost, next: s.proxy})
+	}
+	return s
+}
+
+func newHTTP(o Options, handler http.Handler) *http.Server {
+	protocols := &http.Protocols{}
+	protocols.SetHTTP1(true)
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true) // for gRPC
+	return &http.Server{
+		Protocols:         protocols,
+		Handler:           handler,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ReadHeaderTimeout: headerTimeout,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 	}
 }
 
@@ -102,17 +157,41 @@ func answer(check func() error) http.HandlerFunc {
 	}
 }
 
-// Serve answers on l until Close.
+// Serve answers on l, and the calls of other nodes (ServeNode), until Close.
 func (s *Server) Serve(l net.Listener) {
-	if err := s.http.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
+	if s.nodesHTTP != nil {
+		go s.serve(s.nodesHTTP, s.nodes)
+	}
+	s.serve(s.http, l)
+}
+
+// ServeRESTProxy answers the calls of Confluent's REST Proxy on l until Close.
+func (s *Server) ServeRESTProxy(l net.Listener) { s.serve(s.proxyHTTP, l) }
+
+func (s *Server) serve(h *http.Server, l net.Listener) {
+	if err := h.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
 		s.log.Error("admin listener ended", "address", l.Addr().String(), "error", err)
+	}
+}
+
+// EndCalls ends the calls of the API, also those that are streams, and refuses new ones. Health and metrics are still served.
+func (s *Server) EndCalls() {
+	if s.proxy != nil {
+		s.proxy.Close()
+	}
+	if s.api != nil {
+		s.api.Close()
 	}
 }
 
 // Close closes the listener and waits for running requests until ctx ends.
 func (s *Server) Close(ctx context.Context) error {
-	if err := s.http.Shutdown(ctx); err != nil {
-		return s.http.Close()
+	s.EndCalls()
+	var errs []error
+	for _, h := range []*http.Server{s.nodesHTTP, s.http, s.proxyHTTP} {
+		if h != nil && h.Shutdown(ctx) != nil {
+			errs = append(errs, h.Close())
+		}
 	}
-	return nil
+	return errors.Join(errs...)
 }

@@ -66,7 +66,7 @@ type consumeLane struct {
 func (l *consumeLoad) connect(ctx context.Context) error {
 	lanes := l.top.lanes(l.o.Connections, true)
 	for _, share := range lanes {
-		c, err := dial(ctx, share.addr)
+		c, err := l.o.dial(ctx, share.addr)
 		if err != nil {
 			return err
 		}

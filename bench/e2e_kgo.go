@@ -10,7 +10,7 @@ import (
 type kgoEndToEnd struct{ producer, consumer *kgo.Client }
 
 func newKgoEndToEnd(o *EndToEndOptions, top *topology) (e2eClient, error) {
-	base := []kgo.Opt{kgo.SeedBrokers(o.Bootstrap...), kgo.ClientID(clientID)}
+	base := o.clientOptions()
 	acks := map[int16][]kgo.Opt{
 		-1: {kgo.RequiredAcks(kgo.AllISRAcks())},
 		1:  {kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()},

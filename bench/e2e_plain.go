@@ -20,6 +20,7 @@ type plainEndToEnd struct {
 	producers []*plainProducer
 	consumers []*consumeLane
 	next      int
+	security  Security
 }
 
 // plainProducer is the connection to one leader. send is called by one goroutine; another reads answers.
@@ -45,7 +46,7 @@ func newPlainEndToEnd(ctx context.Context, o *EndToEndOptions, top *topology) (e
 	if err != nil {
 		return nil, err
 	}
-	c := &plainEndToEnd{acks: o.Acks, size: o.RecordSize}
+	c := &plainEndToEnd{acks: o.Acks, size: o.RecordSize, security: o.Security}
 	load := &consumeLoad{top: top, stop: make(chan struct{}), o: ConsumeOptions{
 		MaxBytes: 50 << 20, PartitionMax: 1 << 20, MinBytes: 1, MaxWait: fetchWait,
 	}}
@@ -63,7 +64,7 @@ func newPlainEndToEnd(ctx context.Context, o *EndToEndOptions, top *topology) (e
 }
 
 func (c *plainEndToEnd) addProducer(ctx context.Context, share lane, topic string, batch []byte) error {
-	nc, err := dial(ctx, share.addr)
+	nc, err := c.security.dial(ctx, share.addr)
 	if err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func (c *plainEndToEnd) addProducer(ctx context.Context, share lane, topic strin
 }
 
 func (c *plainEndToEnd) addConsumer(ctx context.Context, share lane, load *consumeLoad) error {
-	nc, err := dial(ctx, share.addr)
+	nc, err := c.security.dial(ctx, share.addr)
 	if err != nil {
 		return err
 	}

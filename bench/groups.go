@@ -142,7 +142,7 @@ func newGroupsLoad(ctx context.Context, o GroupsOptions) (*groupsLoad, error) {
 	if l.coords, err = findCoordinators(ctx, o.Target, names); err != nil {
 		return nil, err
 	}
-	l.shared = &sharedConns{n: o.Connections, byAddr: map[string][]*sharedConn{}}
+	l.shared = &sharedConns{n: o.Connections, security: o.Security, byAddr: map[string][]*sharedConn{}}
 	for i, name := range names {
 		if i >= o.Groups {
 			l.commits = append(l.commits, &committer{load: l, group: name})

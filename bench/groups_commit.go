@@ -25,7 +25,7 @@ func (c *committer) run(ctx context.Context) {
 	for offset := int64(0); ctx.Err() == nil; offset++ {
 		var err error
 		if conn == nil {
-			conn, err = dial(ctx, c.load.coords.address(c.group))
+			conn, err = c.load.o.dial(ctx, c.load.coords.address(c.group))
 		}
 		from := time.Now()
 		if err == nil {

@@ -33,7 +33,7 @@ const coordinatorBatch = 1000
 
 // findCoordinators asks for all groups at once, and again while the topic of offsets is being made or loaded.
 func findCoordinators(ctx context.Context, t Target, groups []string) (*coordinators, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(t.Bootstrap...), kgo.ClientID(clientID), kgo.DialTimeout(5*time.Second))
+	client, err := t.client()
 	if err != nil {
 		return nil, err
 	}
@@ -147,9 +147,10 @@ type sharedConn struct {
 
 // sharedConns are up to n connections to each coordinator.
 type sharedConns struct {
-	n      int
-	mu     sync.Mutex
-	byAddr map[string][]*sharedConn
+	n        int
+	security Security
+	mu       sync.Mutex
+	byAddr   map[string][]*sharedConn
 }
 
 // call sends over the connection that the i-th member uses, and connects if there is none.
@@ -166,7 +167,7 @@ func (s *sharedConns) call(ctx context.Context, addr string, i int, req kmsg.Req
 	defer c.mu.Unlock()
 	if c.conn == nil {
 		var err error
-		if c.conn, err = dial(ctx, addr); err != nil {
+		if c.conn, err = s.security.dial(ctx, addr); err != nil {
 			return err
 		}
 	}

@@ -75,7 +75,7 @@ func (m *groupMember) hangUp() {
 func (m *groupMember) call(ctx context.Context, within time.Duration, req kmsg.Request, resp kmsg.Response) error {
 	if m.conn == nil {
 		var err error
-		if m.conn, err = dial(ctx, m.load.coords.address(m.group)); err != nil {
+		if m.conn, err = m.load.o.dial(ctx, m.load.coords.address(m.group)); err != nil {
 			return err
 		}
 	}

@@ -181,7 +181,7 @@ func (l *offsetsLoad) lane(ctx context.Context, addr string, work <-chan []int) 
 		for {
 			err := ctx.Err()
 			if err == nil && c == nil {
-				c, err = dial(ctx, addr)
+				c, err = l.o.dial(ctx, addr)
 			}
 			if err == nil {
 				from := time.Now()

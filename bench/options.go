@@ -15,6 +15,7 @@ type Target struct {
 	ReplicationFactor int16             // of the topic, if it is made; -1 the broker's default
 	Configs           map[string]string // of the topic, if it is made
 	PIDs              []int             // of the brokers, if they run on this machine and their CPU time and memory together are wanted
+	Security
 }
 
 func (t *Target) check() error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Side is one of the two brokers, or clusters, that are compared.
@@ -191,7 +190,7 @@ func (p *pairsRun) consume(ctx context.Context, side string) (*Result, error) {
 		p.filled[side] = fill.Topic
 	}
 	o, s := p.o.Consume, p.side(side)
-	o.Bootstrap, o.PIDs, o.Topic = s.Bootstrap, s.PIDs, p.filled[side]
+	o.Bootstrap, o.PIDs, o.Topic, o.Security = s.Bootstrap, s.PIDs, p.filled[side], p.o.Produce.Security
 	return Consume(ctx, o)
 }
 
@@ -201,7 +200,7 @@ func (p *pairsRun) clean() error {
 	defer cancel()
 	var failed error
 	for _, m := range p.made {
-		if err := DeleteTopic(ctx, p.side(m.side).Bootstrap, m.topic); err != nil {
+		if err := DeleteTopic(ctx, Target{Bootstrap: p.side(m.side).Bootstrap, Topic: m.topic, Security: p.o.Produce.Security}); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("remove topic %s from %s: %w", m.topic, m.side, err))
 		}
 	}
@@ -209,14 +208,14 @@ func (p *pairsRun) clean() error {
 	return failed
 }
 
-// DeleteTopic removes a topic. That it isn't there is no error.
-func DeleteTopic(ctx context.Context, bootstrap []string, topic string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ClientID(clientID), kgo.DialTimeout(5*time.Second))
+// DeleteTopic removes a target's topic. That it isn't there is no error.
+func DeleteTopic(ctx context.Context, t Target) error {
+	client, err := t.client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	_, err = kadm.NewClient(client).DeleteTopic(ctx, topic)
+	_, err = kadm.NewClient(client).DeleteTopic(ctx, t.Topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil
 	}

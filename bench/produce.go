@@ -80,7 +80,7 @@ func (l *produceLoad) requests() int64 {
 func (l *produceLoad) connect(ctx context.Context, batch []byte) error {
 	lanes := l.top.lanes(l.o.Connections, false)
 	for i, share := range lanes {
-		c, err := dial(ctx, share.addr)
+		c, err := l.o.dial(ctx, share.addr)
 		if err != nil {
 			return err
 		}

@@ -23,6 +23,7 @@ type ReadyOptions struct {
 	Batch       int           // partitions in one request; default 250
 	RecordSize  int           // bytes of the value that each partition gets; default 100
 	Timeout     time.Duration // until all have answered; default 1 minute
+	Security    Security
 }
 
 func (o *ReadyOptions) check() error {
@@ -264,7 +265,7 @@ func (l *readyLoad) led(resp *kmsg.MetadataResponse) (map[string][]*readyPartiti
 // dial connects to the first of some addresses that answers.
 func (l *readyLoad) dial(ctx context.Context, addrs []string) (c *conn, err error) {
 	for _, addr := range addrs {
-		if c, err = dial(ctx, addr); err == nil {
+		if c, err = l.o.Security.dial(ctx, addr); err == nil {
 			return c, nil
 		}
 	}

@@ -31,8 +31,7 @@ const settleTimeout = 30 * time.Second
 func prepare(ctx context.Context, t Target) (*topology, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(t.Bootstrap...), kgo.ClientID(clientID), kgo.DialTimeout(5*time.Second),
-		kgo.MetadataMinAge(10*time.Millisecond)) // otherwise kgo would not see the new topic for seconds
+	client, err := t.client(kgo.MetadataMinAge(10 * time.Millisecond)) // otherwise kgo would not see the new topic for seconds
 	if err != nil {
 		return nil, err
 	}

@@ -32,14 +32,20 @@ type conn struct {
 	out, in  []byte          // reused by call
 }
 
-func dial(ctx context.Context, addr string) (*conn, error) {
-	d := net.Dialer{Timeout: 5 * time.Second}
-	nc, err := d.DialContext(ctx, "tcp", addr)
+// dialTimeout limits how long it takes to reach a broker.
+const dialTimeout = 5 * time.Second
+
+func (s Security) dial(ctx context.Context, addr string) (*conn, error) {
+	nc, err := s.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	c := &conn{nc: nc, rd: bufio.NewReaderSize(nc, 32<<10)}
-	if err := c.learnVersions(); err != nil {
+	err = c.learnVersions()
+	if err == nil && s.Login != nil {
+		err = c.logIn(ctx, s.Login, addr)
+	}
+	if err != nil {
 		_ = nc.Close()
 		return nil, fmt.Errorf("broker %s: %w", addr, err)
 	}

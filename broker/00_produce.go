@@ -100,6 +100,9 @@ func handleProduce(s *Server, r *request) {
 	case producers > 1:
 		p.denied = errSeveralProducers
 	}
+	if r.trace != nil {
+		r.trace.noteRecords(req)
+	}
 	n, bytes := 0, 0
 	// If more records follow, one write by the log's writer for all of them is cheaper.
 	inline := len(p.partitions) == 1 && !r.conn.in.hasFrame()
@@ -158,12 +161,17 @@ func (p *produce) layOutResponse() {
 // producer's. So the node asks the controller for all that was decided, at most once for each request, and looks again.
 func (p *produce) findLeader(key sessionKey) (*partition.Partition, error) {
 	part, err := p.s.findPartition(p.image, key)
-	if p.imageIsCurrent || p.s.catchUp == nil || err == nil && part.Leads() {
+	if p.imageIsCurrent || p.s.catchUp == nil || err == nil && leads(part) {
 		return part, err
 	}
 	p.s.catchUp(p.s.ctx)
 	p.image, p.imageIsCurrent = p.s.quorum.Image(), true
 	return p.s.findPartition(p.image, key)
+}
+
+func leads(p *partition.Partition) bool {
+	_, err := p.Epoch()
+	return err == nil
 }
 
 var errSeveralProducers = kafkaproto.ErrInvalidProducerIDMapping.With("Transactional records contained more than one producer ID")
@@ -236,6 +244,9 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	}
 	if inline {
 		req.Here = p.r.conn
+	}
+	if t := p.r.trace; t != nil {
+		req.Times, t.Topic = &t.AppendTimes, part.TopicName()
 	}
 	if p.req.TransactionID != nil {
 		req.TransactionalID, req.GatherQuestions = *p.req.TransactionID, p.gathersQuestions()
@@ -344,7 +355,7 @@ func (p *produce) addBroker(image *controller.Image, id int32) {
 			return
 		}
 	}
-	if l, rack, ok := p.s.endpoint(image, id, p.r.conn.listener); ok {
+	if l, rack, ok := endpoint(topologyFor(p.r.conn, image), id); ok {
 		p.resp.Brokers = append(p.resp.Brokers, kafkaproto.ResponseBroker{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
 	}
 }

@@ -17,7 +17,6 @@ package broker
 // Not done: fetching from followers (KIP-392); PreferredReadReplica is always -1.
 
 import (
-	"encoding/binary"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -142,8 +141,8 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 			if req.Version >= 12 {
 				p.lastEpoch = kafkaproto.LeaderEpoch(from.LastFetchedEpoch)
 			}
-			p.flushedEnd = offsetIn(&from.UnknownTags, kafkaproto.TagFlushedEnd)
-			p.gotCorrupt = offsetIn(&from.UnknownTags, kafkaproto.TagCorruptAt) == p.offset && p.offset >= 0
+			p.flushedEnd = kafkaproto.TaggedOffset(&from.UnknownTags, kafkaproto.TagFlushedEnd)
+			p.gotCorrupt = kafkaproto.TaggedOffset(&from.UnknownTags, kafkaproto.TagCorruptAt) == p.offset && p.offset >= 0
 		}
 	}
 	for i := range req.ForgottenTopics {
@@ -157,18 +156,4 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 func hasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
 	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
 	return has
-}
-
-// offsetIn returns the offset in a tagged field, -1 if the field is missing.
-func offsetIn(tags *kmsg.Tags, wanted uint32) kafkaproto.Offset {
-	o := kafkaproto.NoOffset
-	if tags.Len() == 0 {
-		return o
-	}
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == wanted && len(value) == 8 {
-			o = kafkaproto.Offset(binary.BigEndian.Uint64(value))
-		}
-	})
-	return o
 }

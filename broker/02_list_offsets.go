@@ -10,10 +10,11 @@ package broker
 //     (KIP-734, from 7), -4 the local log start (KIP-405, from 8), -5 the last tiered offset (KIP-1005, from 9), -6 the first offset that is
 //     not tiered (KIP-1023, from 11). In an older version they are UNSUPPORTED_VERSION.
 //   - A partition that is named twice gets one answer, INVALID_REQUEST.
+//   - Nodes ask with the end what groups have not read of a partition (kafkaproto.TagUnreadFrom).
 //   - Version 0 answers with a list of at most max_num_offsets offsets, newest first. In Kafka those are the base offsets of segments, which
 //     StreamBus does not have. Here the list has the offset that later versions answer, and the log start.
-//
-// Not done: tiered storage, so the timeout of version 10, which is for searches there, has no effect.
+//   - A search by time in what only an object store has waits for the store, up to remote.list.offsets.request.timeout.ms. The timeout that version 10
+//     has for that is not used.
 
 import (
 	"errors"
@@ -98,8 +99,40 @@ func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicP
 		out.OldStyleOffsets = oldStyleOffsets(part, p, result.Offset)
 	default:
 		out.Offset, out.Timestamp, out.LeaderEpoch = int64(result.Offset), int64(result.Timestamp), int32(result.LeaderEpoch)
+		if p.UnknownTags.Len() > 0 && p.Timestamp == partition.LatestTimestamp {
+			tellUnread(part, p, &out)
+		}
 	}
 	return out
+}
+
+// mostUnread limits the groups for which one request can ask of a partition what is unread.
+const mostUnread = 10_000
+
+// tellUnread adds what lies between the offsets that the request names and the end.
+func tellUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+	var asked []int64
+	p.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == kafkaproto.TagUnreadFrom {
+			asked = kafkaproto.Int64s(value)
+		}
+	})
+	if len(asked) == 0 || len(asked) > 2*mostUnread {
+		return
+	}
+	answer := make([]byte, 0, 8*len(asked))
+	for ; len(asked) > 1; asked = asked[2:] {
+		unread := partition.Unread{Records: -1, Since: kafkaproto.NoTimestamp}
+		if asked[1] != out.Offset {
+			var err error
+			if unread, err = partition.FindUnread(part, kafkaproto.Offset(asked[0]), kafkaproto.Offset(out.Offset)); err != nil {
+				out.ErrorCode = kafkaproto.Code(err)
+				return
+			}
+		}
+		answer = kafkaproto.AppendInt64s(answer, unread.Records, int64(unread.Since))
+	}
+	out.UnknownTags.Set(kafkaproto.TagUnread, answer)
 }
 
 func (l *offsetListing) find(key sessionKey, p *kmsg.ListOffsetsRequestTopicPartition) (r partition.ListResult, part *partition.Partition, err error) {

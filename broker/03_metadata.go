@@ -14,10 +14,15 @@ package broker
 //   - The controller is any broker that takes admin requests, as with KRaft: each passes them on.
 
 import (
+	"iter"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // firstWithTopicIDs is the first version in which a client may ask by id.
@@ -37,7 +42,7 @@ func handleMetadata(s *Server, r *request) {
 		s.liveness.AwaitFencing(r.ctx)
 	}
 	m := describer{
-		topology: topology{s.quorum.Image(), r.conn.listener}, r: r, version: req.Version,
+		topology: topologyFor(r.conn, s.quorum.Image()), r: r, version: req.Version,
 		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations,
 	}
 	resp := kmsg.NewPtrMetadataResponse()
@@ -48,10 +53,11 @@ func handleMetadata(s *Server, r *request) {
 		resp.AuthorizedOperations = r.operationsOnCluster()
 	}
 	if asksForAll(req) {
+		m.topology = m.forMany()
 		resp.Topics = make([]kmsg.MetadataResponseTopic, 0, m.image.NumTopics())
 		for t := range m.image.Topics() {
 			if r.may(describeTopic, t.Name) {
-				resp.Topics = append(resp.Topics, m.topic(t))
+				resp.Topics = append(resp.Topics, m.topic(t, nil))
 			}
 		}
 	} else {
@@ -134,10 +140,12 @@ func (m describer) asked(req *kmsg.MetadataRequest, failed map[string]error) []k
 		switch t, err := findTopic(m.image, k); {
 		case denied != nil && k.byID:
 			topics = append(topics, m.missing(k.id, nil, denied))
-		case denied != nil:
-			topics = append(topics, m.missing(k.id, &k.name, denied))
+		case denied != nil: // nothing but the error is told
+			out := m.missing(k.id, nil, denied)
+			out.Topic = &k.name
+			topics = append(topics, out)
 		case err == nil:
-			topics = append(topics, m.topic(t))
+			topics = append(topics, m.topic(t, nil))
 		case k.byID:
 			topics = append(topics, m.missing(k.id, nil, err))
 		case req.Topics[i].Topic == nil:
@@ -169,15 +177,34 @@ func (m describer) missing(id kafkaproto.TopicID, name *string, err error) kmsg.
 	return out
 }
 
-func (m describer) topic(t *controller.Topic) kmsg.MetadataResponseTopic {
+// topic describes a topic. Its partitions take the place of those in a slice that is free to be used again.
+func (m describer) topic(t *controller.Topic, free []kmsg.MetadataResponseTopicPartition) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
 	out.AuthorizedOperations = m.operationsOn(t.Name)
-	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
-	for i, p := range t.Partitions {
-		out.Partitions[i] = m.partition(p)
+	out.Partitions = slices.Grow(free[:0], len(t.Partitions))
+	for _, p := range t.Partitions {
+		out.Partitions = append(out.Partitions, m.partition(p))
 	}
 	return out
+}
+
+// Topics returns what Metadata would answer to somebody who has no connection to a server and asks for all topics. What it yields is valid until it
+// yields the next topic, but for names, replicas and in-sync replicas, which belong to the image.
+func Topics(c *config.Config, q Quorum, who security.Client) iter.Seq[*kmsg.MetadataResponseTopic] {
+	image, may := q.Image(), Rights(c, q, who)
+	m := describer{topology: topology{image: image, byID: true}.forMany(), version: (&kmsg.MetadataRequest{}).MaxVersion()}
+	return func(yield func(*kmsg.MetadataResponseTopic) bool) {
+		var topic kmsg.MetadataResponseTopic
+		for t := range image.Topics() {
+			if !may(describeTopic.operation, describeTopic.resource, t.Name) {
+				continue
+			}
+			if topic = m.topic(t, topic.Partitions); !yield(&topic) {
+				return
+			}
+		}
+	}
 }
 
 // operationsOn is what the client may do with a topic, if it asked for that.

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -260,6 +261,11 @@ func TestMetadataTellsWhichReplicasAreOffline(t *testing.T) {
 		t.Errorf("%+v", p[0])
 	}
 	mustBeCode(t, "leader without the listener", p[1].ErrorCode, kafkaproto.ErrListenerNotFound)
+	all := metadataFor(12)
+	all.Topics = nil
+	if of := ask[*kmsg.MetadataResponse](c, all).Topics[0].Partitions; !reflect.DeepEqual(of, p) {
+		t.Errorf("among all topics it has %+v, want %+v", of, p)
+	}
 	p = ask[*kmsg.MetadataResponse](c, metadataFor(5, "spread")).Topics[0].Partitions
 	mustBeCode(t, "leader without the listener, v5", p[1].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
 	if p[1].Leader != -1 {

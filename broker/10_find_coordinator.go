@@ -6,13 +6,11 @@ package broker
 //
 // Behaviour:
 //   - A group's coordinator is the leader of the partition of __consumer_offsets that the hash of the group's id selects. That of a
-//     transactional id is the same in __transaction_state.
+//     transactional id is the same in __transaction_state, and that of a share partition in __share_group_state.
 //   - If that topic does not exist it is created, whatever auto.create.topics.enable says. The request waits for it. Kafka answers with
 //     COORDINATOR_NOT_AVAILABLE instead, and the client has to ask again.
 //   - From version 4 on each key has its own error.
 //   - The key of a share coordinator is "group:topicId:partition". Before version 6 such keys are INVALID_REQUEST.
-//
-// Not done: the coordinators of share partitions. They are COORDINATOR_NOT_AVAILABLE, and their topic is not created.
 
 import (
 	"strconv"
@@ -92,6 +90,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	case transactionCoordinator:
 		name, none.err = kafkaproto.TransactionsTopic, r.authorize(describeTransactionalID, key)
 	case shareCoordinator:
+		name = kafkaproto.ShareGroupsTopic
 		if none.err = r.authorize(clusterAction, theCluster); none.err == nil || req.Version < shareCoordinators {
 			none.err = checkShareKey(req.Version, key)
 		}
@@ -106,9 +105,9 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 		none.err = kafkaproto.ErrCoordinatorNotAvailable
 		return none
 	}
-	t := topology{s.quorum.Image(), r.conn.listener}
+	t := topologyFor(r.conn, s.quorum.Image())
 	leader := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))].Leader
-	if b, ok := t.image.Broker(leader); ok && t.alive(leader) {
+	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) {
 		at, _ := t.address(b)
 		return coordinator{id: leader, at: at}
 	}
@@ -139,7 +138,7 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	return t // an error means here that another request has created it
 }
 
-// checkShareKey returns the error for a request for a share coordinator. There is always one.
+// checkShareKey returns an error for what is no key of a share coordinator.
 func checkShareKey(version int16, key string) error {
 	if version < shareCoordinators {
 		return kafkaproto.ErrInvalidRequest
@@ -154,7 +153,7 @@ func checkShareKey(version int16, key string) error {
 	if n, err := strconv.ParseInt(rest[1], 10, 32); err != nil || n < 0 {
 		return kafkaproto.ErrInvalidRequest
 	}
-	return kafkaproto.ErrCoordinatorNotAvailable
+	return nil
 }
 
 // cutLast splits a key at its last n colons. A group's name may have colons, too.

@@ -106,12 +106,18 @@ func TestFindCoordinatorFailsEachKeyByItself(t *testing.T) {
 	const id = "AAAAAAAAAAAAAAAAAAAAAQ"
 	keys := []string{"g:" + id + ":0", "g", "g:x:0", "g:" + id + ":-1", "g:" + id + ":x", ":" + id + ":0", "with:colon:" + id + ":12"}
 	want := []*kafkaproto.Error{
-		kafkaproto.ErrCoordinatorNotAvailable, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest,
-		kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, kafkaproto.ErrCoordinatorNotAvailable,
+		nil, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest,
+		kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidRequest, nil,
 	}
 	resp := ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, 2, keys...))
 	for i, key := range keys {
 		got := found(t, resp, i)
+		if want[i] == nil {
+			if mustBeCode(t, key, got.ErrorCode, nil); got.Key != key || got.NodeID != 1 {
+				t.Errorf("%s: got %+v", key, got)
+			}
+			continue
+		}
 		mustBeCode(t, key, got.ErrorCode, want[i])
 		if got.Key != key || got.NodeID != -1 || got.Port != -1 || got.Host != "" {
 			t.Errorf("%s: got %+v", key, got)

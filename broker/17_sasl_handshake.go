@@ -6,7 +6,7 @@ package broker
 //
 // Behaviour:
 //   - An unknown mechanism: UNSUPPORTED_SASL_MECHANISM with the list of those that the listener has, and the connection is closed.
-//   - Where clients don't log in, and where one is logged in for good: ILLEGAL_SASL_STATE.
+//   - Where clients don't log in, and where one is logged in for good: ILLEGAL_SASL_STATE. In the middle of a login the connection is closed after it.
 //   - A client whose login ends at some time may log in again, once a second at most (KIP-368).
 //   - The mechanism by which brokers log in to each other is in no list, and is served on every listener.
 

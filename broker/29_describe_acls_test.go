@@ -40,7 +40,7 @@ func TestWithoutAnAuthorizerACLsAreDisabled(t *testing.T) {
 // loggedIn is an authorizer that has clients logged in as the user whose name they send as client id.
 type loggedIn struct{ *aclAuthorizer }
 
-func (l loggedIn) subject(p *peer) *security.Subject {
+func (l loggedIn) subject(p *peer) *subject {
 	if name := textOf(p.clientID); p.principal.Name != name {
 		who := security.User(name)
 		p.principal = &who

@@ -87,7 +87,7 @@ func (s *Server) configsOf(image *controller.Image, asked *kmsg.DescribeConfigsR
 		if _, ok := image.Topic(name); !ok {
 			return nil, kafkaproto.ErrUnknownTopicOrPartition
 		}
-		return s.config.DescribeTopic(image.Config(controller.TopicConfig, name)), nil
+		return s.config.DescribeTopic(image.Config(controller.TopicConfig, name), asked.ConfigNames...), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if name == "" {
 			return s.config.DescribeCluster(), nil

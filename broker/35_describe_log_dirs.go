@@ -10,7 +10,7 @@ package broker
 //     moves into a directory, has its distance from the replica itself.
 //   - A directory that has failed or could not be opened has an error and no topics.
 //   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged
-//     fields.
+//     fields. A third one has the size of a whole directory, for who asks for it.
 //
 // Not done: directories are never cordoned (version 5, KIP-1066), because cordoned.log.dirs has no effect.
 
@@ -28,6 +28,7 @@ import (
 func handleDescribeLogDirs(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	sized := hasTag(&req.UnknownTags, kafkaproto.TagDirSize)
 	for _, d := range s.partitions.Dirs() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
 		dir.Topics = []kmsg.DescribeLogDirsResponseDirTopic{}
@@ -39,6 +40,9 @@ func handleDescribeLogDirs(s *Server, r *request) {
 				dir.UsableBytes, dir.TotalBytes = int64(free), int64(total)
 			}
 			dir.Topics = append(dir.Topics, s.sizes(d, s.quorum.Image(), req.Topics)...)
+			if sized {
+				dir.UnknownTags.Set(kafkaproto.TagDirSize, kafkaproto.AppendInt64s(nil, d.Engine.Stats().Size))
+			}
 		}
 		resp.Dirs = append(resp.Dirs, dir)
 	}

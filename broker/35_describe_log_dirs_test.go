@@ -98,3 +98,22 @@ func TestDescribeLogDirsOfAFailedDirectorySaysSo(t *testing.T) {
 		t.Errorf("%+v", dir)
 	}
 }
+
+func TestDescribeLogDirsTellsTheSizeOfADirectoryAlone(t *testing.T) {
+	b := startBroker(t)
+	b.createTopic("t", 2)
+	c := b.dial()
+	c.mustProduce("t", 0, strings.Repeat("x", 10_000))
+	c.mustProduce("t", 1, strings.Repeat("x", 5_000))
+	sum := kafkaproto.Offset(0)
+	for _, p := range ask[*kmsg.DescribeLogDirsResponse](c, dirsRequest(4)).Dirs[0].Topics[0].Partitions {
+		sum += kafkaproto.Offset(p.Size)
+	}
+	req := dirsRequest(4)
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	req.UnknownTags.Set(kafkaproto.TagDirSize, nil)
+	dir := ask[*kmsg.DescribeLogDirsResponse](c, req).Dirs[0]
+	if size := kafkaproto.TaggedOffset(&dir.UnknownTags, kafkaproto.TagDirSize); size != sum || size < 15_000 || len(dir.Topics) > 0 {
+		t.Errorf("the directory has %d bytes, its replicas %d", size, sum)
+	}
+}

@@ -32,6 +32,7 @@ func handleSASLAuthenticate(_ *Server, r *request) {
 		resp.ErrorMessage = kmsg.StringPtr(c.failLogin(err))
 	} else {
 		resp.SASLAuthBytes, resp.SessionLifetimeMillis = answer, lifetime.Milliseconds()
+		resp.ErrorMessage = kmsg.StringPtr("") // and not null, as in Kafka
 	}
 	r.reply(resp)
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,7 +10,16 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestReassigningToTheSameReplicasIsNoChangeAndAnythingElseIsRefused(t *testing.T) {
+func reassigned(c *client, version int16, topic string, partition int32, replicas []int32, mayChangeFactor bool) kmsg.AlterPartitionAssignmentsResponseTopicPartition {
+	req := at(version, kmsg.NewPtrAlterPartitionAssignmentsRequest())
+	req.AllowReplicationFactorChange = mayChangeFactor
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{
+		{Partition: partition, Replicas: replicas},
+	}}}
+	return ask[*kmsg.AlterPartitionAssignmentsResponse](c, req).Topics[0].Partitions[0]
+}
+
+func TestReassignmentsAreAnsweredByPartition(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)
 	c := b.dial()
@@ -21,20 +31,15 @@ func TestReassigningToTheSameReplicasIsNoChangeAndAnythingElseIsRefused(t *testi
 		text      string
 	}{
 		{"t", 0, []int32{1}, nil, ""},
-		{"t", 0, []int32{2}, kafkaproto.ErrInvalidReplicaAssignment, "can't move partitions between brokers yet"},
-		{"t", 0, []int32{}, kafkaproto.ErrInvalidReplicaAssignment, "can't move"},
+		{"t", 0, []int32{2}, kafkaproto.ErrInvalidReplicaAssignment, "no such broker is registered"},
+		{"t", 0, []int32{}, kafkaproto.ErrInvalidReplicaAssignment, "empty replica list"},
 		{"t", 0, nil, kafkaproto.ErrNoReassignmentInProgress, ""},
 		{"t", 1, []int32{1}, kafkaproto.ErrUnknownTopicOrPartition, "t:1"},
 		{"t", -1, []int32{1}, kafkaproto.ErrUnknownTopicOrPartition, "t:-1"},
 		{"none", 0, []int32{1}, kafkaproto.ErrUnknownTopicOrPartition, "none"},
 	} {
 		for version := range int16(2) {
-			req := at(version, kmsg.NewPtrAlterPartitionAssignmentsRequest())
-			req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: test.topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{
-				{Partition: test.partition, Replicas: test.replicas},
-			}}}
-			resp := ask[*kmsg.AlterPartitionAssignmentsResponse](c, req)
-			p := resp.Topics[0].Partitions[0]
+			p := reassigned(c, version, test.topic, test.partition, test.replicas, true)
 			want := int16(0)
 			if test.want != nil {
 				want = test.want.Num
@@ -46,14 +51,49 @@ func TestReassigningToTheSameReplicasIsNoChangeAndAnythingElseIsRefused(t *testi
 	}
 }
 
-func TestNoPartitionIsEverBeingReassigned(t *testing.T) {
+func TestAMoveIsListedUntilItIsCancelled(t *testing.T) {
 	b := startBroker(t)
-	b.createTopic("t", 1)
+	b.createTopic("t", 2)
+	b.createTopic("still", 1)
+	b.addBroker(2, true) // dead, so that the move goes on
+	c := b.dial()
+	if p := reassigned(c, 1, "t", 1, []int32{2, 1}, false); p.ErrorCode != kafkaproto.ErrInvalidReplicationFactor.Num {
+		t.Errorf("another number of replicas, which the request forbids: %d", p.ErrorCode)
+	}
+	if p := reassigned(c, 1, "t", 1, []int32{2}, false); p.ErrorCode != 0 {
+		t.Fatalf("%d %s", p.ErrorCode, textOf(p.ErrorMessage))
+	}
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	for _, topics := range [][]kmsg.ListPartitionReassignmentsRequestTopic{nil, {{Topic: "t", Partitions: []int32{0}}}, {{Topic: "none", Partitions: []int32{0}}}} {
-		req.Topics = topics
-		if resp := ask[*kmsg.ListPartitionReassignmentsResponse](b.dial(), req); resp.ErrorCode != 0 || resp.ErrorMessage != nil || len(resp.Topics) != 0 {
-			t.Errorf("%+v: %+v", topics, resp)
+	for _, test := range []struct {
+		topics []kmsg.ListPartitionReassignmentsRequestTopic
+		moving bool
+	}{
+		{nil, true},
+		{[]kmsg.ListPartitionReassignmentsRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}, {Topic: "none", Partitions: []int32{0}}}, true},
+		{[]kmsg.ListPartitionReassignmentsRequestTopic{{Topic: "t", Partitions: []int32{0}}, {Topic: "still", Partitions: []int32{0}}}, false},
+		{[]kmsg.ListPartitionReassignmentsRequestTopic{}, false},
+	} {
+		req.Topics = test.topics
+		resp := ask[*kmsg.ListPartitionReassignmentsResponse](c, req)
+		if !test.moving {
+			if len(resp.Topics) != 0 {
+				t.Errorf("%+v: %+v", test.topics, resp)
+			}
+			continue
 		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			t.Fatalf("%+v: %+v", test.topics, resp)
+		}
+		p := resp.Topics[0].Partitions[0]
+		if resp.Topics[0].Topic != "t" || p.Partition != 1 || !slices.Equal(p.Replicas, []int32{2, 1}) || !slices.Equal(p.AddingReplicas, []int32{2}) || !slices.Equal(p.RemovingReplicas, []int32{1}) {
+			t.Errorf("%+v: %+v", test.topics, resp)
+		}
+	}
+	if p := reassigned(c, 0, "t", 1, nil, true); p.ErrorCode != 0 {
+		t.Errorf("cancel: %d %s", p.ErrorCode, textOf(p.ErrorMessage))
+	}
+	req.Topics = nil
+	if resp := ask[*kmsg.ListPartitionReassignmentsResponse](c, req); len(resp.Topics) != 0 {
+		t.Errorf("after it was cancelled: %+v", resp)
 	}
 }

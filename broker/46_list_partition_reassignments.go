@@ -5,13 +5,51 @@ package broker
 // Versions: 0.
 //
 // Behaviour:
-//   - Partitions never move between brokers, so none is being reassigned and the list is always empty. As in Kafka that is also the
-//     answer for topics that do not exist. Moves between the directories of one broker are not listed here but in DescribeLogDirs.
+//   - Partitions that don't move are left out, as are those that don't exist. Null topics mean all.
+//   - A replica that an earlier move was adding, and that a later one takes away again, is only among those that are removed.
+//   - Moves between the directories of one broker are not listed here but in DescribeLogDirs.
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"slices"
 
-func handleListPartitionReassignments(_ *Server, r *request) {
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+)
+
+func handleListPartitionReassignments(s *Server, r *request) {
+	req := r.req.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
+	image := s.quorum.Image()
+	add := func(t *controller.Topic, asked func(int32) bool) {
+		topic := kmsg.NewListPartitionReassignmentsResponseTopic()
+		topic.Topic = t.Name
+		for _, p := range t.Partitions {
+			if p.Moving() && asked(int32(p.ID)) {
+				topic.Partitions = append(topic.Partitions, movingPartition(p))
+			}
+		}
+		if len(topic.Partitions) > 0 {
+			resp.Topics = append(resp.Topics, topic)
+		}
+	}
+	if req.Topics == nil {
+		for t := range image.Topics() {
+			add(t, func(int32) bool { return true })
+		}
+	}
+	for _, asked := range req.Topics {
+		if t, ok := image.Topic(asked.Topic); ok {
+			add(t, func(p int32) bool { return slices.Contains(asked.Partitions, p) })
+		}
+	}
 	r.reply(resp)
+}
+
+func movingPartition(p *controller.Partition) kmsg.ListPartitionReassignmentsResponseTopicPartition {
+	out := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
+	out.Partition, out.Replicas, out.RemovingReplicas = int32(p.ID), p.Replicas, append([]int32{}, p.Removing...)
+	out.AddingReplicas = slices.DeleteFunc(append([]int32{}, p.Adding...), func(id int32) bool { return slices.Contains(p.Removing, id) })
+	return out
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -84,12 +85,17 @@ func millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
+// controllerListener is the name of the listener at which other members reach this one.
+func controllerListener(c *config.Config) string {
+	if names := c.List("controller.listener.names"); len(names) > 0 {
+		return names[0]
+	}
+	return "CONTROLLER"
+}
+
 // quorumNodes lists where the voters can be reached by other members.
 func (s *Server) quorumNodes(voters []controller.QuorumMember) []kmsg.DescribeQuorumResponseNode {
-	name := "CONTROLLER"
-	if names := s.config.List("controller.listener.names"); len(names) > 0 {
-		name = names[0]
-	}
+	name := controllerListener(s.config)
 	out := make([]kmsg.DescribeQuorumResponseNode, 0, len(voters))
 	for _, v := range voters {
 		host, port, err := net.SplitHostPort(v.Address)

@@ -32,7 +32,7 @@ func handleDescribeCluster(s *Server, r *request) {
 			return
 		}
 	}
-	t := topology{s.quorum.Image(), r.conn.listener}
+	t := topologyFor(r.conn, s.quorum.Image())
 	resp.EndpointType = brokerEndpoints
 	resp.ClusterID = s.clusterID()
 	resp.ControllerID = s.controllerID(t)
@@ -56,7 +56,7 @@ func checkEndpointType(kind int8) error {
 	case brokerEndpoints:
 		return nil
 	case controllerEndpoints:
-		return kafkaproto.ErrMismatchedEndpointType.With("this is a listener of a broker; controllers were asked for")
+		return kafkaproto.ErrMismatchedEndpointType.With("this is a listener of a broker; controllers were asked for. Use bootstrap.servers (--bootstrap-server): brokers serve all requests")
 	}
 	return kafkaproto.ErrUnsupportedEndpointType.With("endpoint type %d has no meaning", kind)
 }

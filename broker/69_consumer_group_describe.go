@@ -28,7 +28,7 @@ func handleConsumerGroupDescribe(s *Server, r *request) {
 		out := &resp.Groups[i]
 		out.Default()
 		out.Group = group
-		if err := r.authorize(describeGroup, group); err != nil {
+		if err := r.mayDescribeGroup(group); err != nil {
 			out.ErrorCode = kafkaproto.Code(err)
 			g.done()
 			continue
@@ -50,6 +50,14 @@ func handleConsumerGroupDescribe(s *Server, r *request) {
 		})
 	}
 	g.done()
+}
+
+// mayDescribeGroup refuses a group that the client may not see, and one without a name.
+func (r *request) mayDescribeGroup(group string) error {
+	if err := r.authorize(describeGroup, group); err != nil || group != "" {
+		return err
+	}
+	return kafkaproto.ErrInvalidGroupID
 }
 
 // maySee tells whether the client may see all topics that members have or are to have.

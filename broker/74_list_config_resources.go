@@ -40,7 +40,7 @@ func handleListConfigResources(s *Server, r *request) {
 			return
 		}
 	}
-	t := topology{s.quorum.Image(), r.conn.listener}
+	t := topologyFor(r.conn, s.quorum.Image())
 	for _, kind := range listedTypes {
 		if len(wanted) > 0 && !slices.Contains(wanted, int8(kind)) {
 			continue
@@ -70,7 +70,7 @@ func (t topology) configResources(kind kmsg.ConfigResourceType) iter.Seq[string]
 	}
 	return func(yield func(string) bool) {
 		for b := range t.image.Brokers() {
-			if t.alive(b.ID) && !yield(strconv.Itoa(int(b.ID))) {
+			if t.isAlive(b.ID) && !yield(strconv.Itoa(int(b.ID))) {
 				return
 			}
 		}

@@ -16,7 +16,6 @@ package broker
 
 import (
 	"math"
-	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -92,7 +91,7 @@ func eachResource(rights ...right) rule { return rule{checkedByHandler, rights} 
 // authorizer decides who may do what.
 type authorizer interface {
 	// subject returns what the rules say about a client, when it sends a request. The connection's goroutine calls it.
-	subject(p *peer) *security.Subject
+	subject(p *peer) *subject
 	// allows is called from any goroutine, and for each partition of a produce or fetch request.
 	allows(r *request, need right, resource string) bool
 	// allowsAny tells whether the client has a right on at least one resource, whichever that is.
@@ -115,22 +114,22 @@ func newAuthorizer(c *config.Config, q Quorum) authorizer {
 	return &aclAuthorizer{security.Authorizer{SuperUsers: superUsers, AllowIfNoACL: c.Bool("allow.everyone.if.no.acl.found")}, q}
 }
 
-func (a *aclAuthorizer) subject(p *peer) *security.Subject {
+func (a *aclAuthorizer) subject(p *peer) *subject {
 	rules := a.quorum.Image().Rules()
-	if p.subject == nil || p.subject.Rules() != rules || p.subjectOf != p.principal {
-		p.subject, p.subjectOf = a.Subject(rules, *p.principal), p.principal
+	if p.subject == nil || p.subject.Rules() != rules || p.subject.of != p.principal {
+		p.subject = &subject{Subject: a.Subject(rules, *p.principal), of: p.principal, address: p.address}
 	}
 	return p.subject
 }
 
 func (a *aclAuthorizer) allows(r *request, need right, resource string) bool {
-	return r.subject.Allows(r.conn.address, need.operation, need.resource, resource)
+	return r.subject.allows(need, resource)
 }
 
 func (a *aclAuthorizer) superUser(who security.Principal) bool { return a.SuperUsers[who] }
 
 func (a *aclAuthorizer) allowsAny(r *request, need right) bool {
-	return r.subject.AllowsAny(r.conn.address, need.operation, need.resource)
+	return r.subject.AllowsAny(r.subject.address, need.operation, need.resource)
 }
 
 // authorize returns nil if the request's principal has a right on a resource, else Kafka's error for the type of the resource.
@@ -158,10 +157,20 @@ func (r *request) may(need right, resource string) bool {
 	return need != clusterAction // there are no other rules
 }
 
-// Allows tells whether somebody who has no connection to the server has a right. Without an authorizer everybody has every right.
-func Allows(s *Server, who security.Principal, from netip.Addr, operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool {
-	a, ok := s.authorizer.(*aclAuthorizer)
-	return !ok || a.Subject(s.quorum.Image().Rules(), who).Allows(from, operation, on, name)
+// Rights returns a function that tells whether somebody who has no connection to a server has a right on a resource or, if it has no name, on at
+// least one. Without an authorizer everybody has every right.
+func Rights(c *config.Config, q Quorum, who security.Client) func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool {
+	a, ok := newAuthorizer(c, q).(*aclAuthorizer)
+	if !ok {
+		return func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return true }
+	}
+	s := a.Subject(q.Image().Rules(), who.Principal)
+	return func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool {
+		if name == "" {
+			return s.AllowsAny(who.Address, operation, on)
+		}
+		return s.Allows(who.Address, operation, on, name)
+	}
 }
 
 // errorFor is Kafka's error for who lacks a right.

@@ -37,7 +37,7 @@ type recorder struct {
 	as      *security.Principal // who clients are; nil: anonymous
 }
 
-func (r *recorder) subject(p *peer) *security.Subject {
+func (r *recorder) subject(p *peer) *subject {
 	if p.address != netip.MustParseAddr("127.0.0.1") {
 		panic("a client at " + p.address.String())
 	}
@@ -178,6 +178,8 @@ func guardedRequests(b *testBroker) map[int16][]guarded {
 		full.Resources = append(full.Resources, fullResource(kind, name, nil))
 		change.Resources = append(change.Resources, changeConfig(kind, name, opDelete, "none", nil))
 	}
+	topologyText := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateRequest()
+	topologyText.Group = "streams"
 	deleteGroups, deleteOffsets := at(2, kmsg.NewPtrDeleteGroupsRequest()), kmsg.NewPtrOffsetDeleteRequest()
 	deleteGroups.Groups, deleteOffsets.Group = []string{"other"}, "g"
 	deleteOffsets.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}}}
@@ -254,12 +256,49 @@ func guardedRequests(b *testBroker) map[int16][]guarded {
 		57: {{updateFeatures(2, featureUpdate("kraft.version", 1, 1)), noCluster}},
 		60: {{at(2, kmsg.NewPtrDescribeClusterRequest()), nil}},
 		61: {{producersRequest("t", 0), noTopic}},
+		64: {{&kmsg.UnregisterBrokerRequest{BrokerID: 9}, noCluster}},
 		65: {{describedTransactions, noTransactionalID}},
 		66: {{at(2, kmsg.NewPtrListTransactionsRequest()), nil}},
 		68: {{beatRequest(1, "consumers", "m", 0, "t"), noGroup}},
 		69: {{describeConsumersRequest(1, "consumers"), noGroup}},
 		74: {{at(1, kmsg.NewPtrListConfigResourcesRequest()), noCluster}},
 		75: {{describeRequest(10, "t"), noTopic}, {describeRequest(10), nil}},
+		76: {{&kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "sharers", MemberID: "m", SubscribedTopicNames: []string{"t"}}, noGroup}},
+		77: {{&kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{"sharers"}}, noGroup}},
+		78: {{&kmsg.ShareFetchRequest{Version: 2, GroupID: ptr("sharers"), MemberID: ptr("m"), Topics: []kmsg.ShareFetchRequestTopic{{
+			TopicID: topic.ID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1),
+		}}}, noGroup}},
+		79: {{&kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: ptr("sharers"), MemberID: ptr("m"), ShareSessionEpoch: -1, Topics: []kmsg.ShareAcknowledgeRequestTopic{{
+			TopicID: topic.ID, Partitions: make([]kmsg.ShareAcknowledgeRequestTopicPartition, 1),
+		}}}, noGroup}},
+		80: {{&kmsg.AddRaftVoterRequest{Version: 1, VoterID: 9}, noCluster}},
+		81: {{&kmsg.RemoveRaftVoterRequest{VoterID: 9}, noCluster}},
+		83: {{&kmsg.InitializeShareGroupStateRequest{GroupID: "sharers", Topics: []kmsg.InitializeShareGroupStateRequestTopic{{
+			Partitions: make([]kmsg.InitializeShareGroupStateRequestTopicPartition, 1),
+		}}}, noCluster}},
+		84: {{&kmsg.ReadShareGroupStateRequest{GroupID: "sharers", Topics: []kmsg.ReadShareGroupStateRequestTopic{{
+			Partitions: make([]kmsg.ReadShareGroupStateRequestTopicPartition, 1),
+		}}}, noCluster}},
+		85: {{&kmsg.WriteShareGroupStateRequest{GroupID: "sharers", Topics: []kmsg.WriteShareGroupStateRequestTopic{{
+			Partitions: make([]kmsg.WriteShareGroupStateRequestTopicPartition, 1),
+		}}}, noCluster}},
+		86: {{&kmsg.DeleteShareGroupStateRequest{GroupID: "sharers", Topics: []kmsg.DeleteShareGroupStateRequestTopic{{
+			Partitions: make([]kmsg.DeleteShareGroupStateRequestTopicPartition, 1),
+		}}}, noCluster}},
+		87: {{&kmsg.ReadShareGroupStateSummaryRequest{GroupID: "sharers", Topics: []kmsg.ReadShareGroupStateSummaryRequestTopic{{
+			Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1),
+		}}}, noCluster}},
+		88: {{streamsBeat(1, "streams", "m", 0), noGroup}},
+		89: {{describeStreamsRequest(1, "streams"), noGroup}},
+		90: {{&kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
+			GroupID: "sharers", Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: "t", Partitions: []int32{0}}},
+		}}}, noGroup}},
+		91: {{&kmsg.AlterShareGroupOffsetsRequest{GroupID: "sharers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: "t", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1),
+		}}}, noGroup}},
+		92: {{&kmsg.DeleteShareGroupOffsetsRequest{GroupID: "sharers", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "t"}}}, noGroup}},
+		93: {{topologyText, noGroup}},
+		94: {{&kmsg.UnregisterControllerRequest{ControllerID: 9}, noCluster}},
 	}
 }
 

@@ -26,6 +26,13 @@ type configChange struct {
 	err       error
 }
 
+const tiered = "remote.storage.enable"
+
+// errKeepsTiered has Kafka's words.
+var errKeepsTiered = kafkaproto.ErrInvalidConfig.With("It is invalid to disable remote storage without deleting remote data. " +
+	"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
+	"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")
+
 // errComplete is the error of a change that this broker has made itself, and that must not go to the controller. Clients don't see it.
 var errComplete = errors.New("complete")
 
@@ -127,9 +134,13 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		}
 		return nil
 	case controller.TopicConfig:
-		next, err := c.Resulting(image.Config(c.Kind, c.Name))
+		before := image.Config(c.Kind, c.Name)
+		next, err := c.Resulting(before)
 		if err != nil {
 			return err
+		}
+		if before[tiered] == "true" && next[tiered] != "true" && next["remote.log.delete.on.disable"] != "true" {
+			return errKeepsTiered
 		}
 		return s.checkTogether(pointers(next))
 	case controller.ClientMetricsConfig:

@@ -49,6 +49,7 @@ type conn struct {
 	reason   error
 
 	sessionless atomic.Pointer[fetchSession] // see takeSessionless
+	sharing     atomic.Bool                  // a share session began here
 	active      atomic.Int64                 // unix nanoseconds of the last frame or write: for the sweeper
 	reading     atomic.Int64                 // when the piece of a frame that is being read began, 0 between frames
 	sending     atomic.Int64                 // when the write that is going on made progress last, 0 if none is
@@ -64,11 +65,10 @@ type peer struct {
 	ip       string
 	address  netip.Addr // the same
 
+	known     bool                // it came by ServeKnown
 	principal *security.Principal // of the next request
 	byToken   bool                // it logged in with a delegation token
-	// subject is what the rules say about subjectOf, see authorizer.
-	subject   *security.Subject
-	subjectOf *security.Principal
+	subject   *subject            // see authorizer; nil before the first request
 
 	software, softwareVersion string         // what ApiVersions named
 	clientID                  *string        // of the last request
@@ -105,7 +105,6 @@ func newConn(s *Server, nc net.Conn, listener, ip string) *conn {
 	if sc, ok := nc.(syscall.Conn); ok {
 		c.raw, _ = sc.SyscallConn()
 	}
-	c.secure()
 	return c
 }
 
@@ -365,7 +364,11 @@ func (c *conn) logClose(reason error) {
 	if c.s.events.ConnectionFailed != nil {
 		c.s.events.ConnectionFailed(c.listener, reason)
 	}
-	if _, ok := errors.AsType[strangerError](reason); ok && !c.s.strangers.mayLog(mistakeOf(c.ip, reason), c.s.env.Clock.Now()) {
+	_, stranger := errors.AsType[strangerError](reason)
+	if c.loginUntil.Load() != 0 { // anybody can do that as often as he likes
+		stranger = true
+	}
+	if stranger && !c.s.strangers.mayLog(mistakeOf(c.ip, reason), c.s.env.Clock.Now()) {
 		return
 	}
 	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
@@ -380,6 +383,8 @@ func (c *conn) finish() {
 	}
 	c.close(errPeerClosed)
 	c.s.memory.endOverdraft(c)
+	c.s.strangersMemory.endOverdraft(c)
 	c.s.clientMetrics.disconnected(c.metricsClient)
+	c.s.sharing.disconnected(c)
 	c.s.forget(c)
 }

@@ -16,6 +16,8 @@ import (
 //   - listener.name.NAME.max.connections holds for one listener, also for that between brokers.
 //   - max.connection.creation.rate holds for all listeners together but that between brokers, and once more for each listener, which may
 //     have its own. Connections beyond it wait until they are accepted.
+//   - Connections of the admin API (ServeKnown) are always let in, so that people can look at a broker that is full. The API has limits of
+//     its own.
 
 // errGaveWay is why a client's connection was closed for another broker's.
 var errGaveWay = errors.New("closed for a connection of another broker: there are max.connections")
@@ -29,6 +31,8 @@ func (s *Server) admitLocked(c *conn) (refused string, leaves *conn) {
 	switch {
 	case s.closed || s.draining:
 		return "shutting down", nil
+	case c.known:
+		return "", nil
 	case s.perIP[c.ip] >= s.config.MaxConnectionsFrom(c.ip):
 		return "max.connections.per.ip", nil
 	case s.perListener[c.listener] >= s.listenerLimit(c.listener):
@@ -107,4 +111,12 @@ func (s *Server) leastRecentlyUsed(except string) *conn {
 		}
 	}
 	return oldest
+}
+
+// countedAt is the address at which max.connections.per.ip counts a connection. Those of the admin API are no connections from their user's.
+func (p *peer) countedAt() string {
+	if p.known {
+		return ""
+	}
+	return p.ip
 }

@@ -21,7 +21,8 @@ func (c *conn) dispatch(f *frame) bool {
 			return goOn
 		}
 	}
-	c.s.pace.note(c.s.counters.requests.Add(1), now)
+	number := c.s.counters.requests.Add(1)
+	c.s.pace.note(number, now)
 	header, body, err := kafkaproto.ParseRequestHeaderAfter(f.buf, c.clientID)
 	row := c.s.api(header.Key)
 	served := row != nil && row.minVersion <= header.Version && header.Version <= row.maxVersion
@@ -32,12 +33,15 @@ func (c *conn) dispatch(f *frame) bool {
 		return false
 	}
 	c.clientID = header.ClientID
-	var subject *security.Subject
+	var subject *subject
 	if c.s.authorizer != nil {
 		subject = c.s.authorizer.subject(&c.peer)
 	}
 	r := &request{header: header, headerFor: header.Version, conn: c, principal: c.principal, subject: subject, ctx: c.ctx, received: now, bytesIn: len(f.buf)}
 	r.frame.Store(f)
+	if chosen(c.s.limits.traced, number) {
+		r.trace = &Trace{}
+	}
 	r.api = row
 	if !served {
 		return c.unsupported(r, body)
@@ -85,11 +89,13 @@ func (c *conn) handle(r *request) (ok bool) {
 	}
 	if !c.s.quorum.Image().Quotas().Any(security.RequestPercentage) {
 		r.api.handle(c.s, r)
+		r.handlerReturned()
 		return c.login.failed == nil
 	}
 	began := c.s.env.Clock.Now()
 	r.api.handle(c.s, r)
 	r.useTime(c.s.env.Clock.Now().Sub(began))
+	r.handlerReturned()
 	return c.login.failed == nil
 }
 

@@ -14,6 +14,23 @@ import (
 func errorResponse(req kmsg.Request, err error) kmsg.Response {
 	resp := req.ResponseKind()
 	fillError(reflect.ValueOf(resp).Elem(), reflect.ValueOf(req).Elem(), err)
+	switch r := resp.(type) { // where Kafka's answers have other parts than their requests
+	case *kmsg.DescribeUserSCRAMCredentialsResponse: // as many results as users, without their names
+		r.Results = make([]kmsg.DescribeUserSCRAMCredentialsResponseResult, len(req.(*kmsg.DescribeUserSCRAMCredentialsRequest).Users))
+		for i := range r.Results {
+			r.Results[i].ErrorCode, r.Results[i].ErrorMessage = r.ErrorCode, r.ErrorMessage
+		}
+	case *kmsg.OffsetDeleteResponse:
+		r.Topics = nil
+	case *kmsg.DescribeQuorumResponse:
+		r.Topics = nil
+	case *kmsg.AlterShareGroupOffsetsResponse:
+		r.Topics = nil
+	case *kmsg.DeleteShareGroupOffsetsResponse:
+		r.Topics = nil
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		r.Status, r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = []kmsg.StreamsGroupHeartbeatResponseStatus{}, nil, nil, nil
+	}
 	return resp
 }
 
@@ -45,28 +62,29 @@ func unsupportedResponse(key, version int16, body []byte) (kmsg.Response, int16)
 func fillError(resp, req reflect.Value, err error) bool {
 	found := setError(resp, err)
 	for i := range resp.NumField() {
-		name := resp.Type().Field(i).Name
-		from := req.FieldByName(name)
-		if name == "UnknownTags" || !from.IsValid() {
-			continue
-		}
-		to := resp.Field(i)
-		switch {
-		case to.Kind() != reflect.Slice || from.Kind() != reflect.Slice:
-			switch {
-			case name == "Version":
-			case to.Type() == from.Type():
-				to.Set(from)
-			case to.Type() == reflect.PointerTo(from.Type()): // a name that is null in other answers
-				p := reflect.New(from.Type())
-				p.Elem().Set(from)
-				to.Set(p)
-			}
-		case to.Type().Elem().Kind() == reflect.Struct:
+		to, from := resp.Field(i), req.FieldByName(resp.Type().Field(i).Name)
+		if from.IsValid() && to.Kind() == reflect.Slice && from.Kind() == reflect.Slice && to.Type().Elem().Kind() == reflect.Struct {
 			found = fillElements(to, from, err) || found
 		}
 	}
 	return found
+}
+
+// copyNames copies what an element of a request is called, such as a topic or a partition, to the one that answers it.
+func copyNames(to, from reflect.Value) {
+	for i := range to.NumField() {
+		name := to.Type().Field(i).Name
+		a, b := from.FieldByName(name), to.Field(i)
+		switch {
+		case name == "UnknownTags" || !a.IsValid() || a.Kind() == reflect.Slice:
+		case a.Type() == b.Type():
+			b.Set(a)
+		case b.Type() == reflect.PointerTo(a.Type()): // a name that is null in other answers
+			p := reflect.New(a.Type())
+			p.Elem().Set(a)
+			b.Set(p)
+		}
+	}
 }
 
 func fillElements(to, from reflect.Value, err error) bool {
@@ -76,6 +94,7 @@ func fillElements(to, from reflect.Value, err error) bool {
 		element := to.Index(i)
 		setDefault(element)
 		if from.Index(i).Kind() == reflect.Struct {
+			copyNames(element, from.Index(i))
 			found = fillError(element, from.Index(i), err) || found
 			continue
 		}

@@ -30,11 +30,19 @@ type Events struct {
 
 // RequestEvent is one answered request.
 type RequestEvent struct {
+	Received time.Time
+	ClientID *string // nil if the client has none
+	Remote   string  // the client's address
+	Trace    *Trace  // nil unless the request is traced
+	// FromFollower is set for a Fetch by a broker that replicates.
+	FromFollower bool
+
 	Listener string
 	Key      int16
 	Version  int16
 	BytesIn  int           // the frame without its length
 	BytesOut int           // 0 if there was no answer
+	Local    time.Duration // from the frame's last byte to the end of the handler, or to the answer being ready if that came first
 	Handling time.Duration // from the frame's last byte to the answer being ready
 	Total    time.Duration // to the answer being written
 }

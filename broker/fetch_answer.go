@@ -162,6 +162,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	out := kafkaproto.NewFetchResponsePartition()
 	out.Partition = p.key.partition
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = result.HighWatermark, result.LastStable, result.LogStart
+	out.TieredEnd = result.TieredEnd
 	err := result.Err
 	if err == nil && result.Diverging != nil {
 		out.DivergingEpoch = kafkaproto.EpochEndOffset{Epoch: result.Diverging.Epoch, EndOffset: result.Diverging.End}
@@ -170,7 +171,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	if err == nil && result.Read != nil {
 		n, err = b.addRecords(&out, &result)
 	}
-	if err == nil && b.f.readCommitted {
+	if err == nil && b.f.readCommitted || result.Aborted != nil {
 		out.AbortedTransactions = abortedTransactions(result.Aborted)
 	}
 	if p.part != nil {
@@ -213,8 +214,8 @@ func (f *fetch) lend(read *log.Read) {
 // mustInclude says whether the answer names the partition, and notes what the client knows of it after that.
 func (b *fetchBuilder) mustInclude(p *sessionPartition, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
 	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 ||
-		p.sentHighWatermark != out.HighWatermark || p.sentLogStart != out.LogStartOffset
-	p.sentHighWatermark, p.sentLogStart = out.HighWatermark, out.LogStartOffset
+		p.sentHighWatermark != out.HighWatermark || p.sentLogStart != out.LogStartOffset || p.sentTieredEnd != out.TieredEnd
+	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
 	if err != nil {
 		p.sentHighWatermark = kafkaproto.NoOffset // so that the next answer names the partition, even if it only says that the error is over
 	}
@@ -273,7 +274,7 @@ func (b *fetchBuilder) addLeader(out *kafkaproto.FetchResponsePartition, p *sess
 			return
 		}
 	}
-	if l, rack, ok := b.f.s.endpoint(b.f.session.image, id, b.f.r.conn.listener); ok {
+	if l, rack, ok := endpoint(topologyFor(b.f.r.conn, b.f.session.image), id); ok {
 		b.resp.Brokers = append(b.resp.Brokers, kafkaproto.ResponseBroker{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
 	}
 }

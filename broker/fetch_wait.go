@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -184,10 +185,12 @@ func (f *fetch) authorize(key sessionKey) error {
 	return nil
 }
 
+// failedRead is the result for a partition that was not read. As in Kafka its aborted transactions are none, and not null.
 func failedRead(err error) partition.ReadResult {
 	return partition.ReadResult{
-		Err: err, HighWatermark: kafkaproto.NoOffset, LastStable: kafkaproto.NoOffset, LogStart: kafkaproto.NoOffset,
-		LeaderID: -1, LeaderEpoch: kafkaproto.NoLeaderEpoch,
+		Aborted: []log.AbortedTxn{},
+		Err:     err, HighWatermark: kafkaproto.NoOffset, LastStable: kafkaproto.NoOffset, LogStart: kafkaproto.NoOffset,
+		TieredEnd: kafkaproto.NoOffset, LeaderID: -1, LeaderEpoch: kafkaproto.NoLeaderEpoch,
 	}
 }
 

@@ -29,6 +29,10 @@ import (
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/shard"
+	"github.com/streambus/streambus/shares"
+	"github.com/streambus/streambus/shares/leader"
+	"github.com/streambus/streambus/shares/letters"
+	"github.com/streambus/streambus/shares/persister"
 	"github.com/streambus/streambus/txns"
 	"github.com/streambus/streambus/txns/courier"
 )
@@ -46,6 +50,8 @@ type testBroker struct {
 	manager *partition.Manager
 	groups  *shard.Host
 	txns    *shard.Host
+	shares  *shard.Host
+	state   *persister.Persister
 	quorum  *testQuorum
 	logged  *logBuffer
 	tls     *certs.TLS // nil if the listener has no TLS
@@ -120,14 +126,26 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	b.addr = l.Addr().String()
 	b.quorum = newTestQuorum(t, b.env.Clock, dir.ID(), l.Addr().(*net.TCPAddr).Port)
 	b.quorum.watch(followDynamic(cfg))
+	b.state = &persister.Persister{Clock: b.env.Clock, NodeID: 1, Image: func() *controller.Image { return b.quorum.Image() }, Partitions: b.manager}
 	b.groups = b.newGroups(cfg)
+	b.shares = b.newShares(cfg)
 	b.txns = b.newTransactions(cfg, messenger)
 	b.quorum.watch(b.manager.Apply)
 	b.quorum.watch(b.followGroups(cfg))
 	b.quorum.watch(b.txns.Apply)
+	deliveries := &leader.Leader{Clock: b.env.Clock, State: b.state, Options: func(group string) leader.Options { return leader.OptionsOf(cfg, b.quorum.Image(), group) }}
+	deliveries.Send = (&letters.Sender{
+		Clock: b.env.Clock, NodeID: 1, Config: cfg, Image: func() *controller.Image { return b.quorum.Image() }, Partitions: b.manager,
+		Submit: b.quorum.Submit, Ending: context.Background(), Logger: slog.New(slog.DiscardHandler),
+	}).Send
+	b.quorum.watch(func(next *controller.Image, c controller.Changes) {
+		b.shares.Publish(persister.Metadata(cfg, next))
+		b.shares.Apply(next, c)
+		deliveries.Apply()
+	})
 	b.server = NewServer(Options{
 		Env: b.env, Config: cfg, NodeID: 1, ClusterID: func() string { return b.quorum.Image().ClusterID() },
-		Quorum: b.quorum, Partitions: b.manager, Groups: b.groups, Transactions: b.txns, Courier: messenger, Events: set.events, authorizer: set.authorizer, NodeLogin: set.nodeLogin,
+		Quorum: b.quorum, Partitions: b.manager, Groups: b.groups, Transactions: b.txns, Courier: messenger, ShareState: b.state, Deliveries: deliveries, Events: set.events, authorizer: set.authorizer, NodeLogin: set.nodeLogin,
 		Logger: slog.New(slog.NewTextHandler(b.logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	go b.server.Serve(l, "PLAINTEXT")
@@ -135,6 +153,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 		b.server.Close()
 		b.txns.Close()
 		b.groups.Close()
+		b.shares.Close()
 		b.manager.Close()
 		_ = b.engine.Close()
 		_ = dir.Close()
@@ -149,8 +168,20 @@ func (b *testBroker) newGroups(cfg *config.Config) *shard.Host {
 		New: func(int32, kafkaproto.LeaderEpoch) shard.Machine {
 			return groups.New(cluster.Options(cfg, b.quorum.Image()))
 		},
-		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes,
+		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: b.state,
 	})
+}
+
+// newShares makes the share coordinators, wired as a node does it.
+func (b *testBroker) newShares(cfg *config.Config) *shard.Host {
+	b.state.Shares = shard.NewHost(shard.Options{
+		Env: b.env, NodeID: 1, Topic: kafkaproto.ShareGroupsTopic, Partitions: b.manager, Courier: b.state,
+		New: func(p int32, _ kafkaproto.LeaderEpoch) shard.Machine {
+			return shares.New(p, persister.Metadata(cfg, b.quorum.Image()))
+		},
+		Timer: func(key string) any { return shares.TimerFired{Key: key} }, Writes: shares.Writes,
+	})
+	return b.state.Shares.(*shard.Host)
 }
 
 // newCourier makes a courier that newTransactions completes.
@@ -299,7 +330,8 @@ func (q *testQuorum) Submit(_ context.Context, c controller.Command) (any, error
 		c = r.Randomize(env.System().Rand.Read)
 	}
 	result := q.machine.Step(q.clock.Now(), controller.Input{Ticket: 1, Command: c})
-	image, changes, err := q.machine.Image().Replay(result.Records)
+	before := q.machine.Image()
+	image, changes, err := before.ApplyBatch(before.LastIndex()+1, 1, before.Batch(1, result.Records).Encode(nil))
 	if err != nil {
 		return nil, err
 	}

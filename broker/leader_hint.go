@@ -27,15 +27,11 @@ func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, ep
 }
 
 // endpoint returns a broker's address on the client's listener, and its rack.
-func (s *Server) endpoint(image *controller.Image, id int32, listener string) (controller.Listener, *string, bool) {
-	b, ok := image.Broker(id)
+func endpoint(t topology, id int32) (controller.Listener, *string, bool) {
+	b, ok := t.image.Broker(id)
 	if !ok {
 		return controller.Listener{}, nil, false
 	}
-	for _, l := range b.Listeners {
-		if l.Name == listener {
-			return l, b.Rack, true
-		}
-	}
-	return controller.Listener{}, nil, false
+	l, ok := t.address(b)
+	return l, b.Rack, ok
 }

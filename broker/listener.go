@@ -65,31 +65,37 @@ func (s *Server) pause(d time.Duration) bool {
 
 // accept starts to serve a connection, unless a limit of connections forbids it.
 func (s *Server) accept(nc net.Conn, listenerName string) {
-	ip := peerIP(nc)
-	c := newConn(s, nc, listenerName, ip)
+	c := newConn(s, nc, listenerName, peerIP(nc))
+	c.secure()
+	startConn(c)
+}
+
+// startConn is accept for a connection that nobody serves yet.
+func startConn(c *conn) {
+	s := c.s
 	s.mu.Lock()
 	refused, replaced := s.admitLocked(c)
 	if refused == "" {
 		s.conns[c] = struct{}{}
-		s.perIP[ip]++
-		s.perListener[listenerName]++
+		s.perIP[c.countedAt()]++
+		s.perListener[c.listener]++
 		s.running.Add(1)
 	}
 	s.mu.Unlock()
 	if refused != "" {
-		s.log.Warn("connection refused", "peer", c.remote, "listener", listenerName, "reason", refused)
+		s.log.Warn("connection refused", "peer", c.remote, "listener", c.listener, "reason", refused)
 		if s.events.ConnectionRefused != nil {
-			s.events.ConnectionRefused(listenerName, refused)
+			s.events.ConnectionRefused(c.listener, refused)
 		}
 		c.cancel()
-		nc.Close()
+		c.nc.Close()
 		return
 	}
 	if replaced != nil {
 		replaced.close(errGaveWay)
 	}
 	if s.events.ConnectionOpened != nil {
-		s.events.ConnectionOpened(listenerName)
+		s.events.ConnectionOpened(c.listener)
 	}
 	go c.serve()
 }
@@ -99,8 +105,10 @@ func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.perListener[c.listener]--
-	if s.perIP[c.ip]--; s.perIP[c.ip] <= 0 {
-		delete(s.perIP, c.ip)
+	if at := c.countedAt(); s.perIP[at] == 1 {
+		delete(s.perIP, at)
+	} else {
+		s.perIP[at]--
 	}
 	if s.draining && len(s.conns) == 0 {
 		select {

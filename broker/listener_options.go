@@ -39,6 +39,7 @@ type entrances struct {
 	audit           *audit.Log
 	checkListeners  func(next *config.Config) error
 	strangers       strangers
+	strangersMemory memory // of long requests before a login: they must not hold up clients that have logged in
 }
 
 // nameOf returns the user whom a certificate names.

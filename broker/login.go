@@ -75,7 +75,7 @@ func (c *conn) passGate(f *frame) (pass, goOn bool) {
 		key = int16(binary.BigEndian.Uint16(f.buf))
 	}
 	switch {
-	case key == keySASLHandshake, key == keySASLAuthenticate && c.login.running != nil, c.login.needed && (key == keySASLAuthenticate || key == keyAPIVersions):
+	case key == keySASLHandshake, key == keySASLAuthenticate && c.login.running != nil, c.login.needed && key == keyAPIVersions:
 		return true, true
 	}
 	f.release()
@@ -91,6 +91,8 @@ func (c *conn) passGate(f *frame) (pass, goOn bool) {
 	return false, false
 }
 
+var errTwoLogins = errors.New("the client has begun a login in the middle of another one")
+
 var errSessionOver = errors.New("the login has ended, and the client did not log in again")
 
 // beginLogin chooses a mechanism.
@@ -104,6 +106,10 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 	case i >= 0:
 		m = &offered[i]
 	case len(offered) == 0:
+		return kafkaproto.ErrIllegalSaslState
+	}
+	if c.login.running != nil {
+		c.login.failed = strangerError{errTwoLogins}
 		return kafkaproto.ErrIllegalSaslState
 	}
 	if c.login.mechanism != nil {

@@ -63,7 +63,7 @@ func (c *client) logIn(user string) int64 {
 		c.t.Fatalf("%+v", resp)
 	}
 	resp := c.authenticate("\x00" + user + "\x00" + user)
-	if resp.ErrorCode != 0 || resp.ErrorMessage != nil || resp.SASLAuthBytes == nil {
+	if resp.ErrorCode != 0 || resp.ErrorMessage == nil || *resp.ErrorMessage != "" || resp.SASLAuthBytes == nil {
 		c.t.Fatalf("%+v", resp)
 	}
 	return resp.SessionLifetimeMillis
@@ -247,13 +247,35 @@ func TestALoginIsRenewedByTheSameMechanismAndUser(t *testing.T) {
 	c = b.dial()
 	c.logIn("alice")
 	c.shake(1, "PLAIN")
-	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 34 {
-		t.Errorf("twice in a second: %+v", resp)
-	}
 	if resp := c.authenticate("\x00bob\x00bob"); resp.ErrorCode != 58 || *resp.ErrorMessage != "Cannot change principals during re-authentication from User.alice: User.bob" {
 		t.Errorf("%+v", resp)
 	}
 	c.mustBeClosed()
+}
+
+func TestALoginInTheMiddleOfAnotherOneIsRefused(t *testing.T) {
+	b := startServer(t, nil, withLogin(plainLogin(time.Minute)))
+	c := b.dial()
+	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
+		t.Errorf("%+v", resp)
+	}
+	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 34 {
+		t.Errorf("%+v", resp)
+	}
+	c.mustBeClosed()
+	c = b.dial()
+	req := kmsg.NewPtrSASLAuthenticateRequest()
+	req.SASLAuthBytes = []byte("\x00alice\x00alice")
+	c.send(req) // without a SaslHandshake before
+	c.mustBeClosed()
+	c = b.dial()
+	c.logIn("alice")
+	c.shake(1, "PLAIN")
+	c.authenticate("\x00alice\x00alice")
+	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 34 {
+		t.Errorf("twice in a second: %+v", resp)
+	}
+	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 }
 
 func TestBrokersLogInOnEveryListener(t *testing.T) {

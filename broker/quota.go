@@ -204,7 +204,17 @@ func (c *conn) mute(d time.Duration) {
 }
 
 // awaitUnmuted blocks the reader while the connection is muted. It writes the answers that are ready before.
+//
+// For a while after that, the client's requests are taken one by one, as Kafka always does. Each then has its own wait; of several that are under way
+// only the longest one would count.
 func (c *conn) awaitUnmuted() {
+	until := c.mutedUntil.Load()
+	if until == 0 {
+		return
+	}
+	if c.s.env.Clock.Now().UnixNano()-until < int64(c.s.quotas.size) {
+		c.awaitWriter()
+	}
 	left := time.Duration(c.mutedUntil.Load() - c.s.env.Clock.Now().UnixNano())
 	if left <= 0 {
 		return

@@ -42,6 +42,31 @@ func TestAProducerAboveItsQuotaIsAnsweredAndThenHeldBack(t *testing.T) {
 	}
 }
 
+func TestEachRequestOfAProducerAboveItsQuotaHasItsOwnWait(t *testing.T) {
+	b := startBroker(t)
+	b.createTopic("t", 1)
+	b.setQuota(security.ProducerByteRate, 10_000) // 100,000 at once
+	c := b.dial()
+	first := ask[*kmsg.ProduceResponse](c, produceRequest("t", 0, batchOf(strings.Repeat("x", 100_500))))
+	if first.ThrottleMillis == 0 {
+		t.Fatalf("%+v", first)
+	}
+	began := time.Now()
+	next := produceRequest("t", 0, batchOf(strings.Repeat("x", 800)))
+	var sent []int32
+	for range 5 {
+		sent = append(sent, c.send(next))
+	}
+	var waits time.Duration
+	for _, id := range sent[:4] {
+		waits += time.Duration(c.receive(id, next).(*kmsg.ProduceResponse).ThrottleMillis) * time.Millisecond
+	}
+	c.receive(sent[4], next)
+	if took := time.Since(began); took < waits*9/10 {
+		t.Errorf("the fifth request was answered after %v, and those before had waits of %v together", took, waits)
+	}
+}
+
 func TestAConsumerAboveItsQuotaGetsNothingForAWhile(t *testing.T) {
 	b := startBroker(t)
 	b.createTopic("t", 1)

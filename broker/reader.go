@@ -25,6 +25,9 @@ const (
 	readBufferBytes = 8 << 10
 	// frameStep is the memory that the first frame of a connection gets at once, however large it says it is.
 	frameStep = 128 << 10
+	// strangerStep is the same before the client has logged in, since anybody can begin requests and say no more. So much is not counted:
+	// whoever has a short login need not wait for others.
+	strangerStep = 4 << 10
 )
 
 func (fr *frameReader) init(c *conn) {
@@ -116,12 +119,16 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	c := fr.c
 	m := &c.s.memory
 	step := min(size, max(frameStep, fr.largest))
+	counted := int64(step)
+	if c.loginUntil.Load() != 0 {
+		m, step, counted = &c.s.strangersMemory, min(size, strangerStep), 0
+	}
 	f := &frame{memory: m}
 	f.refs.Store(1)
-	if !m.acquire(c, int64(step), false) {
+	if counted > 0 && !m.acquire(c, counted, false) {
 		return nil, errServerClosed
 	}
-	f.buf, f.acquired = getBuffer(step), int64(step)
+	f.buf, f.acquired = getBuffer(step), counted
 	read := 0
 	for {
 		if read < len(f.buf) && fr.w-fr.r < len(f.buf)-read {

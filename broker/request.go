@@ -19,17 +19,19 @@ type request struct {
 	req       kmsg.Request
 	conn      *conn
 	principal *security.Principal
-	subject   *security.Subject // see authorizer; nil without one
-	ctx       context.Context   // ends when the connection does
+	subject   *subject        // see authorizer; nil without one
+	ctx       context.Context // ends when the connection does
 	received  time.Time
 	frame     atomic.Pointer[frame] // nil once releaseFrame was called
 	bytesIn   int
+	trace     *Trace        // nil unless the request is traced
 	delay     time.Duration // for which a quota makes the client wait, see quota.go
 
 	// All below belongs to conn.mu until done is set, and to the writer after that.
 	next       *request
 	done       bool
 	answered   time.Time
+	returned   time.Time // when the handler returned, if the answer was not ready; else zero
 	resp       appender
 	chunks     []kafkaproto.Chunk
 	size       int    // bytes of chunks
@@ -79,6 +81,30 @@ func (r *request) replyChunksInline(chunks []kafkaproto.Chunk, size int, release
 	if r.conn.completed(r) {
 		r.conn.write()
 	}
+}
+
+// handlerReturned notes the time if the request waits for something.
+func (r *request) handlerReturned() {
+	c := r.conn
+	c.mu.Lock()
+	if !r.done {
+		r.returned = c.s.env.Clock.Now()
+	}
+	c.mu.Unlock()
+}
+
+// local is how long the request took until its handler returned, or until it was answered.
+func (r *request) local() time.Duration {
+	if r.returned.IsZero() {
+		return r.answered.Sub(r.received)
+	}
+	return r.returned.Sub(r.received)
+}
+
+// fromFollower says whether the request is a follower's fetch.
+func (r *request) fromFollower() bool {
+	req, ok := r.req.(*kmsg.FetchRequest)
+	return ok && replicaID(req) >= 0
 }
 
 // noReply ends a request that gets no answer (Produce with acks=0).

@@ -162,8 +162,9 @@ func (c *conn) sent(batch *request) {
 		bytes += r.sent
 		if event := c.s.events.Request; event != nil {
 			event(RequestEvent{
+				Received: r.received, ClientID: r.header.ClientID, Remote: c.remote, Trace: r.trace, FromFollower: r.fromFollower(),
 				Listener: c.listener, Key: r.api.key, Version: r.header.Version, BytesIn: r.bytesIn, BytesOut: r.sent,
-				Handling: r.answered.Sub(r.received), Total: now.Sub(r.received),
+				Local: r.local(), Handling: r.answered.Sub(r.received), Total: now.Sub(r.received),
 			})
 		}
 	}
@@ -322,8 +323,14 @@ func (w *responseWriter) buffer(b []byte) error {
 	return nil
 }
 
-// bufferSpan reads a piece of a file into the buffer.
+// bufferSpan reads a piece of a file into the buffer. A large one that is in memory is written from there.
 func (w *responseWriter) bufferSpan(span env.Span) error {
+	if m, ok := span.File.(*env.Memory); ok && span.Len >= writeBatchBytes {
+		if err := w.flush(); err != nil {
+			return err
+		}
+		return w.write(m.Bytes(span.Pos, span.Len))
+	}
 	for span.Len > 0 {
 		n := min(span.Len, maxBufferBytes)
 		if err := w.makeRoom(n); err != nil {

@@ -20,6 +20,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/shares/leader"
+	"github.com/streambus/streambus/shares/persister"
 	"github.com/streambus/streambus/txns/courier"
 )
 
@@ -68,8 +70,11 @@ type Options struct {
 	// Transactions are the coordinators of transactions, and Courier is what they and partitions ask each other.
 	Transactions Coordinators
 	Courier      *courier.Courier
-	Events       Events
-	Logger       *slog.Logger
+	// ShareState asks the coordinators of what share groups have done, and Deliveries give them the records of partitions that this node leads.
+	ShareState *persister.Persister
+	Deliveries *leader.Leader
+	Events     Events
+	Logger     *slog.Logger
 	// Liveness is asked before the metadata is told. nil: there are no other brokers.
 	Liveness Liveness
 	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
@@ -112,8 +117,10 @@ type Server struct {
 	table         [maxAPIKey + 1]*api
 	memory        memory
 	sessions      sessionCache
+	sharing       sharing
 	producerIDs   producerIDs
 	clientMetrics clientMetrics
+	creations     internalCreations
 	tasks         tasks
 	pace          pace
 	counters      counters
@@ -149,11 +156,15 @@ type limits struct {
 	fetchBytes     int           // fetch.max.bytes
 	fetchSessions  int           // max.incremental.fetch.session.cache.slots
 	telemetryBytes int           // telemetry.max.bytes
+	traced         uint64        // trace.sample.ratio, as chosen needs it
 }
 
 // defaultHeldBytes bounds the memory of requests being read or handled where queued.max.request.bytes says "unlimited",
 // as Kafka's default does: nothing here is without a limit.
 const defaultHeldBytes = 256 << 20
+
+// strangersBytes is the same for requests before a login.
+const strangersBytes = 32 << 20
 
 func readLimits(c *config.Config) limits {
 	l := limits{
@@ -163,6 +174,7 @@ func readLimits(c *config.Config) limits {
 		fetchBytes:     int(c.Int64("fetch.max.bytes")),
 		fetchSessions:  int(c.Int64("max.incremental.fetch.session.cache.slots")),
 		telemetryBytes: c.Int("telemetry.max.bytes"),
+		traced:         tracedShare(c.Float("trace.sample.ratio")),
 	}
 	if l.heldBytes <= 0 {
 		l.heldBytes = defaultHeldBytes
@@ -188,6 +200,7 @@ func NewServer(o Options) *Server {
 			emptied:     make(chan struct{}),
 		},
 	}
+	s.sharing = sharing{Server: s, state: o.ShareState, deliveries: o.Deliveries}
 	if s.authorizer == nil {
 		s.authorizer = newAuthorizer(o.Config, o.Quorum)
 	}
@@ -195,7 +208,7 @@ func NewServer(o Options) *Server {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.memory.limit = s.limits.heldBytes
+	s.memory.limit, s.strangersMemory.limit = s.limits.heldBytes, strangersBytes
 	s.sessions.init(s.limits.fetchSessions, s.env.Rand)
 	for i := range apis {
 		s.table[apis[i].key] = &apis[i]
@@ -288,12 +301,13 @@ var errServerClosed = errors.New("the broker is shutting down")
 
 // Stats is a snapshot of what the server holds, for metrics and tests.
 type Stats struct {
-	Connections   int
-	HeldBytes     int64 // request frames being read or handled
-	FetchSessions int
-	Requests      int64
-	BytesIn       int64
-	BytesOut      int64
+	Connections     int
+	HeldBytes       int64 // request frames being read or handled
+	FetchSessions   int
+	EvictedSessions uint64 // since the start
+	Requests        int64
+	BytesIn         int64
+	BytesOut        int64
 }
 
 // Stats counts what is held right now.
@@ -302,7 +316,7 @@ func (s *Server) Stats() Stats {
 	n := len(s.conns)
 	s.mu.Unlock()
 	return Stats{
-		Connections: n, HeldBytes: s.memory.used.Load(), FetchSessions: s.sessions.size(),
+		Connections: n, HeldBytes: s.memory.used.Load(), FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),
 	}
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -40,6 +41,7 @@ type sessionPartition struct {
 	// What the last answer said. -1 if there was none or it was an error: the next answer then names the partition again.
 	sentHighWatermark kafkaproto.Offset
 	sentLogStart      kafkaproto.Offset
+	sentTieredEnd     kafkaproto.Offset
 
 	part           *partition.Partition // as of session.image, nil if it must be looked up
 	cursor         log.Cursor
@@ -51,7 +53,7 @@ type sessionPartition struct {
 // forgetSent makes the next answer name the partition again. A follower may ask for another offset of a partition before the answer to its
 // last request has come. It then ignores what that answer says of the partition, so the broker must say it again.
 func (p *sessionPartition) forgetSent() {
-	p.sentHighWatermark, p.sentLogStart = kafkaproto.NoOffset, kafkaproto.NoOffset
+	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = kafkaproto.NoOffset, kafkaproto.NoOffset, kafkaproto.NoOffset
 }
 
 // fetchSession is a list of partitions in the order in which they are read. Partitions with records in an answer move to the end of the
@@ -92,7 +94,8 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	if p := f.partitions[key]; p != nil {
 		return p
 	}
-	p := &sessionPartition{key: key, sentHighWatermark: kafkaproto.NoOffset, sentLogStart: kafkaproto.NoOffset}
+	p := &sessionPartition{key: key}
+	p.forgetSent()
 	f.partitions[key] = p
 	f.link(p)
 	return p
@@ -171,6 +174,7 @@ type sessionCache struct {
 	max  int
 	rand env.Rand
 
+	evicted  atomic.Uint64
 	mu       sync.Mutex
 	sessions map[int32]*fetchSession
 }
@@ -266,6 +270,7 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 	default:
 		return false
 	}
+	c.evicted.Add(1)
 	return true
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/certs"
 )
 
 // loginTime is how long a client may take for its TLS handshake and its login together.
@@ -48,7 +49,7 @@ func (c *conn) handshake() bool {
 	if c.tls == nil {
 		return true
 	}
-	if err := c.tls.Handshake(); err != nil {
+	if err := certs.Handshake(c.tls); err != nil {
 		c.readEnded(handshakeError(err))
 		return false
 	}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/streambus/streambus/controller"
 )
 
@@ -8,33 +10,58 @@ import (
 type topology struct {
 	image    *controller.Image
 	listener string
+	byID     bool // the client came by ServeKnown
+	// alive has what isAlive says of each broker, for who describes many partitions. nil: it looks into the image.
+	alive map[int32]bool
+}
+
+func topologyFor(c *conn, image *controller.Image) topology {
+	return topology{image: image, listener: c.listener, byID: c.known}
 }
 
 // address returns a broker's address on the client's listener, false if the broker doesn't have that listener.
 func (t topology) address(b *controller.Broker) (controller.Listener, bool) {
-	for _, l := range b.Listeners {
-		if l.Name == t.listener {
-			return l, true
-		}
+	if t.byID {
+		return addressOfNode(b.ID), true
 	}
-	return controller.Listener{}, false
+	i := t.indexOfListener(b)
+	if i < 0 {
+		return controller.Listener{}, false
+	}
+	return b.Listeners[i], true
 }
 
-// alive says whether a broker is unfenced and has the client's listener.
-func (t topology) alive(id int32) bool {
-	b, ok := t.image.Broker(id)
-	if !ok || b.Fenced {
-		return false
+// reachable says whether a broker has the client's listener.
+func (t topology) reachable(b *controller.Broker) bool { return t.byID || t.indexOfListener(b) >= 0 }
+
+func (t topology) indexOfListener(b *controller.Broker) int {
+	return slices.IndexFunc(b.Listeners, func(l controller.Listener) bool { return l.Name == t.listener })
+}
+
+// forMany is the same topology for who describes many partitions.
+func (t topology) forMany() topology {
+	alive := map[int32]bool{}
+	for b := range t.image.Brokers() {
+		alive[b.ID] = t.isAlive(b.ID)
 	}
-	_, ok = t.address(b)
-	return ok
+	t.alive = alive
+	return t
+}
+
+// isAlive says whether a broker is unfenced and has the client's listener.
+func (t topology) isAlive(id int32) bool {
+	if t.alive != nil {
+		return t.alive[id]
+	}
+	b, ok := t.image.Broker(id)
+	return ok && !b.Fenced && t.reachable(b)
 }
 
 // offline returns the replicas that the client can't reach.
 func (t topology) offline(replicas []int32) []int32 {
 	var out []int32
 	for _, id := range replicas {
-		if !t.alive(id) {
+		if !t.isAlive(id) {
 			out = append(out, id)
 		}
 	}
@@ -45,7 +72,7 @@ func (t topology) offline(replicas []int32) []int32 {
 func (t topology) online(replicas []int32) []int32 {
 	out := make([]int32, 0, len(replicas))
 	for _, id := range replicas {
-		if t.alive(id) {
+		if t.isAlive(id) {
 			out = append(out, id)
 		}
 	}
@@ -55,11 +82,14 @@ func (t topology) online(replicas []int32) []int32 {
 // leader returns a partition's leader, -1 if the client can't reach it. noListener says that the leader is registered but lacks the
 // client's listener. Clients get another error then, because that is a mistake in the configuration.
 func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
+	if t.alive[p.Leader] {
+		return p.Leader, false
+	}
 	b, ok := t.image.Broker(p.Leader)
 	if !ok {
 		return controller.NoLeader, false
 	}
-	if _, ok := t.address(b); !ok {
+	if !t.reachable(b) {
 		return controller.NoLeader, true
 	}
 	return p.Leader, false
@@ -76,7 +106,7 @@ func (s *Server) controllerID(t topology) int32 {
 	}
 	found := int32(-1)
 	for b := range t.image.Brokers() {
-		if t.stays(b.ID) || found < 0 && t.alive(b.ID) {
+		if t.stays(b.ID) || found < 0 && t.isAlive(b.ID) {
 			found = b.ID
 		}
 	}
@@ -86,5 +116,5 @@ func (s *Server) controllerID(t topology) int32 {
 // stays says whether the client can reach a broker that is not shutting down.
 func (t topology) stays(id int32) bool {
 	b, ok := t.image.Broker(id)
-	return ok && !b.ShuttingDown && t.alive(id)
+	return ok && !b.ShuttingDown && t.isAlive(id)
 }

@@ -20,11 +20,11 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	existing, err := findACLs(ctx, client, wanted)
@@ -95,11 +95,11 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	if len(selection) == 1 && selection[0] == (ACL{}) {
 		return nil, usagef("say which ACLs to remove: of a resource, a principal, a host or an operation")
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	found, err := func() (ACLList, error) {
 		ctx, cancel := context.WithTimeout(ctx, t.timeout())
 		defer cancel()

@@ -15,11 +15,11 @@ func ListACLs(ctx context.Context, t Target, s ACLSelection) (ACLList, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	return findACLs(ctx, client, selection)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,13 @@ type Target struct {
 	SASL      SASL
 
 	TLSForHost TLSForHost // takes the place of TLS if it is not nil
+
+	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. What produces or
+	// consumes makes clients of its own, with the options of this one.
+	Client *kgo.Client
+	// Topics, if it is not nil, returns all topics without a request, or nil if it doesn't know them. A cluster may have so many that their
+	// metadata would take most of the time of a call.
+	Topics func(context.Context) Topics
 }
 
 // Connect makes a client for requests that this package has no function for. The caller closes it. See connect.
@@ -48,6 +56,9 @@ const (
 
 // connect makes a client and checks that one broker answers. Without this check kgo would retry a wrong address for a long time.
 func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	if t.Client != nil {
+		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts)...)
+	}
 	seeds, err := t.Addresses()
 	if err != nil {
 		return nil, err
@@ -81,7 +92,19 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	return client, nil
 }
 
-// admin is connect for administrative requests.
+// open returns a client for requests, and what is to be called when they are answered.
+func (t Target) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, func(), error) {
+	if t.Client != nil {
+		return t.Client, func() {}, nil
+	}
+	client, err := t.connect(ctx, opts...)
+	if err != nil {
+		return nil, nil, err
+	}
+	return client, client.Close, nil
+}
+
+// admin is open for kadm's requests.
 func (t Target) admin(ctx context.Context) (*kadm.Client, func(), error) {
 	admin, _, done, err := t.adminClient(ctx)
 	return admin, done, err
@@ -89,13 +112,13 @@ func (t Target) admin(ctx context.Context) (*kadm.Client, func(), error) {
 
 // adminClient also returns the kgo client, for requests that kadm does not support completely.
 func (t Target) adminClient(ctx context.Context) (*kadm.Client, *kgo.Client, func(), error) {
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(t.timeout().Milliseconds()))
-	return admin, client, client.Close, nil
+	return admin, client, done, nil
 }
 
 // Addresses are the bootstrap addresses, each with its port. The error, if there is none, is a UsageError.
@@ -117,3 +140,27 @@ func (t Target) Addresses() ([]string, error) {
 	}
 	return seeds, nil
 }
+
+// SharedOptions are what the Client of a Target needs beside a way to find brokers. It serves many requests at a time.
+func SharedOptions(timeout time.Duration) []kgo.Opt {
+	// The defaults of producers are valid. Topics are made for producers alone, see createForProducer, and not when somebody asks for them.
+	producing, _ := producerOptions(NewProduceOptions(""))
+	return append(producing,
+		// Without kgo's delivery timeout, which counts from the record's timestamp: see deadlines.
+		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
+		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout),
+		kgo.FetchMaxBytes(sharedFetch), kgo.FetchMaxPartitionBytes(sharedFetch/2), kgo.MaxConcurrentFetches(4),
+	)
+}
+
+// Fresh returns a context in which a shared client asks for topics and leaders anew, and doesn't answer with what it knows already. Another
+// client may have changed them a moment ago.
+func Fresh(ctx context.Context) context.Context {
+	return kadm.WithAuthorizedOps(ctx) // kadm then goes past its cache, for another reason
+}
+
+// Bytes that a shared client keeps of records that are not acknowledged, and that it fetches from a broker at a time.
+const (
+	sharedBuffer = 8 << 20
+	sharedFetch  = 1 << 20
+)

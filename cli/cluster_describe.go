@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sort"
 	"strconv"
 	"time"
 
@@ -26,7 +27,8 @@ type ClusterDescription struct {
 	Troubled        []TroubledPartition `json:"troubledPartitions,omitempty"` // if they were asked for
 
 	whatToShow DescribeClusterOptions
-	topics     []kmsg.MetadataResponseTopic // nil: unknown
+	topics     Topics // nil: unknown
+	target     Target
 }
 
 // NodeDescription is one node, sorted by id.
@@ -96,12 +98,12 @@ type DescribeClusterOptions struct {
 // DescribeCluster, DescribeQuorum and, if replicas are not in sync, DescribeConfigs. Each step has its own part of the timeout. The
 // result has all that was answered even if the error is not nil. The error joins those of all requests that failed.
 func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*ClusterDescription, error) {
-	c := &ClusterDescription{Controller: -1, ControllerEpoch: -1, whatToShow: o}
-	client, err := t.connect(ctx)
+	c := &ClusterDescription{Controller: -1, ControllerEpoch: -1, whatToShow: o, target: t}
+	client, done, err := t.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	steps := []func(context.Context, *kgo.Client) error{c.askMetadata, c.askBrokers, c.askFenced, c.askQuorum, c.askPartitions}
 	var errs []error
 	for _, ask := range steps {
@@ -119,39 +121,17 @@ func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*
 	return c, errors.Join(errs...)
 }
 
-// askMetadata asks all bootstrap addresses at once and returns the first answer. A kgo client would choose one address and wait
-// for it, even if that broker is dead.
+// askMetadata finds out the brokers and the topics.
 func (c *ClusterDescription) askMetadata(ctx context.Context, client *kgo.Client) error {
-	type told struct {
-		answer kmsg.Response
-		err    error
+	meta, topics, err := c.target.metadata(ctx, client)
+	if err != nil {
+		return prefixed("describe cluster", err)
 	}
-	seeds := client.SeedBrokers()
-	answers := make(chan told, len(seeds))
-	for _, seed := range seeds {
-		go func() {
-			answer, err := seed.Request(ctx, kmsg.NewPtrMetadataRequest())
-			answers <- told{answer, err}
-		}()
+	c.ID, c.Controller, c.topics = value(meta.ClusterID), meta.ControllerID, topics
+	for _, b := range meta.Brokers {
+		c.addBroker(b.NodeID, b.Host, b.Port, b.Rack, nodeUp)
 	}
-	var errs []error
-	for range seeds {
-		a := <-answers
-		if a.err != nil {
-			errs = append(errs, fmt.Errorf("describe cluster: %w", a.err))
-			continue
-		}
-		meta := a.answer.(*kmsg.MetadataResponse)
-		c.ID, c.Controller, c.topics = value(meta.ClusterID), meta.ControllerID, meta.Topics
-		if c.topics == nil {
-			c.topics = []kmsg.MetadataResponseTopic{}
-		}
-		for _, b := range meta.Brokers {
-			c.addBroker(b.NodeID, b.Host, b.Port, b.Rack, nodeUp)
-		}
-		return nil
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
 func (c *ClusterDescription) addBroker(id int32, host string, port int32, rack *string, state string) {
@@ -213,19 +193,30 @@ func (c *ClusterDescription) askQuorum(ctx context.Context, client *kgo.Client) 
 
 // askPartitions counts the partitions. It reads min.insync.replicas of topics that have replicas out of sync.
 func (c *ClusterDescription) askPartitions(ctx context.Context, client *kgo.Client) error {
-	slices.SortFunc(c.topics, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(value(a.Topic), value(b.Topic)) })
-	minISR, err := c.minISRs(ctx, client)
-	for _, t := range c.topics {
-		slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
-		for _, p := range t.Partitions {
-			c.count(value(t.Topic), p, minISR[value(t.Topic)])
+	for t := range c.topics {
+		for i := range t.Partitions {
+			c.count(value(t.Topic), &t.Partitions[i])
 		}
+		c.Totals.Topics++
 	}
-	c.Totals.Topics = len(c.topics)
+	minISR, err := c.minISRs(ctx, client)
+	c.judge(minISR)
 	if err != nil {
 		return fmt.Errorf("describe cluster: %s: %w", minISRKey, err)
 	}
 	return nil
+}
+
+// judge says what is wrong with the partitions in trouble, and counts that.
+func (c *ClusterDescription) judge(minISR map[string]int) {
+	for i := range c.Troubled {
+		p := &c.Troubled[i]
+		p.MinISR = minISR[p.Topic]
+		p.Troubles = p.troubles()
+		for _, t := range p.Troubles {
+			*c.Totals.of(t)++
+		}
+	}
 }
 
 // addControllers adds the members of the quorum that are not brokers, and gives the others the role of a controller.
@@ -243,7 +234,7 @@ func (c *ClusterDescription) addControllers() {
 
 // node returns the index of a node, or -1.
 func (c *ClusterDescription) node(id int32) int {
-	i, ok := slices.BinarySearchFunc(c.Nodes, id, func(n NodeDescription, id int32) int { return cmp.Compare(n.ID, id) })
+	i, ok := sort.Find(len(c.Nodes), func(i int) int { return cmp.Compare(id, c.Nodes[i].ID) })
 	if !ok {
 		return -1
 	}
@@ -255,8 +246,8 @@ func (c *ClusterDescription) insert(n NodeDescription) {
 	c.Nodes = slices.Insert(c.Nodes, i, n)
 }
 
-// count adds a partition to the totals.
-func (c *ClusterDescription) count(topic string, p kmsg.MetadataResponseTopicPartition, minISR int) {
+// count adds a partition to the totals, and to those in trouble.
+func (c *ClusterDescription) count(topic string, p *kmsg.MetadataResponseTopicPartition) {
 	for _, id := range p.Replicas {
 		if c.node(id) < 0 {
 			c.insert(NodeDescription{ID: id, Roles: []string{}, State: nodeMissing})
@@ -268,12 +259,9 @@ func (c *ClusterDescription) count(topic string, p kmsg.MetadataResponseTopicPar
 	}
 	c.Totals.Partitions++
 	c.Totals.Replicas += len(p.Replicas)
-	troubles := troublesOf(p, minISR)
-	for _, t := range troubles {
-		*c.Totals.of(t)++
-	}
-	if len(troubles) > 0 {
-		c.Troubled = append(c.Troubled, TroubledPartition{topic, p.Partition, p.Leader, p.Replicas, p.ISR, minISR, troubles})
+	troubled := TroubledPartition{Topic: topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
+	if len(troubled.troubles()) > 0 {
+		c.Troubled = append(c.Troubled, troubled)
 	}
 }
 
@@ -289,13 +277,13 @@ func (t *ClusterTotals) of(trouble string) *int {
 	return &t.NotPreferred
 }
 
-// troublesOf lists the problems of a partition. If min.insync.replicas is above the number of replicas, all of them are enough, as in Kafka.
-func troublesOf(p kmsg.MetadataResponseTopicPartition, minISR int) []string {
+// troubles lists the problems of a partition. If min.insync.replicas is above the number of replicas, all of them are enough, as in Kafka.
+func (p *TroubledPartition) troubles() []string {
 	var list []string
 	if p.Leader < 0 {
 		list = append(list, withoutLeader)
 	}
-	if len(p.ISR) < min(minISR, len(p.Replicas)) {
+	if len(p.ISR) < min(p.MinISR, len(p.Replicas)) {
 		list = append(list, underMinISR)
 	}
 	if len(p.ISR) < len(p.Replicas) {
@@ -312,14 +300,12 @@ const minISRKey = "min.insync.replicas"
 // minISRs reads min.insync.replicas of the topics that have replicas out of sync. The others don't need it.
 func (c *ClusterDescription) minISRs(ctx context.Context, client *kgo.Client) (map[string]int, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, t := range c.topics {
-		for _, p := range t.Partitions {
-			if len(p.ISR) < len(p.Replicas) {
-				r := kmsg.NewDescribeConfigsRequestResource()
-				r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, value(t.Topic), []string{minISRKey}
-				req.Resources = append(req.Resources, r)
-				break
-			}
+	for i := range c.Troubled {
+		p := &c.Troubled[i]
+		if n := len(req.Resources); len(p.ISR) < len(p.Replicas) && (n == 0 || req.Resources[n-1].ResourceName != p.Topic) {
+			r := kmsg.NewDescribeConfigsRequestResource()
+			r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, p.Topic, []string{minISRKey}
+			req.Resources = append(req.Resources, r)
 		}
 	}
 	ids := c.answering()
@@ -347,13 +333,16 @@ func (c *ClusterDescription) minISRs(ctx context.Context, client *kgo.Client) (m
 // askBrokers asks each broker for the sizes of its replicas. This also shows which brokers answer: a broker that refuses the request
 // because of missing rights counts as alive.
 func (c *ClusterDescription) askBrokers(ctx context.Context, client *kgo.Client) error {
-	held, silent := heldBy(ctx, client, c.answering(), nil)
+	bytes, silent := askEach(c.answering(), func(id int32) (int64, error) { return bytesOf(ctx, client, id) })
 	var errs []error
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		err := silent[n.ID]
 		if err == nil {
-			n.Bytes = new(int64)
+			if size, asked := bytes[n.ID]; asked {
+				n.Bytes = &size
+				c.Totals.Bytes += size
+			}
 			continue
 		}
 		n.Error = oneLine(err.Error())
@@ -362,12 +351,6 @@ func (c *ClusterDescription) askBrokers(ctx context.Context, client *kgo.Client)
 			n.State = nodeSilent
 		}
 		errs = append(errs, fmt.Errorf("describe cluster: node %d at %s: %w", n.ID, n.Address, err))
-	}
-	for _, r := range held {
-		if n := &c.Nodes[c.node(r.broker)]; n.Bytes != nil {
-			*n.Bytes += r.size
-			c.Totals.Bytes += r.size
-		}
 	}
 	return errors.Join(errs...)
 }

@@ -22,6 +22,8 @@ type QuorumDescription struct {
 	LeaderEpoch   int32          `json:"leaderEpoch"`
 	HighWatermark int64          `json:"highWatermark"`
 	Members       []QuorumMember `json:"members"` // voters first, each kind by node id
+
+	listener string // name of the listener at which the voters reach one another
 }
 
 // QuorumMember is a node that replicates the metadata.
@@ -35,6 +37,8 @@ type QuorumMember struct {
 	Lag          *int64     `json:"lag"`       // entries that only the leader has
 	LastFetch    *time.Time `json:"lastFetch"`
 	LastCaughtUp *time.Time `json:"lastCaughtUp"` // when it last had all entries of the leader
+
+	directory [16]byte
 }
 
 const describeQuorumKey = 55
@@ -102,6 +106,7 @@ func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.Desc
 		if len(n.Listeners) > 0 {
 			l := n.Listeners[0]
 			addresses[n.NodeID] = net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
+			q.listener = l.Name
 		}
 	}
 	end := int64(-1)
@@ -109,7 +114,7 @@ func quorumOf(told *kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.Desc
 		for _, r := range list {
 			m := QuorumMember{
 				Node: r.ReplicaID, Address: addresses[r.ReplicaID], Voter: voter, Leader: voter && r.ReplicaID == told.LeaderID, End: r.LogEndOffset,
-				LastFetch: optionalTime(r.LastFetchTimestamp), LastCaughtUp: optionalTime(r.LastCaughtUpTimestamp),
+				LastFetch: optionalTime(r.LastFetchTimestamp), LastCaughtUp: optionalTime(r.LastCaughtUpTimestamp), directory: r.ReplicaDirectoryID,
 			}
 			if r.ReplicaDirectoryID != [16]byte{} {
 				m.Directory = topicID(r.ReplicaDirectoryID)

@@ -40,6 +40,12 @@ func TestTheClusterIsDescribedWithItsNodes(t *testing.T) {
 	}
 }
 
+func TestANodeIsNotRemovedWithoutTheQuorum(t *testing.T) {
+	if changed, err := RemoveNode(t.Context(), fake(t), 0); changed != nil || !errors.Is(err, kerr.BrokerNotAvailable) {
+		t.Errorf("%+v, %v", changed, err)
+	}
+}
+
 func TestABrokerThatDoesNotTellIsNamed(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(2, "a"))
 	if err != nil {
@@ -73,8 +79,9 @@ func TestPartitionsInTroubleAreCounted(t *testing.T) {
 		{Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}, // min ISR 2 asks for no more than there are
 	} {
 		p.Partition = int32(i)
-		d.count("t", p, 2)
+		d.count("t", &p)
 	}
+	d.judge(map[string]int{"t": 2})
 	want := ClusterTotals{Partitions: 4, Replicas: 10, UnderReplicated: 2, UnderMinISR: 2, Leaderless: 1, NotPreferred: 1}
 	if d.Totals != want {
 		t.Errorf("got %+v, want %+v", d.Totals, want)

@@ -117,11 +117,11 @@ func DescribeConfigs(ctx context.Context, t Target, o DescribeConfigsOptions) (C
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	if len(resources) == 0 {

@@ -49,11 +49,11 @@ func DiffConfigs(ctx context.Context, t Target, r, other ConfigResource) (*Confi
 		}
 		resources = append(resources, other)
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	found, err := fetchConfigs(ctx, client, resources, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -20,6 +21,10 @@ type ConsumeOptions struct {
 	UntilEnd      bool  // stop at the end that each partition had when the command started
 	Count         int64 // stop after so many records; 0: no such limit
 	ReadCommitted bool
+	End           End                   // the last records to read, with UntilEnd
+	Ranges        map[int32]OffsetRange // if there are any, exactly these offsets, whatever the fields above say
+	// Began is called once, with what will be read of each partition; nil: not called.
+	Began func(map[int32]OffsetRange)
 
 	Output        Format // Text (by Template), Table, JSON or YAML
 	Template      string // see RecordFormat
@@ -45,18 +50,31 @@ type ConsumeSummary struct {
 	Bytes   int64 // keys and values
 }
 
-// Consume prints records to out until the end that o asks for, or until ctx ends. The end of ctx is no error, because a
-// consumer without an end can only be stopped that way.
+// RecordSink gets the records that a consumer reads.
+type RecordSink interface {
+	// Record is called for each record in turn. An error ends the reading.
+	Record(r *kgo.Record) error
+	// Flush is called when no more records are there for the moment, and at the end.
+	Flush() error
+}
+
+// Consume prints records to out. See ReadRecords.
 func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (ConsumeSummary, error) {
 	printer, err := newRecordPrinter(o, out)
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	return ReadRecords(ctx, t, o, printer)
+}
+
+// ReadRecords gives records to a sink until the end that o asks for, or until ctx ends. The end of ctx is no error, because a
+// consumer without an end can only be stopped that way.
+func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink) (ConsumeSummary, error) {
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
-	defer client.Close()
+	defer done()
 	admin := kadm.NewClient(client)
 	listCtx, cancel := context.WithTimeout(ctx, t.timeout())
 	spans, err := resolve(listCtx, admin, o)
@@ -64,7 +82,14 @@ func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (Co
 	if err != nil {
 		return ConsumeSummary{}, err
 	}
-	c := &consumption{o: o, admin: admin, spans: spans, printer: printer}
+	if o.Began != nil {
+		ranges := make(map[int32]OffsetRange, len(spans))
+		for p, s := range spans {
+			ranges[p] = OffsetRange{s.start, s.end}
+		}
+		o.Began(ranges)
+	}
+	c := &consumption{o: o, admin: admin, spans: spans, to: to}
 	if c.finished() {
 		return c.summary, nil
 	}
@@ -72,19 +97,23 @@ func Consume(ctx context.Context, t Target, o ConsumeOptions, out io.Writer) (Co
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = nil
 	}
-	return c.summary, errors.Join(err, printer.flush())
+	return c.summary, errors.Join(err, to.Flush())
 }
 
 type consumption struct {
 	o       ConsumeOptions
 	admin   *kadm.Client
 	spans   map[int32]span // what remains to be read; only if there is an end
-	printer *recordPrinter
+	to      RecordSink
 	summary ConsumeSummary
+	moved   time.Time // when the last records came
 }
 
-// idleCheck is the time without records after which the command checks whether the rest of its range has been deleted.
+// idleCheck is the time without records after which the command checks whether there can be more.
 const idleCheck = 3 * time.Second
+
+// flushCheck is the time after which a sink is flushed once more, because it may hold back what came soon after its last flush.
+const flushCheck = 300 * time.Millisecond
 
 func (c *consumption) run(ctx context.Context, t Target) error {
 	client, err := t.connect(ctx, c.clientOptions()...)
@@ -92,6 +121,7 @@ func (c *consumption) run(ctx context.Context, t Target) error {
 		return err
 	}
 	defer client.Close()
+	c.moved = time.Now()
 	for !c.finished() {
 		fetches, err := c.poll(ctx, client)
 		if err != nil {
@@ -100,10 +130,14 @@ func (c *consumption) run(ctx context.Context, t Target) error {
 		if err := c.take(fetches); err != nil {
 			return err
 		}
-		if fetches.NumRecords() == 0 {
-			c.dropDeleted(ctx)
+		if fetches.NumRecords() > 0 {
+			c.moved = time.Now()
+		} else if time.Since(c.moved) >= idleCheck {
+			if err := c.lookAgain(ctx, t.timeout()); err != nil {
+				return err
+			}
 		}
-		if err := c.printer.flush(); err != nil {
+		if err := c.to.Flush(); err != nil {
 			return err
 		}
 	}
@@ -130,7 +164,11 @@ func (c *consumption) clientOptions() []kgo.Opt {
 }
 
 func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches, error) {
-	wait, cancel := context.WithTimeout(ctx, idleCheck)
+	most := idleCheck
+	if time.Since(c.moved) < idleCheck {
+		most = flushCheck
+	}
+	wait, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	fetches := client.PollFetches(wait)
 	if ctx.Err() != nil {
@@ -156,7 +194,7 @@ func (c *consumption) take(fetches kgo.Fetches) error {
 			if c.o.Count > 0 && c.summary.Records == c.o.Count {
 				return nil
 			}
-			if err := c.printer.print(r); err != nil {
+			if err := c.to.Record(r); err != nil {
 				return err
 			}
 			c.summary.Records++
@@ -195,20 +233,26 @@ func (c *consumption) finished() bool {
 	return true
 }
 
-// dropDeleted keeps --until-end from waiting for records that retention deleted after the command had started.
-func (c *consumption) dropDeleted(ctx context.Context) {
-	if !c.o.UntilEnd {
-		return
-	}
+// lookAgain finds out why no records come. It returns an error if the topic was deleted. With --until-end, records that retention has deleted
+// since the command started are not waited for, nor a partition without a leader for longer than the timeout.
+func (c *consumption) lookAgain(ctx context.Context, timeout time.Duration) error {
 	starts, err := c.admin.ListStartOffsets(ctx, c.o.Topic)
 	if err != nil {
-		return
+		return nil // the next look may succeed
 	}
-	for p := range c.spans {
-		if start, ok := starts.Lookup(c.o.Topic, p); ok && start.Err == nil {
+	for p, start := range starts[c.o.Topic] {
+		_, wanted := c.spans[p]
+		switch {
+		case p < 0 && errors.Is(start.Err, kerr.UnknownTopicOrPartition): // kadm's way to say that there is no such topic
+			return fmt.Errorf("consume %s: it has been deleted: %w", c.o.Topic, start.Err)
+		case !c.o.UntilEnd || !wanted:
+		case start.Err == nil:
 			c.advance(p, start.Offset)
+		case time.Since(c.moved) > timeout:
+			return fmt.Errorf("consume %s, partition %d: %w", c.o.Topic, p, start.Err)
 		}
 	}
+	return nil
 }
 
 // recordPrinter writes records in one of the formats.
@@ -240,7 +284,8 @@ func newRecordPrinter(o ConsumeOptions, out io.Writer) (*recordPrinter, error) {
 // tableRow separates cells by tabs, because the widths of later records are unknown.
 const tableRow = `%p\t%o\t%T\t%k\t%s\n`
 
-func (p *recordPrinter) print(r *kgo.Record) error {
+// Record implements RecordSink.
+func (p *recordPrinter) Record(r *kgo.Record) error {
 	p.o.Progress.Add(1)
 	switch p.o.Output {
 	case JSON:
@@ -264,4 +309,5 @@ func (p *recordPrinter) print(r *kgo.Record) error {
 	return err
 }
 
-func (p *recordPrinter) flush() error { return p.out.Flush() }
+// Flush implements RecordSink.
+func (p *recordPrinter) Flush() error { return p.out.Flush() }

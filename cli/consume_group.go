@@ -22,6 +22,7 @@ type ConsumeGroupOptions struct {
 	InstanceID string // makes the member static: it does not leave the group when the command ends
 	Assignor   string // one of Assignors; cooperative-sticky if empty
 	NoCommit   bool
+	Joining    func(*kgo.Client) // gets the member's client before it reads; may be nil
 }
 
 // assignors are Kafka's own names of what kgo calls balancers.
@@ -35,17 +36,23 @@ var assignors = map[string]func() kgo.GroupBalancer{
 // Assignors distribute partitions among the members of a group.
 var Assignors = []string{"cooperative-sticky", "range", "roundrobin", "sticky"}
 
-// ConsumeGroup prints records to out as a member of a group until the end that o asks for, or until ctx ends, which is no
-// error. It commits every few seconds, before partitions go to another member, and at the end, and only records that were
-// printed. With UntilEnd it stops at the ends that its partitions had when the command started.
+// ConsumeGroup prints records to out as a member of a group. See ReadAsMember.
 func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
-	m := &membership{o: o, ends: map[topicPartition]int64{}, owned: map[topicPartition]bool{}, next: map[topicPartition]int64{}}
+	o.ConsumeOptions.topicColumn = len(o.Topics) > 1
+	printer, err := newRecordPrinter(o.ConsumeOptions, out)
+	if err != nil {
+		return ConsumeSummary{}, err
+	}
+	return ReadAsMember(ctx, t, o, printer)
+}
+
+// ReadAsMember gives records to a sink as a member of a group until the end that o asks for, or until ctx ends, which is no
+// error. It commits every few seconds, before partitions go to another member, and at the end, and only records that the sink has
+// taken. With UntilEnd it stops at the ends that its partitions had when the command started.
+func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (ConsumeSummary, error) {
+	m := &membership{o: o, to: to, ends: map[topicPartition]int64{}, owned: map[topicPartition]bool{}, next: map[topicPartition]int64{}}
 	opts, err := m.clientOptions()
 	if err != nil {
-		return m.summary, err
-	}
-	o.ConsumeOptions.topicColumn = len(o.Topics) > 1
-	if m.printer, err = newRecordPrinter(o.ConsumeOptions, out); err != nil {
 		return m.summary, err
 	}
 	if err := m.look(ctx, t); err != nil {
@@ -55,18 +62,21 @@ func ConsumeGroup(ctx context.Context, t Target, o ConsumeGroupOptions, out io.W
 		return m.summary, err
 	}
 	defer m.client.CloseAllowingRebalance()
+	if o.Joining != nil {
+		o.Joining(m.client)
+	}
 	err = m.run(ctx)
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = nil
 	}
-	return m.summary, errors.Join(err, m.printer.flush(), m.leave(ctx, t.timeout()))
+	return m.summary, errors.Join(err, m.to.Flush(), m.leave(ctx, t.timeout()))
 }
 
 // membership is this process's part in a group.
 type membership struct {
 	o       ConsumeGroupOptions
 	client  *kgo.Client
-	printer *recordPrinter
+	to      RecordSink
 	summary ConsumeSummary
 	starts  map[topicPartition]int64
 	ends    map[topicPartition]int64 // when the command started; only with UntilEnd
@@ -230,7 +240,7 @@ func (m *membership) run(ctx context.Context) error {
 		if err := m.take(fetches); err != nil {
 			return err
 		}
-		if err := m.printer.flush(); err != nil {
+		if err := m.to.Flush(); err != nil {
 			return err
 		}
 		m.client.AllowRebalance()
@@ -271,7 +281,7 @@ func (m *membership) take(fetches kgo.Fetches) error {
 			if m.o.Count > 0 && m.summary.Records == m.o.Count {
 				break
 			}
-			if err := m.printer.print(r); err != nil {
+			if err := m.to.Record(r); err != nil {
 				return err
 			}
 			m.summary.Records++
@@ -280,7 +290,7 @@ func (m *membership) take(fetches kgo.Fetches) error {
 		m.next[p] = r.Offset + 1
 		printed = append(printed, r)
 	}
-	if err := m.printer.flush(); err != nil {
+	if err := m.to.Flush(); err != nil {
 		return err
 	}
 	if !m.o.NoCommit {

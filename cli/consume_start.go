@@ -86,37 +86,54 @@ type span struct{ start, end int64 }
 
 // resolve asks the leaders where each partition starts and ends and turns o's start into offsets.
 func resolve(ctx context.Context, admin *kadm.Client, o ConsumeOptions) (map[int32]span, error) {
-	starts, err := admin.ListStartOffsets(ctx, o.Topic)
-	if err == nil {
-		err = starts.Error()
-	}
+	starts, err := listOffsets(ctx, o, admin.ListStartOffsets)
 	if err != nil {
-		return nil, fmt.Errorf("consume %s: %w", o.Topic, err)
+		return nil, err
 	}
 	list := admin.ListEndOffsets
 	if o.ReadCommitted {
 		list = admin.ListCommittedOffsets
 	}
-	ends, err := list(ctx, o.Topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := listOffsets(ctx, o, list)
 	if err != nil {
-		return nil, fmt.Errorf("consume %s: %w", o.Topic, err)
+		return nil, err
+	}
+	if ends, err = o.End.limit(ctx, admin, o, ends); err != nil {
+		return nil, err
 	}
 	var times kadm.ListedOffsets
 	if o.Start.kind == fromTime {
-		if times, err = admin.ListOffsetsAfterMilli(ctx, o.Start.time.UnixMilli(), o.Topic); err == nil {
-			err = times.Error()
-		}
+		times, err = listOffsets(ctx, o, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+			return admin.ListOffsetsAfterMilli(ctx, o.Start.time.UnixMilli(), topics...)
+		})
 		if err != nil {
-			return nil, fmt.Errorf("consume %s: find %s: %w", o.Topic, o.Start.time.Format(time.RFC3339), err)
+			return nil, fmt.Errorf("find %s: %w", o.Start.time.Format(time.RFC3339), err)
 		}
 	}
 	return spans(o, starts, ends, times)
 }
 
+// listOffsets asks for offsets of a topic. Partitions that are not wanted may be without a leader.
+func listOffsets(ctx context.Context, o ConsumeOptions, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
+	listed, err := list(ctx, o.Topic)
+	if err == nil {
+		err = listed.Error()
+	}
+	complete := len(o.Partitions) > 0
+	for _, p := range o.Partitions {
+		offset, ok := listed.Lookup(o.Topic, p)
+		complete = complete && ok && offset.Err == nil
+	}
+	if err != nil && !complete {
+		return nil, fmt.Errorf("consume %s: %w", o.Topic, shardError(err))
+	}
+	return listed, nil
+}
+
 func spans(o ConsumeOptions, starts, ends, times kadm.ListedOffsets) (map[int32]span, error) {
+	if len(o.Ranges) > 0 {
+		return spansOfRanges(o, starts, ends)
+	}
 	partitions := o.Partitions
 	if len(partitions) == 0 {
 		for p := range starts[o.Topic] {

@@ -261,3 +261,35 @@ func TestStreamsPrintInEveryFormat(t *testing.T) {
 		t.Errorf("unknown format: %v", err)
 	}
 }
+
+// holdingSink holds back what comes soon after a flush, and is content when it was flushed again.
+type holdingSink struct {
+	came    time.Time // the last record
+	flushes int       // since then
+}
+
+var errContent = errors.New("flushed again")
+
+func (s *holdingSink) Record(*kgo.Record) error {
+	s.came, s.flushes = time.Now(), 0
+	return nil
+}
+
+func (s *holdingSink) Flush() error {
+	if s.flushes++; s.flushes == 2 && !s.came.IsZero() {
+		return errContent
+	}
+	return nil
+}
+
+func TestASinkIsFlushedAgainSoonAfterTheLastRecord(t *testing.T) {
+	target := fake(t, kfake.SeedTopics(1, "a"))
+	numbered(t, target, "a", 0, 3)
+	o, s := NewConsumeOptions("a"), &holdingSink{}
+	if _, err := ReadRecords(t.Context(), target, o, s); !errors.Is(err, errContent) {
+		t.Fatal(err)
+	}
+	if took := time.Since(s.came); took >= idleCheck {
+		t.Errorf("after %v", took)
+	}
+}

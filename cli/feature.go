@@ -80,11 +80,11 @@ func parseLevel(feature, text string) (int16, error) {
 // DescribeFeatures asks all brokers what they support (ApiVersions, key 18). The result is returned even if the error, which joins
 // those of brokers that did not answer, is not nil.
 func DescribeFeatures(ctx context.Context, t Target) (*Features, error) {
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	return describeFeatures(ctx, client)
@@ -181,11 +181,11 @@ const (
 
 // UpdateFeatures sets levels (UpdateFeatures, key 57): all of them, or none and an error. A dry run has the controller check them.
 func UpdateFeatures(ctx context.Context, t Target, o UpdateFeaturesOptions) (FeatureChanges, error) {
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	now, err := describeFeatures(ctx, client)

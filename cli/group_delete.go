@@ -93,7 +93,7 @@ func (d *DeletedOffsets) WriteTable(w io.Writer) error {
 }
 
 // DeleteGroupOffsets deletes committed offsets of a group (OffsetDelete, key 47). The broker refuses topics that members of the group
-// are subscribed to. If some partitions fail, it returns the others and an error that joins the reasons.
+// are subscribed to. A share group forgets whole topics (DeleteShareGroupOffsets, key 92). If some partitions fail, it returns the others and an error that joins the reasons.
 func DeleteGroupOffsets(ctx context.Context, t Target, group string, selections []PartitionSelection) (*DeletedOffsets, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -107,6 +107,9 @@ func DeleteGroupOffsets(ctx context.Context, t Target, group string, selections 
 		return nil, missing
 	}
 	answers, err := admin.DeleteOffsets(ctx, group, topicsSet(partitions))
+	if groupMissing(err) && servesKey(ctx, admin, shareGroupDescribeKey) {
+		return deleteShareOffsets(ctx, admin, group, selections)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("delete offsets of group %s: %w", group, err)
 	}

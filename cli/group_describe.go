@@ -24,18 +24,20 @@ const (
 // DescribeGroupsOptions selects the groups to describe, and the view.
 type DescribeGroupsOptions struct {
 	Groups []string
-	All    bool // every classic and consumer group; excludes Groups
+	All    bool // every classic, consumer and streams group; excludes Groups
 	View   GroupView
+	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then.
+	CountOffsets bool
 }
 
 // GroupDescription is one group. Fields that the view does not need are nil.
 type GroupDescription struct {
 	Group        string           `json:"group"`
-	Type         string           `json:"type"` // classic or consumer (KIP-848)
+	Type         string           `json:"type"` // classic, consumer (KIP-848), streams (KIP-1071) or share (KIP-932)
 	State        string           `json:"state"`
 	ProtocolType string           `json:"protocolType"`
 	Assignor     string           `json:"assignor,omitempty"`
-	Epoch        *int32           `json:"epoch,omitempty"` // of a consumer group
+	Epoch        *int32           `json:"epoch,omitempty"` // of a consumer or streams group
 	Coordinator  GroupCoordinator `json:"coordinator"`
 	MemberCount  int              `json:"memberCount"`
 	Members      []GroupMember    `json:"members,omitzero"`
@@ -60,6 +62,7 @@ type GroupMember struct {
 	Host       string             `json:"host"`
 	Subscribed []string           `json:"subscribed,omitempty"`
 	Assignment map[string][]int32 `json:"assignment"`
+	Tasks      *GroupTasks        `json:"tasks,omitempty"` // of a streams group
 }
 
 // GroupPartition is a partition that is assigned to a member or that the group has committed an offset of.
@@ -85,21 +88,21 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 	if o.All == (len(o.Groups) > 0) {
 		return nil, usagef("name the groups to describe, or all of them by --all")
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	names, listErr := o.Groups, error(nil)
 	if o.All {
-		if names, listErr = describableGroups(ctx, client); len(names) == 0 {
+		if names, listErr = groupNames(ctx, client, GroupTypes...); len(names) == 0 {
 			return GroupDescriptions{}, listErr
 		}
 	}
 	admin := kadm.NewClient(client)
-	list, err := describeGroups(ctx, admin, names)
+	list, err := describeGroups(ctx, client, names)
 	err = errors.Join(listErr, err)
 	for i := range list {
 		list[i].view = o.View
@@ -111,13 +114,17 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 	}
 	if o.View == GroupOffsets {
 		err = errors.Join(err, addLag(ctx, admin, list))
+		if !o.CountOffsets {
+			countUnread(ctx, client, list)
+		}
 	}
 	return list, err
 }
 
 // describeGroups asks for all groups as classic ones first, and then asks again for those of another kind. kafka-clients does the
 // same in the other order.
-func describeGroups(ctx context.Context, admin *kadm.Client, names []string) (GroupDescriptions, error) {
+func describeGroups(ctx context.Context, client *kgo.Client, names []string) (GroupDescriptions, error) {
+	admin := kadm.NewClient(client)
 	names = distinct(names)
 	found := map[string]GroupDescription{}
 	errs := map[string]error{}
@@ -138,6 +145,14 @@ func describeGroups(ctx context.Context, admin *kadm.Client, names []string) (Gr
 	}
 	if len(others) > 0 && servesKey(ctx, admin, consumerGroupDescribeKey) {
 		describeConsumerGroups(ctx, admin, others, found, errs)
+	}
+	others = slices.DeleteFunc(others, func(name string) bool { return found[name].Group != "" || !groupMissing(errs[name]) })
+	if len(others) > 0 && servesKey(ctx, admin, streamsGroupDescribeKey) {
+		describeStreamsGroups(ctx, client, others, found, errs)
+	}
+	others = slices.DeleteFunc(others, func(name string) bool { return found[name].Group != "" || !groupMissing(errs[name]) })
+	if len(others) > 0 && servesKey(ctx, admin, shareGroupDescribeKey) {
+		describeShareGroups(ctx, admin, others, found, errs)
 	}
 	list := GroupDescriptions{}
 	var all []error
@@ -162,13 +177,12 @@ func orMissing(err error) error {
 }
 
 func distinct(names []string) []string {
-	var list []string
-	for _, name := range names {
-		if !slices.Contains(list, name) {
-			list = append(list, name)
-		}
-	}
-	return list
+	known := make(map[string]bool, len(names))
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		twice := known[name]
+		known[name] = true
+		return twice
+	})
 }
 
 func describeConsumerGroups(ctx context.Context, admin *kadm.Client, names []string, found map[string]GroupDescription, errs map[string]error) {

@@ -10,7 +10,19 @@ import (
 
 // addLag adds the partitions of groups: their committed offsets (OffsetFetch), the ends of their logs (ListOffsets), and the members
 // that they are assigned to.
-func addLag(ctx context.Context, admin *kadm.Client, list GroupDescriptions) error {
+func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions) error {
+	var list, shares []*GroupDescription
+	for i := range groups {
+		if groups[i].Type == shareGroupType {
+			shares = append(shares, &groups[i])
+		} else {
+			list = append(list, &groups[i])
+		}
+	}
+	return errors.Join(addCommitted(ctx, admin, list), addShareOffsets(ctx, admin, shares))
+}
+
+func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescription) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -64,7 +76,6 @@ func (d *GroupDescription) assigned() map[topicPartition]*GroupMember {
 }
 
 func (d *GroupDescription) addPartitions(owned map[topicPartition]*GroupMember, fetched kadm.OffsetResponses, ends kadm.ListedOffsets, listErr error) {
-	var total int64
 	d.Partitions = []GroupPartition{}
 	for _, p := range sortedKeys(owned) {
 		row := GroupPartition{Topic: p.topic, Partition: p.partition}
@@ -86,9 +97,19 @@ func (d *GroupDescription) addPartitions(owned map[topicPartition]*GroupMember, 
 		if row.Committed != nil && row.LogEnd != nil {
 			lag := *row.LogEnd - *row.Committed
 			row.Lag = &lag
-			total += lag
 		}
 		d.Partitions = append(d.Partitions, row)
+	}
+	d.addUp()
+}
+
+// addUp sets the total lag.
+func (d *GroupDescription) addUp() {
+	var total int64
+	for i := range d.Partitions {
+		if lag := d.Partitions[i].Lag; lag != nil {
+			total += *lag
+		}
 	}
 	d.TotalLag = &total
 }

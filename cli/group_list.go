@@ -67,11 +67,11 @@ func ListGroups(ctx context.Context, t Target, o ListGroupsOptions) (GroupList, 
 	if req.TypesFilter, err = knownNames("type", o.Types, GroupTypes); err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	return listGroups(ctx, client, req)
@@ -97,12 +97,12 @@ func listGroups(ctx context.Context, client *kgo.Client, req *kmsg.ListGroupsReq
 	return list, errors.Join(errs...)
 }
 
-// describableGroups returns the names of all classic and consumer groups. Share and streams groups have offsets of another kind.
-func describableGroups(ctx context.Context, client *kgo.Client) ([]string, error) {
+// groupNames returns the names of all groups of some types. Brokers older than Kafka 3.8 have no types.
+func groupNames(ctx context.Context, client *kgo.Client, types ...string) ([]string, error) {
 	list, err := listGroups(ctx, client, kmsg.NewPtrListGroupsRequest())
 	names := []string{}
 	for _, g := range list {
-		if g.Type == "" || strings.EqualFold(g.Type, "classic") || strings.EqualFold(g.Type, "consumer") {
+		if g.Type == "" || slices.ContainsFunc(types, func(t string) bool { return strings.EqualFold(t, g.Type) }) {
 			names = append(names, g.Group)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // ResetOffsetsOptions says which offsets of which groups to change, and how.
 type ResetOffsetsOptions struct {
 	Groups    []string
-	AllGroups bool // every classic and consumer group; excludes Groups
+	AllGroups bool // every classic, consumer and streams group; excludes Groups
 	Topics    []PartitionSelection
 	AllTopics bool // all partitions that a group has committed offsets of; excludes Topics
 	To        ResetTo
@@ -70,21 +70,20 @@ func ResetOffsets(ctx context.Context, t Target, o ResetOffsetsOptions) (*Offset
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	admin := kadm.NewClient(client)
 	groups, listErr := distinct(o.Groups), error(nil)
 	if o.AllGroups {
-		groups, listErr = describableGroups(ctx, client)
+		groups, listErr = groupNames(ctx, client, "classic", "consumer", "streams")
 	}
 	r := &OffsetReset{Executed: o.Execute, Offsets: []ResetOffset{}, oneGroup: len(groups) == 1 && !o.AllGroups}
 	errs := []error{listErr}
-	plan := &resetPlan{admin: admin, o: o, scenario: scenario}
+	plan := &resetPlan{client: client, admin: kadm.NewClient(client), o: o, scenario: scenario}
 	for _, group := range groups {
 		rows, err := plan.reset(ctx, group)
 		if err != nil {
@@ -140,21 +139,23 @@ func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 
 // resetPlan has what the resets of all groups need.
 type resetPlan struct {
+	client   *kgo.Client
 	admin    *kadm.Client
 	o        ResetOffsetsOptions
 	scenario resetScenario
 }
 
 func (p *resetPlan) reset(ctx context.Context, group string) ([]ResetOffset, error) {
-	if err := p.inactive(ctx, group); err != nil {
+	kind, err := p.inactive(ctx, group)
+	if err != nil {
 		return nil, err
 	}
-	fetched := p.admin.FetchManyOffsets(ctx, group)[group]
-	if fetched.Err != nil && !groupMissing(fetched.Err) {
-		return nil, fetched.Err
+	fetched, err := p.committed(ctx, group, kind)
+	if err != nil && !groupMissing(err) {
+		return nil, err
 	}
 	committed := map[topicPartition]kadm.OffsetResponse{}
-	fetched.Fetched.Each(func(r kadm.OffsetResponse) {
+	fetched.Each(func(r kadm.OffsetResponse) {
 		if r.At >= 0 {
 			committed[topicPartition{r.Topic, r.Partition}] = r
 		}
@@ -178,21 +179,31 @@ func (p *resetPlan) reset(ctx context.Context, group string) ([]ResetOffset, err
 	if !p.o.Execute {
 		return rows, nil
 	}
-	return p.commit(ctx, group, rows)
+	return p.commit(ctx, group, kind, rows)
 }
 
-// inactive refuses groups with members, because these would continue at their positions and overwrite the new offsets.
-func (p *resetPlan) inactive(ctx context.Context, group string) error {
-	list, err := describeGroups(ctx, p.admin, []string{group})
+// committed returns where a group stands.
+func (p *resetPlan) committed(ctx context.Context, group, kind string) (kadm.OffsetResponses, error) {
+	if kind == shareGroupType {
+		return shareOffsets(ctx, p.admin, group)
+	}
+	fetched := p.admin.FetchManyOffsets(ctx, group)[group]
+	return fetched.Fetched, fetched.Err
+}
+
+// inactive refuses groups with members, because these would continue at their positions and overwrite the new offsets. It returns the
+// group's type, empty if there is none.
+func (p *resetPlan) inactive(ctx context.Context, group string) (kind string, err error) {
+	list, err := describeGroups(ctx, p.client, []string{group})
 	switch {
 	case groupMissing(err):
-		return nil
+		return "", nil
 	case err != nil:
-		return err
+		return "", err
 	case list[0].State != "Empty" && list[0].State != "Dead":
-		return fmt.Errorf("the group must be inactive, but its state is %s with %d members", list[0].State, list[0].MemberCount)
+		return "", fmt.Errorf("the group must be inactive, but its state is %s with %d members", list[0].State, list[0].MemberCount)
 	}
-	return nil
+	return list[0].Type, nil
 }
 
 // partitions returns the partitions to reset in one group.
@@ -214,12 +225,18 @@ func (p *resetPlan) partitions(ctx context.Context, group string, committed map[
 }
 
 // commit commits the new offsets. It returns the rows that the broker accepted.
-func (p *resetPlan) commit(ctx context.Context, group string, rows []ResetOffset) ([]ResetOffset, error) {
+func (p *resetPlan) commit(ctx context.Context, group, kind string, rows []ResetOffset) ([]ResetOffset, error) {
 	offsets := kadm.Offsets{}
 	for _, r := range rows {
 		offsets.Add(kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: r.Offset, LeaderEpoch: -1})
 	}
-	answers, err := p.admin.CommitOffsets(ctx, group, offsets)
+	commit := p.admin.CommitOffsets
+	if kind == shareGroupType {
+		commit = func(ctx context.Context, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
+			return alterShareOffsets(ctx, p.admin, group, offsets)
+		}
+	}
+	answers, err := commit(ctx, group, offsets)
 	if err != nil {
 		return nil, err
 	}

@@ -68,6 +68,9 @@ func (d *GroupDescription) writeMembers(w io.Writer) error {
 		_, err := fmt.Fprintln(w, "no members")
 		return err
 	}
+	if d.Members[0].Tasks != nil {
+		return d.writeWorkers(w)
+	}
 	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "PARTITIONS", "ASSIGNMENT")
 	for _, m := range d.Members {
 		count := 0
@@ -78,6 +81,15 @@ func (d *GroupDescription) writeMembers(w io.Writer) error {
 		}
 		slices.Sort(parts)
 		t.Row(m.MemberID, orDash(m.InstanceID), m.Host, orDash(m.ClientID), count, orDash(strings.Join(parts, " ")))
+	}
+	return t.Flush()
+}
+
+// writeWorkers prints the members of a streams group.
+func (d *GroupDescription) writeWorkers(w io.Writer) error {
+	t := NewTableWriter(w, "MEMBER", "INSTANCE", "HOST", "CLIENT-ID", "TASKS", "ACTIVE", "STANDBY")
+	for _, m := range d.Members {
+		t.Row(m.MemberID, orDash(m.InstanceID), m.Host, orDash(m.ClientID), len(m.Tasks.Active), orDash(strings.Join(m.Tasks.Active, " ")), orDash(strings.Join(m.Tasks.Standby, " ")))
 	}
 	return t.Flush()
 }

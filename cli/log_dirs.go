@@ -28,25 +28,33 @@ type heldReplica struct {
 // heldBy asks all given brokers at once for their replicas, of all topics if partitions is nil (DescribeLogDirs, key 35). It does not
 // retry, so that a dead broker costs no time. silent has the reason for each broker that did not answer.
 func heldBy(ctx context.Context, client *kgo.Client, brokers []int32, partitions []topicPartition) (held []heldReplica, silent map[int32]error) {
-	silent = map[int32]error{}
+	answers, silent := askEach(brokers, func(id int32) ([]heldReplica, error) { return heldByOne(ctx, client, id, partitions) })
+	for _, list := range answers {
+		held = append(held, list...)
+	}
+	slices.SortFunc(held, func(a, b heldReplica) int {
+		return cmp.Or(comparePartitions(a.topicPartition, b.topicPartition), cmp.Compare(a.broker, b.broker), cmp.Compare(a.dir, b.dir))
+	})
+	return held, silent
+}
+
+// askEach asks brokers side by side. silent has the reason for each that did not answer, or not all of it.
+func askEach[T any](brokers []int32, ask func(id int32) (T, error)) (answers map[int32]T, silent map[int32]error) {
+	answers, silent = map[int32]T{}, map[int32]error{}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, id := range brokers {
 		asked.Go(func() {
-			list, err := heldByOne(ctx, client, id, partitions)
+			answer, err := ask(id)
 			mu.Lock()
 			defer mu.Unlock()
-			held = append(held, list...)
-			if err != nil {
+			if answers[id] = answer; err != nil {
 				silent[id] = err
 			}
 		})
 	}
 	asked.Wait()
-	slices.SortFunc(held, func(a, b heldReplica) int {
-		return cmp.Or(comparePartitions(a.topicPartition, b.topicPartition), cmp.Compare(a.broker, b.broker), cmp.Compare(a.dir, b.dir))
-	})
-	return held, silent
+	return answers, silent
 }
 
 func heldByOne(ctx context.Context, client *kgo.Client, broker int32, partitions []topicPartition) ([]heldReplica, error) {
@@ -83,6 +91,40 @@ func heldByOne(ctx context.Context, client *kgo.Client, broker int32, partitions
 		}
 	}
 	return list, err
+}
+
+// bytesOf asks a broker how many bytes its replicas have. Apache Kafka does not know that question, so there the replicas are summed up.
+func bytesOf(ctx context.Context, client *kgo.Client, broker int32) (sum int64, err error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	req.UnknownTags.Set(kafkaproto.TagDirSize, nil)
+	answer, err := client.Broker(int(broker)).Request(ctx, req)
+	if err != nil {
+		return 0, err
+	}
+	resp := answer.(*kmsg.DescribeLogDirsResponse)
+	if err = kafkaError(resp.ErrorCode, nil); err != nil {
+		return 0, err
+	}
+	known := false
+	for _, d := range resp.Dirs {
+		size := kafkaproto.TaggedOffset(&d.UnknownTags, kafkaproto.TagDirSize)
+		if failed := kafkaError(d.ErrorCode, nil); failed != nil && err == nil {
+			err = fmt.Errorf("%s: %w", d.Dir, failed)
+		} else if size >= 0 {
+			known = true
+			sum += int64(size)
+		}
+	}
+	if known {
+		return sum, err
+	}
+	held, err := heldByOne(ctx, client, broker, nil)
+	sum = 0
+	for _, r := range held {
+		sum += r.size
+	}
+	return sum, err
 }
 
 func (r *heldReplica) addEnds(tags kmsg.Tags) {

@@ -15,21 +15,24 @@ import (
 
 // PartitionInfo has all that the cluster reports about a partition. A field is nil if no broker reported it.
 type PartitionInfo struct {
-	Topic       string         `json:"topic"`
-	Partition   int32          `json:"partition"`
-	Leader      int32          `json:"leader"` // -1: none
-	LeaderEpoch int32          `json:"leaderEpoch"`
-	Replicas    []int32        `json:"replicas"`
-	ISR         []int32        `json:"isr"`
-	ELR         []int32        `json:"elr,omitempty"` // eligible leader replicas (KIP-966)
-	LastELR     []int32        `json:"lastKnownElr,omitempty"`
-	Offline     []int32        `json:"offlineReplicas,omitempty"`
-	Start       *int64         `json:"start"`  // log start offset
-	Stable      *int64         `json:"stable"` // last stable offset
-	End         *int64         `json:"end"`    // high watermark
-	Size        *int64         `json:"size"`   // bytes on the leader's disk
-	States      []ReplicaState `json:"replicaStates,omitempty"`
-	Error       string         `json:"error,omitempty"`
+	Topic       string  `json:"topic"`
+	Partition   int32   `json:"partition"`
+	Leader      int32   `json:"leader"` // -1: none
+	LeaderEpoch int32   `json:"leaderEpoch"`
+	Replicas    []int32 `json:"replicas"`
+	ISR         []int32 `json:"isr"`
+	ELR         []int32 `json:"elr,omitempty"` // eligible leader replicas (KIP-966)
+	LastELR     []int32 `json:"lastKnownElr,omitempty"`
+	Offline     []int32 `json:"offlineReplicas,omitempty"`
+	Start       *int64  `json:"start"`  // log start offset
+	Stable      *int64  `json:"stable"` // last stable offset
+	End         *int64  `json:"end"`    // high watermark
+	Size        *int64  `json:"size"`   // bytes on the leader's disk
+	// Of a tiered partition: the first offset on the leader's disk, and the first that the object store does not have yet.
+	DiskStart *int64         `json:"diskStart,omitempty"`
+	TieredEnd *int64         `json:"tieredEnd,omitempty"`
+	States    []ReplicaState `json:"replicaStates,omitempty"`
+	Error     string         `json:"error,omitempty"`
 }
 
 // ReplicaState is the state of a replica. A replica that is moving to another directory is listed twice. Size, Written and Flushed are
@@ -89,6 +92,10 @@ func (p *PartitionInfo) writeDetails(w io.Writer) error {
 	t.Row("last known elr", orDash(joinInts(p.LastELR)))
 	t.Row("offline", orDash(joinInts(p.Offline)))
 	t.Row("start", offsetCell(p.Start))
+	if p.TieredEnd != nil {
+		t.Row("on the disk from", offsetCell(p.DiskStart))
+		t.Row("in the store up to", offsetCell(p.TieredEnd))
+	}
 	t.Row("last stable offset", offsetCell(p.Stable))
 	t.Row("high watermark", offsetCell(p.End))
 	if p.Error != "" {
@@ -155,6 +162,7 @@ func DescribePartitions(ctx context.Context, t Target, selections []PartitionSel
 	if servesKey(ctx, admin, describeTopicPartitionsKey) {
 		list.addELR(ctx, client, topicsOf(partitions))
 	}
+	list.addTiers(ctx, client)
 	list.addStates(ctx, client, partitions)
 	if missing != nil {
 		missing = prefixed("describe partitions", missing)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ProduceOptions say what to read and how to send it. Start from NewProduceOptions, which has the defaults.
@@ -54,6 +55,9 @@ type ProducedRecord struct {
 	Offset    int64  `json:"offset"` // -1 without an acknowledgement
 	Timestamp int64  `json:"timestamp"`
 	Error     string `json:"error,omitempty"`
+
+	Number int64 `json:"-"` // of the record in the input; the first is 0
+	Err    error `json:"-"` // what Error says
 }
 
 // ProduceSummary counts the records that were written and those that failed.
@@ -92,28 +96,58 @@ func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*Pr
 	if o.Topic == "" && o.Input != InputJSON {
 		return nil, usagef("a topic must be named: only JSON input can bring its own")
 	}
-	opts, err := produceClientOptions(o)
-	if err != nil {
-		return nil, err
-	}
 	reader, err := newRecordReader(in, o)
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, opts...)
+	return ProduceRecords(ctx, t, o, reader.next)
+}
+
+// ProduceRecords is Produce for records that next returns, until it returns io.EOF. A shared client of the target has its own settings for
+// how to send, so those of o have no effect then.
+func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func() (*kgo.Record, error)) (*ProduceSummary, error) {
+	opts, err := produceClientOptions(o)
 	if err != nil {
 		return nil, err
 	}
-	p := &production{o: o, deadlines: newDeadlines(o.Timeout), parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
-	defer p.deadlines.stop()
-	defer client.Close()
-	start := time.Now()
-	readErr := p.run(ctx, client, reader)
-	// Not ctx: an interrupt ends the reading, but the records that were read are still delivered.
-	if err := client.Flush(context.WithoutCancel(ctx)); err != nil {
-		readErr = errors.Join(readErr, err)
+	client, done, err := t.open(ctx, opts...)
+	if err != nil {
+		return nil, err
 	}
+	p := &production{o: o, shared: t.Client != nil, deadlines: newDeadlines(o.Timeout), parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
+	p.answered.L = &p.mu
+	defer p.deadlines.stop()
+	defer done()
+	start := time.Now()
+	readErr := p.run(ctx, client, next)
+	if !p.shared { // a shared one doesn't linger, and has the records of others
+		// Not ctx: an interrupt ends the reading, but the records that were read are still delivered.
+		readErr = errors.Join(readErr, client.Flush(context.WithoutCancel(ctx)))
+	}
+	p.awaitAnswers()
 	return p.summary(time.Since(start)), readErr
+}
+
+// createForProducer lets the cluster create a topic on demand, if it does so for producers. If that fails, so does the record.
+func createForProducer(ctx context.Context, client *kgo.Client, topic string) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = true
+	t := kmsg.NewMetadataRequestTopic()
+	t.Topic = &topic
+	req.Topics = append(req.Topics, t)
+	_, _ = req.RequestWith(ctx, client)
+}
+
+// Each returns the records of a list one after the other, for ProduceRecords.
+func Each(records []*kgo.Record) (next func() (*kgo.Record, error)) {
+	return func() (*kgo.Record, error) {
+		if len(records) == 0 {
+			return nil, io.EOF
+		}
+		r := records[0]
+		records = records[1:]
+		return r, nil
+	}
 }
 
 type topicPartition struct {
@@ -124,8 +158,12 @@ type topicPartition struct {
 type production struct {
 	o         ProduceOptions
 	deadlines *deadlines
+	shared    bool // the client is not this command's own
 
-	mu sync.Mutex // guards the fields below
+	mu       sync.Mutex // guards the fields below
+	answered sync.Cond  // on mu: waiting has become 0
+	waiting  int        // records without an answer
+	ended    bool       // no more records are sent
 	// kgo's goroutines change these.
 	records, bytes, failed int64
 	parts                  map[topicPartition]*ProducedPartition
@@ -134,16 +172,21 @@ type production struct {
 }
 
 // run reads in a goroutine of its own, because a read of a terminal can't be cancelled.
-func (p *production) run(ctx context.Context, client *kgo.Client, reader *recordReader) error {
+func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*kgo.Record, error)) error {
 	ended := make(chan error, 1)
+	known := map[string]bool{}
 	go func() {
-		for {
-			r, err := reader.next()
-			if err != nil || ctx.Err() != nil {
+		for number := int64(0); ; number++ {
+			r, err := next()
+			if err == nil && p.shared && !known[r.Topic] {
+				known[r.Topic] = true
+				createForProducer(ctx, client, r.Topic)
+			}
+			if err != nil || ctx.Err() != nil || !p.begin() {
 				ended <- err
 				return
 			}
-			client.Produce(p.deadlines.next(time.Now()), r, p.done)
+			client.Produce(p.deadlines.next(time.Now()), r, func(r *kgo.Record, err error) { p.done(number, r, err) })
 		}
 	}()
 	select {
@@ -157,9 +200,31 @@ func (p *production) run(ctx context.Context, client *kgo.Client, reader *record
 	}
 }
 
-func (p *production) done(r *kgo.Record, err error) {
+// begin counts a record that is about to be sent. It returns false if none may be.
+func (p *production) begin() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if !p.ended {
+		p.waiting++
+	}
+	return !p.ended
+}
+
+// awaitAnswers returns when all records that were sent have been acknowledged, or have failed.
+func (p *production) awaitAnswers() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.ended = true; p.waiting > 0; {
+		p.answered.Wait()
+	}
+}
+
+func (p *production) done(number int64, r *kgo.Record, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.waiting--; p.waiting == 0 {
+		defer p.answered.Broadcast()
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("not acknowledged within %s", p.o.Timeout)
 	}
@@ -171,7 +236,7 @@ func (p *production) done(r *kgo.Record, err error) {
 		p.note(r)
 	}
 	if p.o.PerRecord != nil {
-		e := ProducedRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli()}
+		e := ProducedRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Number: number, Err: err}
 		if err != nil {
 			e.Error, e.Offset = Explain(err), -1
 		}

@@ -19,7 +19,13 @@ var (
 // does the same since 3.3 (KIP-794).
 const stickyBytes = 64 << 10
 
+// produceClientOptions are those of a client that only produces.
 func produceClientOptions(o ProduceOptions) ([]kgo.Opt, error) {
+	opts, err := producerOptions(o)
+	return append(opts, kgo.AllowAutoTopicCreation()), err
+}
+
+func producerOptions(o ProduceOptions) ([]kgo.Opt, error) {
 	codec, err := compression(o.Compression)
 	if err != nil {
 		return nil, err
@@ -33,7 +39,7 @@ func produceClientOptions(o ProduceOptions) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	opts := []kgo.Opt{
-		kgo.DefaultProduceTopic(o.Topic), kgo.AllowAutoTopicCreation(),
+		kgo.DefaultProduceTopic(o.Topic),
 		kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(pinned{partitioner}), kgo.RequiredAcks(acks),
 		kgo.ProducerLinger(o.Linger), kgo.ProducerBatchMaxBytes(o.BatchBytes),
 		kgo.MaxBufferedBytes(64 << 20),

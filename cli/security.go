@@ -97,6 +97,22 @@ type SASL struct {
 	PasswordFile string `yaml:"password-file,omitempty"` // a file that contains only the password; a line end after it is ignored
 }
 
+// ReadPassword returns the password, or the token with OAUTHBEARER, from wherever it is.
+func (s SASL) ReadPassword() (string, error) {
+	password := s.Password
+	if password == "" && s.PasswordFile != "" {
+		text, err := ReadTextFile(s.PasswordFile)
+		if err != nil {
+			return "", fmt.Errorf("password of %s: %w", s.User, err)
+		}
+		password = strings.TrimRight(string(text), "\r\n")
+	}
+	if password == "" {
+		return "", usagef("no password for user %s: name a file with --sasl-password-file, or set STREAMBUS_SASL_PASSWORD", s.User)
+	}
+	return password, nil
+}
+
 // Login returns the mechanism, or nil, nil if the client does not log in.
 func (s SASL) Login() (sasl.Mechanism, error) {
 	if s == (SASL{}) {
@@ -109,16 +125,9 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 	if s.Token && !strings.HasPrefix(mechanism, "SCRAM-") {
 		return nil, usagef("a delegation token needs the mechanism SCRAM-SHA-256 or SCRAM-SHA-512")
 	}
-	password := s.Password
-	if password == "" && s.PasswordFile != "" {
-		text, err := ReadTextFile(s.PasswordFile)
-		if err != nil {
-			return nil, fmt.Errorf("password of %s: %w", s.User, err)
-		}
-		password = strings.TrimRight(string(text), "\r\n")
-	}
-	if password == "" {
-		return nil, usagef("no password for user %s: name a file with --sasl-password-file, or set STREAMBUS_SASL_PASSWORD", s.User)
+	password, err := s.ReadPassword()
+	if err != nil {
+		return nil, err
 	}
 	switch mechanism {
 	case "", "PLAIN":

@@ -9,6 +9,15 @@ import (
 // timeLayouts are the forms of a point in time, besides milliseconds. A time without a zone is local time.
 var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02"}
 
+// ParseTime reads milliseconds since 1970, RFC 3339, or a duration before now ("15m"). The error is a UsageError.
+func ParseTime(s string, now time.Time) (time.Time, error) {
+	t, err := parseTime(s, now)
+	if err != nil {
+		err = usagef("%w", err)
+	}
+	return t, err
+}
+
 // parseTime reads milliseconds since 1970, RFC 3339, or, if now is not zero, a duration before it ("15m").
 func parseTime(s string, now time.Time) (time.Time, error) {
 	if ms, err := strconv.ParseInt(s, 10, 64); err == nil {

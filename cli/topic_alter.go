@@ -54,11 +54,11 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	details, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, o.Name)

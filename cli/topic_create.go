@@ -53,11 +53,11 @@ func CreateTopic(ctx context.Context, t Target, o CreateTopicOptions) (*CreatedT
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx)
+	client, done, err := t.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	resp, err := req.RequestWith(ctx, client)

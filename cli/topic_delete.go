@@ -40,11 +40,11 @@ func (d *DeletedTopics) WriteTable(w io.Writer) error {
 // DeleteTopics deletes topics by name (DeleteTopics, key 20). If some fail, it returns the others and an error that joins the
 // reasons.
 func DeleteTopics(ctx context.Context, t Target, o DeleteTopicsOptions) (*DeletedTopics, error) {
-	client, err := t.connect(ctx)
+	client, done, err := t.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	req := kmsg.NewPtrDeleteTopicsRequest()

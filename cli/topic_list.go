@@ -43,26 +43,28 @@ func ListTopics(ctx context.Context, t Target, o ListTopicsOptions) (TopicList, 
 	if err != nil {
 		return nil, usagef("topic %q is not a regular expression", o.Pattern)
 	}
-	admin, done, err := t.admin(ctx)
+	_, client, done, err := t.adminClient(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	details, err := admin.ListTopicsWithInternal(ctx)
+	topics, err := t.allTopics(ctx, client)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
 	list := TopicList{}
-	for _, d := range details.Sorted() {
-		if d.IsInternal && !o.Internal || o.Pattern != "" && !pattern.MatchString(d.Topic) {
+	for d := range topics {
+		name := value(d.Topic)
+		if d.IsInternal && !o.Internal || o.Pattern != "" && !pattern.MatchString(name) {
 			continue
 		}
-		list = append(list, TopicSummary{
-			Name: d.Topic, ID: optionalID(d.ID), Partitions: len(d.Partitions),
-			ReplicationFactor: d.Partitions.NumReplicas(), Internal: d.IsInternal,
-		})
+		topic := TopicSummary{Name: name, ID: optionalID(d.TopicID), Partitions: len(d.Partitions), Internal: d.IsInternal}
+		if len(d.Partitions) > 0 {
+			topic.ReplicationFactor = len(d.Partitions[0].Replicas)
+		}
+		list = append(list, topic)
 	}
 	return list, nil
 }

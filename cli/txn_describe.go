@@ -64,11 +64,11 @@ func DescribeTransactions(ctx context.Context, t Target, ids []string) (Transact
 	if len(ids) == 0 {
 		return nil, usagef("name the transactional ids to describe")
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	ids = distinct(ids)

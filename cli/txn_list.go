@@ -55,11 +55,11 @@ func ListTransactions(ctx context.Context, t Target, o ListTransactionsOptions) 
 	if err != nil {
 		return nil, err
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	return listTransactions(ctx, client, req)

@@ -42,11 +42,11 @@ func TerminateTransactions(ctx context.Context, t Target, ids []string) (Termina
 	if len(ids) == 0 {
 		return nil, usagef("name the transactional ids to terminate")
 	}
-	client, err := t.connect(ctx, kgo.RetryTimeout(t.timeout()))
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
 		return nil, err
 	}
-	defer client.Close()
+	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	ids = distinct(ids)

@@ -62,7 +62,8 @@ type Config struct {
 	hostname  string
 	canonical func() string
 	overlay   atomic.Pointer[overlay]
-	level     atomic.Pointer[slog.Level] // SetLevel's
+	defaults  atomic.Pointer[topicDefaults] // under the overlay
+	level     atomic.Pointer[slog.Level]    // SetLevel's
 }
 
 // value is a checked property value: as written, and as parsed.

@@ -39,12 +39,12 @@ type Described struct {
 	Doc       string
 }
 
-// DescribeTopic lists every property of a topic that has these set.
-func (c *Config) DescribeTopic(set map[string]string) []Described {
-	out := make([]Described, 0, len(topicRows))
+// DescribeTopic lists the named properties of a topic that has these set, or every one if none is named.
+func (c *Config) DescribeTopic(set map[string]string, names ...string) []Described {
+	var out []Described
 	for i := range topicRows {
 		k := &topicRows[i]
-		if !k.shown(set) {
+		if !k.shown(set) || len(names) > 0 && !slices.Contains(names, k.Name) {
 			continue
 		}
 		parsed, _, _ := c.topicDefault(k)

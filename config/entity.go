@@ -5,7 +5,9 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // CheckGroup returns an error if a group can't have these properties. set is everything that would then be set on the group. The
@@ -53,7 +55,10 @@ func (c *Config) checkGroupNames(values map[string]any, set map[string]string) e
 	if topic, _ := values[letters].(string); strings.HasPrefix(topic, "__") {
 		return &Error{Key: letters, Text: letters + ": DLQ topic name must not start with '__'"}
 	}
-	registered := c.List("group.streams.assignors")
+	var registered []string
+	for _, name := range c.List("group.streams.assignors") {
+		registered = append(registered, streamsAssignors[name])
+	}
 	if name, ok := values[assignor].(string); ok && !slices.Contains(registered, name) {
 		return &Error{Key: assignor, Text: fmt.Sprintf("%s '%s' is not a registered task assignor. Registered assignors are: [%s].",
 			assignor, name, strings.Join(registered, ", "))}
@@ -97,6 +102,41 @@ func GroupInt(c *Config, set map[string]string, name string) int64 {
 	}
 	return n
 }
+
+// GroupList returns the list that a group has for one of its properties: what is set on it, else the broker's own value.
+func GroupList(c *Config, set map[string]string, name string) []string {
+	k, _ := lookup(GroupScope, name)
+	if text, ok := set[name]; ok {
+		if parsed, err := k.checkSet(text); err == nil {
+			return parsed.([]string)
+		}
+	}
+	return c.List("group." + name)
+}
+
+// GroupText returns the text that a group has for one of its properties: what is set on it, else the default.
+func GroupText(set map[string]string, name string) string {
+	if text, ok := set[name]; ok {
+		return text
+	}
+	k, _ := lookup(GroupScope, name)
+	return k.Default
+}
+
+// ParseReset reads share.auto.offset.reset: a group begins at the first record, or at the first that is not older than ago, or if that is 0 at the next one.
+func ParseReset(text string) (earliest bool, ago time.Duration) {
+	parts := isoParts.FindStringSubmatch(strings.ToLower(text))
+	if parts == nil {
+		return text == "earliest", 0
+	}
+	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
+		n, _ := strconv.ParseFloat(strings.Replace(parts[i+1], ",", ".", 1), 64)
+		ago += time.Duration(n * float64(unit))
+	}
+	return false, ago
+}
+
+var isoParts = regexp.MustCompile(`^by_duration:p(?:(\d+)d)?(?:t(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:[.,]\d+)?)s)?)?$`)
 
 func parseEntity(scope Scope, set map[string]string, unknown string) (map[string]any, error) {
 	values := map[string]any{}

@@ -68,8 +68,7 @@ var clientMetricsKeys = []Key{
 func entityTable(rows []Key, scope Scope) []Key {
 	for i := range rows {
 		k := &rows[i]
-		if k.Meaning = Accepted; scope != GroupScope {
-			k.Meaning = Served
+		if k.Meaning = Served; scope != GroupScope {
 			continue
 		}
 		if of, ok := lookupIn(table, "group."+k.Name); ok {

@@ -47,7 +47,7 @@ func (c *Config) Listeners() ([]Listener, error) {
 }
 
 // ClusterListener returns the listener for other nodes: cluster.listener if it is set, else the first controller
-// listener in listeners, else the default of cluster.listener.
+// listener in listeners, else the default of cluster.listener, or the next port if clients are to use that one.
 //
 // In Kafka a broker without the controller role has no controller listener. Here the quorum must reach it, so it listens on the host
 // of its first listener, at a port that the system chooses. The port may differ after each start.
@@ -69,6 +69,13 @@ func (c *Config) ClusterListener() (Listener, error) {
 	if err != nil {
 		return Listener{}, c.bad("cluster.listener", err.Error())
 	}
+	if c.Origin("cluster.listener") == OriginDefault {
+		all, err := c.allListeners()
+		if err != nil {
+			return Listener{}, err
+		}
+		port = free(port, all)
+	}
 	l := Listener{Name: "CLUSTER", Protocol: "PLAINTEXT", Host: host, Port: port, AdvertisedHost: host, AdvertisedPort: port}
 	if c.IsSet("cluster.advertised.listener") {
 		l.AdvertisedHost, l.AdvertisedPort, err = splitHostPort(c.String("cluster.advertised.listener"))
@@ -77,6 +84,30 @@ func (c *Config) ClusterListener() (Listener, error) {
 		}
 	} else if wildcard(host) {
 		l.AdvertisedHost = c.hostname
+	}
+	return l, nil
+}
+
+// free returns the first port from a number on that no listener for clients has: what nobody asked for gives way.
+func free(port int32, taken []Listener) int32 {
+	for slices.ContainsFunc(taken, func(l Listener) bool { return l.Port == port }) {
+		port++
+	}
+	return port
+}
+
+// ControllerListener returns the name of the listener of controllers and its protocol, which the nodes of a cluster have in common.
+func ControllerListener(c *Config) (Listener, error) {
+	protocols, err := c.protocols()
+	if err != nil {
+		return Listener{}, err
+	}
+	l := Listener{Name: "CONTROLLER", Protocol: "PLAINTEXT"}
+	if names := c.List("controller.listener.names"); len(names) > 0 {
+		l.Name = names[0]
+	}
+	if protocol := protocols[strings.ToUpper(l.Name)]; protocol != "" {
+		l.Protocol = protocol
 	}
 	return l, nil
 }

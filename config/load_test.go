@@ -126,6 +126,9 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"group.streams.max.heartbeat.interval.ms=90000\ngroup.streams.heartbeat.interval.ms=45000": {"group.streams.heartbeat.interval.ms must be less than group.streams.session.timeout.ms"},
 		"group.consumer.assignors=range,org.acme.Mine":                                             {"org.acme.Mine is not there", "uniform or range"},
 		"admin.listener=here":                                                                      {"admin.listener", "host:port"},
+		"schema.registry.url=registry:8081":                                                        {"schema.registry.url", "http://host:port"},
+		"schema.registry.url=http://a:8081,http://me:hidden-word@b:8081":                           {"schema.registry.url", "schema.registry.basic.auth.user.info"},
+		"schema.registry.basic.auth.user.info=hidden-word":                                         {"schema.registry.basic.auth.user.info", "user:password"},
 		"cluster.listener=here":                                                                    {"cluster.listener", "host:port"},
 		"process.roles=broker,thing":                                                               {"process.roles", "broker, controller"},
 	} {
@@ -138,6 +141,9 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: error %q does not contain %q", text, err, want)
 			}
+		}
+		if strings.Contains(err.Error(), "hidden-word") {
+			t.Errorf("the error has a password: %v", err)
 		}
 	}
 	if _, _, err := Load(Sources{Set: []string{"novalue"}}); err == nil {
@@ -327,5 +333,15 @@ func TestDurationsDoNotOverflow(t *testing.T) {
 	}
 	if c.Duration("log.retention.hours") != 168*time.Hour || c.Duration("leader.imbalance.check.interval.seconds") != 300*time.Second {
 		t.Error("units")
+	}
+}
+
+func TestTheClusterListenerGivesWayToClients(t *testing.T) {
+	c, _, err := Load(Sources{Environ: []string{"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:9093,BROKER://127.0.0.1:9094", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,BROKER:PLAINTEXT"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if l, err := c.ClusterListener(); err != nil || l.Addr() != "127.0.0.1:9095" || l.AdvertisedPort != 9095 {
+		t.Errorf("%+v %v", l, err)
 	}
 }

@@ -100,7 +100,7 @@ var tasks = []section{
 	{"Keep and delete records", "", regexp.MustCompile(`^log\.(retention|roll|segment|clean)`)},
 	{"Accept records", "", regexp.MustCompile(`^(message\.|max\.decompressed|compression|log\.message|producer\.)`)},
 	{"Use the disk", "", regexp.MustCompile(`^(log\.(dir|flush|wal|unsealed|scrub)|unsafe\.|metadata\.|num\.recovery|cordoned)`)},
-	{"Replicate and fail over", "", regexp.MustCompile(`^(min\.insync|replica|num\.replica|unclean|broker\.|auto\.leader|leader\.|controlled)`)},
+	{"Replicate and fail over", "", regexp.MustCompile(`^(min\.insync|replica|num\.replica|unclean|balancer|broker\.|auto\.leader|leader\.|controlled)`)},
 	{"Serve groups and transactions", "", regexp.MustCompile(`^(group|offset|transaction|share|errors|add\.partitions)`)},
 	{"Tier records", "", regexp.MustCompile(`^(remote|log\.(remote|local)|follower)`)},
 	{"Secure connections", "", regexp.MustCompile(`^(ssl|sasl|security|principal|delegation|authorizer|super|allow\.everyone|connections?\.(max\.reauth|failed))`)},

@@ -1,29 +1,13 @@
 package config
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // checkProtection refuses settings that somebody relies on for protection and that have no effect here.
 func (c *Config) checkProtection() error {
 	if class := c.String("authorizer.class.name"); class != "" && !slices.Contains(authorizers, class) {
 		return c.bad("authorizer.class.name", "only Kafka's own authorizer is served: "+authorizers[0])
 	}
-	if err := checkPrincipalBuilder(c); err != nil {
-		return err
-	}
-	protocols, err := c.protocols()
-	if err != nil {
-		return err
-	}
-	for _, name := range c.List("controller.listener.names") {
-		if protocol := protocols[name]; protocol != "" && protocol != "PLAINTEXT" {
-			return c.bad("listener.security.protocol.map", fmt.Sprintf(
-				"listener %s is %s, but nodes can only talk PLAINTEXT to each other so far", name, protocol))
-		}
-	}
-	return nil
+	return checkPrincipalBuilder(c)
 }
 
 // checkPrincipalBuilder refuses a class that would give clients other names.

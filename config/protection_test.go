@@ -12,8 +12,6 @@ func TestProtectionThatIsNotThereStopsTheStart(t *testing.T) {
 		"security.inter.broker.protocol=SSL":                               "there is no listener of that name",
 		"principal.builder.class=com.example.Mine":                         "clients would have other names",
 		"listener.name.plaintext.principal.builder.class=com.example.Mine": "clients would have other names",
-		"process.roles=broker\nlistener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n" +
-			"controller.quorum.voters=1@127.0.0.1:9093": "listener CONTROLLER is SSL",
 	} {
 		if _, _, err := Load(Sources{File: file}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", file, err)

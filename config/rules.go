@@ -55,8 +55,17 @@ func checkRules(get valuesByName) error {
 			return refuse("group.consumer.assignors", ": %s is not there. An assignor is uniform or range; classes of Java can't be used", name)
 		}
 	}
+	tasks, _ := get("group.streams.assignors").parsed.([]string)
+	for _, name := range tasks {
+		if _, ok := streamsAssignors[name]; !ok {
+			return refuse("group.streams.assignors", ": %s is not there. The assignor is sticky; classes of Java can't be used", name)
+		}
+	}
 	return checkCordoned(get)
 }
+
+// streamsAssignors are the names that the assignor for streams groups can be configured with.
+var streamsAssignors = map[string]string{"sticky": "sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor": "sticky"}
 
 // ConsumerAssignors are the assignors for consumer groups by the names that they can be configured with: their own, and those of Kafka's classes.
 var ConsumerAssignors = map[string]string{

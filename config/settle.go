@@ -31,6 +31,7 @@ func (c *Config) settle() []error {
 			keep(c.bad("admin.listener", err.Error()))
 		}
 	}
+	keep(checkSchemaRegistry(c))
 	_, err = c.Voters()
 	keep(err)
 	_, err = c.Topic(nil)

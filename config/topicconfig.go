@@ -41,7 +41,11 @@ func ValidateTopic(name, text string) error {
 // Topic makes a topic's effective configuration from what is set on it and the broker's defaults. It checks each value,
 // and the rules between values. The error is an *Error.
 func (c *Config) Topic(overrides map[string]string) (TopicConfig, error) {
-	values := make(map[string]any, len(topicRows))
+	defaults := topicDefaultsOf(c)
+	if len(overrides) == 0 {
+		return defaults.typed, defaults.err
+	}
+	values := maps.Clone(defaults.values)
 	for _, name := range slices.Sorted(maps.Keys(overrides)) {
 		k, ok := LookupTopic(name)
 		if !ok {
@@ -53,17 +57,32 @@ func (c *Config) Topic(overrides map[string]string) (TopicConfig, error) {
 		}
 		values[name] = parsed
 	}
+	return typedTopic(values), c.checkTogether(values)
+}
+
+// topicDefaults is what a topic gets on which nothing is set. Most topics are like that, and a broker may have 100,000 of them.
+type topicDefaults struct {
+	under  *overlay // of the config when they were made
+	values map[string]any
+	typed  TopicConfig
+	err    error
+}
+
+func topicDefaultsOf(c *Config) *topicDefaults {
+	under := c.overlay.Load()
+	if d := c.defaults.Load(); d != nil && d.under == under {
+		return d
+	}
+	values := make(map[string]any, len(topicRows))
 	for i := range topicRows {
 		k := &topicRows[i]
-		if _, ok := values[k.Name]; !ok {
-			values[k.Name], _, _ = c.topicDefault(k)
-		}
+		values[k.Name], _, _ = c.topicDefault(k)
 	}
-	if _, own := overrides["flush.ms"]; !own {
-		// The broker's log.flush.interval.ms is the interval of its own flush policy; it must not weaken "always".
-		values["flush.ms"] = int64(math.MaxInt64)
-	}
-	return typedTopic(values), c.checkTogether(values)
+	// The broker's log.flush.interval.ms is the interval of its own flush policy; it must not weaken "always".
+	values["flush.ms"] = int64(math.MaxInt64)
+	d := &topicDefaults{under, values, typedTopic(values), c.checkTogether(values)}
+	c.defaults.Store(d)
+	return d
 }
 
 // TopicDefault is the value of a topic property where the topic does not set it, as text. False: no such property.
@@ -195,14 +214,6 @@ func typedTiering(integer func(name string) int64, flag func(name string) bool) 
 // checkTogether holds the rules between the values of one topic, as Kafka has them: those about local retention count only
 // where the topic is tiered, and it can be that only where the broker can tier.
 func (c *Config) checkTogether(values map[string]any) error {
-	above := func(low, high string) error {
-		lowest, _ := values[low].(int64)
-		highest, _ := values[high].(int64)
-		if lowest <= highest {
-			return nil
-		}
-		return &Error{Key: low, Value: format(lowest), Text: fmt.Sprintf("%s must not be above %s: %d > %d", low, high, lowest, highest)}
-	}
 	if lo, hi := values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]; lo.(int64) > hi.(int64) {
 		return &Error{Key: "min.compaction.lag.ms", Value: format(lo), Text: fmt.Sprintf(
 			"conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", lo, hi)}
@@ -214,13 +225,34 @@ func (c *Config) checkTogether(values map[string]any) error {
 		return &Error{Key: "remote.storage.enable", Value: "true", Text: "Tiered Storage functionality is disabled in the broker. " +
 			"Topic cannot be configured with remote log storage."}
 	}
-	for _, unit := range []string{"ms", "bytes"} {
-		if n, _ := values["retention."+unit].(int64); n < 0 {
-			continue
-		}
-		if err := above("local.retention."+unit, "retention."+unit); err != nil {
+	if policy, _ := values["cleanup.policy"].([]string); len(policy) > 0 && !slices.Equal(policy, []string{"delete"}) {
+		return &Error{Key: "remote.storage.enable", Value: "true", Text: "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list."}
+	}
+	copyDisabled, _ := values["remote.log.copy.disable"].(bool)
+	for _, unit := range []string{"bytes", "ms"} {
+		whole, local := "retention."+unit, "local.retention."+unit
+		most, _ := values[whole].(int64)
+		if err := checkLocalRetention(local, values[local].(int64), whole, most, copyDisabled); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkLocalRetention holds what stays on the disk of a tiered topic against all that it keeps.
+func checkLocalRetention(local string, n int64, whole string, most int64, copyDisabled bool) error {
+	text := ""
+	switch {
+	case n == -2:
+	case most != -1 && n == -1:
+		text = invalid("-1", local, fmt.Sprintf("Value must not be -1 as %s value is set as %d.", whole, most))
+	case most != -1 && n > most:
+		text = invalid(format(n), local, fmt.Sprintf("Value must not be more than %s property value: %d", whole, most))
+	case copyDisabled && n != most:
+		text = fmt.Sprintf("When `remote.log.copy.disable` is set to true, the `%s` and `%s` must be set to the identical value because there will be no more logs copied to the remote storage.", local, whole)
+	}
+	if text == "" {
+		return nil
+	}
+	return &Error{Key: local, Value: format(n), Text: text}
 }

@@ -86,6 +86,24 @@ func (principals) Check(p any) string {
 
 func (principals) String() string { return "[type:name;type:name...]" }
 
+// brokerIDs allows lists of broker ids, each at most once.
+type brokerIDs struct{}
+
+func (brokerIDs) Check(p any) string {
+	list := p.([]string)
+	for i, s := range list {
+		if n, err := strconv.ParseInt(s, 10, 32); err != nil || n < 0 {
+			return "a broker id is a number, but got " + s
+		}
+		if slices.Contains(list[:i], s) {
+			return "broker " + s + " is there twice"
+		}
+	}
+	return ""
+}
+
+func (brokerIDs) String() string { return "[id,id...]" }
+
 // oneOfFold is oneOf without regard to case.
 type oneOfFold []string
 

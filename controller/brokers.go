@@ -144,7 +144,7 @@ func (d *decision) shutDown(b *Broker) {
 func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	b, ok := d.img.Broker(c.ID)
 	if !ok {
-		return kafkaproto.ErrBrokerIDNotRegistered.With("Broker ID %d is not currently registered.", c.ID)
+		return kafkaproto.ErrBrokerIDNotRegistered.With("Broker ID %d is not currently registered", c.ID)
 	}
 	if !b.Fenced {
 		return kafkaproto.ErrInvalidRequest.With("Broker %d is alive: stop it first.", c.ID)

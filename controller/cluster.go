@@ -11,6 +11,12 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 	if id == "" {
 		id = base64.RawURLEncoding.EncodeToString(c.ID[:])
 	}
+	if c.Restored != nil {
+		for _, e := range c.Restored.Events() {
+			d.emit(e)
+		}
+		return c.Restored.ClusterID(), nil
+	}
 	d.emit(&ClusterCreated{ClusterID: id})
 	d.prepareEligibleReplicas()
 	epoch := d.img.featuresEpoch

@@ -20,6 +20,8 @@ type CreateCluster struct {
 	Given string
 	// Users are the first ones who can log in, for clusters that let nobody in without. They are not encoded either.
 	Users []ScramSet
+	// Restored is what the cluster had in its backup; nil: it is a new one. It stays on the node that creates the cluster, too.
+	Restored *Image
 }
 
 // TakeOver is the first command that a new leader gives to its machine. It restarts the sessions of all unfenced brokers.
@@ -231,7 +233,8 @@ type ISRMember struct {
 
 // AlterPartitionAnswer is the partition as it is now, or why it did not change: UNKNOWN_TOPIC_ID,
 // UNKNOWN_TOPIC_OR_PARTITION, FENCED_LEADER_EPOCH, NOT_CONTROLLER (the leader has newer metadata than this controller),
-// INVALID_REQUEST, INVALID_UPDATE_VERSION, INELIGIBLE_REPLICA.
+// INVALID_REQUEST, INVALID_UPDATE_VERSION, INELIGIBLE_REPLICA. NEW_LEADER_ELECTED: it did change, which ended a reassignment and
+// began a new leader epoch.
 type AlterPartitionAnswer struct {
 	ID        kafkaproto.TopicPartition
 	Partition *Partition

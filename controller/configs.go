@@ -42,7 +42,10 @@ func (d *decision) changeConfigs(c ChangeConfigs) ([]ChangeConfigsAnswer, error)
 	if err := d.dropNeedlessELR(); err != nil {
 		return nil, err
 	}
-	return answers, d.electWhereAllowedNow()
+	if err := d.electWhereAllowedNow(); err != nil {
+		return nil, err
+	}
+	return answers, d.leadersAfterDrains()
 }
 
 // changeConfig makes all changes to one resource, or none if one of them is invalid. Setting a key to its present value makes no event.

@@ -14,6 +14,7 @@ type election struct {
 	img      *Image
 	defaults Defaults
 	actives  map[int32]bool // of img, looked up once for all partitions
+	drained  map[int32]bool // brokers that should not lead
 
 	// One broker may be in several of these roles; NoLeader stands for none.
 	leaving     int32 // may no longer lead, and leaves each ISR that has other members
@@ -31,7 +32,7 @@ func (d *decision) election() election {
 	for b := range d.img.Brokers() {
 		actives[b.ID] = b.Active()
 	}
-	return election{img: d.img, defaults: d.defaults, actives: actives, leaving: NoLeader, registering: NoLeader, unfenced: NoLeader}
+	return election{img: d.img, defaults: d.defaults, actives: actives, drained: d.img.leavesLeaders(), leaving: NoLeader, registering: NoLeader, unfenced: NoLeader}
 }
 
 // electForBroker emits the changes of all partitions that have a replica on a broker.
@@ -116,7 +117,7 @@ func (e election) changed(p *Partition, rules topicRules) *Partition {
 		return nil
 	}
 	n.PartitionEpoch++
-	return &n
+	return n.settled(e.active, rules.minISR)
 }
 
 // remaining returns ISR, ELR and last known leader without the leaving broker.
@@ -166,9 +167,11 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 		return p.Leader
 	}
 	for _, eligible := range [][]int32{p.ISR, p.ELR} {
-		for _, r := range p.Replicas {
-			if slices.Contains(eligible, r) && e.active(r) {
-				return r
+		for _, drained := range []bool{false, true} {
+			for _, r := range p.Replicas {
+				if e.drained[r] == drained && slices.Contains(eligible, r) && e.active(r) {
+					return r
+				}
 			}
 		}
 	}

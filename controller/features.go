@@ -20,6 +20,10 @@ const (
 	EligibleReplicas = "eligible.leader.replicas.version"
 	// GroupVersion is 1 where groups may speak the consumer protocol (KIP-848).
 	GroupVersion = "group.version"
+	// ShareVersion is 1 where there are share groups (KIP-932), and 2 where they may have dead letters (KIP-1191).
+	ShareVersion = "share.version"
+	// StreamsVersion is 1 where brokers assign the tasks of Kafka Streams applications (KIP-1071).
+	StreamsVersion = "streams.version"
 	// TransactionVersion is 2 where clients may raise their epoch with each transaction (KIP-890).
 	TransactionVersion = "transaction.version"
 	// StreambusVersion says which events all nodes can replay (event_levels.go). A cluster without it is at level 0, that of the
@@ -40,7 +44,9 @@ var supportedFeatures = []struct {
 	{FeatureRange{GroupVersion, 0, 1}, 1},
 	{FeatureRange{KRaftVersion, 0, 1}, 1},
 	{FeatureRange{MetadataVersion, oldestMetadataVersion, newestMetadataVersion}, newestMetadataVersion},
+	{FeatureRange{ShareVersion, 0, 2}, 2},
 	{FeatureRange{StreambusVersion, 0, newestLevel}, newestLevel},
+	{FeatureRange{StreamsVersion, 0, 1}, 1},
 	{FeatureRange{TransactionVersion, 0, 2}, 2},
 }
 

@@ -126,6 +126,9 @@ func (img *Image) ClusterID() string { return img.clusterID }
 // LastIndex is the index of the last batch that was applied; it rises with every change.
 func (img *Image) LastIndex() uint64 { return img.lastIndex }
 
+// NextProducerID is the first producer id that was not given to a broker.
+func (img *Image) NextProducerID() int64 { return img.nextProducerID }
+
 // Topic finds a topic by name.
 func (img *Image) Topic(name string) (*Topic, bool) { return img.topicsByName.Get([]byte(name)) }
 

@@ -27,6 +27,9 @@ func (d *decision) addInternalReplicas() error {
 func (d *decision) addReplicas(t *Topic, target int) {
 	ring := newRing(d.img, binary.BigEndian.Uint64(t.ID[:]))
 	for i, p := range t.Partitions {
+		if p.Moving() {
+			continue // the operator says which replicas it gets
+		}
 		replicas := ring.extend(p.Replicas, min(target, ring.active), i)
 		if len(replicas) == len(p.Replicas) {
 			continue

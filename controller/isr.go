@@ -23,7 +23,11 @@ func (d *decision) alterPartition(c AlterPartition) ([]AlterPartitionAnswer, err
 			continue
 		}
 		seen[row.ID] = true
-		answers[i].Partition = d.alterISR(t, p, row)
+		if next := d.alterISR(t, p, row); next.Leader == p.Leader && next.LeaderEpoch == p.LeaderEpoch {
+			answers[i].Partition = next
+		} else {
+			answers[i].Err = kafkaproto.ErrNewLeaderElected // a move has ended; the leader hears the rest from the metadata
+		}
 	}
 	return answers, nil
 }
@@ -87,8 +91,9 @@ func (d *decision) alterISR(t *Topic, p *Partition, row AlterPartitionRow) *Part
 		n.ISR, n.ELR, n.LastKnownELR = updateELR(p, isr, NoLeader, false, rulesOf(d.img, d.defaults, t).minISR)
 	}
 	n.PartitionEpoch++
-	d.emit(&PartitionChanged{Topic: t.ID, Partition: n})
-	return &n
+	next := d.settled(t, &n)
+	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	return next
 }
 
 // replicasDamaged takes what a broker has lost records of from it, where another replica can lead. Each of these partitions

@@ -150,6 +150,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return d.electLeaders(c)
 	case AlterPartition:
 		return d.alterPartition(c)
+	case AlterReassignments:
+		return d.alterReassignments(c)
 	case UpdateFeatures:
 		return nil, d.updateFeatures(c)
 	}

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -17,6 +18,7 @@ type ring struct {
 	active  int // brokers[:active] are active, the others are fenced
 	racks   int
 	next    int
+	drained int // brokers that are left out, because they get nothing new
 }
 
 type rackedBroker struct {
@@ -27,7 +29,12 @@ type rackedBroker struct {
 func newRing(img *Image, seed uint64) *ring {
 	r := &random{seed}
 	var active, fenced []rackedBroker
+	drained, left := img.DrainedBrokers(), 0
 	for b := range img.Brokers() {
+		if drained[b.ID] {
+			left++
+			continue
+		}
 		s := rackedBroker{id: b.ID}
 		if b.Rack != nil {
 			s.rack = *b.Rack
@@ -40,7 +47,7 @@ func newRing(img *Image, seed uint64) *ring {
 	}
 	order, racks := interleave(active, r)
 	rest, _ := interleave(fenced, r)
-	ring := &ring{brokers: append(order, rest...), active: len(active), racks: racks}
+	ring := &ring{brokers: append(order, rest...), active: len(active), racks: racks, drained: left}
 	if ring.active > 0 {
 		ring.next = r.below(ring.active)
 	}
@@ -76,9 +83,12 @@ func interleave(brokers []rackedBroker, r *random) ([]rackedBroker, int) {
 
 // place finds factor brokers for each of n partitions. Errors: INVALID_REPLICATION_FACTOR.
 func (r *ring) place(n, factor int) ([][]int32, error) {
-	bad := kafkaproto.ErrInvalidReplicationFactor
+	bad, drained := kafkaproto.ErrInvalidReplicationFactor, ""
+	if r.drained > 0 {
+		drained = fmt.Sprintf(" %d of them are drained.", r.drained)
+	}
 	if factor > len(r.brokers) {
-		return nil, bad.With("Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.", factor, factor, len(r.brokers))
+		return nil, bad.With("Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached because only %d broker(s) are registered or some brokers have all their log directories cordoned.%s", factor, factor, len(r.brokers)+r.drained, drained)
 	}
 	if r.active == 0 {
 		return nil, bad.With("Unable to replicate the partition %d time(s): All brokers are currently fenced.", factor)

@@ -196,6 +196,8 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) Command {
 		return s.alterPartition(t, d)
 	case "elect-leaders":
 		return scriptElections(t, d)
+	case "reassign":
+		return scriptReassignments(t, d)
 	case "change-configs":
 		return scriptConfigs(t, d)
 	case "update-features":
@@ -325,6 +327,20 @@ func scriptElections(t *testing.T, d *datadriven.TestData) Command {
 	return c
 }
 
+// scriptReassignments reads "topic partition=0 to=1,2,3"; without to, the move is cancelled.
+func scriptReassignments(t *testing.T, d *datadriven.TestData) Command {
+	c := AlterReassignments{KeepFactor: d.HasArg("keep-factor")}
+	for _, line := range lines(d.Input) {
+		w := words(line)
+		r := Reassignment{Topic: w.name, Partition: kafkaproto.PartitionID(w.number(t, "partition", 0))}
+		if to, ok := w.args["to"]; ok {
+			r.Replicas = append([]int32{}, ints(t, to)...)
+		}
+		c.Partitions = append(c.Partitions, r)
+	}
+	return c
+}
+
 // updateFeatures has all brokers, and the controllers that are named, answer with what this version supports, but not those that
 // are named as silent or of the first release.
 func (s *script) updateFeatures(t *testing.T, d *datadriven.TestData) Command {
@@ -405,6 +421,10 @@ func answer(r machine.Reply) string {
 		for _, a := range v {
 			fmt.Fprintf(&out, "=> %d %q: %s\n", a.Resource.Kind, a.Resource.Name, orElse(a.Err, "ok"))
 		}
+	case []ReassignmentAnswer:
+		for _, a := range v {
+			fmt.Fprintf(&out, "=> %s\n", orElse(a.Err, "ok"))
+		}
 	case []AlterPartitionAnswer:
 		for _, a := range v {
 			text := ""
@@ -459,6 +479,9 @@ func partition(p *Partition) string {
 		if len(list) > 0 {
 			out += fmt.Sprintf(" %s=%v", name, list)
 		}
+	}
+	if p.Moving() {
+		out += fmt.Sprintf(" adding=%v removing=%v", p.Adding, p.Removing)
 	}
 	if len(p.LastKnownELR) > 0 {
 		out += fmt.Sprintf(" last-known=%v", p.LastKnownELR)

@@ -19,8 +19,13 @@ const (
 )
 
 // WriteSnapshot writes the image.
-func (img *Image) WriteSnapshot(w io.Writer) error {
-	out := snapshotWriter{w: bufio.NewWriter(w), base: img.lastIndex}
+func (img *Image) WriteSnapshot(w io.Writer) error { return img.write(w, true) }
+
+// WriteWithoutSecrets writes the image without the credentials of users and the delegation tokens.
+func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, false) }
+
+func (img *Image) write(w io.Writer, secrets bool) error {
+	out := snapshotWriter{w: bufio.NewWriter(w), base: img.lastIndex, secrets: secrets}
 	img.addEvents(&out)
 	out.flush(true)
 	out.bytes(binary.AppendUvarint(nil, 0))
@@ -31,19 +36,20 @@ func (img *Image) WriteSnapshot(w io.Writer) error {
 }
 
 type snapshotWriter struct {
-	w      *bufio.Writer
-	base   uint64
-	level  int16 // of streambus.version, after the events written so far
-	events []Event
-	buf    []byte
-	err    error
+	w       *bufio.Writer // nil: the events are only collected
+	base    uint64
+	secrets bool
+	level   int16 // of streambus.version, after the events written so far
+	events  []Event
+	buf     []byte
+	err     error
 }
 
 func (s *snapshotWriter) add(e Event) { s.events = append(s.events, e) }
 
 // flush writes the collected events as a batch, if there are snapshotChunk of them or all is set.
 func (s *snapshotWriter) flush(all bool) {
-	if len(s.events) < snapshotChunk && !(all && len(s.events) > 0) {
+	if s.w == nil || len(s.events) < snapshotChunk && !(all && len(s.events) > 0) {
 		return
 	}
 	s.buf = Batch{Base: s.base, Events: s.events, level: s.level}.Encode(s.buf[:0])
@@ -102,13 +108,15 @@ func (img *Image) addSecurityEvents(s *snapshotWriter) {
 		s.add(&ACLAdded{ID: [16]byte(id), ACL: *a})
 		s.flush(false)
 	}
-	for user, credential := range img.ScramCredentials() {
-		s.add(&ScramSet{user, *credential})
-		s.flush(false)
-	}
-	for t := range img.Tokens() {
-		s.add(&TokenChanged{*t})
-		s.flush(false)
+	if s.secrets {
+		for user, credential := range img.ScramCredentials() {
+			s.add(&ScramSet{user, *credential})
+			s.flush(false)
+		}
+		for t := range img.Tokens() {
+			s.add(&TokenChanged{*t})
+			s.flush(false)
+		}
 	}
 	for e, limits := range img.quotas.All() {
 		for _, kind := range slices.Sorted(maps.Keys(limits)) {

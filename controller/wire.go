@@ -79,6 +79,8 @@ var commandCodecs = []commandCodec{
 	codecOf(codeRenewToken, (*coder).int64),
 	codecOf(codeExpireToken, (*coder).int64),
 	codecOf(codeAlterQuotas, codeAlterQuotasAnswer),
+	codecOf(codeAlterReassignments, codeReassignmentAnswers),
+	codecOf[AlterQuorum, none](codeAlterQuorum, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -130,6 +132,10 @@ func commandKind(c Command) uint64 {
 		return 22
 	case AlterQuotas:
 		return 23
+	case AlterReassignments:
+		return 24
+	case AlterQuorum:
+		return 25
 	}
 	return 0
 }

@@ -54,6 +54,8 @@ var exchanges = []struct {
 		[]ElectLeadersAnswer{{"t", []ElectedLeader{{0, nil}, {5, errNotNeeded}}}}},
 	{ElectLeaders{Topics: []ElectLeadersTopic{}}, []ElectLeadersAnswer(nil)},
 	{ElectLeaders{}, []ElectLeadersAnswer(nil)},
+	{AlterReassignments{Partitions: []Reassignment{{"t", 3, []int32{2, 1}}, {"t", 4, []int32{}}, {"t", 5, nil}}, KeepFactor: true},
+		[]ReassignmentAnswer{{}, {kafkaproto.ErrNoReassignmentInProgress.With("no")}}},
 	{CreateACLs{ACLs: []security.ACL{anACL}, IDs: [][16]byte{{7}}}, []CreateACLAnswer{{}, {kafkaproto.ErrInvalidRequest.With("no")}}},
 	{DeleteACLs{Filters: []security.Filter{{Resource: 1, Name: ptr("x"), Pattern: 2, Principal: ptr(""), Host: ptr("*"), Operation: 1, Permission: 3}, {}}},
 		[]DeleteACLsAnswer{{[]security.ACL{anACL}, nil}, {nil, kafkaproto.ErrInvalidRequest}}},
@@ -65,6 +67,7 @@ var exchanges = []struct {
 	{ExpireToken{ID: "id", By: security.User("a"), After: -1}, int64(1 << 50)},
 	{AlterQuotas{Entities: []AlterQuota{{security.QuotaEntity{User: security.Named("a"), ClientID: security.AllOthers}, []QuotaValue{{"x", 0.1, false}, {"y", 0, true}}}}, ValidateOnly: true},
 		[]AlterQuotasAnswer{{security.QuotaEntity{IP: security.Named("::1")}, kafkaproto.ErrInvalidRequest.With("no")}}},
+	{AlterQuorum{Change: RemoveVoter, ID: 3, Directory: [16]byte{4}}, nil},
 }
 
 var anACL = security.ACL{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:alice", Host: "*", Operation: 4, Permission: 3}

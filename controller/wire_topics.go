@@ -129,6 +129,19 @@ func codeAlterPartitionAnswer(c *coder, v *[]AlterPartitionAnswer) {
 	})
 }
 
+func codeAlterReassignments(c *coder, v *AlterReassignments) {
+	sliceOf(c, &v.Partitions, func(c *coder, r *Reassignment) {
+		c.str(&r.Topic)
+		c.int32((*int32)(&r.Partition))
+		nilable(c, &r.Replicas, (*coder).int32)
+	})
+	c.bool(&v.KeepFactor)
+}
+
+func codeReassignmentAnswers(c *coder, v *[]ReassignmentAnswer) {
+	sliceOf(c, v, func(c *coder, a *ReassignmentAnswer) { codeError(c, &a.Err) })
+}
+
 func codeElectLeaders(c *coder, v *ElectLeaders) {
 	c.bool(&v.Unclean)
 	nilable(c, &v.Topics, func(c *coder, t *ElectLeadersTopic) {

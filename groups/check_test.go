@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/groups/classic"
-	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -75,12 +75,12 @@ func hardState(m, other *Machine) string {
 }
 
 func settled(g *group) bool {
-	return g.kind.Type() == consumerType || g.kind.State() == "Stable" || g.kind.State() == "Empty"
+	return g.kind.Type() != classicType || g.kind.State() == "Stable" || g.kind.State() == "Empty"
 }
 
 // hardGroup prints what the log says of a group, and what follows from that for its offsets.
 func hardGroup(out *strings.Builder, g *group) {
-	if c, ok := g.kind.(*consumer.Group); ok {
+	if c, ok := g.kind.(interface{ Records() []machine.Record }); ok {
 		for _, r := range c.Records() {
 			fmt.Fprintln(out, " ", showRecord(r))
 		}

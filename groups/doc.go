@@ -3,8 +3,9 @@
 // hard state changes, at load as in operation. The package has no goroutine, lock, clock, file or randomness: time and new ids
 // come in with the inputs.
 //
-// What members do is decided by the group's kind, each of which has a package of its own: classic and consumer. All kinds share one space of ids and keep
-// offsets in the same way. A consumer group replays its own records within the Step that decides them, because what comes next in the Step builds on them.
+// What members do is decided by the group's kind, each of which has a package of its own: classic, consumer, share and streams. All kinds share one space of
+// ids and keep offsets in the same way. All but classic groups replay their own records within the Step that decides them, because what comes next in the Step
+// builds on them.
 //
 // Driven by package shard, one Machine for each partition of __consumer_offsets. It never asks who leads that partition, and knows of the cluster only
 // what it is told (Metadata).

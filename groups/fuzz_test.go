@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -28,6 +29,10 @@ func FuzzReplay(f *testing.F) {
 		for id, g := range m.groups {
 			if c, ok := g.kind.(*consumer.Group); ok {
 				useConsumers(m, id, c)
+				continue
+			}
+			if k, ok := g.kind.(*streams.Group); ok {
+				useStreams(m, id, k)
 				continue
 			}
 			for _, mb := range m.classicGroup(id).Describe().Members {
@@ -53,5 +58,18 @@ func useConsumers(m *Machine, id string, c *consumer.Group) {
 	}
 	m.Step(scriptStart.Add(time.Hour), 0, TimerFired{Key: "search " + id})
 	m.Step(scriptStart, 4, consumer.DescribeGroup{Group: id})
+	m.Step(scriptStart, 5, DeleteGroup{Group: id})
+}
+
+func useStreams(m *Machine, id string, k *streams.Group) {
+	in := streams.Heartbeat{Group: id, MemberID: "m", RebalanceTimeout: time.Second, Topology: parseTopology(0, "0 from=t to=r\n1 through=r")}
+	m.Step(scriptStart, 1, in)
+	in.Topology = nil
+	for _, mb := range k.Describe().Members {
+		in.MemberID, in.Epoch, in.InstanceID = mb.MemberID, mb.Epoch, mb.InstanceID
+		m.Step(scriptStart, 2, in)
+		m.Step(scriptStart, 3, OffsetCommit{Group: id, MemberID: mb.MemberID, Generation: mb.Epoch - 1, KnowsEpochs: true, Offsets: rowsOf("t", 1)})
+	}
+	m.Step(scriptStart, 4, streams.DescribeGroup{Group: id})
 	m.Step(scriptStart, 5, DeleteGroup{Group: id})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -61,7 +62,7 @@ func unhex(t testing.TB, s string) []byte {
 
 func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
 	m := New(Options{})
-	groups, offsets, consumers, others := 0, 0, 0, 0
+	groups, offsets, consumers, sharers, others := 0, 0, 0, 0, 0
 	for _, k := range kafkaRecords(t) {
 		if k.marker {
 			m.ReplayMarker(k.offset, k.p, k.r.Value[len(k.r.Value)-1] == 1)
@@ -74,7 +75,10 @@ func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
 		switch version := k.r.Key[1]; {
 		case consumer.Owns(int16(version)):
 			consumers++
-			got = rewrittenConsumers(m, k.r)
+			got = rewritten(m, "modern", k.r)
+		case share.Owns(int16(version)):
+			sharers++
+			got = rewritten(m, "share", k.r)
 		case version > classic.KeyVersion:
 			others++
 			continue
@@ -89,14 +93,14 @@ func TestRecordsAreWrittenAsKafkaWritesThem(t *testing.T) {
 			t.Errorf("record %d:\nKafka wrote %x = %x\nwe write    %x = %x", k.offset, k.r.Key, k.r.Value, got.Key, got.Value)
 		}
 	}
-	if groups < 5 || offsets < 5 || consumers < 5 || others < 5 {
-		t.Fatalf("%d records of groups, %d of offsets, %d of consumer groups, %d others", groups, offsets, consumers, others)
+	if groups < 5 || offsets < 5 || consumers < 5 || sharers < 5 {
+		t.Fatalf("%d records of groups, %d of offsets, %d of consumer groups, %d of share groups, %d others", groups, offsets, consumers, sharers, others)
 	}
 }
 
-// rewrittenConsumers is the record with the same key that the machine would write of the group now.
-func rewrittenConsumers(m *Machine, r machine.Record) machine.Record {
-	for _, now := range m.groups["modern"].kind.(*consumer.Group).Records() {
+// rewritten is the record with the same key that the machine would write of a group now.
+func rewritten(m *Machine, group string, r machine.Record) machine.Record {
+	for _, now := range m.groups[group].kind.(interface{ Records() []machine.Record }).Records() {
 		if bytes.Equal(now.Key, r.Key) {
 			return now
 		}
@@ -151,7 +155,7 @@ func TestAMachineMadeOfKafkasRecordsKnowsItsGroups(t *testing.T) {
 	for _, g := range m.listGroups(ListGroups{}) {
 		got = append(got, fmt.Sprintf("%s:%s:%s", g.Group, g.State, showFetched(m.fetchAll(m.groups[g.Group], false))))
 	}
-	want := "dynamic:Empty:topic-a/0=42 epoch=3 metadata=metadata of it, topic-a/1=43 modern:Stable:nothing static:Stable:nothing " +
+	want := "dynamic:Empty:topic-a/0=42 epoch=3 metadata=metadata of it, topic-a/1=43 modern:Stable:nothing share:Stable:nothing static:Stable:nothing " +
 		"transactional:Empty:topic-a/1=46 epoch=7 metadata=in a transaction"
 	if s := strings.Join(got, " "); s != want {
 		t.Errorf("got  %s\nwant %s", s, want)

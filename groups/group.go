@@ -6,6 +6,8 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 )
 
 // group is what groups of every kind have: an id, and committed offsets.
@@ -21,12 +23,19 @@ type group struct {
 const (
 	classicType  = "classic"
 	consumerType = "consumer"
+	shareType    = "share"
+	streamsType  = "streams"
 )
 
 // newKind makes a group without members of a type.
 func (m *Machine) newKind(id, typ string) kind {
-	if typ == consumerType {
+	switch typ {
+	case consumerType:
 		return consumer.New(id, &m.consumer)
+	case shareType:
+		return share.New(id, &m.share)
+	case streamsType:
+		return streams.New(id, &m.streams)
 	}
 	return classic.New(id, &m.o.Classic)
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/groups/topics"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
@@ -16,7 +18,7 @@ import (
 // Writes tells inputs that always lead to records when they succeed.
 func Writes(input any) bool {
 	switch input.(type) {
-	case OffsetCommit, TxnOffsetCommit, DeleteOffsets, DeleteGroup:
+	case OffsetCommit, TxnOffsetCommit, DeleteOffsets, DeleteGroup, share.AlterOffsets, share.DeleteOffsets:
 		return true
 	}
 	return false
@@ -133,6 +135,29 @@ type ListedGroup struct {
 	Type         string
 }
 
+// Overview asks what telemetry tells of all groups of this machine. Answered with []GroupOverview, by id.
+type Overview struct{}
+
+// GroupOverview is a group with the number of its members and its committed offsets. Those of open transactions do not count yet.
+type GroupOverview struct {
+	ListedGroup
+	Members int
+	Topics  []TopicPositions // by name
+}
+
+// TopicPositions are the committed offsets of a topic.
+type TopicPositions struct {
+	Topic      string
+	TopicID    kafkaproto.TopicID // zero where it isn't known
+	Partitions []Position         // by partition
+}
+
+// Position is how far a group has read a partition.
+type Position struct {
+	Partition kafkaproto.PartitionID
+	Offset    kafkaproto.Offset
+}
+
 // TopicsDeleted tells that topics are gone: their committed offsets go too. Not answered.
 // An offset whose topic id is known and is another one than that in IDs stays: the topic was made anew.
 type TopicsDeleted struct {
@@ -155,6 +180,8 @@ type TimerFired struct {
 type Options struct {
 	Classic          classic.Options
 	Consumer         consumer.Options
+	Share            share.Options
+	Streams          streams.Options
 	MaxMetadataBytes int           // offset.metadata.max.bytes
 	OffsetRetention  time.Duration // offsets.retention.minutes
 	RetentionCheck   time.Duration // offsets.retention.check.interval.ms

@@ -15,6 +15,8 @@ type kind interface {
 	Type() string
 	State() string
 	ProtocolType() string
+	// MemberCount is the number of members.
+	MemberCount() int
 
 	// Replay applies a record of the group, but for the tombstone that deletes it; live: this node has just decided it.
 	Replay(offset int64, r machine.Record, live bool) error

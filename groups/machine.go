@@ -6,6 +6,8 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/groups/topics"
 	"github.com/streambus/streambus/internal/machine"
 )
@@ -16,6 +18,8 @@ import (
 type Machine struct {
 	o        Options
 	consumer consumer.Cluster // what consumer groups see
+	share    share.Cluster    // what share groups see
+	streams  streams.Cluster  // what streams groups see
 	groups   map[string]*group
 	txns     map[int64]*transaction // open transactions with offsets, by producer id
 	live     bool                   // Loaded was called: from now on Replay only gets records that Step has decided
@@ -25,7 +29,8 @@ type Machine struct {
 
 // New makes a machine that knows of no group.
 func New(o Options) *Machine {
-	m := &Machine{consumer: consumer.Cluster{Topics: topics.None{}}, groups: map[string]*group{}, txns: map[int64]*transaction{}}
+	m := &Machine{groups: map[string]*group{}, txns: map[int64]*transaction{}}
+	m.see(topics.None{})
 	m.Configure(o)
 	return m
 }
@@ -33,10 +38,15 @@ func New(o Options) *Machine {
 // Configure changes the properties from the next Step on.
 func (m *Machine) Configure(o Options) {
 	m.o, m.consumer.Options, m.step.BatchBytes = o, o.Consumer, defaultBatchBytes
-	m.consumer.ClassicMaxSize = o.Classic.MaxSize
+	m.consumer.ClassicMaxSize, m.share.Options, m.streams.Options = o.Classic.MaxSize, o.Share, o.Streams
 	if o.MaxBatchBytes > 0 {
 		m.step.BatchBytes = o.MaxBatchBytes - batchOverhead
 	}
+}
+
+// see shows the cluster's topics to all groups.
+func (m *Machine) see(all topics.Snapshot) {
+	m.consumer.Topics, m.share.Topics, m.streams.Topics = all, all, all
 }
 
 // Step decides on an input (see inputs.go). The caller must give the Records to Replay before the next Step. If they can't be written, it
@@ -58,15 +68,21 @@ func (m *Machine) Step(now time.Time, t machine.Ticket, input any) machine.Resul
 		m.membersOf(in.Group).Sync(&m.step, t, &in)
 	case classic.LeaveGroup:
 		m.leaveGroup(t, &in)
+	case share.Heartbeat:
+		m.shareHeartbeat(t, &in)
+	case streams.Heartbeat:
+		m.streamsHeartbeat(t, &in)
 	case TxnOffsetCommit:
 		m.commitTxnOffsets(t, &in)
 	case TimerFired:
 		m.timerFired(in.Key)
 	case Metadata:
 		m.Configure(in.Options)
-		m.consumer.Topics = in.Topics
+		m.see(in.Topics)
 	case TopicsDeleted:
 		m.topicsDeleted(in)
+	case machine.Outcome:
+		m.outcome(in)
 	default:
 		m.administer(t, input)
 	}
@@ -81,11 +97,15 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 		out.IsOtherKind = out.State == classic.Dead && m.groups[in.Group] != nil && !m.groups[in.Group].deleted
 		m.step.Answer(t, out, nil)
 	case consumer.DescribeGroup:
-		m.describeConsumers(t, in.Group)
+		describe[*consumer.Group](m, t, in.Group, "consumer")
+	case streams.DescribeGroup:
+		describe[*streams.Group](m, t, in.Group, "streams")
 	case ListGroups:
 		m.step.Answer(t, m.listGroups(in), nil)
+	case Overview:
+		m.step.Answer(t, m.overview(), nil)
 	case DeleteGroup:
-		m.step.Answer(t, nil, m.deleteGroup(in))
+		m.deleteGroup(t, in)
 	case DeleteOffsets:
 		rows, err := m.deleteOffsets(in)
 		if err != nil {
@@ -93,6 +113,8 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 			return
 		}
 		m.step.Answer(t, rows, nil)
+	case share.DescribeGroup, share.ListPartitions, share.AlterOffsets, share.DeleteOffsets:
+		m.administerShare(t, input)
 	default:
 		m.step.Answer(t, nil, fmt.Errorf("groups: unknown input %T", input))
 	}

@@ -48,6 +48,10 @@ func (m *Machine) classicGroup(id string) *classic.Group {
 // joinGroup gives the request to its group, which the first member makes. An empty group of another kind becomes a classic one.
 func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 	g := m.groups[in.Group]
+	if isShare(g) || g != nil && g.kind.Type() == streamsType && !g.kind.Unused() {
+		m.step.Answer(t, classic.JoinGroupAnswer{Err: kafkaproto.ErrInconsistentGroupProtocol, Generation: -1}, nil)
+		return
+	}
 	if g != nil && !g.deleted && (g.kind.Type() == classicType || !g.kind.Unused()) {
 		if err := m.o.Classic.Check(in); err != nil {
 			m.step.Answer(t, classic.JoinGroupAnswer{Err: err, Generation: -1, MemberID: in.MemberID}, nil)
@@ -61,12 +65,7 @@ func (m *Machine) joinGroup(t machine.Ticket, in *classic.JoinGroup) {
 	if !k.MayBegin(&m.step, t, in) {
 		return
 	}
-	if g == nil {
-		g = m.makeGroup(in.Group)
-	} else if !g.deleted {
-		g.kind.Delete(&m.step)
-	}
-	g.kind, g.deleted = k, false
+	m.replaceKind(g, in.Group, k)
 	k.JoinFirst(&m.step, t, in)
 }
 
@@ -103,37 +102,49 @@ func (m *Machine) heartbeat(t machine.Ticket, in *consumer.Heartbeat) {
 // beginConsumers makes a consumer group for a member that joins. g is the classic group of that name, if there is one.
 func (m *Machine) beginConsumers(g *group, in *consumer.Heartbeat) (*consumer.Group, error) {
 	switch {
+	case in.Epoch < 0 && (g == nil || g.deleted):
+		return nil, kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", in.Group)
 	case in.Epoch != 0 && (g == nil || g.deleted):
 		return nil, kafkaproto.ErrGroupIDNotFound.With("Consumer group %s not found.", in.Group)
-	case in.Epoch != 0:
+	case in.Epoch != 0, !isVacant(g) && g.kind.Type() != classicType:
 		return nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a consumer group.", in.Group)
-	case g != nil && g.kind.MayDelete() != nil:
+	case !isVacant(g):
 		return m.upgrade(g, in)
 	}
 	c := consumer.New(in.Group, &m.consumer)
 	if err := c.MayJoin(in); err != nil {
 		return nil, err
 	}
-	if g == nil {
-		g = m.makeGroup(in.Group)
-	} else if !g.deleted {
-		g.kind.Delete(&m.step)
-	}
-	g.kind, g.deleted = c, false
+	m.replaceKind(g, in.Group, c)
 	return c, nil
 }
 
-// describeConsumers answers what a consumer group is like.
-func (m *Machine) describeConsumers(t machine.Ticket, id string) {
+// isVacant tells whether a consumer or streams group may begin under an id: there is none, or a classic one without members.
+func isVacant(g *group) bool {
+	return g == nil || g.deleted || g.kind.Type() == classicType && g.kind.MayDelete() == nil
+}
+
+// replaceKind gives an id another kind of group. g is the one without members that has it now; nil if there is none.
+func (m *Machine) replaceKind(g *group, id string, k kind) {
+	if g == nil {
+		g = m.makeGroup(id)
+	} else if !g.deleted {
+		g.kind.Delete(&m.step)
+	}
+	g.kind, g.deleted = k, false
+}
+
+// describe answers what a group is like. name is that of its kind.
+func describe[K interface{ Describe() D }, D any](m *Machine, t machine.Ticket, id, name string) {
 	g := m.groups[id]
 	if g == nil || g.deleted {
 		m.step.Answer(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s not found.", id))
 		return
 	}
-	c, ok := g.kind.(*consumer.Group)
+	k, ok := g.kind.(K)
 	if !ok {
-		m.step.Answer(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a consumer group.", id))
+		m.step.Answer(t, nil, kafkaproto.ErrGroupIDNotFound.With("Group %s is not a %s group.", id, name))
 		return
 	}
-	m.step.Answer(t, c.Describe(), nil)
+	m.step.Answer(t, k.Describe(), nil)
 }

@@ -1,6 +1,9 @@
 package groups
 
-import "github.com/streambus/streambus/kafkaproto"
+import (
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/kafkaproto"
+)
 
 // deleteOffsets removes committed and pending offsets of topics that no member is subscribed to. Kafka:
 // OffsetMetadataManager.deleteOffsets.
@@ -49,13 +52,16 @@ func (m *Machine) topicsDeleted(in TopicsDeleted) {
 	}
 	var touched []*group
 	for _, g := range m.groups {
-		if len(g.openTxns) > 0 || hasOffsetsOf(g, deleted) {
+		if len(g.openTxns) > 0 || hasOffsetsOf(g, deleted) || g.kind.Type() == shareType {
 			touched = append(touched, g)
 		}
 	}
 	sortGroups(touched)
 	for _, g := range touched {
 		m.dropTopics(g, deleted)
+		if sharers, ok := g.kind.(*share.Group); ok {
+			sharers.TopicsDeleted(&m.step, in.IDs)
+		}
 	}
 	m.step.Result.Loose = true
 }

@@ -5,6 +5,9 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -17,13 +20,12 @@ func (m *Machine) timerFired(key string) {
 		m.expireOffsets()
 		return
 	}
-	id, ok := classic.GroupOfTimer(key)
-	if !ok {
-		id, ok = consumer.GroupOfTimer(key)
-	}
-	if ok && m.groups[id] != nil {
-		m.groups[id].kind.TimerFired(&m.step, key)
-		m.downgrade(m.groups[id])
+	for _, kinds := range [...]*machine.TimerKinds{&classic.Timers, &consumer.Timers, &share.Timers, &streams.Timers} {
+		if _, id, _, ok := kinds.Parse(key); ok && m.groups[id] != nil {
+			m.groups[id].kind.TimerFired(&m.step, key)
+			m.downgrade(m.groups[id])
+			return
+		}
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/groups/format"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Replay applies a record of the partition: one that Step has just decided, or at load one from the log. It keeps nothing of the record's
-// memory. Records of newer kinds of groups (share, streams) are skipped, as Kafka skips kinds that it doesn't know. A record
-// that can't be decoded is an error.
+// memory. Records of kinds that nobody knows yet are skipped, as Kafka does. A record that can't be decoded is an error.
 func (m *Machine) Replay(offset int64, p machine.Producer, r machine.Record) error {
 	if len(r.Key) < 2 {
 		return fmt.Errorf("groups: record %d has a key of %d bytes", offset, len(r.Key))
@@ -29,6 +30,10 @@ func (m *Machine) Replay(offset int64, p machine.Producer, r machine.Record) err
 		return m.replayGroup(offset, r, classicType, true)
 	case consumer.Owns(version):
 		return m.replayGroup(offset, r, consumerType, version == consumer.GroupKey)
+	case share.Owns(version):
+		return m.replayGroup(offset, r, shareType, version == share.GroupKey)
+	case streams.Owns(version):
+		return m.replayGroup(offset, r, streamsType, version == streams.GroupKey)
 	}
 	return nil
 }

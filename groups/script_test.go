@@ -12,6 +12,8 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -27,17 +29,19 @@ func TestScripts(t *testing.T) {
 
 // script is a driver: it keeps the log and the timers, and knows who waits.
 type script struct {
-	o       Options
-	m       *Machine
-	cluster *cluster
-	now     time.Time
-	log     []entry
-	timers  map[string]time.Time
-	waiting map[machine.Ticket]string
-	last    machine.Ticket
-	out     strings.Builder
-	heard   func(name string, a machine.Reply) // if it is set, nobody reads out
-	notes   bool                               // print what the log gets, too
+	o        Options
+	m        *Machine
+	cluster  *cluster
+	now      time.Time
+	log      []entry
+	timers   map[string]time.Time
+	waiting  map[machine.Ticket]string
+	last     machine.Ticket
+	sent     []machine.Send    // messages without an outcome
+	topology *streams.Topology // of members of streams groups that join
+	out      strings.Builder
+	heard    func(name string, a machine.Reply) // if it is set, nobody reads out
+	notes    bool                               // print what the log gets, too
 }
 
 type entry struct {
@@ -59,7 +63,7 @@ func newScript() *script {
 			MaxSize: 1000, Assignors: []string{"uniform", "range"}, RegexRefresh: 10 * time.Minute,
 			Migration: consumer.Migration{Upgrade: true, Downgrade: true},
 		},
-		MaxMetadataBytes: 20, OffsetRetention: 24 * time.Hour, RetentionCheck: 10 * time.Minute,
+		Share: shareOptions, Streams: streamsOptions, MaxMetadataBytes: 20, OffsetRetention: 24 * time.Hour, RetentionCheck: 10 * time.Minute,
 	}}
 	s.load()
 	return s
@@ -68,6 +72,7 @@ func newScript() *script {
 // load is what happens when this node becomes the leader.
 func (s *script) load() {
 	s.m, s.timers, s.waiting = s.replayed(), map[string]time.Time{}, map[machine.Ticket]string{}
+	s.sent = nil
 	s.take(s.m.Step(s.now, 0, Metadata{Options: s.o, Topics: s.cluster}))
 	s.take(s.m.Loaded(s.now))
 }
@@ -132,6 +137,11 @@ func (s *script) take(r machine.Result[machine.Record]) {
 		}
 		fmt.Fprintf(&s.out, "%s: %s\n", name, showReply(a))
 	}
+	for _, m := range r.Sends {
+		if s.sent = append(s.sent, m); s.heard == nil {
+			fmt.Fprintln(&s.out, "send", showStateChange(m.Message.(share.StateChange)))
+		}
+	}
 	for _, timer := range r.Timers {
 		s.timers[timer.Key] = timer.At
 		if timer.At.IsZero() {
@@ -183,6 +193,13 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.describe()
 	case "topics":
 		s.setTopics(a)
+	case "topology":
+		s.topology = parseTopology(a.int("epoch", 0), d.Input)
+	case "streams-beat":
+		name, in := s.streamsBeat(a)
+		s.step(name, in)
+	case "outcome":
+		s.outcomes(a)
 	case "timers":
 		for _, k := range sortedKeys(s.timers) {
 			fmt.Fprintf(&s.out, "%s in %v\n", k, s.timers[k].Sub(s.now))
@@ -216,6 +233,9 @@ func (s *script) options(a args) {
 	o.Classic.MaxSize, o.MaxMetadataBytes = a.int("max-size", o.Classic.MaxSize), a.int("metadata", o.MaxMetadataBytes)
 	o.MaxBatchBytes = a.int("batch", o.MaxBatchBytes)
 	o.Consumer.AssignmentInterval, o.Consumer.MaxSize = a.duration("interval", o.Consumer.AssignmentInterval), a.int("max-consumers", o.Consumer.MaxSize)
+	st := &o.Streams
+	st.InitialDelay, st.MaxSize, st.AssignmentInterval = a.duration("streams-delay", st.InitialDelay), a.int("max-streams", st.MaxSize), o.Consumer.AssignmentInterval
+	st.Standbys, st.RequiredTags = a.int("standbys", st.Standbys), a.str("required-tags", st.RequiredTags)
 	if policy := a.str("migration", ""); policy != "" {
 		o.Consumer.Migration = consumer.Migration{Upgrade: policy == "upgrade", Downgrade: policy == "downgrade"}
 	}
@@ -227,6 +247,16 @@ func (s *script) describe() {
 	for _, g := range s.m.listGroups(ListGroups{}) {
 		if c, ok := s.m.groups[g.Group].kind.(*consumer.Group); ok {
 			fmt.Fprintf(&s.out, "%s: %s\n", g.Group, showConsumers(c.Describe()))
+			continue
+		}
+		if sharers, err := s.m.shareGroup(g.Group); err == nil {
+			text, _ := showShareReply(sharers.Describe())
+			fmt.Fprintf(&s.out, "%s: %s\n", g.Group, text)
+			continue
+		}
+		if k, err := s.m.streamsGroup(g.Group); err == nil {
+			text, _ := showStreamsReply(k.Describe())
+			fmt.Fprintf(&s.out, "%s: %s\n", g.Group, text)
 			continue
 		}
 		d := s.m.classicGroup(g.Group).Describe()
@@ -369,11 +399,16 @@ func (a args) input() (string, any) {
 		in.Topics, in.MemberID, in.MemberEpoch = a.topics("of"), a.opt("id"), int32(a.int("epoch", -1))
 		return "fetch", in
 	}
+	if name, in := a.shareInput(g, id); in != nil {
+		return name, in
+	}
 	return a.adminInput(g)
 }
 
 func (a args) adminInput(g string) (string, any) {
 	switch a.d.Cmd {
+	case "describe-streams":
+		return "describe", streams.DescribeGroup{Group: g}
 	case "describe-consumers":
 		return "describe", consumer.DescribeGroup{Group: g}
 	case "describe-group":
@@ -382,6 +417,8 @@ func (a args) adminInput(g string) (string, any) {
 		states, _ := a.vals("states")
 		types, _ := a.vals("types")
 		return "list", ListGroups{States: states, Types: types}
+	case "overview":
+		return "overview", Overview{}
 	case "delete-group":
 		return "delete-group", DeleteGroup{Group: g}
 	case "delete-offsets":
@@ -391,6 +428,11 @@ func (a args) adminInput(g string) (string, any) {
 		in := TopicsDeleted{Topics: names}
 		if n := a.int("topic-id", 0); n > 0 {
 			in.IDs = []kafkaproto.TopicID{{byte(n)}}
+		}
+		for _, name := range names {
+			if a.flag("topic-name") { // as topics of consumer and share groups have them
+				in.IDs = append(in.IDs, topicID(name))
+			}
 		}
 		return "", in
 	}

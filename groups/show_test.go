@@ -12,6 +12,8 @@ import (
 
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -108,6 +110,10 @@ func showRecord(r machine.Record) string {
 		return showGroupRecord(r)
 	} else if consumer.Owns(int16(r.Key[1])) {
 		return showConsumerRecord(r)
+	} else if share.Owns(int16(r.Key[1])) {
+		return showShareRecord(r)
+	} else if streams.Owns(int16(r.Key[1])) {
+		return showStreamsRecord(r)
 	}
 	var k kmsg.OffsetCommitKey
 	must(k.ReadFrom(r.Key))
@@ -201,6 +207,17 @@ func showReply(r machine.Reply) string {
 			out = append(out, fmt.Sprintf("%s(%s %s %s)", g.Group, g.ProtocolType, g.State, g.Type))
 		}
 		return strings.Join(out, ", ")
+	case []GroupOverview:
+		out := ""
+		for _, g := range v {
+			out += fmt.Sprintf("\n  %s(%s %s) members=%d", g.Group, g.Type, g.State, g.Members)
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					out += fmt.Sprintf(" %s/%d=%d", t.Topic, p.Partition, p.Offset)
+				}
+			}
+		}
+		return out
 	case classic.DescribedGroup:
 		out := fmt.Sprintf("%s type=%s protocol=%s", v.State, v.ProtocolType, v.Protocol)
 		for _, mb := range v.Members {
@@ -214,6 +231,12 @@ func showReply(r machine.Reply) string {
 		return showConsumers(v)
 	case nil:
 		return "ok"
+	}
+	if text, ok := showShareReply(r.Value); ok {
+		return text
+	}
+	if text, ok := showStreamsReply(r.Value); ok {
+		return text
 	}
 	return fmt.Sprintf("%+v", r.Value)
 }

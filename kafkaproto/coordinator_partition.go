@@ -2,6 +2,7 @@ package kafkaproto
 
 import (
 	"math"
+	"strconv"
 	"unicode/utf16"
 )
 
@@ -27,4 +28,9 @@ func CoordinatorPartition(id string, partitions int32) int32 {
 		h = -h
 	}
 	return h % partitions
+}
+
+// ShareKey names a partition in a share group, as FindCoordinator and the hash that selects its share coordinator have it.
+func ShareKey(group string, topic TopicID, partition int32) string {
+	return group + ":" + topic.String() + ":" + strconv.Itoa(int(partition))
 }

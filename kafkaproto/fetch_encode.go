@@ -35,6 +35,7 @@ type FetchResponsePartition struct {
 	SnapshotID           EpochEndOffset       // likewise
 	AbortedTransactions  []AbortedTransaction // nil: null, which a read_uncommitted fetch gets
 	PreferredReadReplica int32
+	TieredEnd            Offset // TagTieredEnd, left out if it is -1
 
 	// The record batches: Records if there are any, else RecordBytes. If both are nil the field is empty, as Kafka sends
 	// it, not null. Whoever releases what the spans stand on does so after the chunks were sent.
@@ -65,7 +66,7 @@ func NewFetchResponsePartition() FetchResponsePartition {
 	return FetchResponsePartition{
 		HighWatermark: NoOffset, LastStableOffset: NoOffset, LogStartOffset: NoOffset,
 		DivergingEpoch: EpochEndOffset{NoLeaderEpoch, NoOffset}, CurrentLeader: noLeader,
-		SnapshotID: EpochEndOffset{NoLeaderEpoch, NoOffset}, PreferredReadReplica: -1,
+		SnapshotID: EpochEndOffset{NoLeaderEpoch, NoOffset}, PreferredReadReplica: -1, TieredEnd: NoOffset,
 	}
 }
 
@@ -77,7 +78,10 @@ func EncodeFetch(version int16, correlation int32, resp *FetchResponse) (chunks 
 
 // FetchEncoder encodes fetch responses one after the other with the same buffers: what Encode returned is good until
 // it is called again.
-type FetchEncoder struct {
+type FetchEncoder struct{ chunkEncoder }
+
+// chunkEncoder is for responses with records.
+type chunkEncoder struct {
 	answerEncoder
 	chunks  []Chunk
 	start   int // of the bytes in buf that are in no chunk yet
@@ -86,15 +90,24 @@ type FetchEncoder struct {
 
 // Encode is EncodeFetch.
 func (e *FetchEncoder) Encode(version int16, correlation int32, resp *FetchResponse) (chunks []Chunk, size int) {
+	e.version, e.compact = version, version >= 12
+	e.begin(keyFetch, version, correlation, resp.headSize())
+	e.response(resp)
+	return e.end()
+}
+
+// begin forgets what was encoded before. size is about how many bytes everything but the records takes.
+func (e *chunkEncoder) begin(key, version int16, correlation int32, size int) {
 	clear(e.chunks)
 	e.buf, e.chunks, e.start, e.records = e.buf[:0], e.chunks[:0], 0, 0
-	e.version, e.compact = version, version >= 12
-	if need := resp.headSize(); cap(e.buf) < need {
-		e.buf = make([]byte, 0, need)
+	if cap(e.buf) < size {
+		e.buf = make([]byte, 0, size)
 	}
 	e.buf = append(e.buf, 0, 0, 0, 0)
-	e.buf = AppendResponseHeader(e.buf, keyFetch, version, correlation)
-	e.response(resp)
+	e.buf = AppendResponseHeader(e.buf, key, version, correlation)
+}
+
+func (e *chunkEncoder) end() (chunks []Chunk, size int) {
 	e.cut()
 	size = len(e.buf) + e.records
 	// The first chunk, even if buf had to move since.
@@ -187,24 +200,30 @@ func (e *FetchEncoder) aborted(txns []AbortedTransaction) {
 
 // recordBytes writes the length into the buffer and puts the bytes behind it as chunks.
 func (e *FetchEncoder) recordBytes(p *FetchResponsePartition) {
-	n := 0
-	if p.Records == nil {
-		n = len(p.RecordBytes)
+	if p.Records != nil {
+		e.spans(p.Records)
+		return
 	}
-	for _, s := range p.Records {
+	n := len(p.RecordBytes)
+	if e.length(n); n > 0 {
+		e.cut()
+		e.records += n
+		e.chunks = append(e.chunks, Chunk{Bytes: p.RecordBytes})
+	}
+}
+
+// spans writes the length of records, and puts them behind it.
+func (e *chunkEncoder) spans(records []env.Span) {
+	n := 0
+	for _, s := range records {
 		n += s.Len
 	}
-	e.length(n)
-	if n == 0 {
+	if e.length(n); n == 0 {
 		return
 	}
 	e.cut()
 	e.records += n
-	if p.Records == nil {
-		e.chunks = append(e.chunks, Chunk{Bytes: p.RecordBytes})
-		return
-	}
-	for _, s := range p.Records {
+	for _, s := range records {
 		if s.Len > 0 {
 			e.chunks = append(e.chunks, Chunk{Span: s})
 		}
@@ -212,7 +231,7 @@ func (e *FetchEncoder) recordBytes(p *FetchResponsePartition) {
 }
 
 // cut makes a chunk of the bytes written since the last one.
-func (e *FetchEncoder) cut() {
+func (e *chunkEncoder) cut() {
 	if end := len(e.buf); end > e.start {
 		e.chunks = append(e.chunks, Chunk{Bytes: e.buf[e.start:end:end]})
 		e.start = end
@@ -223,8 +242,9 @@ func (e *FetchEncoder) partitionTags(p *FetchResponsePartition) {
 	diverging := p.DivergingEpoch != EpochEndOffset{NoLeaderEpoch, NoOffset}
 	leader := p.CurrentLeader.known()
 	snapshot := p.SnapshotID != EpochEndOffset{NoLeaderEpoch, NoOffset}
+	tiered := p.TieredEnd != NoOffset
 	count := byte(0)
-	for _, set := range [...]bool{diverging, leader, snapshot} {
+	for _, set := range [...]bool{diverging, leader, snapshot, tiered} {
 		if set {
 			count++
 		}
@@ -244,5 +264,9 @@ func (e *FetchEncoder) partitionTags(p *FetchResponsePartition) {
 		e.int64(int64(p.SnapshotID.EndOffset))
 		e.int32(int32(p.SnapshotID.Epoch))
 		e.buf = append(e.buf, 0)
+	}
+	if tiered {
+		e.buf = append(binary.AppendUvarint(e.buf, TagTieredEnd), 8)
+		e.int64(int64(p.TieredEnd))
 	}
 }

@@ -68,6 +68,9 @@ func kmsgPartition(p *FetchResponsePartition) kmsg.FetchResponseTopicPartition {
 	kp.CurrentLeader.LeaderID, kp.CurrentLeader.LeaderEpoch = p.CurrentLeader.LeaderID, int32(p.CurrentLeader.LeaderEpoch)
 	kp.SnapshotID.Epoch, kp.SnapshotID.EndOffset = int32(p.SnapshotID.Epoch), int64(p.SnapshotID.EndOffset)
 	kp.PreferredReadReplica = p.PreferredReadReplica
+	if p.TieredEnd != NoOffset {
+		kp.UnknownTags.Set(TagTieredEnd, AppendInt64s(nil, int64(p.TieredEnd)))
+	}
 	if p.AbortedTransactions != nil {
 		kp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
@@ -117,6 +120,9 @@ func randomFetchPartition(r *rand.Rand) FetchResponsePartition {
 	}
 	if r.IntN(3) == 0 {
 		p.SnapshotID.EndOffset = Offset(r.Int64())
+	}
+	if r.IntN(3) == 0 {
+		p.TieredEnd = Offset(r.Int64())
 	}
 	if r.IntN(2) == 0 {
 		p.AbortedTransactions = make([]AbortedTransaction, r.IntN(4), 4)

@@ -1,5 +1,11 @@
 package kafkaproto
 
+import (
+	"encoding/binary"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
 // Tagged fields that StreamBus adds to Kafka's messages. Other programs skip tags that they do not know. Offsets are int64. A tag
 // keeps its number and meaning for good: nodes of two releases talk to each other while a cluster is upgraded.
 
@@ -13,8 +19,57 @@ const (
 // session, so no socket holds file pages of an earlier one any more.
 const TagAllReceived = 10002
 
+// TagTieredEnd is a field of partitions in the answer to a follower's Fetch: up to where an object store has the log.
+const TagTieredEnd = 10003
+
 // DescribeLogDirs responses, in each partition: how far the replica is written and flushed.
 const (
 	TagReplicaWritten = 10000
 	TagReplicaFlushed = 10001
 )
+
+// TagDirSize is a field of a DescribeLogDirs request as a whole, without a value, and then of each directory in the answer: how many bytes its
+// replicas have together, which is known without looking at each.
+const TagDirSize = 10002
+
+// ListOffsets, in each partition whose end is asked for (timestamp -1). TagUnreadFrom, in the request, names offsets that groups have committed:
+// pairs of an offset and the end of the log when that was last asked, -1 for never. TagUnread, in the answer, has a pair for each: how many
+// records are unread, and the timestamp of the first one, -1 if there is none. Both are -1 where the end is still the same.
+const (
+	TagUnreadFrom = 10000
+	TagUnread     = 10000
+)
+
+// Int64s reads a tagged field that is a list of integers; nil if it is none.
+func Int64s(field []byte) []int64 {
+	if len(field)%8 != 0 {
+		return nil
+	}
+	out := make([]int64, 0, len(field)/8)
+	for ; len(field) > 0; field = field[8:] {
+		out = append(out, int64(binary.BigEndian.Uint64(field)))
+	}
+	return out
+}
+
+// AppendInt64s appends integers to such a field.
+func AppendInt64s(field []byte, values ...int64) []byte {
+	for _, v := range values {
+		field = binary.BigEndian.AppendUint64(field, uint64(v))
+	}
+	return field
+}
+
+// TaggedOffset returns the offset in a tagged field, -1 if the field is missing.
+func TaggedOffset(tags *kmsg.Tags, wanted uint32) Offset {
+	o := NoOffset
+	if tags.Len() == 0 {
+		return o
+	}
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == wanted && len(value) == 8 {
+			o = Offset(binary.BigEndian.Uint64(value))
+		}
+	})
+	return o
+}

@@ -197,7 +197,7 @@ func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.start >= l.written || l.load() != nil {
+	if l.rare().logStart(l.start) >= l.written || l.load() != nil {
 		return kafkaproto.NoLeaderEpoch
 	}
 	for t := l.epochs(); len(t) > 0; t = t[:len(t)-1] {

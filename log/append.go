@@ -176,13 +176,13 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 // duplicateAnswer tells where a batch was appended before. As in Kafka it has the time of the batch's newest record as LogAppendTime, also if
 // the topic keeps the producers' times.
 func (l *Log) duplicateAnswer(m batchMeta) Appended {
-	return Appended{First: m.first(), Last: m.last, LogStart: l.start, LogAppendTime: kafkaproto.Timestamp(m.time), Duplicate: true}
+	return Appended{First: m.first(), Last: m.last, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.Timestamp(m.time), Duplicate: true}
 }
 
 // enqueue stamps the batches, queues them, and updates the log's assigned state. If the queue refuses them, the state does not change, but the
 // bytes are stamped.
 func (l *Log) enqueue(a *Append) (Appended, error) {
-	r := Appended{First: l.next, LogStart: l.start, LogAppendTime: kafkaproto.NoTimestamp}
+	r := Appended{First: l.next, LogStart: l.rare().logStart(l.start), LogAppendTime: kafkaproto.NoTimestamp}
 	if a.LogAppendTime && !a.Follower {
 		r.LogAppendTime = a.Now
 	}
@@ -193,6 +193,9 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 	}
 	r.First, r.Last = items[0].first, next-1
 	items[len(items)-1].done = a.Done
+	for i := range items {
+		items[i].unawaited = a.Unawaited
+	}
 	if err := l.e.queue.pushAll(items, a.Inline); err != nil {
 		return Appended{}, err
 	}

@@ -24,6 +24,9 @@ const (
 	ctlUnlink     controlType = 11 // u32: a file that is about to be unlinked
 	ctlRun        controlType = 12 // records of the log in a sorted file
 	ctlSorted     controlType = 13 // u32 file, u32 end: a sorted file that is valid from here on
+	ctlLogStart   controlType = 14 // i64: log start offset of a log that an object store has, too
+	ctlTieredEnd  controlType = 15 // i64: up to where the store has it, -1: not any more
+	ctlState      controlType = 16 // epochs and producers that replace the log's own
 )
 
 const controlHeaderLen = 1 + 16 + 4 + 4
@@ -84,7 +87,7 @@ func nextControl(p []byte) (c control, rest []byte, err error) {
 // controlBodyMin has the minimum lengths of bodies with fixed fields.
 var controlBodyMin = map[controlType]int{
 	ctlTruncate: 8, ctlStart: 8, ctlEpoch: 12, ctlEnd: walEndLen, ctlHigh: 8, ctlQuarantine: 8, ctlUnlink: 4,
-	ctlRun: sortedRunLen, ctlSorted: 8,
+	ctlRun: sortedRunLen, ctlSorted: 8, ctlLogStart: 8, ctlTieredEnd: 8,
 }
 
 func (c *control) int() int64 { return int64(binary.BigEndian.Uint64(c.body)) }

@@ -64,6 +64,22 @@ func OpenDirectory(e env.Env, path string, nodeID int32) (*Directory, error) {
 	return d, nil
 }
 
+// CreateDirectory makes a new data directory with a given id, which belongs to a cluster, and locks it. The directory must not have a meta.properties.
+func CreateDirectory(e env.Env, path string, nodeID int32, id [16]byte, cluster string) (*Directory, error) {
+	name := filepath.Join(path, metaFile)
+	if _, err := e.FS.Size(name); !errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.Join(err, fmt.Errorf("%s: %w", name, fs.ErrExist))
+	}
+	if err := makeDir(e.FS, path); err != nil {
+		return nil, err
+	}
+	meta := metaProperties{node: nodeID, directory: id, cluster: cluster}
+	if err := e.FS.WriteFileAtomic(name, []byte(meta.encode())); err != nil {
+		return nil, err
+	}
+	return OpenDirectory(e, path, nodeID)
+}
+
 // makeDir creates a directory, and makes the directory entries of the whole path durable.
 func makeDir(f env.FS, path string) error {
 	if err := f.MkdirAll(path); err != nil {
@@ -103,7 +119,7 @@ func (d *Directory) load(nodeID int32) error {
 			return err
 		}
 		d.meta.node = nodeID
-		d.env.Rand.Read(d.meta.directory[:])
+		d.meta.directory = newDirectoryID(d.env.Rand)
 		return d.store(d.meta)
 	}
 	if err != nil {
@@ -116,10 +132,17 @@ func (d *Directory) load(nodeID int32) error {
 		return fmt.Errorf("%w: %s is of node %d, this is node %d", ErrOtherNode, d.path, d.meta.node, nodeID)
 	}
 	if d.meta.directory == ([16]byte{}) {
-		d.env.Rand.Read(d.meta.directory[:])
+		d.meta.directory = newDirectoryID(d.env.Rand)
 		return d.store(d.meta)
 	}
 	return nil
+}
+
+// newDirectoryID returns a random id whose text does not begin with '-': Kafka's tools would take it for an option.
+func newDirectoryID(r env.Rand) (id [16]byte) {
+	r.Read(id[:])
+	id[0] &= 0x7f
+	return id
 }
 
 // mustBeNew refuses a directory that has files but no meta.properties. With a new id all checksums in them would be wrong, and recovery

@@ -183,7 +183,7 @@ func dumpFrame(h *frameHeader, payload []byte, off int64) (WALFrame, error) {
 var controlNames = map[controlType]string{
 	ctlCreate: "create", ctlDelete: "delete", ctlTruncate: "truncate", ctlStart: "start", ctlEpoch: "epoch", ctlCheckpoint: "checkpoint",
 	ctlEnd: "end", ctlHigh: "high watermark", ctlQuarantine: "quarantine", ctlRoster: "roster", ctlUnlink: "unlink",
-	ctlRun: "run", ctlSorted: "sorted file",
+	ctlRun: "run", ctlSorted: "sorted file", ctlLogStart: "log start", ctlTieredEnd: "tiered end", ctlState: "state",
 }
 
 func dumpControl(c *control) WALControl {
@@ -196,7 +196,7 @@ func dumpControl(c *control) WALControl {
 		out.Partition = ""
 	}
 	switch c.kind {
-	case ctlTruncate, ctlStart, ctlHigh, ctlQuarantine:
+	case ctlTruncate, ctlStart, ctlHigh, ctlQuarantine, ctlLogStart, ctlTieredEnd:
 		out.Value = strconv.FormatInt(c.int(), 10)
 	case ctlEpoch:
 		out.Value = fmt.Sprintf("%d from %d", int32(binary.BigEndian.Uint32(c.body)), int64(binary.BigEndian.Uint64(c.body[4:])))
@@ -264,7 +264,7 @@ type IndexKey struct {
 }
 
 var indexKinds = map[byte]string{
-	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyFile: "file", keyEngine: "engine",
+	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
 }
 
 // DumpIndex reads at most so many keys (0: all) from the index of a data directory that no broker uses. It changes nothing.
@@ -297,7 +297,7 @@ func dumpKey(k, val []byte) IndexKey {
 	var last offset
 	switch k[0] {
 	case keyFile, keyEngine:
-	case keyMeta, keyState, keySegment:
+	case keyMeta, keyState, keySegment, keyTiered:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
 	default:
@@ -346,6 +346,12 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		}
 		s := decodeSegment(val[8:])
 		return fmt.Sprintf("start %d cuts a segment from %d, %d bytes below it, %s", binary.BigEndian.Uint64(val), s.base, s.bytes, dumpTime(s.maxTime)), nil
+	case keyTiered:
+		t, err := decodeTiered(val)
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("log start %d, in the object store up to %d", t.Start, t.End), nil
 	case keyHole:
 		var h hole
 		err := h.decode(last, val)

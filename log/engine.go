@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -42,6 +43,7 @@ type Engine struct {
 	failure   atomic.Pointer[error]
 	failedNow chan struct{} // closed when the engine has failed
 	full      atomic.Bool
+	free      atomic.Uint64 // bytes of the disk, as of the last look
 	closed    atomic.Bool
 	recovery  Recovery
 	fresh     bool // in a recovery: the index is being rebuilt
@@ -213,6 +215,9 @@ func (e *Engine) Failed() error {
 // Full tells whether the disk's free room is below the reserve. Then appends fail and reads work. Appends work again when there is room.
 func (e *Engine) Full() bool { return e.full.Load() }
 
+// Free returns how many bytes the disk had left a moment ago.
+func (e *Engine) Free() uint64 { return e.free.Load() }
+
 // Recovery returns what Open found.
 func (e *Engine) Recovery() Recovery { return e.recovery }
 
@@ -243,12 +248,7 @@ func (e *Engine) all() []*Log {
 		out = append(out, l)
 	}
 	e.mu.RUnlock()
-	slices.SortFunc(out, func(a, b *Log) int {
-		if less(a.id, b.id) {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(out, func(a, b *Log) int { return CompareIDs(a.id, b.id) })
 	return out
 }
 
@@ -297,16 +297,22 @@ func (e *Engine) HasData() bool {
 func (e *Engine) Stats() Stats {
 	s := Stats{Full: e.Full()}
 	s.OpenFiles, s.WALFiles = e.files.counts()
-	for _, l := range e.all() {
+	e.mu.RLock()
+	logs := slices.Collect(maps.Values(e.logs)) // in any order: to sort them would take most of the time
+	e.mu.RUnlock()
+	for _, l := range logs {
 		l.mu.Lock()
 		s.Logs++
 		s.MemoryEntries += len(l.unsealed.entries)
+		s.Size += payloadBytes(l.unsealed.entries)
 		if l.quarantined != 0 {
 			s.Quarantined = append(s.Quarantined, l.id)
 		}
 		l.mu.Unlock()
 	}
+	slices.SortFunc(s.Quarantined, CompareIDs)
 	s.UnsealedFiles, s.LiveBytes = e.seal.stats()
+	s.Size += s.LiveBytes
 	s.QueuedBytes, s.UnsealedBytes = e.flow.inFlight.Load(), e.flow.unsealed.Load()
 	c := &e.counts
 	s.Appends, s.AppendedBytes = c.appends.Load(), c.appendedBytes.Load()

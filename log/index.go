@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -43,7 +44,8 @@ type indexLogger struct {
 func (indexLogger) Infof(string, ...any)  {}
 func (indexLogger) Errorf(string, ...any) {}
 func (l indexLogger) Fatalf(format string, args ...any) {
-	e := indexFatal{text: fmt.Sprintf("index: "+format, args...)}
+	// %+v would add the stack of each error below the cause.
+	e := indexFatal{text: fmt.Sprintf("index: "+strings.ReplaceAll(format, "%+v", "%v"), args...)}
 	for _, arg := range args {
 		if cause, ok := arg.(error); ok {
 			e.cause = cause

@@ -20,12 +20,13 @@ const (
 	keyState   = 'p' // log -> epochs and producers
 	keyHole    = 'h' // log, last offset -> range of offsets that was lost to damage
 	keySegment = 'g' // log -> the segment that its start lies in
+	keyTiered  = 't' // log -> what an object store has of it
 	keyFile    = 'f' // file -> fileInfo
 	keyEngine  = 's' // -> engineState
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.
-var logKeyKinds = []byte{keyAborted, keyEntry, keySegment, keyHole, keyMeta, keyState, keyRun}
+var logKeyKinds = []byte{keyAborted, keyEntry, keySegment, keyHole, keyMeta, keyState, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 

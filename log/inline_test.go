@@ -217,3 +217,28 @@ func TestInlineAndOtherAppendsMix(t *testing.T) {
 		t.Errorf("%d batches are there, %d were acknowledged", total, written.Load())
 	}
 }
+
+func TestDataThatNobodyWaitsForIsFlushedAMomentLaterOrWithOtherData(t *testing.T) {
+	w := newWorld(t)
+	e := w.open(nil)
+	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+	flush(t, e)
+	put := func() {
+		t.Helper()
+		done := make(chan error, 1)
+		if _, err := l.Append(Append{Data: spec{n: 1}.batch(t), Unawaited: true, Done: func(err error) { done <- err }}); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	put()
+	if ends := l.Ends(); ends.Written != 1 || ends.Flushed != 0 {
+		t.Errorf("written up to %d and flushed up to %d, want 1 and 0", ends.Written, ends.Flushed)
+	}
+	eventually(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
+	put()
+	mustAppend(t, other, spec{n: 1})
+	eventually(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
+}

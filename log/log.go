@@ -49,7 +49,7 @@ type Log struct {
 	planRound, notifyRound uint64
 }
 
-// offsets are the log's ends. start <= flushed <= written <= next, except right after start was moved beyond the others.
+// offsets are the ends of what is on this disk. start <= flushed <= written <= next, except right after start was moved beyond the others.
 type offsets struct {
 	start, next, written, flushed offset
 	high                          offset // high watermark, see NoteHighWatermark
@@ -62,6 +62,7 @@ type rareState struct {
 	refused    map[kafkaproto.ProducerID]batchInfo // the first refused batches of unknown producers, see Refused
 	drained    chan struct{}                       // closed when written has reached next
 	cutSegment *segment                            // the part below the start of the segment that the log starts in; see segments.go
+	tiered     *Tiered                             // nil: no object store has anything of the log. It is replaced, never changed
 }
 
 var noRareState rareState
@@ -137,7 +138,7 @@ func (l *Log) notify() {
 func (l *Log) Ends() Ends {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Ends{Start: l.start, Next: l.next, Written: l.written, Flushed: l.flushed}
+	return Ends{Start: l.rare().logStart(l.start), Local: l.start, Next: l.next, Written: l.written, Flushed: l.flushed}
 }
 
 // HighWatermark returns the value of the last NoteHighWatermark. After a start it is the last one in the WAL.
@@ -161,17 +162,7 @@ func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 
 // Size returns how many bytes of batches the log has. If the log start lies inside a run of the index, the whole run counts.
 func (l *Log) Size() int64 {
-	l.mu.Lock()
-	start, bound, n := l.start, l.sealed, payloadBytes(l.unsealed.entries)
-	l.mu.Unlock()
-	err := l.e.index.runs(l.id, start, bound, func(r *run) (bool, error) {
-		n += r.bytes
-		return true, nil
-	})
-	if err != nil {
-		l.e.trouble("size of "+l.id.String(), err)
-	}
-	return n
+	return Carried{l}.SizeFrom(0)
 }
 
 // usable returns why the log can't be used, or nil. The lock is held.

@@ -37,6 +37,7 @@ type modelLog struct {
 	start, next offset
 	batches     []modelBatch // those below the start, too, as long as Kafka would have their segment
 	segments    []modelSegment
+	tiered      *Tiered // nil: no. It never changes
 }
 
 // modelSegment is a segment that Kafka would have, and where the next one begins.
@@ -88,6 +89,7 @@ func (l *modelLog) cut(to offset) {
 	if n > 0 {
 		l.next = max(l.next, l.batches[n-1].last+1)
 	}
+	l.cutTiered()
 }
 
 // advance moves the start up. The batches below stay: they are still part of a segment.
@@ -293,8 +295,10 @@ func (s *simulation) step() {
 		s.append()
 	case n < 66:
 		s.read()
-	case n < 72:
+	case n < 71:
 		s.truncate()
+	case n < 73:
+		s.tier()
 	case n < 77:
 		s.advance()
 	case n < 79:
@@ -386,6 +390,7 @@ func (s *simulation) append() {
 func (s *simulation) read() {
 	id, l := s.pick()
 	m := s.now[id]
+	s.readTiered(id, l)
 	want := m.visible()
 	if len(want) == 0 {
 		return
@@ -437,17 +442,23 @@ func (s *simulation) truncate() {
 func (s *simulation) advance() {
 	id, l := s.pick()
 	m := s.now[id]
-	to := m.start + offset(s.rng.Int64N(int64(m.next-m.start)+2))
+	to := m.logStart() + offset(s.rng.Int64N(int64(m.next-m.logStart())+2))
 	s.note("advance %s to %d", id, to)
 	if err := l.AdvanceStart(to); err != nil {
 		s.t.Fatal(err)
 	}
+	if to <= m.logStart() {
+		return
+	}
+	if m.tiered != nil {
+		m.tiered = &Tiered{to, m.tiered.End}
+	}
 	if to > m.start {
 		m.advance(to)
 		m.dropSegments(&s.cfg)
-		s.now[id] = m
-		s.did()
 	}
+	s.now[id] = m
+	s.did()
 }
 
 func (s *simulation) delete() {
@@ -473,12 +484,15 @@ func (s *simulation) retain() {
 	cfg.RetentionTime = time.Duration(now-testTime.UnixMilli()-int64(s.rng.IntN(200000))) * time.Millisecond // timestamps are up to 100000 ms behind testTime
 	cfg.RetentionTime = max(cfg.RetentionTime, 0)
 	l.NoteHighWatermark(high)
+	if cfg.Tiered = m.tiered != nil; cfg.Tiered {
+		high = min(high, m.tiered.End)
+	}
 	l.SetConfig(cfg)
 	if err := s.e.Retain(); err != nil {
 		s.t.Fatal(err)
 	}
 	l.SetConfig(s.cfg)
-	start, before := l.Ends().Start, m.start
+	start, before := l.Ends().Local, m.start
 	m.retain(&cfg, now, high)
 	s.note("retain %s, %d bytes, %s, high watermark %d: start %d", id, cfg.RetentionBytes, cfg.RetentionTime, high, start)
 	if start != m.start {
@@ -597,7 +611,7 @@ func (s *simulation) wholeWAL() bool {
 	return err == nil && err2 == nil && len(ids) > 0 && ids[0] == 1 && int(ids[len(ids)-1]) == len(ids)+len(sorted)
 }
 
-func exactAlways(key string) bool { return strings.ContainsRune("emh", rune(key[0])) }
+func exactAlways(key string) bool { return strings.ContainsRune("emht", rune(key[0])) }
 
 func (s *simulation) dump() map[string][]byte {
 	out := map[string][]byte{}
@@ -638,11 +652,17 @@ func (s *simulation) state() model {
 	for _, id := range s.e.Logs() {
 		l, _ := s.e.Log(id)
 		ends := l.Ends()
-		m := modelLog{start: ends.Start, next: ends.Next}
+		m := modelLog{start: ends.Local, next: ends.Next}
+		if t, ok := Carry(l).Tiered(); ok {
+			m.tiered = &t
+		}
+		if ends.Start != m.logStart() {
+			s.t.Fatalf("log %s starts at %d, want %d", id, ends.Start, m.logStart())
+		}
 		if ends.Written != ends.Next || ends.Flushed > ends.Written {
 			s.t.Fatalf("log %s at rest: %+v", id, ends)
 		}
-		for _, b := range readAll(s.t, l, ends.Start, 1<<20) {
+		for _, b := range readAll(s.t, l, ends.Local, 1<<20) {
 			m.batches = append(m.batches, modelBatchOf(b))
 		}
 		m.segments = segmentsOf(s.t, l)
@@ -653,7 +673,7 @@ func (s *simulation) state() model {
 
 func (s *simulation) same(got, want model) bool {
 	return maps.EqualFunc(got, want, func(a, b modelLog) bool {
-		return a.start == b.start && a.next == b.next && slices.Equal(a.visible(), b.visible()) &&
+		return a.start == b.start && a.next == b.next && sameTiered(a.tiered, b.tiered) && slices.Equal(a.visible(), b.visible()) &&
 			slices.Equal(a.segments, b.withSegments(&s.cfg).segments)
 	})
 }

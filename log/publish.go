@@ -12,7 +12,8 @@ import (
 // changes says what a WAL file has changed in a log, apart from new records. The index must be changed in the same way when the file is sealed.
 type changes struct {
 	truncated offset // lowest offset that the log was truncated to in this file, -1: none
-	started   bool   // the log start has moved
+	started   bool   // the start has moved
+	tiered    bool   // Log.Tiered has changed
 	deleted   bool   // the log was deleted; what older files have of it is void
 	state     bool   // epochs or producers changed
 }
@@ -156,6 +157,12 @@ func (l *Log) change(h *frameHeader, c *control, replaying bool) error {
 		return l.applyTruncate(offset(c.int()))
 	case ctlStart:
 		l.applyStart(offset(c.int()), decodeSegment(c.body[8:]))
+	case ctlLogStart:
+		Carried{l}.applyStart(offset(c.int()))
+	case ctlTieredEnd:
+		Carried{l}.applyEnd(offset(c.int()))
+	case ctlState:
+		return Carried{l}.applyState(c.body)
 	case ctlEpoch:
 		l.applyEpoch(c)
 	case ctlCheckpoint:
@@ -240,7 +247,7 @@ func (l *Log) applyHigh(hw offset) {
 	l.highLogged = hw
 }
 
-// applyStart moves the log start. If it lies inside a segment, cut is the part of the segment below it, else nil. A start above the end leaves an
+// applyStart moves the start of what is on this disk. If it lies inside a segment, cut is the part of the segment below it, else nil. A start above the end leaves an
 // empty log that continues there.
 func (l *Log) applyStart(to offset, cut *segment) {
 	if to < l.start || to == l.start && cut == nil {
@@ -258,10 +265,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 		l.written, l.next = to, max(l.next, to)
 		l.truncations++
 	}
-	if e := l.state.epochs.advance(to); len(e) != len(l.state.epochs) || len(e) > 0 && e[0] != l.state.epochs[0] {
-		l.state.epochs = e
-		l.changes.state = true
-	}
+	Carried{l}.forgetEpochs()
 }
 
 // setCutSegment sets the part below the log start of the segment that the start lies in, nil for none.
@@ -301,7 +305,8 @@ func (l *Log) restore(cp *checkpoint) error {
 		}
 	}
 	l.written = cp.meta.next
-	l.setCutSegment(nil) // a record behind the checkpoint sets it
+	l.setCutSegment(nil) // records behind the checkpoint set both
+	Carried{l}.set(nil)
 	if cp.meta.start < l.start {
 		// What was replayed before belongs to an earlier log with the same id.
 		l.start, l.changes.started = cp.meta.start, true

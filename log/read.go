@@ -37,7 +37,7 @@ const maxFollowing = 16
 // end, or nothing is below UpTo), it returns an empty Read without error. The caller must call Release once. Until then the bytes of
 // the spans do not change, whatever happens to the log.
 //
-// Errors: OFFSET_OUT_OF_RANGE outside of start and written end; KAFKA_STORAGE_ERROR, with ErrCorrupt where what was written is damaged
+// Errors: OFFSET_OUT_OF_RANGE outside of start and written end; OFFSET_MOVED_TO_TIERED_STORAGE for what only an object store has; KAFKA_STORAGE_ERROR, with ErrCorrupt where what was written is damaged
 // or lost.
 func (l *Log) Read(r ReadRequest) (*Read, error) {
 	for retries := 0; ; retries++ {
@@ -92,7 +92,10 @@ func (r *Read) Release() {
 	for _, f := range r.files {
 		f.table.release(f)
 	}
-	r.files, r.Spans, r.file, r.span = nil, nil, [1]*file{}, [1]env.Span{}
+	if r.release != nil {
+		r.release()
+	}
+	r.files, r.Spans, r.file, r.span, r.release = nil, nil, [1]*file{}, [1]env.Span{}, nil
 }
 
 // collector collects the spans of one read.
@@ -131,6 +134,9 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	defer l.mu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
+	}
+	if r.From < l.start && r.From >= l.rare().logStart(l.start) {
+		return kafkaproto.ErrOffsetMovedToTieredStorage.With("offset %d of log %s, which is on this disk from %d on", r.From, l.id, l.start)
 	}
 	if r.From < l.start || r.From > l.written {
 		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s, which has %d to %d", r.From, l.id, l.start, l.written)

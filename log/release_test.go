@@ -74,7 +74,7 @@ func TestADirectoryOfTheReleaseBeforeOpensWhole(t *testing.T) {
 			t.Errorf("index made anew: %v", e.Recovery().Rebuilt)
 		}
 		want := map[tp]Ends{
-			topic(1, 0): {Start: 7, Next: 61, Written: 61, Flushed: 61}, topic(2, 0): {Next: 60, Written: 60, Flushed: 60},
+			topic(1, 0): {Start: 7, Local: 7, Next: 61, Written: 61, Flushed: 61}, topic(2, 0): {Next: 60, Written: 60, Flushed: 60},
 			topic(3, 0): {Next: 40, Written: 40, Flushed: 40},
 		}
 		for id, ends := range want {

@@ -448,6 +448,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		if claim < l.start {
 			l.start = claim
 			l.setCutSegment(nil)
+			Carried{l}.set(nil)
 		}
 	}
 	if h.first > l.written && h.gap == 0 && l.written > 0 {

@@ -81,6 +81,7 @@ func (m *maintenance) checkDisk() {
 		m.e.trouble("ask for the disk's room", err)
 		return
 	}
+	m.e.free.Store(free)
 	reserve := m.e.opts.ReserveBytes
 	if reserve == 0 {
 		reserve = DefaultReserve(total)
@@ -90,10 +91,11 @@ func (m *maintenance) checkDisk() {
 		m.e.trouble("remove files that were kept", err)
 	}
 	full := reserve > 0 && free < uint64(reserve)
-	m.e.setFull(full, free)
+	m.setFull(full, free)
 }
 
-func (e *Engine) setFull(full bool, free uint64) {
+func (m *maintenance) setFull(full bool, free uint64) {
+	e := m.e
 	if e.full.Swap(full) == full {
 		return
 	}
@@ -173,7 +175,7 @@ type retention struct {
 	*segmentWalk
 	now      int64
 	logStart offset // the log's start when the decision began
-	high     offset // the high watermark
+	bound    offset // what lies above stays: the high watermark, or what no object store has yet
 	size     int64  // of the log
 	quiet    quiet  // the new value of Log.quiet
 	start    offset // where the log should start
@@ -224,7 +226,7 @@ func (r *retention) expire() bool {
 	limit, bytes := r.cfg.RetentionTime, r.cfg.RetentionBytes
 	tooOld := limit >= 0 && r.now-millis(r.segment.maxTime) > limit.Milliseconds()
 	tooMuch := bytes >= 0 && r.remaining >= bytes
-	if r.next > r.high || !tooOld && !tooMuch {
+	if r.next > r.bound || !tooOld && !tooMuch {
 		return false
 	}
 	r.start = r.next
@@ -248,7 +250,15 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 	if !c.Delete || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.quiet.until) {
 		return nil, false
 	}
-	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, high: l.high, quiet: l.quiet, start: l.start}, false
+	bound := l.high
+	if c.Tiered {
+		stored := offset(0)
+		if t := l.rare().tiered; t != nil {
+			stored = t.End
+		}
+		bound = min(bound, stored)
+	}
+	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, quiet: l.quiet, start: l.start}, false
 }
 
 // end returns the new start, -1 if it does not change. If the log changed during the decision, it returns -1 and the next round
@@ -437,6 +447,9 @@ func checkpointAll(logs []*Log) []byte {
 		cp, ok := l.checkpointNow()
 		if ok {
 			body = appendControl(body, ctlCheckpoint, l.id, cp.encode())
+			if cp.tiered != nil {
+				body = appendTiered(body, l.id, cp.tiered)
+			}
 			if cp.cut != nil {
 				body = appendStart(body, l.id, cp.meta.start, cp.cut)
 			}
@@ -456,7 +469,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		return checkpoint{}, false
 	}
 	bound := l.sealed
-	cp := checkpoint{meta: l.meta(), state: l.state.encode(), cut: l.rare().cutSegment}
+	cp := checkpoint{meta: l.meta(), state: l.state.encode(), cut: l.rare().cutSegment, tiered: l.rare().tiered}
 	err := l.e.index.scan(offsetKey(nil, keyAborted, l.id, l.start), offsetKey(nil, keyAborted, l.id, bound), func(k, v []byte) (bool, error) {
 		_, last, err := decodeOffsetKey(k)
 		if err != nil {

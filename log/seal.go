@@ -63,6 +63,7 @@ type capture struct {
 	state   []byte // nil if unchanged
 	start   offset
 	cut     *segment // see rareState.cutSegment
+	tiered  *Tiered
 	entries []entry
 	aborted []AbortedTxn
 }
@@ -105,7 +106,7 @@ func (s *sealer) noteDeletion(id uint32) {
 // capture stores what the last file that changed the log did to it. The log's lock is held.
 func (s *sealer) capture(l *Log) {
 	id := l.touched
-	c := capture{log: l, changes: l.changes, start: l.start, cut: l.rare().cutSegment}
+	c := capture{log: l, changes: l.changes, start: l.start, cut: l.rare().cutSegment, tiered: l.rare().tiered}
 	if l.dead == nil {
 		m := l.meta()
 		c.meta = m.encode()
@@ -324,11 +325,8 @@ func (s *sealer) takeCaptures(id uint32) []capture {
 	captures := s.captures[id]
 	delete(s.captures, id)
 	slices.SortStableFunc(captures, func(a, b capture) int {
-		if less(a.log.id, b.log.id) {
-			return -1
-		}
-		if less(b.log.id, a.log.id) {
-			return 1
+		if order := CompareIDs(a.log.id, b.log.id); order != 0 {
+			return order
 		}
 		// A log that was deleted and created again in one file has two captures, in any order. The deletion must come first: it removes
 		// everything that the index has of the log, so removeVoid skips the other one. In the other order both would subtract the same
@@ -472,6 +470,12 @@ func (b *indexChange) addCapture(c *capture) error {
 		b.del(logKey(nil, keySegment, id), afterLog(nil, keySegment, id))
 		if c.cut != nil {
 			b.set(logKey(nil, keySegment, id), c.cut.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
+		}
+	}
+	if c.changes.tiered {
+		b.del(logKey(nil, keyTiered, id), afterLog(nil, keyTiered, id))
+		if c.tiered != nil {
+			b.set(logKey(nil, keyTiered, id), c.tiered.encode())
 		}
 	}
 	if c.state != nil {

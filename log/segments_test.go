@@ -287,7 +287,7 @@ func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(compacting)
 	timeless := spec{n: 1, size: 100, time: int64(kafkaproto.NoTimestamp)}
-	logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))}
+	logs := []*Log{mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0)), mustLog(t, e, topic(4, 0))}
 	for range 40 {
 		for _, l := range logs {
 			mustAppend(t, l, timeless)
@@ -333,5 +333,23 @@ func TestRetentionLeavesYoungLogsAlone(t *testing.T) {
 	retainAt(t, e, l, 2)
 	if r, _ := newRetention(l, w.clock.Now()); r == nil {
 		t.Error("it does not look at a log that starts elsewhere")
+	}
+}
+
+func TestASegmentEndsWithTheTimeOfItsNewestRecord(t *testing.T) {
+	l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
+	l.SetConfig(LogConfig{SegmentBytes: 300})
+	for _, minute := range []int{0, 30, 10, 20, 21, 22, 24, 23} {
+		mustAppend(t, l, sized(t, 100, testTime.Add(time.Duration(minute)*time.Minute)))
+	}
+	for _, c := range []struct {
+		from, end offset
+		minute    int
+		complete  bool
+	}{{0, 3, 30, true}, {2, 3, 30, true}, {3, 6, 22, true}, {6, 8, 24, false}} {
+		end, newest, complete, err := Carry(l).SegmentEnd(c.from)
+		if want := testTime.Add(time.Duration(c.minute) * time.Minute).UnixMilli(); err != nil || end != c.end || int64(newest) != want || complete != c.complete {
+			t.Errorf("%+v: it ends at %d with time %d, complete: %v, %v", c, end, newest, complete, err)
+		}
 	}
 }

@@ -222,6 +222,8 @@ type checkpoint struct {
 	// cut is Log.cutSegment. It is not part of the encoded checkpoint, because older releases don't know it, but of a separate record
 	// (ctlStart).
 	cut *segment
+	// tiered is Log.Tiered, in records of its own for the same reason.
+	tiered *Tiered
 }
 
 func (c *checkpoint) encode() []byte {

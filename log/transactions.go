@@ -40,11 +40,12 @@ func (l *Log) Producer(id kafkaproto.ProducerID) (ProducerState, bool) {
 
 func (p *producerData) describe(id kafkaproto.ProducerID) ProducerState {
 	s := ProducerState{
-		ID: id, Epoch: kafkaproto.ProducerEpoch(p.epoch), LastSequence: -1, LastTimestamp: kafkaproto.Timestamp(p.lastTime),
+		ID: id, Epoch: kafkaproto.ProducerEpoch(p.epoch), LastSequence: -1, LastOffset: kafkaproto.NoOffset, LastTimestamp: kafkaproto.Timestamp(p.lastTime),
 		CoordinatorEpoch: p.coordinatorEpoch, TxnStart: p.txnStart,
 	}
 	if p.n > 0 {
-		s.LastSequence = p.batches[p.n-1].lastSeq
+		last := &p.batches[p.n-1]
+		s.LastSequence, s.LastOffset, s.OffsetDelta = last.lastSeq, last.last, last.delta
 	}
 	return s
 }

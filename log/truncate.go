@@ -48,12 +48,16 @@ func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
 	from, cut := to, segmentBelow(l, to)
 	beyond := func() bool { return to > l.written }
 	err := l.control(beyond, func() ([]byte, error) {
+		var body []byte
+		if l.rare().tiered != nil && to > l.rare().logStart(l.start) {
+			body = appendControlInt(nil, ctlLogStart, l.id, int64(to))
+		}
 		if to <= l.start {
-			return nil, nil
+			return body, nil
 		}
 		from = l.start
 		l.next = max(l.next, to)
-		return appendStart(nil, l.id, to, cut), nil
+		return appendStart(body, l.id, to, cut), nil
 	})
 	if err == nil && from < to {
 		l.e.keep.noteRuns(l.id, from, to)
@@ -239,6 +243,7 @@ func (l *Log) applyTruncate(to offset) error {
 		return nil
 	}
 	l.cutHoles(to)
+	Carried{l}.cut(to)
 	left, err := l.shortened(to)
 	if err != nil {
 		return err

@@ -119,7 +119,9 @@ type LogConfig struct {
 	Delete         bool          // cleanup.policy has delete, so the next two limits apply
 	RetentionTime  time.Duration // below 0: no limit
 	RetentionBytes int64         // below 0: no limit
-	Compact        bool          // cleanup.policy has compact
+	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
+	Tiered  bool
+	Compact bool // cleanup.policy has compact
 	// SegmentBytes, SegmentTime and SegmentJitter say where Kafka would begin a new segment. Retention deletes whole segments, and the last
 	// segment is not compacted by key, like Kafka's active one. Below or equal 0: no limit.
 	SegmentBytes  int64
@@ -133,9 +135,10 @@ type LogConfig struct {
 	DeleteRetention  time.Duration // how long tombstones stay readable after they were compacted
 }
 
-// Ends of a log. Start <= Flushed <= Written <= Next, except right after Start was moved beyond the others.
+// Ends of a log. Start <= Local <= Flushed <= Written <= Next, except right after Start was moved beyond the others.
 type Ends struct {
-	Start   kafkaproto.Offset // first offset that may be read
+	Start   kafkaproto.Offset // log start offset: the first one that may be read
+	Local   kafkaproto.Offset // the first one on this disk: above Start if only an object store has the oldest ones
 	Next    kafkaproto.Offset // next to be assigned
 	Written kafkaproto.Offset // below it everything can be read
 	Flushed kafkaproto.Offset // below it everything survives a power cut
@@ -172,6 +175,9 @@ type Append struct {
 	// released its locks. Until then it must not wait for anything that may wait for the log to be written. So a request with several
 	// partitions must not append inline: its second append may wait for a lock whose owner waits until the first one is written.
 	Inline bool
+	// Unawaited says that nobody waits until the data is flushed. Under FlushAlways it is flushed with the next data that somebody waits for,
+	// or a moment later (unawaitedFlush).
+	Unawaited bool
 	// Done is called once, when the engine no longer needs Data: with nil when it is written, else with an error. It runs without locks
 	// of the log, on the goroutine that writes: the writer's, the syncer's, or one that calls WriteInline. It must not block, so it must
 	// not wait for a sync either. It is not called when Append returns an error or a duplicate. May be nil.
@@ -201,6 +207,8 @@ type Read struct {
 	Bytes int
 	Next  kafkaproto.Offset // where the next read continues; From if nothing was read
 	files []*file
+	// release is set if the spans are of other files, see ReadOf.
+	release func()
 	// Memory for the usual case of one span.
 	span [1]env.Span
 	file [1]*file
@@ -217,7 +225,9 @@ type TimestampOffset struct {
 type ProducerState struct {
 	ID               kafkaproto.ProducerID
 	Epoch            kafkaproto.ProducerEpoch
-	LastSequence     int32 // -1: none
+	LastSequence     int32             // -1: none
+	LastOffset       kafkaproto.Offset // of its last batch, -1: none
+	OffsetDelta      int32             // of that batch: last offset minus first
 	LastTimestamp    kafkaproto.Timestamp
 	CoordinatorEpoch int32
 	TxnStart         kafkaproto.Offset // first offset of the open transaction, -1: none
@@ -236,6 +246,7 @@ type AbortedTxn struct {
 type Stats struct {
 	Logs, OpenFiles, WALFiles, UnsealedFiles     int
 	UnsealedBytes, QueuedBytes, LiveBytes        int64
+	Size                                         int64 // of all logs together: see Log.Size
 	Appends, AppendedBytes, Frames, WrittenBytes int64
 	Writes, Syncs, Seals, Unlinks                int64
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
@@ -254,6 +265,7 @@ type Stats struct {
 // Add adds the counts and sizes of another engine.
 func (s *Stats) Add(o Stats) {
 	s.Logs, s.OpenFiles, s.WALFiles, s.UnsealedFiles = s.Logs+o.Logs, s.OpenFiles+o.OpenFiles, s.WALFiles+o.WALFiles, s.UnsealedFiles+o.UnsealedFiles
+	s.Size += o.Size
 	s.UnsealedBytes, s.QueuedBytes, s.LiveBytes = s.UnsealedBytes+o.UnsealedBytes, s.QueuedBytes+o.QueuedBytes, s.LiveBytes+o.LiveBytes
 	s.Appends, s.AppendedBytes, s.Frames, s.WrittenBytes = s.Appends+o.Appends, s.AppendedBytes+o.AppendedBytes, s.Frames+o.Frames, s.WrittenBytes+o.WrittenBytes
 	s.Writes, s.Syncs, s.Seals, s.Unlinks = s.Writes+o.Writes, s.Syncs+o.Syncs, s.Seals+o.Seals, s.Unlinks+o.Unlinks

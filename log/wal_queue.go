@@ -17,6 +17,7 @@ type item struct {
 	batches     uint32
 	gap         uint32 // offsets without a record before first
 	lazy        bool   // control records that need no sync, whatever the policy
+	unawaited   bool   // see Append.Unawaited
 	next        int32  // index of the frame's next item, or noItem
 	// build returns data. It is called when everything before the item is published, so that data describes that place of the WAL.
 	build func() []byte

@@ -112,7 +112,9 @@ func (s *syncer) requestWithin(d time.Duration) {
 		s.mu.Lock()
 		s.due = time.Time{}
 		s.mu.Unlock()
-		s.request(position(s.e.write.at.Load()), 0)
+		if at := position(s.e.write.at.Load()); at > s.position() {
+			s.request(at, 0)
+		}
 	})
 }
 

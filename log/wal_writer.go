@@ -107,6 +107,7 @@ type plan struct {
 	header     frameHeader
 	log        *Log
 	head, tail int32
+	awaited    bool // somebody waits until the frame is flushed
 }
 
 const noItem = -1
@@ -209,9 +210,10 @@ func (w *writer) plan(items []item) {
 			items[p.tail].next = int32(i)
 			p.tail = int32(i)
 			p.header.add(it)
+			p.awaited = p.awaited || !it.unawaited
 			continue
 		}
-		p := plan{log: it.log, head: int32(i), tail: int32(i)}
+		p := plan{log: it.log, head: int32(i), tail: int32(i), awaited: !it.unawaited}
 		p.header = frameHeader{kind: frameControl, epoch: -1, maxTime: -1}
 		if it.log != nil {
 			p.header = frameHeader{kind: frameData, log: it.log.id, first: it.first, maxTime: it.maxTime, gap: it.gap}
@@ -498,6 +500,10 @@ func (w *writer) publishData(p *plan) {
 	w.e.sync.dirty(l, end, gen)
 	switch policy {
 	case FlushAlways:
+		if !p.awaited {
+			w.wantWithin(unawaitedFlush)
+			break
+		}
 		w.wantSync = true
 		w.unsynced += int64(p.header.length)
 	case FlushInterval:
@@ -509,6 +515,10 @@ func (w *writer) publishData(p *plan) {
 		w.notify = append(w.notify, listener)
 	}
 }
+
+// unawaitedFlush is how long data that nobody waits for may stay unflushed under FlushAlways. In that time a client that goes on at once has
+// sent its next request, whose data needs a sync anyway.
+const unawaitedFlush = 2 * time.Millisecond
 
 // wantWithin requests a sync after d at the latest; 0 stands for the engine's interval.
 func (w *writer) wantWithin(d time.Duration) {

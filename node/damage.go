@@ -71,7 +71,7 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 		recovered(r)
 	}
 	o.Events.Corruption = func(e *log.CorruptionError) {
-		n.lostRecords = true
+		n.lost.records = true
 		corrupt(e)
 	}
 	o.OnFailed = func(err error) { n.directoryFailed(d, err) }

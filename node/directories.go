@@ -131,7 +131,7 @@ func (n *Node) takeOffline(d *directory, err error) error {
 	if !othersServe || d == n.dirs[0] && d.dir == nil {
 		return err
 	}
-	n.lostRecords = true
+	n.lost.records = true
 	n.log.Error("a data directory is offline: what it holds is not served until the next start, and then only if it can be opened",
 		"dir", d.path, "error", err)
 	return nil
@@ -165,12 +165,12 @@ func (n *Node) checkDirectories() error {
 	known := splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))
 	offline := slices.ContainsFunc(n.dirs, func(d *directory) bool { return d.dir == nil })
 	missing := slices.ContainsFunc(known, func(id string) bool { return seen[id] == "" })
-	n.lostDirectories = missing && !offline
-	if n.lostDirectories {
+	n.lost.directories = missing && !offline
+	if n.lost.directories {
 		n.log.Error("data directories that held replicas are gone: those are made anew, and fetched from other brokers. What no other broker has stays offline; "+
 			"start once with --set unsafe.accept.corruption=true to have that begin empty", "known", strings.Join(known, ","))
 	}
-	n.lostRecords = n.lostRecords || n.lostDirectories
+	n.lost.records = n.lost.records || n.lost.directories
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (n *Node) saveReplicaDirs() error {
 			now = append(now, idOf(d.dir))
 		}
 	}
-	if n.lostDirectories {
+	if n.lost.directories {
 		now = append(now, splitIDs(n.dirs[0].dir.Note(noteReplicaDirs))...) // until forgetLostDirectories removes them
 	}
 	if len(now) == 1 {
@@ -196,10 +196,10 @@ func (n *Node) saveReplicaDirs() error {
 
 // forgetLostDirectories removes the lost directories from the note, once all replicas that were in them exist again.
 func (n *Node) forgetLostDirectories() error {
-	if !n.lostDirectories || !n.manager.Whole() {
+	if !n.lost.directories || !n.manager.Whole() {
 		return nil
 	}
-	n.lostDirectories = false
+	n.lost.directories = false
 	return n.saveReplicaDirs()
 }
 

@@ -289,7 +289,7 @@ func TestReplicasOfAFailedDirectoryLeaveTheISRAndAreMadeAnewFromOthers(t *testin
 			t.Errorf("partition %d: %v", i, err)
 		}
 	}
-	if back.lostDirectories {
+	if back.lost.directories {
 		t.Error("the lost directory is still missed")
 	}
 }
@@ -355,7 +355,7 @@ func TestAReplacedDirectoryIsMadeAnewAndTheOldOneDoesNotWin(t *testing.T) {
 			t.Errorf("partition %d begins with %v", i, got)
 		}
 	}
-	if n.lostDirectories {
+	if n.lost.directories {
 		t.Error("all was made anew, and it is still missed")
 	}
 	if err := produceTo(t, n, "orders", other[0], "new"); err != nil {

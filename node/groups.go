@@ -8,18 +8,20 @@ import (
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/shard"
+	"github.com/streambus/streambus/shares"
 	"github.com/streambus/streambus/txns"
 )
 
 // openGroups makes the host of the group coordinators. It starts each coordinator when the metadata makes this node its leader.
 func (n *Node) openGroups() {
 	c := n.o.Config
-	n.groups = shard.NewHost(shard.Options{
+	n.groups = newShareParts(n)
+	n.groups.Host = shard.NewHost(shard.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.OffsetsTopic, Partitions: n.manager,
 		New: func(int32, kafkaproto.LeaderEpoch) shard.Machine {
 			return groups.New(cluster.Options(c, n.quorum.Image()))
 		},
-		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes,
+		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: n.groups.state,
 		Codec: kafkaproto.Codec(c.Int("offsets.topic.compression.codec")), CommitTimeout: c.Duration("offsets.commit.timeout.ms"), LoadBytes: c.Int("offsets.load.buffer.size"),
 		Lease: n.quorum.Lease, Logger: n.log, Events: n.metrics.GroupEvents(),
 	})
@@ -42,6 +44,7 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 			n.groups.Publish(groups.Metadata{Options: cluster.Options(n.o.Config, next), Topics: now})
 		}
 		n.groups.Apply(next, c)
+		n.groups.applyToShares(n.o.Config, next, c)
 		n.txns.Apply(next, c)
 		if c.All || c.Features {
 			n.txns.Tell(n.transactionOptions(next))
@@ -49,6 +52,7 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 		if deleted := deletedTopics(last, next, c); len(deleted.Topics) > 0 {
 			n.groups.Tell(deleted)
 			n.txns.Tell(txns.TopicsDeleted{Names: deleted.Topics})
+			n.groups.shares.Tell(shares.TopicsDeleted{IDs: deleted.IDs})
 		}
 		last = next
 	}

@@ -34,7 +34,6 @@ type suspect struct {
 }
 
 const (
-	signLane     = 14 // peer connections over which nothing else goes
 	signTimeout  = 100 * time.Millisecond
 	fenceTimeout = 1500 * time.Millisecond
 	probeTimeout = 300 * time.Millisecond // how long a broker that could not be asked is tried to be asked again
@@ -80,14 +79,14 @@ func (l *liveness) askAll() {
 // ask asks one broker for a sign of life. A broker that does not answer in time is no suspect: its session decides.
 func (l *liveness) ask(id int32) {
 	if err := l.requestVersions(id, signTimeout); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		l.connectionFailed(id, signLane, err)
+		l.connectionFailed(id, peer.SignLane, err)
 	}
 }
 
 func (l *liveness) requestVersions(id int32, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(l.n.ending, timeout)
 	defer cancel()
-	_, err := l.n.peers.Do(ctx, id, signLane, kmsg.NewPtrApiVersionsRequest())
+	_, err := l.n.peers.Do(ctx, id, peer.SignLane, kmsg.NewPtrApiVersionsRequest())
 	return err
 }
 

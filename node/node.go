@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -23,6 +24,7 @@ import (
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/shard"
 	"github.com/streambus/streambus/telemetry"
+	"github.com/streambus/streambus/telemetry/recent"
 	"github.com/streambus/streambus/txns/courier"
 )
 
@@ -39,31 +41,31 @@ type Options struct {
 
 // Node is one StreamBus process: a broker, a controller or both.
 type Node struct {
-	o               Options
-	log             *slog.Logger
-	settings        settings
-	metrics         *telemetry.Metrics
-	dirs            []*directory
-	dirsMu          sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
-	quorum          *quorum.Quorum
-	manager         *partition.Manager
-	peers           *peer.Pool
-	liveness        liveness
-	catchUps        rounds // of sendCatchUpHeartbeat
-	groups          *shard.Host
-	txns            *shard.Host
-	secret          clusterSecret
-	courier         *courier.Courier
-	server          *broker.Server
-	admin           *admin.Server
-	lostRecords     bool // records that were synced are missing here
-	lostDirectories bool // directories that held replicas are missing, and none is offline that could be one of them
+	o        Options
+	log      *slog.Logger
+	settings settings
+	metrics  *telemetry.Metrics
+	dirs     []*directory
+	dirsMu   sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
+	quorum   *quorum.Quorum
+	manager  *partition.Manager
+	objects  objects
+	peers    *peer.Pool
+	liveness liveness
+	catchUps rounds // of sendCatchUpHeartbeat
+	groups   groupParts
+	txns     *shard.Host
+	secret   clusterSecret
+	courier  *courier.Courier
+	server   *broker.Server
+	admin    *admin.Server
+	lost     lost
 	// dirsWithKafkaData are the data directories that hold data of Apache Kafka beside that of StreamBus.
 	dirsWithKafkaData []string
 	epoch             int64 // of the broker's registration
 	clients           []net.Listener
 	entrances         entrances // how clients come in to the listeners
-	adminLis          net.Listener
+	http              httpListeners
 	ready             chan struct{} // closed when clients are served
 
 	ending  context.Context // ends when a stop begins or something fatal happened
@@ -71,6 +73,12 @@ type Node struct {
 	running sync.WaitGroup
 	stop    sync.Once
 	stopErr error
+}
+
+// lost says what a start has not found.
+type lost struct {
+	records     bool // that were synced
+	directories bool // that held replicas, and none is offline that could be one of them
 }
 
 // errStopped is the cause of ending after Stop.
@@ -83,6 +91,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.liveness.n, n.liveness.departed.n = n, n
 	n.liveness.rounds = rounds{work: n.liveness.askAll, run: n.running.Go}
@@ -111,6 +120,10 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	restored, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+	if err != nil {
+		return err
+	}
 	l, err := n.o.Env.Net.Listen("tcp", n.settings.cluster.Addr())
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
@@ -119,8 +132,8 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.dirs[0].dir.ID(), Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
-		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata,
-		Events:    n.metrics.QuorumEvents(), Logger: n.log,
+		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored,
+		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve,
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
@@ -139,6 +152,9 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err := n.refuseLeftovers(); err != nil {
 		return err
 	}
+	if err := backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0]); err != nil {
+		return err
+	}
 	return n.joinCluster(n.quorum.Image().ClusterID())
 }
 
@@ -152,15 +168,7 @@ func (n *Node) bind(context.Context) error {
 		}
 		n.clients = append(n.clients, l)
 	}
-	if n.settings.admin == "" {
-		return nil
-	}
-	l, err := n.o.Env.Net.Listen("tcp", n.settings.admin)
-	if err != nil {
-		return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
-	}
-	n.adminLis = l
-	return nil
+	return n.http.open(n)
 }
 
 // listenError returns an error that names the listener that can't be opened and the setting of its address.
@@ -198,10 +206,13 @@ func (n *Node) register(ctx context.Context) error {
 	defer cancel()
 	n.openPeers()
 	n.courier = n.newCourier()
+	if err := openCarrier(ctx, n); err != nil {
+		return err
+	}
 	manager := partition.NewManager(partition.Options{
-		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lostDirectories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
+		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
 		Events: n.metrics.PartitionEvents(),
-		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.courier,
+		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.courier, Carrier: n.objects.carrier,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager
@@ -214,7 +225,7 @@ func (n *Node) register(ctx context.Context) error {
 	clean := !slices.ContainsFunc(n.dirs, func(d *directory) bool { return !d.clean })
 	cmd := controller.RegisterBroker{
 		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: n.directoryIDs(),
-		Clean:    (clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lostRecords,
+		Clean:    (clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records,
 		Features: n.quorum.Image().FeaturesToRegister(),
 	}
 	n.o.Env.Rand.Read(cmd.Incarnation[:])
@@ -249,17 +260,22 @@ func (n *Node) register(ctx context.Context) error {
 
 // serve starts to accept connections from clients.
 func (n *Node) serve(context.Context) error {
+	if err := trace(n); err != nil {
+		return err
+	}
 	events := n.metrics.BrokerEvents()
-	if n.adminLis == nil {
+	if n.http.admin == nil {
 		events.ClientMetrics = nil // nobody could read them
 	}
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
-		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups, Transactions: n.txns, Courier: n.courier, Events: events, Logger: n.log,
+		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
+		Events: events, Logger: n.log,
 		Liveness: &n.liveness, CatchUp: n.catchUp, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
 	n.running.Go(n.sendHeartbeats)
+	startBalancer(n)
 	for i, l := range n.clients {
 		name := n.settings.listeners[i].Name
 		n.running.Go(func() { n.server.Serve(l, name) })
@@ -267,38 +283,33 @@ func (n *Node) serve(context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		Replicas: n.manager, Groups: n.countGroups, Certificates: n.entrances.tls.expire,
+		Replicas: n.manager, Groups: n.countGroups, Certificates: n.entrances.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
-	if err := n.serveAdmin(); err != nil {
+	if err := n.http.serve(n); err != nil {
 		return err
 	}
+	n.running.Go(func() { backUp(n) })
 	close(n.ready)
+	// Scripts and test libraries wait for one of these texts in Kafka's log.
+	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))
 	return nil
 }
 
 // serveController replaces register and serve on a node that is only a controller. Its part of the quorum already runs.
-func (n *Node) serveController(context.Context) error {
-	n.metrics.Watch(telemetry.Source{
-		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		Groups: func() map[string]int { return nil },
-	})
-	if err := n.serveAdmin(); err != nil {
+func (n *Node) serveController(ctx context.Context) error {
+	if err := openStore(ctx, n); err != nil {
 		return err
 	}
-	close(n.ready)
-	return nil
-}
-
-func (n *Node) serveAdmin() error {
-	if n.adminLis != nil {
-		l, err := adminLogin{n}.secured(n.adminLis)
-		if err != nil {
-			return err
-		}
-		n.admin = admin.New(admin.Options{Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, MayProfile: adminLogin{n}.mayProfile})
-		n.running.Go(func() { n.admin.Serve(l) })
-		n.log.Info("listening", "listener", "ADMIN", "address", n.adminLis.Addr().String())
+	startBalancer(n)
+	n.metrics.Watch(telemetry.Source{
+		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
+		Groups: func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
+	})
+	if err := n.http.serve(n); err != nil {
+		return err
 	}
+	n.running.Go(func() { backUp(n) })
+	close(n.ready)
 	return nil
 }
 
@@ -324,10 +335,10 @@ func (n *Node) Addr() string {
 
 // AdminAddr returns the address of the admin listener, or "" if there is none.
 func (n *Node) AdminAddr() string {
-	if n.adminLis == nil {
+	if n.http.admin == nil {
 		return ""
 	}
-	return n.adminLis.Addr().String()
+	return n.http.admin.Addr().String()
 }
 
 // fail logs a fatal error and makes Wait return it.

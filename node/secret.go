@@ -41,49 +41,79 @@ func firstUsers(o *Options) (users []controller.ScramSet, err error) {
 // readSecret finds what the nodes of the cluster share, and warns where nothing keeps strangers out.
 func (n *Node) readSecret() (err error) {
 	c := clusterSecret{node: n.settings.nodeID, optional: n.o.Config.Bool("cluster.secret.optional")}
-	if c.secret, err = findSecret(n); err != nil {
+	var ofBrokers bool
+	if c.secret, ofBrokers, err = findSecret(n); err != nil {
 		return err
 	}
+	open := c.secret == nil || ofBrokers && !n.settings.controller // where controllers are nodes of their own, they don't know how brokers log in
 	if c.secret != nil {
-		c.channel, err = nodes.NewChannel(c.secret, c.node, c.optional)
-	} else if !n.settings.cluster.Loopback() {
+		c.channel, err = nodes.NewChannel(c.secret, c.node, c.optional || open)
+	}
+	if open && !n.settings.cluster.Loopback() {
 		n.log.Warn("any program that reaches the cluster listener can act as a node: set cluster.secret.file on all nodes", "listener", n.settings.cluster.Addr())
 	}
 	n.secret = c
 	return err
 }
 
-// findSecret returns the secret of cluster.secret.file. Without that file it is made of the user and password by which brokers log in to each
-// other in Kafka. nil: there is neither.
-func findSecret(n *Node) (*nodes.Secret, error) {
+// findSecret returns the secret of cluster.secret.file. Without that file it is made of the user and password by which nodes log in to each other
+// in Kafka. nil: there is neither. ofBrokers says that only brokers know it.
+func findSecret(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	const property = "cluster.secret.file"
 	file := n.o.Config.String(property)
 	if file == "" {
-		return secretOfBrokers(n)
+		return secretOfKafka(n)
 	}
 	text, err := n.o.Env.FS.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", property, err)
+		return nil, false, fmt.Errorf("%s: %w", property, err)
 	}
-	secret, err := nodes.ParseSecret(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", property, file, err)
+	if secret, err = nodes.ParseSecret(text); err != nil {
+		return nil, false, fmt.Errorf("%s: %s: %w", property, file, err)
 	}
-	return secret, nil
+	return secret, false, nil
 }
 
-// secretOfBrokers is for a cluster that is configured as one of Apache Kafka, whose brokers log in to each other by SASL.
-func secretOfBrokers(n *Node) (*nodes.Secret, error) {
-	i := slices.IndexFunc(n.settings.listeners, func(l config.Listener) bool { return l.Name == n.settings.interBroker })
-	if i < 0 || !n.settings.listeners[i].SASL() {
-		return nil, nil
+// secretOfKafka is for a cluster that is configured as one of Apache Kafka: it makes the secret of the user and password by which nodes log in to
+// the controllers or, where they don't, brokers to each other.
+func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
+	controllers, err := config.ControllerListener(n.o.Config)
+	if err != nil {
+		return nil, false, err
 	}
 	logins, err := newLogins(n)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	listener, mechanism := n.settings.interBroker, n.o.Config.String("sasl.mechanism.inter.broker.protocol")
-	modules, err := loginModules(n.o.Config.Listener(listener).Mechanism(mechanism), logins.file, listener, mechanism)
+	secret, err = secretOfLogin(n, logins, controllers, "sasl.mechanism.controller.protocol")
+	if err != nil || secret != nil {
+		return secret, false, err
+	}
+	brokers := config.Listener{}
+	if i := slices.IndexFunc(n.settings.listeners, func(l config.Listener) bool { return l.Name == n.settings.interBroker }); i >= 0 {
+		brokers = n.settings.listeners[i]
+	}
+	secret, err = secretOfLogin(n, logins, brokers, "sasl.mechanism.inter.broker.protocol")
+	switch {
+	case err != nil || secret != nil || !n.settings.hasOthers():
+		return secret, true, err
+	case brokers.SASL():
+		return nil, false, fmt.Errorf("brokers can't log in to each other's listener %s: set cluster.secret.file on all nodes, or username and password in the "+
+			"sasl.jaas.config of %s, the same on all nodes", brokers.Name, n.o.Config.String("sasl.mechanism.inter.broker.protocol"))
+	case controllers.Protocol != "PLAINTEXT":
+		return nil, false, fmt.Errorf("listener %s is %s, but nodes know each other by a secret, not by certificates: set cluster.secret.file on all nodes",
+			controllers.Name, controllers.Protocol)
+	}
+	return nil, false, nil
+}
+
+// secretOfLogin makes a secret of the user and password by which nodes log in to a listener. nil: they don't, or by something else.
+func secretOfLogin(n *Node, logins *logins, to config.Listener, mechanismOf string) (*nodes.Secret, error) {
+	if !to.SASL() {
+		return nil, nil
+	}
+	mechanism := n.o.Config.String(mechanismOf)
+	modules, err := loginModules(n.o.Config.Listener(to.Name).Mechanism(mechanism), logins.file, to.Name, mechanism)
 	if err != nil {
 		return nil, err
 	}
@@ -92,11 +122,7 @@ func secretOfBrokers(n *Node) (*nodes.Secret, error) {
 			return nodes.SecretOf(user, password)
 		}
 	}
-	if !n.settings.hasOthers() {
-		return nil, nil
-	}
-	return nil, fmt.Errorf("brokers can't log in to each other's listener %s: set cluster.secret.file on all nodes, or username and password in the "+
-		"sasl.jaas.config of %s, the same on all nodes", listener, mechanism)
+	return nil, nil
 }
 
 // login is how other brokers log in to this one; nil: they don't.

@@ -107,18 +107,23 @@ func topicID(t *testing.T, n *Node, name string) [16]byte {
 	return topic.ID
 }
 
+// brokersLogin are the settings of brokers that log in to each other as in Apache Kafka.
+func brokersLogin(password string) []string {
+	return []string{
+		"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+		"sasl.mechanism.inter.broker.protocol=PLAIN", "listener.name.sasl_plaintext.plain.sasl.jaas.config=" + brokersJAAS(password),
+	}
+}
+
+func brokersJAAS(password string) string {
+	return `org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="` + password + `" user_admin="` + password + `";`
+}
+
 // Configured as for Apache Kafka, brokers log in to each other with a user and a password.
 func TestTheLoginOfKafkasBrokersIsASecretToo(t *testing.T) {
-	settings := func(password string) []string {
-		return []string{
-			"listeners=SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol=SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
-			"sasl.mechanism.inter.broker.protocol=PLAIN", "listener.name.sasl_plaintext.plain.sasl.jaas.config=" +
-				"org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"" + password + "\" user_admin=\"" + password + "\";",
-		}
-	}
-	first := startNode(t, env.NewMem(), append(settings("admin-secret"), "node.id=1")...)
+	first := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1")...)
 	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
-	second := startNode(t, env.NewMem(), append(settings("admin-secret"), "node.id=2", join)...)
+	second := startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=2", join)...)
 	c := client(t, second, kgo.SASL(plain.Auth{User: "admin", Pass: "admin-secret"}.AsMechanism()))
 	if _, err := kadm.NewClient(c).CreateTopic(t.Context(), 1, 2, nil, "orders"); err != nil {
 		t.Fatal(err)
@@ -126,8 +131,39 @@ func TestTheLoginOfKafkasBrokersIsASecretToo(t *testing.T) {
 	if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Error(err)
 	}
-	if n, err := tryNode(t, env.NewMem(), append(settings("another"), "node.id=3", join)...); err == nil {
+	if n, err := tryNode(t, env.NewMem(), append(brokersLogin("another"), "node.id=3", join)...); err == nil {
 		stopNode(t, n)
 		t.Error("a node with another password joins")
+	}
+}
+
+// Controllers that nobody logs in to don't know how brokers log in to each other.
+func TestBrokersThatLogInToEachOtherFindOpenControllers(t *testing.T) {
+	controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
+	startNode(t, env.NewMem(), append(brokersLogin("admin-secret"), "node.id=1", "process.roles=broker", join)...)
+}
+
+// Where the controllers have a listener with SASL, what nodes log in to it with is the secret.
+func TestTheLoginToKafkasControllersIsASecretToo(t *testing.T) {
+	settings := func(role, password string) []string {
+		return []string{
+			"process.roles=" + role, "controller.listener.names=QUORUM", "listener.security.protocol.map=QUORUM:SASL_SSL,PLAINTEXT:PLAINTEXT", "sasl.mechanism.controller.protocol=PLAIN",
+			"listener.name.quorum.plain.sasl.jaas.config=" + brokersJAAS(password),
+		}
+	}
+	controller := startNode(t, env.NewMem(), append(settings("controller", "admin-secret"), "node.id=100", "listeners=QUORUM://127.0.0.1:0")...)
+	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, controller)
+	startNode(t, env.NewMem(), append(settings("broker", "admin-secret"), "node.id=1", join)...)
+	if n, err := tryNode(t, env.NewMem(), append(settings("broker", "another"), "node.id=2", join)...); err == nil {
+		stopNode(t, n)
+		t.Error("a node with another password joins")
+	}
+}
+
+func TestNodesWithoutACommonSecretAreToldToMakeOne(t *testing.T) {
+	_, err := tryNode(t, env.NewMem(), "node.id=2", "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT", "controller.quorum.bootstrap.servers=127.0.0.1:1")
+	if err == nil || !strings.Contains(err.Error(), "set cluster.secret.file") {
+		t.Error(err)
 	}
 }

@@ -23,6 +23,7 @@ type settings struct {
 	interBroker        string // name of the listener that brokers use among themselves
 	cluster            config.Listener
 	admin              string // empty if there is no admin listener
+	restProxy          string // empty if the calls of the REST Proxy are not served
 	rack               *string
 	heartbeatInterval  time.Duration
 	defaults           controller.Defaults
@@ -41,6 +42,7 @@ func readSettings(c *config.Config) (settings, error) {
 	s := settings{
 		nodeID:             int32(c.Int("node.id")),
 		admin:              c.String("admin.listener"),
+		restProxy:          c.String("rest.listener"),
 		heartbeatInterval:  heartbeatInterval(c),
 		allowEmptyMetadata: c.Bool("unsafe.allow.empty.metadata"),
 		defaults: controller.Defaults{

@@ -27,6 +27,9 @@ func (n *Node) close(ctx context.Context) error {
 			errs = append(errs, err)
 		}
 	}
+	if n.admin != nil {
+		n.admin.EndCalls() // while the brokers can still take what they commit
+	}
 	if n.server != nil {
 		if n.handOver(ctx) {
 			n.server.Linger(ctx, lingerQuiet, lingerTime)
@@ -41,11 +44,12 @@ func (n *Node) close(ctx context.Context) error {
 	if n.txns != nil {
 		n.txns.Close()
 	}
-	if n.groups != nil {
-		n.groups.Close()
-	}
+	n.groups.close()
 	if n.manager != nil {
 		n.manager.Close()
+	}
+	if n.objects.carrier != nil {
+		n.objects.carrier.Close()
 	}
 	if n.peers != nil {
 		n.peers.Close()
@@ -60,9 +64,8 @@ func (n *Node) close(ctx context.Context) error {
 	}
 	if n.admin != nil {
 		addError(n.admin.Close(ctx))
-	} else if n.adminLis != nil {
-		addError(n.adminLis.Close())
 	}
+	addError(n.http.close())
 	n.running.Wait()
 	for _, d := range n.dirs {
 		if d.dir != nil {

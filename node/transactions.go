@@ -21,7 +21,7 @@ func (n *Node) openTransactions() {
 		CommitTimeout: c.Duration("request.timeout.ms"), LoadBytes: c.Int("transaction.state.log.load.buffer.size"),
 		Lease: n.quorum.Lease, Logger: n.log, Events: n.metrics.TransactionEvents(),
 	})
-	n.courier.Partitions, n.courier.Transactions, n.courier.Groups = n.manager, n.txns, n.groups
+	n.courier.Partitions, n.courier.Transactions, n.courier.Groups = n.manager, n.txns, n.groups.Host
 }
 
 // newCourier makes a courier that openTransactions completes: partitions need it before there are coordinators.

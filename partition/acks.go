@@ -20,7 +20,8 @@ type pending struct {
 	release  func()
 	done     func(AppendResult)
 	result   AppendResult
-	logDone  func(error) // p.written, bound once
+	times    *AppendTimes // nil for most
+	logDone  func(error)  // p.written, bound once
 
 	unwrittenIn  *log.Log      // the log whose bytes this append's goroutine has to write inline; nil: none
 	withNextSync bool          // the bytes may be written as late as the next sync, because nobody can read them before
@@ -46,7 +47,7 @@ func newPending(p *Partition, r *AppendRequest) *pending {
 	}
 	pd.p, pd.acks, pd.release, pd.done, pd.publisher = p, r.Acks, r.Release, r.Done, r.Here
 	pd.deadline = p.manager.elapsed() + max(r.Timeout, 0)
-	pd.result = emptyResult
+	pd.result, pd.times = emptyResult, r.Times
 	pd.endsLeft.Store(2)
 	if pd.client = r.Client; pd.client {
 		p.topic.Load().traffic.produces.Add(1)
@@ -76,6 +77,8 @@ func (pd *pending) written(err error) {
 	pd.free()
 	if err != nil {
 		pd.p.notWritten(pd, storageError(err))
+	} else if pd.times != nil {
+		pd.times.Written.Store(pd.p.manager.now().UnixNano())
 	}
 	pd.end()
 }

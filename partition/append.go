@@ -29,6 +29,9 @@ type AppendRequest struct {
 	// visible. nil: the log's writer writes them.
 	Here log.Publisher
 
+	// Times is set for an append that is traced.
+	Times *AppendTimes
+
 	// Release is called once, when Records is no longer needed. May be nil.
 	Release func()
 	// Done is called once with the answer; for acks=0 only if there is an error. It may come before Append returns or
@@ -111,6 +114,9 @@ func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
 	if p.insync != nil && !p.manager.holds() {
 		return errLeaseOver
 	}
+	if p.tiering.Load().mustWait() {
+		return errStoreFirst
+	}
 	return p.leader.Admit(acks)
 }
 
@@ -173,6 +179,9 @@ func (p *Partition) appendToLog(pd *pending, a log.Append) error {
 	pd.result.BaseOffset, pd.result.LogAppendTime, pd.result.LogStart = done.First, done.LogAppendTime, done.LogStart
 	if pd.duplicate = done.Duplicate; !done.Duplicate {
 		p.topic.Load().traffic.appended(done.First, pd.next, len(a.Data))
+		if pd.times != nil {
+			pd.times.noteAppended(p, pd.next)
+		}
 	}
 	return nil
 }

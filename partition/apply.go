@@ -2,6 +2,7 @@ package partition
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/streambus/streambus/controller"
@@ -163,7 +164,7 @@ func (s *step) settings(t *controller.Topic, old *hosted) *topic {
 	if old != nil && !s.all && !s.broker && !s.configs[t.Name] {
 		return old.settings
 	}
-	settings, err := newTopic(t.Name, s.m.config, s.next.Config(controller.TopicConfig, t.Name), s.m.policy)
+	settings, err := newTopic(t.Name, s.m.config, s.next.Config(controller.TopicConfig, t.Name), FlushPolicy(s.m.config))
 	if err != nil && s.m.events.BadConfig != nil {
 		s.m.events.BadConfig(t.Name, err)
 	}
@@ -271,6 +272,10 @@ func (s *step) delete() {
 	var ids []kafkaproto.TopicPartition
 	for _, p := range s.leaving {
 		part, known := s.next.Partition(p.id)
+		// With backups Carrier.Sweep deletes what the store has, as a restore may need it yet.
+		if c := s.m.carrier; c != nil && !known && !s.all && p.tiering.Load() != nil && !s.m.config.Bool("backup.enable") {
+			defer c.Forget(p.id, math.MaxInt32)
+		}
 		if known {
 			p.retire(notLeader, leaderHint{part.Leader, part.LeaderEpoch})
 		} else {
@@ -321,6 +326,9 @@ func (s *step) quarantine() {
 func (s *step) putAside(d *Dir, id kafkaproto.TopicPartition) {
 	if err := d.Engine.Quarantine(id); err != nil {
 		s.offline([]kafkaproto.TopicPartition{id}, err)
+		if d.Failed() == nil {
+			s.m.putAsideLater(strayLog{d, id})
+		}
 	} else if s.m.events.Quarantined != nil {
 		s.m.events.Quarantined(id)
 	}

@@ -185,6 +185,27 @@ func TestWhatAFullDiskLeftUndoneIsDoneWhenThereIsRoom(t *testing.T) {
 	n.untilRoom(n.partition(id, 0), batch("a"))
 }
 
+func TestAFullDiskPutsLogsThatNobodyKnowsAsideWhenThereIsRoom(t *testing.T) {
+	n := startNode(t, "always")
+	known, stranger := n.one("known"), kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{0xff}, Partition: 3}
+	if _, err := n.engine.CreateLog(stranger, log.LogConfig{}); err != nil {
+		t.Fatal(err)
+	}
+	n.quiet.Store(true)
+	n.faults.Change(func(h *env.FaultHooks) {
+		h.WriteVAt = func(string, int64, int) (int, error) { return 0, syscall.ENOSPC }
+	})
+	n.manager.Apply(n.img, controller.Changes{All: true}) // as at a start
+	if _, there := n.engine.Log(stranger); !there {
+		t.Fatal("it was put aside on a full disk")
+	}
+	n.faults.Set(env.FaultHooks{})
+	eventually(t, "the log is put aside", func() bool {
+		n.clock.Advance(retryAfter)
+		return slices.Equal(n.engine.Logs(), []kafkaproto.TopicPartition{known.id})
+	})
+}
+
 func TestRetentionOfNothingKeepsNothingOld(t *testing.T) {
 	n := startNode(t, "always")
 	for _, key := range []string{"retention.ms", "retention.bytes"} {

@@ -1,12 +1,15 @@
 package partition
 
 import (
+	"encoding/binary"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -115,4 +118,27 @@ func BenchmarkValidate(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkStart is what a node with 100,000 topics does between its metadata and its first answer. The disk is memory.
+func BenchmarkStart(b *testing.B) {
+	const topics = 100_000
+	n := startNode(b, "never")
+	events := make([]controller.Event, 0, 2*topics)
+	for i := range topics {
+		id := kafkaproto.TopicID{1}
+		binary.BigEndian.PutUint64(id[8:], uint64(i))
+		events = append(events, &controller.TopicCreated{ID: id, Name: "topic-" + strconv.Itoa(i)},
+			&controller.PartitionChanged{Topic: id, Partition: controller.Partition{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}})
+	}
+	n.happen(events...)
+	for b.Loop() {
+		b.StopTimer()
+		n.close()
+		n.bump()
+		cfg := n.openDirs()
+		b.StartTimer()
+		n.start(cfg)
+	}
+	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N*topics), "us/topic")
 }

@@ -156,8 +156,9 @@ type served struct {
 }
 
 type servedPart struct {
-	asked kmsg.FetchRequestTopicPartition
-	high  kafkaproto.Offset
+	asked  kmsg.FetchRequestTopicPartition
+	high   kafkaproto.Offset
+	tiered kafkaproto.Offset
 }
 
 func newFetchServer(n *clusterNode) *fetchServer {
@@ -258,8 +259,9 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	for key, part := range session.parts {
 		out, told := s.read(key, part, req)
 		enough = enough || told
-		if told || last && out.HighWatermark != int64(part.high) {
-			part.high = kafkaproto.Offset(out.HighWatermark)
+		tiered := kafkaproto.TaggedOffset(&out.UnknownTags, kafkaproto.TagTieredEnd)
+		if told || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered) {
+			part.high, part.tiered = kafkaproto.Offset(out.HighWatermark), tiered
 			if out.ErrorCode != 0 {
 				part.high = -1
 			}
@@ -295,6 +297,9 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 	})
 	res := p.Read(r)
 	out.HighWatermark, out.LogStartOffset = int64(res.HighWatermark), int64(res.LogStart)
+	if res.TieredEnd >= 0 {
+		out.UnknownTags.Set(kafkaproto.TagTieredEnd, kafkaproto.AppendInt64s(nil, int64(res.TieredEnd)))
+	}
 	switch {
 	case res.Err != nil:
 		out.ErrorCode, out.HighWatermark = kafkaproto.Code(res.Err), -1

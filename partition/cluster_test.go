@@ -16,7 +16,9 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 // testCluster is three nodes in one process: real engines on disks in memory, a network that a test can cut, and the real
@@ -27,6 +29,7 @@ type testCluster struct {
 	set    []string
 
 	timeout time.Duration // of appends
+	bucket  *objstore.Mem // nil: there is no object store
 	net     fakeNet
 	nodes   [4]*clusterNode // by id; 0 is nobody
 
@@ -46,6 +49,7 @@ type clusterNode struct {
 	epoch   int64
 	dir     *log.Directory
 	engine  *log.Engine
+	carrier *carrier.Carrier
 	manager *Manager
 	missed  bool // images, while it was cut off
 
@@ -56,7 +60,12 @@ type clusterNode struct {
 
 func startCluster(t testing.TB, policy string, set ...string) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, policy: policy, timeout: 2 * time.Second, img: controller.NewImage()}
+	return startClusterWith(t, nil, policy, set...)
+}
+
+func startClusterWith(t testing.TB, bucket *objstore.Mem, policy string, set ...string) *testCluster {
+	t.Helper()
+	c := &testCluster{t: t, policy: policy, timeout: 2 * time.Second, img: controller.NewImage(), bucket: bucket}
 	c.set = append([]string{"log.flush.policy=" + policy, "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms=50",
 		"replica.fetch.backoff.ms=40"}, set...)
 	c.net.rng = rand.New(rand.NewPCG(1, 2))
@@ -164,12 +173,13 @@ func (n *clusterNode) start() {
 	if n.engine, err = log.Open(log.Options{Directory: n.dir, Env: e, FlushPolicy: FlushPolicy(cfg), FileBytes: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}
+	n.openCarrier(e)
 	n.outside.Lock()
 	n.alive, n.fetches = true, newFetchServer(n)
 	n.outside.Unlock()
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
-		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n},
+		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
 		Events: Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) }},
 	})
 	n.manager.Apply(n.c.img, controller.Changes{All: true})
@@ -207,6 +217,9 @@ func (n *clusterNode) close() {
 	n.outside.Unlock()
 	n.fetches.close()
 	m.Close()
+	if n.carrier != nil {
+		n.carrier.Close()
+	}
 	_ = n.engine.Close()
 	_ = n.dir.Close()
 }

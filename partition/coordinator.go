@@ -18,6 +18,12 @@ type CoordinatorAppend struct {
 	Epoch   kafkaproto.LeaderEpoch
 	// TransactionVersion is that of a transaction's marker (Marker.Version); 0 for records.
 	TransactionVersion int16
+	// Inline has the caller's goroutine write small batches itself. The caller must hold no lock.
+	Inline bool
+	// Continued says that somebody goes on as soon as the records are written, and appends what is flushed with them.
+	Continued bool
+	// Unawaited says that nobody waits until the records are committed.
+	Unawaited bool
 	// Written is called once if there was no error, when the bytes are no longer needed: nil, or why they were not
 	// written (a full disk, a failed directory). It may come before AppendRecords returns, from the engine's writer,
 	// so it must not block.
@@ -29,18 +35,33 @@ type CoordinatorAppend struct {
 // NOT_LEADER_OR_FOLLOWER and the errors of other epochs, NOT_ENOUGH_REPLICAS, RECORD_LIST_TOO_LARGE,
 // KAFKA_STORAGE_ERROR. It may block while the engine is behind.
 func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Offset, err error) {
+	l, done, err := r.appendTo(p)
+	switch {
+	case err != nil:
+		return kafkaproto.NoOffset, kafkaproto.NoOffset, err
+	case r.Inline && !r.Continued && flushedAlone(p):
+		l.LeaveForSync(nil)
+	case r.Inline:
+		l.WriteInline(nil)
+	}
+	return done.First, done.Last + 1, nil
+}
+
+// appendTo gives the batches to the partition's log, which it returns: with Inline they are to be written there.
+func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, error) {
 	t := p.topic.Load()
 	if n := len(r.Records); n > t.segmentBytes() {
-		return kafkaproto.NoOffset, kafkaproto.NoOffset, kafkaproto.ErrRecordListTooLarge.With("%d bytes are more than segment.bytes, %d", n, t.config.SegmentBytes)
+		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes are more than segment.bytes, %d", n, t.config.SegmentBytes)
 	}
 	p.role.RLock()
 	defer p.role.RUnlock()
 	if err := p.admit(replication.AcksAll, r.Epoch); err != nil {
-		return kafkaproto.NoOffset, kafkaproto.NoOffset, err
+		return nil, log.Appended{}, err
 	}
-	done, err := p.log().Append(log.Append{
+	l := p.log()
+	done, err := l.Append(log.Append{
 		Data: r.Records, Epoch: r.Epoch, LogAppendTime: t.logAppendTime, Now: kafkaproto.Timestamp(p.manager.now().UnixMilli()),
-		Origin: log.OriginCoordinator, TransactionVersion: r.TransactionVersion,
+		Origin: log.OriginCoordinator, TransactionVersion: r.TransactionVersion, Inline: r.Inline, Unawaited: r.Unawaited,
 		Done: func(err error) {
 			if err != nil {
 				err = storageError(err)
@@ -49,10 +70,29 @@ func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Of
 		},
 	})
 	if err != nil {
-		return kafkaproto.NoOffset, kafkaproto.NoOffset, appendError(err)
+		return nil, log.Appended{}, appendError(err)
 	}
 	t.traffic.appended(done.First, done.Last+1, len(r.Records))
-	return done.First, done.Last + 1, nil
+	return l, done, nil
+}
+
+// flushedAlone returns whether nobody reads or acknowledges records before this node has flushed them.
+func flushedAlone(p *Partition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.insync == nil && p.leader.Durable()
+}
+
+// Precedes returns whether records that are appended to q can't outlive those that were written to p before: no other node has a replica of
+// either partition, and one write-ahead log keeps both in the order of their writes.
+func Precedes(p, q *Partition) bool {
+	return p.Dir() == q.Dir() && isOnlyHere(p) && isOnlyHere(q)
+}
+
+func isOnlyHere(p *Partition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unavailable == nil && p.insync == nil && p.move == nil
 }
 
 // Full returns whether appends fail because the disk is full, except for the reserve.

@@ -206,7 +206,7 @@ func (m *Manager) reportLostAgain() {
 		ids = append(ids, id)
 	}
 	if len(ids) > 0 {
-		slices.SortFunc(ids, compareIDs)
+		slices.SortFunc(ids, log.CompareIDs)
 		m.suspects.reportOffline(ids)
 	}
 }

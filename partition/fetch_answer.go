@@ -91,6 +91,9 @@ func withRecords(topics []kmsg.FetchResponseTopic) (n int) {
 func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inline bool, appends *[]appending, cuts *[]truncating) {
 	now := r.m.now()
 	answer, records := f.answer(p)
+	if p.UnknownTags.Len() > 0 {
+		f.tieredTo(kafkaproto.TaggedOffset(&p.UnknownTags, kafkaproto.TagTieredEnd))
+	}
 	if errors.Is(answer.Err, kafkaproto.ErrCorruptMessage) && p.ErrorCode == 0 {
 		f.suspect = f.sent.Offset
 	}
@@ -117,7 +120,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 		}
 		f.p.topic.Load().traffic.replicationBytesIn.Add(uint64(len(records)))
 		*appends = append(*appends, t)
-	case replication.DoTruncate, replication.DoReset, replication.DoAskOffsets:
+	case replication.DoTruncate, replication.DoReset, replication.DoAskOffsets, replication.DoAdopt:
 		*cuts = append(*cuts, truncating{f, do})
 	default:
 		if failed {
@@ -266,6 +269,10 @@ func (r *round) finishCuts(cuts []truncating) {
 
 func (r *round) cut(now time.Time, c truncating) {
 	do := c.action
+	if do.Do == replication.DoAdopt {
+		r.adopt(now, c.f)
+		return
+	}
 	if do.Do == replication.DoAskOffsets {
 		start, end, err := r.askOffsets(c.f)
 		if err != nil {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -22,7 +23,8 @@ type following struct {
 	f       replication.Follower
 	started bool // f is valid; before, the log may still be writing appends from when this node led
 
-	queued bool // in lane.todo; lane.mu guards it
+	queued bool        // in lane.todo; lane.mu guards it
+	noting atomic.Bool // see tieredTo
 
 	// The goroutine that holds round.mu owns the rest.
 	sent           replication.Fetch // the last fetch
@@ -86,6 +88,9 @@ func (f *following) start() bool {
 			p.manager.suspects.add(p, hole) // the controller will begin a new leader epoch
 			return false
 		}
+		p.mu.Lock()
+		p.remembered = min(p.remembered, hole)
+		p.mu.Unlock()
 		if err := f.change(func() error { return p.truncate(hole) }); err != nil {
 			return false // the directory has failed, or a new leader epoch has begun
 		}
@@ -198,18 +203,24 @@ func (f *following) change(do func() error) error {
 	return do()
 }
 
+// truncate truncates the log, within change. Nobody is told of a high watermark that is above its end.
+func (f *following) truncate(to kafkaproto.Offset) error {
+	f.update(func(r *replication.Follower) { r.Cutting(to) })
+	return f.p.truncate(to)
+}
+
 // cut executes DoTruncate and DoReset.
 func (f *following) cut(now time.Time, a replication.Action) {
 	p := f.p
-	if a.Do == replication.DoReset && a.To < p.log().Ends().Start {
-		p.manager.replaceLog(f, a.To)
+	if ends := p.log().Ends(); a.To < ends.Local && (a.Do == replication.DoReset || a.To >= ends.Start) {
+		p.manager.replaceLog(f, a.To) // or from there on what the object store has
 		return
 	}
 	err := f.change(func() error {
 		if a.Do == replication.DoTruncate {
-			return p.truncate(a.To)
+			return f.truncate(a.To)
 		}
-		if err := p.truncate(p.log().Ends().Start); err != nil {
+		if err := f.truncate(p.log().Ends().Local); err != nil {
 			return err
 		}
 		return p.log().AdvanceStart(a.To)

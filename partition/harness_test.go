@@ -49,8 +49,14 @@ func startNode(t testing.TB, policy string) *testNode {
 
 func (n *testNode) open() {
 	n.t.Helper()
+	n.start(n.openDirs())
+}
+
+// openDirs opens the data directories, under the config that it returns.
+func (n *testNode) openDirs() *config.Config {
+	n.t.Helper()
 	n.faults = env.NewFaultFS(n.mem)
-	e := env.Env{Clock: n.clock, Rand: env.System().Rand, FS: n.faults}
+	e := n.env()
 	cfg, _, err := config.Load(config.Sources{Set: []string{"log.flush.policy=" + n.policy}})
 	n.must(err)
 	n.dirs = nil
@@ -63,7 +69,15 @@ func (n *testNode) open() {
 		n.dirs = append(n.dirs, d)
 	}
 	n.engine = n.dirs[0].Engine
-	o := Options{Env: e, NodeID: 1, Dirs: n.dirs, Config: cfg, Events: Events{
+	return cfg
+}
+
+func (n *testNode) env() env.Env {
+	return env.Env{Clock: n.clock, Rand: env.System().Rand, FS: n.faults}
+}
+
+func (n *testNode) start(cfg *config.Config) {
+	o := Options{Env: n.env(), NodeID: 1, Dirs: n.dirs, Config: cfg, Events: Events{
 		Quarantined: func(id kafkaproto.TopicPartition) { n.strange = append(n.strange, id) },
 		Offline: func(ids []kafkaproto.TopicPartition, err error) {
 			if !n.quiet.Load() {

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 // Options are the parts of a Manager. Env, Dirs and Config are required.
@@ -32,6 +32,8 @@ type Options struct {
 	// and follows no leader.
 	Quorum Quorum
 	Peers  Peers
+	// Carrier takes the logs of tiered topics to an object store; nil without one.
+	Carrier *carrier.Carrier
 	// Lease returns until when this broker may accept writes as a leader (quorum.Lease). After that, other nodes may lead its partitions.
 	// nil: there is no limit. It is called for each append and must be cheap.
 	Lease func() time.Time
@@ -58,7 +60,6 @@ type Manager struct {
 	dirs      []*Dir
 	lost      bool
 	config    *config.Config
-	policy    log.FlushPolicy
 	events    Events
 	verifier  Verifier
 	started   time.Time
@@ -66,6 +67,7 @@ type Manager struct {
 	quorum    Quorum
 	peers     Peers
 	lease     func() time.Time
+	carrier   *carrier.Carrier
 	replica   replicaSettings
 	proposals proposals
 	fetchers  fetchers
@@ -100,7 +102,7 @@ type hosted struct {
 // NewManager returns a Manager without partitions. Apply adds them.
 func NewManager(o Options) *Manager {
 	m := &Manager{
-		env: o.Env, nodeID: o.NodeID, lost: o.Lost, config: o.Config, policy: FlushPolicy(o.Config),
+		env: o.Env, nodeID: o.NodeID, lost: o.Lost, config: o.Config,
 		events: o.Events, verifier: o.Verifier, started: o.Env.Clock.Now(),
 		image: controller.NewImage(), topics: make(map[kafkaproto.TopicID]*hosted),
 		wanted: make(map[wanted]*Dir), lostLogs: make(map[kafkaproto.TopicPartition]bool), shadows: make(map[kafkaproto.TopicPartition]*Dir),
@@ -109,6 +111,7 @@ func NewManager(o Options) *Manager {
 		m.dirs = append(m.dirs, &d)
 	}
 	m.deadlines.clock, m.deadlines.elapsed = o.Env.Clock, m.elapsed
+	m.carrier = o.Carrier
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config)
 	m.ctx, m.end = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.suspects.m, m.movers.m = m, m, m, m
@@ -154,16 +157,11 @@ func (m *Manager) absent(id kafkaproto.TopicPartition) error {
 // Partitions returns all partitions of which this node has a replica, in order. Some may be deleted while the caller uses the list.
 func (m *Manager) Partitions() []*Partition {
 	all := m.unordered()
-	slices.SortFunc(all, func(a, b *Partition) int { return compareIDs(a.id, b.id) })
+	slices.SortFunc(all, func(a, b *Partition) int { return log.CompareIDs(a.id, b.id) })
 	return all
 }
 
 func compareTopics(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:]) }
-
-// compareIDs orders partitions by topic id and number.
-func compareIDs(a, b kafkaproto.TopicPartition) int {
-	return cmp.Or(compareTopics(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
 
 func (m *Manager) unordered() []*Partition {
 	m.mu.RLock()

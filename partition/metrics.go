@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 // Summary counts this node's replicas at one moment, under the names of Kafka's ReplicaManager metrics.
@@ -115,6 +116,30 @@ type TopicTraffic struct {
 	FailedProduceRequests uint64 // answered with an error
 	FetchRequests         uint64 // of consumers and followers, once answered
 	FailedFetchRequests   uint64
+
+	Store *StoreTraffic // nil unless the topic is tiered
+}
+
+// StoreTraffic is what there is to say of a topic's records in the object store.
+type StoreTraffic struct {
+	*carrier.Traffic
+	carrier.Stock // of the partitions that this node leads
+}
+
+// storeTraffic returns that of a topic.
+func storeTraffic(h *hosted) *StoreTraffic {
+	s := &StoreTraffic{Traffic: &h.settings.traffic.store}
+	for _, p := range h.partitions {
+		if p == nil {
+			continue
+		}
+		if t := p.tiering.Load(); t != nil {
+			has := t.lead.Stock()
+			s.Objects, s.Bytes = s.Objects+has.Objects, s.Bytes+has.Bytes
+			s.WaitingSegments, s.WaitingBytes = s.WaitingSegments+has.WaitingSegments, s.WaitingBytes+has.WaitingBytes
+		}
+	}
+	return s
 }
 
 // traffic has the counters that a topic's partitions share. They stay when the topic's settings change. An append or a fetch updates them
@@ -123,6 +148,7 @@ type traffic struct {
 	messagesIn, bytesIn, bytesRejected, bytesOut     atomic.Uint64
 	replicationBytesIn, replicationBytesOut          atomic.Uint64
 	produces, failedProduces, fetches, failedFetches atomic.Uint64
+	store                                            carrier.Traffic
 }
 
 // TopicTraffic returns the counters of all topics of which this node has replicas, sorted by name.
@@ -140,6 +166,9 @@ func (m *Manager) TopicTraffic() []TopicTraffic {
 			ProduceRequests: c.produces.Load(), FailedProduceRequests: c.failedProduces.Load(),
 			FetchRequests: c.fetches.Load(), FailedFetchRequests: c.failedFetches.Load(),
 		})
+		if h.settings.config.Tiering.Enable {
+			all[len(all)-1].Store = storeTraffic(h)
+		}
 	}
 	slices.SortFunc(all, func(a, b TopicTraffic) int { return cmp.Compare(a.Topic, b.Topic) })
 	return all

@@ -97,7 +97,7 @@ func (v *move) copyOnce() (int, error) {
 	}
 	from, to := v.p.log(), v.log
 	theirs, mine := from.Ends(), to.Ends()
-	at := max(mine.Next, theirs.Start)
+	at := max(mine.Next, theirs.Local)
 	data, err := readBytes(from, at, theirs.Written)
 	if err != nil {
 		return 0, err
@@ -198,11 +198,16 @@ func (v *move) exchange() (bool, error) {
 		return false, err
 	}
 	theirs, mine := p.log().Ends(), v.log.Ends()
-	if mine.Start < theirs.Start {
-		if err := v.log.AdvanceStart(theirs.Start); err != nil {
+	if mine.Local < theirs.Local {
+		if err := v.log.AdvanceStart(theirs.Local); err != nil {
 			return false, err
 		}
 		mine = v.log.Ends()
+	}
+	if t, ok := log.Carry(p.log()).Tiered(); ok {
+		if err := log.Carry(v.log).Take(t, log.Carry(p.log()).Epochs()); err != nil {
+			return false, err
+		}
 	}
 	if mine.Next != theirs.Next || mine.Written != theirs.Next {
 		return false, nil

@@ -57,11 +57,12 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 			return noListResult, offsetNotAvailable
 		}
 		return ListResult{Offset: bound, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: v.metadataLeader.epoch}, nil
-	case EarliestTimestamp, EarliestLocalTimestamp:
-		start := p.log().Ends().Start
-		return ListResult{Offset: start, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: p.epochAt(start)}, nil
+	case EarliestTimestamp:
+		return placeOf(p, p.log().Ends().Start), nil
+	case EarliestLocalTimestamp:
+		return placeOf(p, p.log().Ends().Local), nil
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
-		return noListResult, nil // nothing is tiered
+		return listTiered(p, r.Timestamp), nil
 	case MaxTimestamp:
 		// As in Kafka: if the record with the largest timestamp is not stable yet, readers of committed records get none.
 		at, ok, err := p.log().FindMaxTimestamp(v.high)
@@ -70,9 +71,34 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		if r.Timestamp < 0 {
 			return noListResult, kafkaproto.ErrInvalidRequest.With("timestamp %d has no meaning", r.Timestamp)
 		}
+		if ends := p.log().Ends(); ends.Start < ends.Local {
+			if at, ok, err := findCold(p, kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
+				return p.found(v, at, ok, err)
+			}
+		}
 		at, ok, err := p.log().FindTimestamp(kafkaproto.Timestamp(r.Timestamp), bound)
 		return p.found(v, at, ok, err)
 	}
+}
+
+// placeOf is the answer for an offset that was not found by a time.
+func placeOf(p *Partition, o kafkaproto.Offset) ListResult {
+	return ListResult{Offset: o, Timestamp: kafkaproto.NoTimestamp, LeaderEpoch: p.epochAt(o)}
+}
+
+// listTiered returns the last offset that an object store has, or the first that it has not yet. Both are -1 if the topic is not tiered.
+func listTiered(p *Partition, asked int64) ListResult {
+	if !p.topic.Load().config.Tiering.Enable {
+		return noListResult
+	}
+	end, ends := tieredEnd(p.log()), p.log().Ends()
+	switch {
+	case asked == LatestTieredTimestamp && end < 0:
+		return noListResult
+	case asked == LatestTieredTimestamp:
+		return placeOf(p, end-1)
+	}
+	return placeOf(p, max(end, ends.Start))
 }
 
 // found returns the result of a search. If nothing was found and this leader has not caught up with the high watermark of earlier ones, the

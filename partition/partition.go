@@ -24,6 +24,7 @@ type Partition struct {
 	manager *Manager
 	at      atomic.Pointer[stored]
 	topic   atomic.Pointer[topic]
+	tiering atomic.Pointer[tiering] // nil unless this node leads and an object store gets the log
 
 	verifications verifications
 
@@ -45,6 +46,7 @@ type Partition struct {
 	waiters    []*Waiter
 	replicas   int           // how many of the waiters are followers' fetches
 	failures   uint32        // appends that the log has accepted and then could not write
+	flushing   *flushWaiter  // nil for most; see AppendTimes
 	watched    time.Duration // when the manager next looks for appends that have timed out; 0: never
 }
 
@@ -60,11 +62,11 @@ func (p *Partition) ID() kafkaproto.TopicPartition { return p.id }
 // TopicName is the name of the partition's topic.
 func (p *Partition) TopicName() string { return p.topic.Load().name }
 
-// Leads says whether this node leads the partition, as far as it knows.
-func (p *Partition) Leads() bool {
+// Epoch returns the epoch in which this node leads the partition, or why it does not.
+func (p *Partition) Epoch() (kafkaproto.LeaderEpoch, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.unavailable == nil
+	return p.metadataLeader.epoch, p.unavailable
 }
 
 // notLeader is the answer of a replica that is not the leader.
@@ -100,6 +102,7 @@ func (p *Partition) lead(a replication.Decided) {
 	old.stop()
 	n.notify()
 	p.logMoved() // the ends may have moved since they were read above, and that was reported to the old epoch
+	carry(p, len(a.ISR) == 1 && len(a.Replicas) > 1)
 }
 
 // reassign applies a change of the replicas or the ISR within the leader epoch that this node leads already. It returns false for any
@@ -152,6 +155,7 @@ func (p *Partition) become(why error, leader leaderHint, f *following) {
 	old.stop()
 	n.notify()
 	p.dropUnverified(why)
+	carry(p, false)
 }
 
 // configure applies new settings of the topic.
@@ -160,6 +164,7 @@ func (p *Partition) configure(t *topic) {
 	p.mu.Lock()
 	moved := p.unavailable == nil && p.leader.Configure(t.rules)
 	p.unlockAndNotify(moved)
+	carry(p, false)
 }
 
 // logMoved is the engine's callback: the log was written, flushed, cut at its start, or has failed.
@@ -173,6 +178,9 @@ func (p *Partition) logMoved() {
 	}
 	if p.follows != nil {
 		p.follows.moved(ends)
+	}
+	if p.flushing != nil {
+		p.flushing.flushedTo(ends.Flushed, p.manager.now(), &p.flushing)
 	}
 	if p.unavailable == nil {
 		if failed != nil {

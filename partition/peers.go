@@ -35,8 +35,8 @@ type Quorum interface {
 
 // The lanes of Peers that followers use: OffsetsLane for ListOffsets, and num.replica.fetchers lanes from FetchLane on for Fetch.
 const (
-	OffsetsLane = 15
-	FetchLane   = 16
+	OffsetsLane = peer.OffsetsLane
+	FetchLane   = peer.FetchLane
 )
 
 // PeersOf returns Peers that use a pool of connections.

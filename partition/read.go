@@ -42,7 +42,8 @@ type ReadResult struct {
 	HighWatermark kafkaproto.Offset // -1 with most errors (OFFSET_OUT_OF_RANGE too, as in Kafka), as are the next two
 	LastStable    kafkaproto.Offset
 	LogStart      kafkaproto.Offset
-	Aborted       []log.AbortedTxn // of read committed only, sorted by first offset
+	TieredEnd     kafkaproto.Offset // for followers: up to where an object store has the log, -1: it has nothing
+	Aborted       []log.AbortedTxn  // of read committed only, sorted by first offset
 	Diverging     *replication.EpochEnd
 	LeaderID      int32 // the leader according to the metadata, for readers that should ask another node
 	LeaderEpoch   kafkaproto.LeaderEpoch
@@ -56,7 +57,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 	v := p.snapshot(r.CurrentLeaderEpoch)
 	res := ReadResult{
 		HighWatermark: kafkaproto.NoOffset, LastStable: kafkaproto.NoOffset, LogStart: kafkaproto.NoOffset,
-		LeaderID: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
+		TieredEnd: kafkaproto.NoOffset, LeaderID: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
 	}
 	if res.Err = v.err; res.Err != nil {
 		return res
@@ -82,7 +83,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 	bound := v.high
 	switch {
 	case follower:
-		bound = ends.Written
+		bound, res.TieredEnd = ends.Written, tieredEnd(p.log())
 		if p.reportFollower(&r, v.metadataLeader.epoch, &res); res.Err != nil {
 			return res
 		}
@@ -114,6 +115,10 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		return
 	}
 	read, err := p.readLog(log.ReadRequest{From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor})
+	if r.ReplicaID < 0 && errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
+		readCold(p, r, bound, res)
+		return
+	}
 	if err != nil {
 		if errors.Is(err, log.ErrCorrupt) {
 			p.manager.suspects.add(p, r.Offset)
@@ -154,12 +159,20 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 		}
 	}
 	read, err := p.readLog(log.ReadRequest{From: offset, UpTo: bound, MaxBytes: math.MaxInt32, MinOneBatch: true})
+	if errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
+		cold := ReadResult{}
+		readCold(p, &ReadRequest{Offset: offset, MaxBytes: coldAvailable, MinOneBatch: true}, bound, &cold)
+		read, err = cold.Read, cold.Err
+	}
 	if err != nil {
 		return 0
 	}
 	defer read.Release()
 	return read.Bytes
 }
+
+// coldAvailable is how much of what only an object store has counts as available. Who waits for more gets that much.
+const coldAvailable = 1 << 20
 
 // lastStable returns the last stable offset for a high watermark.
 func (p *Partition) lastStable(high kafkaproto.Offset) kafkaproto.Offset {
@@ -215,7 +228,7 @@ func (p *Partition) checkFollower(r *ReadRequest) error {
 
 // readError gives an error of the log a Kafka code.
 func (p *Partition) readError(err error) error {
-	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) {
+	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) || errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
 		return err
 	}
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)

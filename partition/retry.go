@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // retryAfter is the pause before the engine tries again what it could not do, for example because the disk was full.
@@ -18,7 +19,8 @@ type undone struct {
 	placed map[kafkaproto.TopicPartition]*Dir // logs that could not be opened, with their directories
 	delete []kafkaproto.TopicPartition
 	clear  []kafkaproto.TopicPartition // logs that were moved, but could not be deleted in the old directory
-	timer  env.Timer                   // nil while nothing is undone
+	aside  []strayLog
+	timer  env.Timer // nil while nothing is undone
 }
 
 // openLater tries again later to open a log. It is not for logs of a failed directory: that one stays failed until the next start.
@@ -34,6 +36,18 @@ func (m *Manager) openLater(id kafkaproto.TopicPartition, d *Dir) {
 // deleteLater tries again later to delete logs.
 func (m *Manager) deleteLater(ids []kafkaproto.TopicPartition) {
 	m.undone.delete = append(m.undone.delete, ids...)
+	m.undone.schedule(m)
+}
+
+// strayLog is a log in a directory where this node has no replica.
+type strayLog struct {
+	dir *Dir
+	id  kafkaproto.TopicPartition
+}
+
+// putAsideLater tries again later to quarantine a log.
+func (m *Manager) putAsideLater(stray strayLog) {
+	m.undone.aside = append(m.undone.aside, stray)
 	m.undone.schedule(m)
 }
 
@@ -64,7 +78,7 @@ func (m *Manager) retry() {
 		return
 	}
 	s := newStep(m, m.image, controller.Changes{})
-	for _, id := range slices.SortedFunc(maps.Keys(u.placed), compareIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(u.placed), log.CompareIDs) {
 		if t, ok := m.image.TopicByID(id.Topic); ok {
 			s.topic(t)
 		}
@@ -78,6 +92,11 @@ func (m *Manager) retry() {
 		p, ok := m.image.Partition(id)
 		return ok && hosts(p, m.nodeID) // it has come back
 	}))
+	for _, stray := range u.aside {
+		if p, err := m.Partition(stray.id); err != nil || p.Dir() != stray.dir { // else a replica has come there meanwhile
+			s.putAside(stray.dir, stray.id)
+		}
+	}
 	for _, id := range u.clear {
 		if p, err := m.Partition(id); err == nil && p.moving() == nil {
 			if err := m.clearShadow(id); err != nil {

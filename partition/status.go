@@ -31,10 +31,28 @@ func (p *Partition) Status() Status {
 	}
 }
 
+// Bounds say between which offsets consumers can read, and when they can't write.
+type Bounds struct {
+	Start, HighWatermark kafkaproto.Offset
+	MinInSync            int // min.insync.replicas
+}
+
+// Bounds returns those of a partition; not ok if this node does not lead it.
+func (m *Manager) Bounds(id kafkaproto.TopicPartition) (b Bounds, ok bool) {
+	p, err := m.Partition(id)
+	if err != nil {
+		return b, false
+	}
+	v := p.snapshot(kafkaproto.NoLeaderEpoch)
+	return Bounds{Start: p.log().Ends().Start, HighWatermark: v.high, MinInSync: p.topic.Load().rules.MinInSync}, v.err == nil
+}
+
 // newPartition returns a partition with its log. It neither leads nor follows yet.
 func (m *Manager) newPartition(id kafkaproto.TopicPartition, at stored, t *topic) *Partition {
+	ends := at.log.Ends()
 	p := &Partition{
-		id: id, manager: m, unavailable: notLeader, start: at.log.Ends().Start, remembered: at.log.HighWatermark(),
+		id: id, manager: m, unavailable: notLeader, start: ends.Start,
+		remembered:     min(at.log.HighWatermark(), ends.Written), // records that the log has lost are in the object store, or were damaged
 		metadataLeader: leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
 	}
 	p.verifications.p = p

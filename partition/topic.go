@@ -83,6 +83,12 @@ func logConfig(c config.TopicConfig, interval bool) log.LogConfig {
 		MinDirtyRatio: c.MinCleanableDirtyRatio, DeleteRetention: c.DeleteRetention,
 		MinCompactionLag: c.MinCompactionLag, MaxCompactionLag: c.MaxCompactionLag,
 	}
+	if c.Tiering.Enable {
+		l.SegmentBytes = min(l.SegmentBytes, tieredSegment)
+		if l.Tiered = !c.Tiering.CopyDisable; l.Tiered {
+			l.RetentionTime, l.RetentionBytes = c.Tiering.LocalRetention, c.Tiering.LocalRetentionBytes
+		}
+	}
 	switch {
 	case c.FlushMessages == 1:
 		l.Policy = log.FlushAlways

@@ -13,8 +13,8 @@ import (
 // Verifier asks transaction coordinators whether a partition belongs to a transaction (KIP-890). The partition asks
 // before the first batch of each transaction, and queues what the producer sends behind it.
 type Verifier interface {
-	// Verify calls done once, from any goroutine, with nil if the transaction is open and the partition is in it, else
-	// with the error for the producer. It must always call done, also if the coordinator does not answer.
+	// Verify calls done once, from any goroutine, perhaps before it returns: with nil if the transaction is open and the partition is in
+	// it, else with the error for the producer. It must always call done, also if the coordinator does not answer.
 	Verify(r VerifyRequest, done func(error))
 }
 
@@ -155,7 +155,15 @@ func (v *verifications) verify(u *unverified, r VerifyRequest) error {
 		old.refuse(kafkaproto.ErrProducerFenced)
 	}
 	r.Partition = v.p.id
-	verifier.Verify(r, func(err error) { v.verified(r.ProducerID, u, err) })
+	var answer InlineAnswer
+	verifier.Verify(r, func(err error) {
+		if !answer.Set(err) {
+			v.verified(r.ProducerID, u, err, handedOver)
+		}
+	})
+	if ok, err := answer.Get(); ok {
+		v.verified(r.ProducerID, u, err, inline)
+	}
 	return nil
 }
 
@@ -187,8 +195,14 @@ func (p *Partition) Enter(r VerifyRequest, done func(error)) {
 	}
 }
 
+// Where verified runs: on the goroutine of the first batch, which may write it to the log, or on another one.
+const (
+	inline     = true
+	handedOver = false
+)
+
 // verified appends the parked batches in their order, or refuses them if err is set. Batches that arrive meanwhile wait for mu.
-func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err error) {
+func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err error, inline bool) {
 	v.mu.Lock()
 	if v.byProducer[id] != u {
 		v.mu.Unlock() // whoever removed it has refused all that waits
@@ -199,6 +213,9 @@ func (v *verifications) verified(id kafkaproto.ProducerID, u *unverified, err er
 		u.verified, u.parked, u.entering = true, nil, nil
 	} else {
 		v.forget(id)
+	}
+	if inline && len(waiting) == 1 {
+		waiting[0].a.Inline = waiting[0].pd.publisher != nil
 	}
 	errs := make([]error, len(waiting))
 	if why := kafkaproto.ErrorForCode(kafkaproto.Code(err)); why != nil && why.Retriable && len(waiting) > 0 {
@@ -274,6 +291,7 @@ func (m *Marker) ends(epoch kafkaproto.ProducerEpoch) bool {
 type MarkerRequest struct {
 	Marker
 	Timeout time.Duration
+	Inline  bool               // the caller's goroutine may write the marker to the log
 	Done    func(AppendResult) // as for Append, when the high watermark has passed the marker
 }
 
@@ -286,16 +304,23 @@ func (p *Partition) AppendMarker(r MarkerRequest) {
 		return
 	}
 	now := kafkaproto.Timestamp(p.manager.now().UnixMilli())
-	a := log.Append{Data: r.Batch(now), Now: now, Origin: log.OriginCoordinator, TransactionVersion: r.Version, Done: pd.logDone}
+	a := log.Append{Data: r.Batch(now), Now: now, Origin: log.OriginCoordinator, TransactionVersion: r.Version, Inline: r.Inline, Done: pd.logDone}
 	p.verifications.mu.Lock()
 	ended := p.verifications.takeEnded(&r.Marker)
 	err := p.appendToLog(pd, a)
 	p.verifications.mu.Unlock()
-	ended.refuse(errTransactionEnded)
+	ended.refuse(r.refusal(ended.epoch))
 	p.finishAppend(pd, err)
 }
 
-var errTransactionEnded error = kafkaproto.ErrInvalidTxnState.With("the transaction has ended")
+// refusal is the error for what waits for a transaction that the marker ends. Where the coordinator has raised the epoch, it is the one that the log
+// gives to whoever comes after the marker: Java's producer goes on after that one, and gives up after INVALID_TXN_STATE.
+func (m *Marker) refusal(epoch kafkaproto.ProducerEpoch) error {
+	if epoch < m.ProducerEpoch {
+		return kafkaproto.ErrProducerFenced
+	}
+	return kafkaproto.ErrInvalidTxnState.With("the transaction has ended")
+}
 
 // takeEnded removes the transaction that a marker ends, if it is being verified here or is waiting for a coordinator's records. p.verifications.mu is
 // held. The caller must call refuse on the result.
@@ -313,5 +338,5 @@ func (p *Partition) EndTransaction(m *Marker) {
 	p.verifications.mu.Lock()
 	ended := p.verifications.takeEnded(m)
 	p.verifications.mu.Unlock()
-	ended.refuse(errTransactionEnded)
+	ended.refuse(m.refusal(ended.epoch))
 }

@@ -91,6 +91,19 @@ func TestBatchesDoNotLandBehindTheMarkerThatEndedTheirTransaction(t *testing.T) 
 	}
 }
 
+func TestBatchesOfAnEpochThatTheMarkerEndsAreRefusedAsThoseThatComeAfterIt(t *testing.T) {
+	n, p, v := startVerifying(t)
+	waits := n.send(p, -1, build(producer(1, 0, 0, true), "waits"))
+	q := <-v.asked
+	n.endV2(p, 1, 1).waitOK()
+	waits.waitErr(kafkaproto.ErrProducerFenced)
+	n.send(p, -1, build(producer(1, 0, 0, true), "comes after")).waitErr(kafkaproto.ErrProducerFenced)
+	q.done(nil)
+	if got := dropMarkers(t, p, fetch(0)); len(got) != 0 {
+		t.Fatalf("%q landed behind the marker", got)
+	}
+}
+
 func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
 	n, p, v := startVerifying(t)
 	newer := n.send(p, -1, build(producer(1, 5, 0, true), "new"))

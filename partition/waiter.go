@@ -27,6 +27,13 @@ func (w *Waiter) Arm() { w.idle.Store(false) }
 
 func (w *Waiter) fire() { w.call() }
 
+// Fire is for something else that the waiter waits for, beside partitions.
+func (w *Waiter) Fire() {
+	if w.idle.CompareAndSwap(false, true) {
+		w.fire()
+	}
+}
+
 // Wait registers w until Unwait. If this node does not lead the partition, it fires w at once, because no change would fire it later.
 func (p *Partition) Wait(w *Waiter) {
 	p.mu.Lock()

@@ -52,6 +52,9 @@ const (
 	DoReset
 	// DoAskOffsets: ask the leader for its log start and end (ListOffsets), then call LeaderOffsets.
 	DoAskOffsets
+	// DoAdopt: the leader's disk has the log only from a later offset on, and an object store the rest. Ask the leader where (ListOffsets, -4), have
+	// the log go on there, then call Truncated.
+	DoAdopt
 	// DoStop: the leader is in a later epoch. Fetch nothing until the metadata names that epoch.
 	DoStop
 )
@@ -160,6 +163,8 @@ func (f *Follower) handleError(now time.Time, err error) Action {
 		return f.beginAction(Action{Do: DoStop})
 	case errors.Is(err, kafkaproto.ErrOffsetOutOfRange):
 		return f.beginAction(Action{Do: DoAskOffsets})
+	case errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage):
+		return f.beginAction(Action{Do: DoAdopt})
 	default: // for example: the node does not lead, its disk has failed, a batch was corrupt, the connection was closed
 		f.Failed(now)
 		return Action{}
@@ -228,10 +233,14 @@ func (f *Follower) Appended(log LocalLog) {
 	}
 }
 
-// Truncated is called with the new state of the log after DoTruncate or DoReset. LastEpoch must be the epoch of the record that is now the
+// Cutting is called before the log is truncated to an offset, so that the high watermark is never above what the log has. Truncated or Restored
+// follows.
+func (f *Follower) Cutting(to kafkaproto.Offset) { f.high = max(min(f.high, to), f.log.Start) }
+
+// Truncated is called with the new state of the log after DoTruncate, DoReset or DoAdopt. LastEpoch must be the epoch of the record that is now the
 // last one. With a wrong epoch the leader might not notice that the logs still differ.
 func (f *Follower) Truncated(log LocalLog) {
-	if f.doing != DoTruncate && f.doing != DoReset {
+	if f.doing != DoTruncate && f.doing != DoReset && f.doing != DoAdopt {
 		return
 	}
 	f.doing = DoNothing

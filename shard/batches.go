@@ -22,6 +22,7 @@ type batches struct {
 	data     []byte              // the batches before the last
 	records  int
 	steps    int
+	awaited  bool // not all steps have set Result.Unawaited
 }
 
 var buffers sync.Pool // of *[]byte
@@ -95,7 +96,7 @@ func (b *batches) take() (data []byte, records, steps int, err error) {
 		err = b.endBatch()
 	}
 	data, records, steps = b.data, b.records, b.steps
-	b.data, b.records, b.steps = nil, 0, 0
+	b.data, b.records, b.steps, b.awaited = nil, 0, 0, false
 	if b.builder != nil && b.builder.Len() == 0 && records > 1000 {
 		b.builder = nil // its memory is larger than what is usual
 	}

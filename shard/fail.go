@@ -58,6 +58,7 @@ func (s *shard) dropMachine(err error) {
 	}
 	s.writeError, s.alarmFired = nil, false
 	s.incarnation++
+	s.writtenTo = kafkaproto.NoOffset
 	s.waitingSends = nil // the next machine decides by itself what is to be sent
 	s.mu.Unlock()
 	s.forgetMachine(err)
@@ -114,11 +115,11 @@ func (s *shard) forgetMachine(err error) {
 	answers := s.answers
 	s.answers, s.sends = nil, nil
 	refuseAll(answers, told)
-	for t, done := range s.tickets {
+	for t, who := range s.tickets {
 		if t == s.currentTicket {
-			done(nil, kafkaproto.ErrUnknownServerError)
+			who.done(nil, kafkaproto.ErrUnknownServerError)
 		} else {
-			done(nil, kafkaproto.ErrNotCoordinator)
+			who.done(nil, kafkaproto.ErrNotCoordinator)
 		}
 	}
 	s.machine, s.tickets, s.currentTicket = nil, nil, 0

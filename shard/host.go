@@ -75,6 +75,17 @@ func (h *Host) Submit(partition int32, input any, done func(value any, err error
 	s.submit(queued{input: input, done: done})
 }
 
+// SubmitContinued is Submit for somebody who only goes on with an append that the records of the input precede (partition.Precedes): the
+// answer comes as soon as they are written.
+func (h *Host) SubmitContinued(partition int32, input any, done func(value any, err error)) {
+	s, err := h.shard(partition)
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	s.submit(queued{input: input, done: done, continued: true})
+}
+
 // SubmitInTransaction is Submit for an input whose records are to be part of a producer's transaction (Result.Producer). First the
 // partition finds out whether that transaction is open and has this partition. Another error than those of Submit is the one for the
 // producer.

@@ -45,7 +45,7 @@ func (s *shard) load() {
 // activate gives the machine the inputs that came meanwhile.
 func (s *shard) activate(m Machine, end kafkaproto.Offset, records int, began time.Time) {
 	now := s.host.o.Env.Clock.Now()
-	s.machine, s.published, s.tickets = m, nil, make(map[machine.Ticket]func(any, error))
+	s.machine, s.published, s.tickets = m, nil, make(map[machine.Ticket]asker)
 	s.logEnd, s.highWatermark = end, kafkaproto.NoOffset
 	s.mu.Lock()
 	if s.state != ended {

@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
@@ -118,7 +119,7 @@ func (s *shard) putBack(rest []queued) {
 // handle gives the machine one input.
 func (s *shard) handle(now time.Time, in queued) error {
 	if in.done != nil && s.hasNoRoomFor(in.input) {
-		s.answers = append(s.answers, answer{waitsFor: s.logEnd, done: in.done, err: coordinatorCode(kafkaproto.ErrKafkaStorageError)})
+		s.answers = append(s.answers, answer{waitsFor: s.logEnd, asker: asker{done: in.done}, err: coordinatorCode(kafkaproto.ErrKafkaStorageError)})
 		return nil
 	}
 	if in.outcome {
@@ -128,7 +129,7 @@ func (s *shard) handle(now time.Time, in queued) error {
 	if in.done != nil {
 		s.lastTicket++
 		t = s.lastTicket
-		s.tickets[t] = in.done
+		s.tickets[t] = asker{in.done, in.continued}
 	}
 	if in.marker != nil {
 		return s.appendMarker(now, t, in.marker)
@@ -165,6 +166,7 @@ func (s *shard) apply(now time.Time, r machine.Result[machine.Record]) error {
 		if r.Loose {
 			part = firstPart(records)
 		}
+		s.unappended.awaited = s.unappended.awaited || !r.Unawaited
 		if err := s.write(now, part, p); err != nil {
 			return err
 		}
@@ -181,7 +183,9 @@ func (s *shard) apply(now time.Time, r machine.Result[machine.Record]) error {
 		s.host.log.Info(n.Text, n.Attrs...)
 	}
 	for _, send := range r.Sends {
-		s.sends = append(s.sends, waitingSend{waitsFor: s.logEnd, send: send})
+		s.sends = append(s.sends, waitingSend{
+			waitsFor: s.logEnd, continued: s.host.o.Courier.Precedes(s.part, send.To), send: send,
+		})
 	}
 	for _, t := range r.Timers {
 		s.timers.set(t.Key, t.At)
@@ -206,12 +210,12 @@ func (s *shard) write(now time.Time, records []machine.Record, p machine.Produce
 // noteAnswer keeps an answer until the end of the turn. An unknown ticket was answered before, or belongs to an input that nobody
 // waits for.
 func (s *shard) noteAnswer(t machine.Ticket, value any, err error) {
-	done, ok := s.tickets[t]
+	who, ok := s.tickets[t]
 	if !ok {
 		return
 	}
 	delete(s.tickets, t)
-	s.answers = append(s.answers, answer{waitsFor: s.logEnd, done: done, value: value, err: err})
+	s.answers = append(s.answers, answer{waitsFor: s.logEnd, asker: who, value: value, err: err})
 }
 
 func (s *shard) flushIfLarge() error {
@@ -226,11 +230,14 @@ func (s *shard) flush() error {
 	if s.unappended.empty() {
 		return nil
 	}
+	awaited := s.unappended.awaited
 	data, records, steps, err := s.unappended.take()
 	if err != nil {
 		return err
 	}
-	if err := s.append(data, s.logEnd-kafkaproto.Offset(records), 0); err != nil {
+	base := s.logEnd - kafkaproto.Offset(records)
+	continued := s.isContinued(base)
+	if err := s.append(base, partition.CoordinatorAppend{Records: data, Continued: continued, Unawaited: continued || !awaited}); err != nil {
 		return err
 	}
 	if f := s.host.o.Events.Appended; f != nil {
@@ -239,23 +246,34 @@ func (s *shard) flush() error {
 	return nil
 }
 
-// append gives batches to the log, where they must get the offsets from base to s.logEnd. version is that of a transaction's marker.
-func (s *shard) append(data []byte, base kafkaproto.Offset, version int16) error {
-	incarnation := s.incarnation
-	got, next, err := s.part.AppendRecords(partition.CoordinatorAppend{Records: data, Epoch: s.epoch, TransactionVersion: version, Written: func(err error) {
+// append gives batches to the log, where they must get the offsets from base to s.logEnd.
+func (s *shard) append(base kafkaproto.Offset, r partition.CoordinatorAppend) error {
+	incarnation, end := s.incarnation, s.logEnd
+	r.Epoch, r.Inline = s.epoch, true
+	r.Written = func(err error) {
 		if err != nil {
 			s.writeFailed(incarnation, base, err)
+		} else {
+			s.written(incarnation, end)
 		}
-		freeBuffer(data)
-	}})
+		freeBuffer(r.Records)
+	}
+	got, next, err := s.part.AppendRecords(r)
 	if err != nil {
-		freeBuffer(data)
+		freeBuffer(r.Records)
 		return err
 	}
 	if got != base || next != s.logEnd {
 		return fmt.Errorf("%w (at %d to %d, and not %d to %d)", errOutOfStep, got, next, base, s.logEnd)
 	}
 	return nil
+}
+
+// isContinued returns whether answers or messages of this turn leave when the records from base on are written. What follows them is flushed
+// with these records.
+func (s *shard) isContinued(base kafkaproto.Offset) bool {
+	return slices.ContainsFunc(s.answers, func(a answer) bool { return a.continued && a.waitsFor > base }) ||
+		slices.ContainsFunc(s.sends, func(w waitingSend) bool { return w.continued && w.waitsFor > base })
 }
 
 // finishTurn lets answers go that need not wait, keeps the others until their records are committed, and sets the alarm.
@@ -285,7 +303,7 @@ func (s *shard) finishTurn(now time.Time) {
 	}
 	s.answers, s.sends = reuse(s.answers), reuse(s.sends)
 	if waiting > 0 {
-		s.highWatermarkMoved() // it may have, before the answers were there
+		s.release(inline) // the records may be written or committed already
 	}
 	s.setAlarm(now)
 }

@@ -1,23 +1,30 @@
 package shard
 
 import (
+	"slices"
+
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // Courier takes the messages of machines to the nodes that lead their places.
 type Courier interface {
 	// Deliver finds who leads each place and tries once to get an answer; what goes to one node may go in one request. done is
-	// called once for each send, with its index, from any goroutine and perhaps before Deliver returns. Deliver must not block:
-	// the goroutine may be the storage engine's.
-	Deliver(sends []machine.Send, done func(i int, answer any, err error))
+	// called once for each send, with its index, from any goroutine and perhaps before Deliver returns. Without inline Deliver must not
+	// block: the goroutine may be the storage engine's. With it, it may append to partitions of this node.
+	Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error))
+	// Precedes returns whether all that a message to a place leads to is appended to the write-ahead log of the coordinator's own partition,
+	// as partition.Precedes has it. The message then leaves when its records are written.
+	Precedes(coordinator *partition.Partition, to machine.Place) bool
 }
 
 // waitingSend is a message that leaves when the high watermark has reached an offset, however long that takes.
 type waitingSend struct {
-	waitsFor kafkaproto.Offset
-	send     machine.Send
+	waitsFor  kafkaproto.Offset
+	continued bool // it leaves when the records up to that offset are written
+	send      machine.Send
 }
 
 // dueSends takes out the messages whose records are committed. mu is held.
@@ -26,10 +33,13 @@ type waitingSend struct {
 // that there is always room for outcomes.
 func (s *shard) dueSends(high kafkaproto.Offset) []machine.Send {
 	var out []machine.Send
-	for len(s.waitingSends) > 0 && (s.waitingSends[0].waitsFor <= high || planted.Is(planted.MarkersEarly)) {
-		out = append(out, s.waitingSends[0].send)
-		s.waitingSends = s.waitingSends[1:]
-	}
+	s.waitingSends = slices.DeleteFunc(s.waitingSends, func(w waitingSend) bool {
+		due := w.waitsFor <= high || w.continued && w.waitsFor <= s.writtenTo || planted.Is(planted.MarkersEarly)
+		if due {
+			out = append(out, w.send)
+		}
+		return due
+	})
 	if len(s.waitingSends) == 0 {
 		s.waitingSends = nil
 	}
@@ -38,11 +48,11 @@ func (s *shard) dueSends(high kafkaproto.Offset) []machine.Send {
 }
 
 // deliver gives messages to the courier.
-func (s *shard) deliver(incarnation uint64, sends []machine.Send) {
+func (s *shard) deliver(incarnation uint64, sends []machine.Send, inline bool) {
 	if len(sends) == 0 {
 		return
 	}
-	s.host.o.Courier.Deliver(sends, func(i int, answer any, err error) {
+	s.host.o.Courier.Deliver(sends, inline, func(i int, answer any, err error) {
 		s.queueOutcome(incarnation, machine.Outcome{Send: sends[i], Answer: answer, Err: err})
 	})
 }

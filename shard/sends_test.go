@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // post is a courier that hands messages to the test.
@@ -20,11 +21,13 @@ type delivery struct {
 	done func(answer any, err error)
 }
 
-func (p post) Deliver(sends []machine.Send, done func(int, any, error)) {
+func (p post) Deliver(sends []machine.Send, _ bool, done func(int, any, error)) {
 	for i, s := range sends {
 		p <- delivery{s, func(answer any, err error) { done(i, answer, err) }}
 	}
 }
+
+func (post) Precedes(*partition.Partition, machine.Place) bool { return false }
 
 func (p post) next(t *testing.T) delivery {
 	t.Helper()
@@ -69,6 +72,30 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 	}
 	d.done("thanks", nil)
 	eventually(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+}
+
+// neighbours is a post to places that the coordinator's records precede.
+type neighbours struct{ post }
+
+func (neighbours) Precedes(*partition.Partition, machine.Place) bool { return true }
+
+func TestWhatIsContinuedLeavesWhenItsRecordsAreWritten(t *testing.T) {
+	var mail post
+	n := startNode(t, func(n *node) {
+		mail = withPost(n)
+		n.options.Courier = neighbours{mail}
+	})
+	n.topic(1)
+	release := n.holdSyncs()
+	posted := n.submit(0, letter("a"))
+	mail.next(t)
+	n.parked(0, 1) // the answer waits for the sync, though the message has left
+	continued := &reply{t: t, ch: make(chan answered, 2)}
+	n.host.SubmitContinued(0, set{"key", "x"}, func(value any, err error) { continued.ch <- answered{value, err} })
+	continued.ok(int64(1))
+	release()
+	n.submit(0, set{"key", "y"}).ok(int64(2)) // which is flushed with all before it
+	posted.ok("posted")
 }
 
 func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
@@ -125,7 +152,7 @@ type lossyPost struct {
 
 var errLost = errors.New("lost on the way")
 
-func (p *lossyPost) Deliver(sends []machine.Send, done func(int, any, error)) {
+func (p *lossyPost) Deliver(sends []machine.Send, _ bool, done func(int, any, error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, s := range sends {
@@ -147,6 +174,8 @@ func (p *lossyPost) Deliver(sends []machine.Send, done func(int, any, error)) {
 		time.AfterFunc(wait, tell)
 	}
 }
+
+func (*lossyPost) Precedes(*partition.Partition, machine.Place) bool { return false }
 
 // check holds what was received against the letters in the logs: all that are there arrived, and none that isn't.
 func (p *lossyPost) check(t *testing.T, n *node) {

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +39,8 @@ const (
 //   - After a failed write the log gives the same offsets to other records. Whoever waits for such an offset must be refused before
 //     (writeFailed), or somebody else's record would acknowledge his.
 //   - An answer without records of its own may rest on what others have written: it waits for them, too.
+//   - Where the receiver of an answer or a message does nothing but append to the same write-ahead log, the order of writes is the order
+//     in which they become durable. So it is continued: it leaves when the records are written (Precedes), and one sync serves both.
 //   - An answer may leave on the storage engine's goroutine. Whoever gets one must not submit anything there: that may append, and
 //     wait for the engine.
 //
@@ -54,16 +57,17 @@ type shard struct {
 	running        bool // a goroutine runs the loop, or loads
 	queue          []queued
 	alarmFired     bool
-	writeError     error         // records were given to the log, and could not be written
-	incarnation    uint64        // how many machines were dropped
-	waitingAnswers []answer      // for the high watermark, in order
-	waitingSends   []waitingSend // the same, of the present machine
+	writeError     error             // records were given to the log, and could not be written
+	incarnation    uint64            // how many machines were dropped
+	writtenTo      kafkaproto.Offset // the end of what is written of the present machine's records, as far as that is known
+	waitingAnswers []answer          // for the high watermark, in order
+	waitingSends   []waitingSend     // the same, of the present machine
 	part           *partition.Partition
 	waiter         *partition.Waiter // nil until the first load
 
 	machine       Machine
 	published     *any // what the machine has seen of Host.Publish
-	tickets       map[machine.Ticket]func(any, error)
+	tickets       map[machine.Ticket]asker
 	lastTicket    machine.Ticket
 	currentTicket machine.Ticket    // of the input that the machine is looking at
 	logEnd        kafkaproto.Offset // with the records in unappended
@@ -84,15 +88,23 @@ type queued struct {
 	marker  *partition.Marker
 	done    func(any, error) // nil: not answered
 	outcome bool             // input is a machine.Outcome, for the present machine only
+	// continued: the answer may leave when the records are written; see SubmitContinued.
+	continued bool
+}
+
+// asker waits for the answer to an input.
+type asker struct {
+	done      func(any, error)
+	continued bool
 }
 
 // answer leaves when the high watermark has reached an offset.
 type answer struct {
 	waitsFor kafkaproto.Offset
 	deadline time.Time
-	done     func(any, error)
-	value    any
-	err      error
+	asker
+	value any
+	err   error
 }
 
 func newShard(h *Host, id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) *shard {
@@ -212,26 +224,23 @@ func refuseAll(answers []answer, err error) {
 	}
 }
 
-// highWatermarkMoved is called by the partition when its high watermark or its leadership may have changed. Answers and messages
-// whose records are committed leave. The high watermark is asked for by leader epoch: between two epochs of this node another one may
-// have led and written.
+// highWatermarkMoved is called by the partition when its high watermark or its leadership may have changed.
 func (s *shard) highWatermarkMoved() {
 	s.waiter.Arm()
+	s.release(handedOver)
+}
+
+// release lets those answers and messages go that need not wait any longer. With inline this goroutine may append and wait for the engine. The
+// high watermark is asked for by leader epoch: between two epochs of this node another one may have led and written.
+func (s *shard) release(inline bool) {
 	high, err := s.part.Committed(s.epoch)
 	s.mu.Lock()
 	due, incarnation := s.waitingAnswers, s.incarnation
 	var sends []machine.Send
 	if err == nil {
-		n := 0
-		for n < len(due) && due[n].waitsFor <= high {
-			n++
-		}
-		due, s.waitingAnswers = due[:n:n], due[n:]
+		due = s.dueAnswers(high)
 		sends = s.dueSends(high)
 	} else {
-		s.waitingAnswers = nil
-	}
-	if len(s.waitingAnswers) == 0 {
 		s.waitingAnswers = nil
 	}
 	s.mu.Unlock()
@@ -242,5 +251,43 @@ func (s *shard) highWatermarkMoved() {
 	for _, a := range due {
 		a.done(a.value, a.err)
 	}
-	s.deliver(incarnation, sends)
+	s.deliver(incarnation, sends, inline)
+}
+
+// dueAnswers takes out the answers that may leave: those whose records are committed, and those that are continued and written. mu is held.
+func (s *shard) dueAnswers(high kafkaproto.Offset) []answer {
+	all := s.waitingAnswers
+	n := 0
+	for n < len(all) && all[n].waitsFor <= high {
+		n++
+	}
+	due, rest := all[:n:n], all[n:]
+	if s.writtenTo > high {
+		rest = slices.DeleteFunc(rest, func(a answer) bool {
+			if a.continued && a.waitsFor <= s.writtenTo {
+				due = append(due, a)
+				return true
+			}
+			return false
+		})
+	}
+	if len(rest) == 0 {
+		rest = nil
+	}
+	s.waitingAnswers = rest
+	return due
+}
+
+// written is called by the log when records are written, up to an offset. If another goroutine has written them, the loop's may be gone.
+func (s *shard) written(incarnation uint64, to kafkaproto.Offset) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.incarnation != incarnation || s.writtenTo >= to {
+		return
+	}
+	s.writtenTo = to
+	if slices.ContainsFunc(s.waitingAnswers, func(a answer) bool { return a.continued }) ||
+		slices.ContainsFunc(s.waitingSends, func(w waitingSend) bool { return w.continued }) {
+		go s.release(inline)
+	}
 }

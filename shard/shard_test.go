@@ -620,17 +620,18 @@ func TestALargeTurnIsAppendedInPieces(t *testing.T) {
 func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
 	n := startNode(t, nil)
 	n.topic(1)
+	n.submit(0, set{"first", ""}).ok(int64(0)) // the log has written the partition's own beginning, too, and its writer is free
 	release := n.holdSyncs()
 	parked := n.submit(0, set{"a", "1"})
 	n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
 	eventually(t, "the machine is loaded anew", func() bool {
 		n.clock.Advance(unwrittenPause) // the load may have to wait for the log's writer
-		return n.loaded() == "0:0 0:1"
+		return n.loaded() == "0:0 0:2"
 	})
 	parked.silent()
 	read := n.submit(0, get("a"))
 	release()
-	parked.ok(int64(0))
+	parked.ok(int64(1))
 	read.ok("1")
 }
 

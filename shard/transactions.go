@@ -39,7 +39,8 @@ func (s *shard) appendMarker(now time.Time, t machine.Ticket, m *partition.Marke
 	}
 	at := s.logEnd
 	s.logEnd++
-	if err := s.append(m.Batch(kafkaproto.Timestamp(now.UnixMilli())), at, m.Version); err != nil {
+	batch := m.Batch(kafkaproto.Timestamp(now.UnixMilli()))
+	if err := s.append(at, partition.CoordinatorAppend{Records: batch, TransactionVersion: m.Version}); err != nil {
 		if code := kafkaproto.Code(err); code == kafkaproto.ErrTransactionCoordinatorFenced.Num || code == kafkaproto.ErrInvalidProducerEpoch.Num {
 			s.logEnd = at // the log has refused the marker itself: nothing has changed
 			s.noteAnswer(t, nil, err)

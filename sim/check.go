@@ -19,11 +19,13 @@ type checks struct {
 	powered  int // power failures
 	acks     int // acknowledged records
 	read     int // records that consumers were shown
+	stored   int // records that only the object store had in the end
 	parts    map[kafkaproto.TopicPartition]*partHistory
 	lastTold map[groupPart]*commitHistory
 	shares   map[groupGeneration]map[kafkaproto.TopicPartition]string
 	leaders  map[leadership]leaderOf
 	txns     transactionChecks
+	queue    queueChecks
 }
 
 // partHistory is what was seen of a partition.
@@ -63,6 +65,7 @@ func (c *checks) init(s *Sim) {
 	c.shares = map[groupGeneration]map[kafkaproto.TopicPartition]string{}
 	c.leaders = map[leadership]leaderOf{}
 	c.txns.init(s)
+	c.queue.s = s
 }
 
 func (c *checks) fail(format string, args ...any) {
@@ -179,8 +182,12 @@ func (c *checks) changed(id kafkaproto.TopicPartition, old, p *controller.Partit
 	if old.Leader != p.Leader || old.LeaderEpoch != p.LeaderEpoch || !slices.Equal(old.ISR, p.ISR) {
 		c.s.note("quorum", "%s: leader %d epoch %d isr %v elr %v (%d)", c.s.name(id), p.Leader, p.LeaderEpoch, p.ISR, p.ELR, p.PartitionEpoch)
 	}
+	// The event in which a replica joins the ISR may also end a move, and make that replica the leader, if the former one goes. That begins one leader epoch. An
+	// election that ends a move begins two.
+	joined := old.Leader >= 0 && old.Moving() && !p.Moving() && slices.Contains(p.ISR, p.Leader) &&
+		!slices.Contains(p.Replicas, old.Leader) && p.LeaderEpoch == old.LeaderEpoch+1
 	if p.Leader >= 0 && p.Leader != old.Leader && !slices.Contains(old.ISR, p.Leader) && !slices.Contains(old.ELR, p.Leader) &&
-		!slices.Contains(old.LastKnownELR, p.Leader) {
+		!slices.Contains(old.LastKnownELR, p.Leader) && !joined {
 		if !h.rules.unclean {
 			c.fail("%s: node %d was elected, which is neither in the ISR %v nor eligible %v", c.s.name(id), p.Leader, old.ISR, old.ELR)
 		}

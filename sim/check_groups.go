@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -72,6 +75,48 @@ func (c *checks) committedAt(g *group, id kafkaproto.TopicPartition, at, known k
 	case at > h.sent:
 		c.fail("group %s: %s is told that offset %d of %s was committed, which nobody did", g.name, who, at, c.s.name(id))
 	}
+}
+
+// given is called when a member of a group whose coordinator assigns has heard what it has now. Nobody else may have some of that, but those
+// that the coordinator has not heard of for a session: they don't know yet that they have lost it.
+func (c *checks) given(m *member) {
+	if c.offsetsWaived(m.g) {
+		return
+	}
+	for _, other := range c.s.members {
+		if other == m || other.g != m.g || c.s.now() >= other.heard+consumerSession*99/100 {
+			continue
+		}
+		for _, id := range m.owned {
+			if slices.Contains(other.owned, id) {
+				c.fail("group %s: %s has %s, which %s has not given up", m.g.name, m.name, c.s.name(id), other.name)
+			}
+		}
+	}
+}
+
+// ownerless names a partition that no member of such a group has; empty if there is none.
+func (c *checks) ownerless() string {
+	for _, g := range c.s.groups {
+		if !g.newer || c.offsetsWaived(g) {
+			continue
+		}
+		owned, alive := map[kafkaproto.TopicPartition]bool{}, false
+		for _, m := range c.s.members {
+			if m.g == g && !m.dead {
+				alive = true
+				for _, id := range m.owned {
+					owned[id] = true
+				}
+			}
+		}
+		for _, id := range g.parts {
+			if alive && !owned[id] {
+				return fmt.Sprintf("%s has no consumer in group %s", c.s.name(id), g.name)
+			}
+		}
+	}
+	return ""
 }
 
 // assigned checks that no two members of a generation have the same partition.

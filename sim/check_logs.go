@@ -40,6 +40,9 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 		return
 	}
 	at := h.compared[l]
+	if log, ok := l.engine.Log(id); ok && (id.Topic == c.s.shared || c.s.store != nil) {
+		at = max(at, log.Ends().Local) // its coordinators delete what they don't need, or the store has it
+	}
 	if high <= at {
 		return
 	}
@@ -194,8 +197,9 @@ func (c *checks) checkEndOf(h *partHistory) {
 	if high < h.high {
 		c.fail("%s: the high watermark ends at %d, but %d was shown", c.s.name(h.id), high, h.high)
 	}
-	var all []record
-	if err := readLog(n.process.engine, h.id, 0, high, func(r record) { all = append(all, r) }); err != nil {
+	all, stored, err := n.process.allRecords(h.id, high)
+	c.stored += stored
+	if err != nil {
 		c.fail("%s: %v: %v", c.s.name(h.id), errUnreadable, err)
 		return
 	}
@@ -224,6 +228,9 @@ func (c *checks) checkPromises(h *partHistory, all []record) {
 		}
 	}
 	for o, f := range h.committed {
+		if h.id.Topic == c.s.shared && (len(all) == 0 || kafkaproto.Offset(o) < all[0].offset) {
+			continue // its coordinators delete what they don't need
+		}
 		if r, ok := at[kafkaproto.Offset(o)]; f.offset >= 0 && (!ok || r != f) {
 			c.failLost(h, fmt.Sprintf("%s was committed at offset %d", describe(f), o), r, ok)
 			return

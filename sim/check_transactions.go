@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // transactionChecks check what movers do: all of a transaction counts or nothing of it, and nobody is shown what does not count.
@@ -123,6 +124,11 @@ func (c *transactionChecks) waived() bool {
 	return false
 }
 
+// mayHang tells whether a mover's transactions may stay open for ever: their coordinator may have lost what it knew of them.
+func (c *transactionChecks) mayHang(m *mover) bool {
+	return c.s.check.part(m.coordinator()).waived != ""
+}
+
 // stillOpen names a partition with a transaction that has not ended; empty if there is none.
 func (c *transactionChecks) stillOpen() string {
 	for _, id := range c.s.check.all() {
@@ -135,8 +141,35 @@ func (c *transactionChecks) stillOpen() string {
 			return fmt.Sprintf("%s at node %d: %v", c.s.name(id), n.id, err)
 		}
 		if st := p.Status(); st.LastStable != st.HighWatermark {
-			return fmt.Sprintf("%s is stable up to %d, and its high watermark is %d", c.s.name(id), st.LastStable, st.HighWatermark)
+			if why := c.whyUnstable(p); why != "" {
+				return fmt.Sprintf("%s is stable up to %d, and its high watermark is %d: %s", c.s.name(id), st.LastStable, st.HighWatermark, why)
+			}
 		}
+	}
+	return ""
+}
+
+// whyUnstable says why a partition is not stable up to its high watermark; empty if only transactions are in the way that may hang.
+func (c *transactionChecks) whyUnstable(p *partition.Partition) string {
+	producers, err := p.Producers()
+	if err != nil {
+		return err.Error()
+	}
+	hanging := 0
+	for _, state := range producers {
+		m := c.s.moverOf[state.ID]
+		switch {
+		case state.TxnStart < 0:
+		case m == nil:
+			return fmt.Sprintf("producer %d, which is no mover, has an open transaction", state.ID)
+		case !c.mayHang(m):
+			return fmt.Sprintf("a transaction of %s is open from %d on", m.id, state.TxnStart)
+		default:
+			hanging++
+		}
+	}
+	if hanging == 0 {
+		return "no transaction is open"
 	}
 	return ""
 }

@@ -110,8 +110,8 @@ func (s *Sim) acknowledged(l *process, id kafkaproto.TopicPartition, base kafkap
 	if s.check.part(id).rules.policy == always && (dice{s, streamCheck, 1}).below(250) == 0 {
 		s.check.compareDisks(map[kafkaproto.TopicPartition]kafkaproto.Offset{id: base + 1})
 	}
-	if fault := s.atAck; fault != nil {
-		s.atAck = nil
+	if fault := s.armed.atAck; fault != nil {
+		s.armed.atAck = nil
 		fault(l.n)
 	}
 }
@@ -158,6 +158,12 @@ func (l *process) latest(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEp
 	}
 	r, err := p.ListOffset(partition.ListRequest{Timestamp: partition.LatestTimestamp, ReadCommitted: committed, CurrentLeaderEpoch: epoch})
 	reply(listed{err, r.Offset, r.LeaderEpoch})
+	if fault := l.s.armed.atStable; fault != nil && committed && err == nil {
+		if st := p.Status(); st.Written > st.HighWatermark {
+			l.s.armed.atStable = nil
+			fault(l.n)
+		}
+	}
 }
 
 // coordinate gives a group's request to the coordinator on this node.
@@ -206,7 +212,7 @@ func readBatches(e *log.Engine, id kafkaproto.TopicPartition, from, upTo kafkapr
 		return kafkaproto.ErrUnknownTopicOrPartition
 	}
 	upTo = min(upTo, l.Ends().Written)
-	for at := max(from, l.Ends().Start); at < upTo; {
+	for at := max(from, l.Ends().Local); at < upTo; {
 		read, err := l.Read(log.ReadRequest{From: at, UpTo: upTo, MaxBytes: 1 << 20, MinOneBatch: true})
 		if err != nil {
 			return err

@@ -9,5 +9,5 @@
 // failure prints.
 //
 // Read sim.go first: the loop; then plan.go: what a seed becomes; node.go, disk.go, network.go and quorum.go are the world,
-// producer.go and member.go the clients, faults.go what goes wrong.
+// producer.go, member.go and member_consumer.go the clients, faults.go what goes wrong.
 package sim

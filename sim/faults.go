@@ -26,12 +26,16 @@ const (
 	faultKillAll
 	faultMemberDies
 	faultMoverDies
+	faultMarkers
+	faultStable
+	faultQuestions
 	faultKinds
 )
 
 var faultNames = [faultKinds]string{
 	"kill", "power", "pause", "stop", "isolate", "cut one way", "cut pair", "slow link", "drop", "slow disk", "full disk",
-	"clock jump", "election", "kill all", "member dies", "mover dies",
+	"clock jump", "election", "kill all", "member dies", "mover dies", "die at markers", "die at a stable offset",
+	"slow questions",
 }
 
 // faultMix says how often each kind comes, and how many come in all.
@@ -88,12 +92,18 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 	for range s.plan.faults.count {
 		s.later(d.between(from, until)-s.now(), "fault", func() { s.causeFault(s.plan.faults.pick(d)) })
 	}
+	for range s.plan.successions {
+		s.later(d.between(from, until)-s.now(), "replace a leader", s.replaceAtAnswers)
+	}
+	for range s.plan.moves {
+		s.later((dice{s, streamMoves, 0}).between(from, until)-s.now(), "move a partition", s.movePartition)
+	}
 	if s.plan.powered {
 		s.later(d.between(from+(until-from)/3, until)-s.now(), "power failure", func() {
 			if d.percent(30) {
 				s.powerFailure()
 			} else {
-				s.atAck = func(*node) { s.powerFailure() }
+				s.armed.atAck = func(*node) { s.powerFailure() }
 			}
 		})
 	}
@@ -108,7 +118,7 @@ func (s *Sim) causeFault(f fault) {
 	switch f {
 	case faultKill, faultPower:
 		if d.percent(50) {
-			s.atAck = func(n *node) { s.crash(n, f == faultPower, d) }
+			s.armed.atAck = func(n *node) { s.crash(n, f == faultPower, d) }
 		} else {
 			s.crash(n, f == faultPower, d)
 		}
@@ -125,7 +135,7 @@ func (s *Sim) causeFault(f fault) {
 		}
 	case faultIsolate, faultCutOneWay, faultCutPair:
 		s.cutFor(f, n, d, last)
-	case faultSlowLink, faultDrop, faultSlowDisk, faultFullDisk:
+	case faultSlowLink, faultDrop, faultSlowDisk, faultFullDisk, faultQuestions:
 		s.degrade(f, n, d, last)
 	case faultClockJump:
 		n.jump = d.between(-50*time.Minute, 50*time.Minute)
@@ -141,10 +151,32 @@ func (s *Sim) causeFault(f fault) {
 			m := s.members[d.below(len(s.members))]
 			m.die(last)
 		}
+		if len(s.sharers) > 0 {
+			s.sharers[d.below(len(s.sharers))].die(last)
+		}
 	case faultMoverDies:
 		if len(s.movers) > 0 {
 			s.movers[d.below(len(s.movers))].die(d.percent(60), d)
 		}
+	case faultMarkers:
+		s.armed.atMarkers = func(from, to *node, m *mover) { s.dieAtMarkers(from, to, m, d) }
+	case faultStable:
+		s.armed.atStable = func(n *node) { s.crash(n, false, d) }
+	}
+}
+
+// dieAtMarkers kills a node when the first of a transaction's markers have left it, so that others never do, or the node that gets them. The
+// mover dies too, so that nobody repeats what it asked for: a decision that is lost is never made again, and the next run of the mover aborts
+// the transaction.
+func (s *Sim) dieAtMarkers(from, to *node, m *mover, d dice) {
+	power := s.plan.policy == always && d.percent(30)
+	if d.percent(60) {
+		s.crash(from, power, d)
+	} else {
+		s.later(d.latency(100*time.Microsecond, 20*time.Millisecond), "die at markers", func() { s.crash(to, power, d) })
+	}
+	if m != nil {
+		m.die(d.percent(30), d)
 	}
 }
 
@@ -256,6 +288,10 @@ func (s *Sim) degrade(f fault, n *node, d dice, last time.Duration) {
 		s.note("fault", "the disk of node %d is slow by up to %v for %v", n.id, amount, last)
 		n.disk.setSlow(amount)
 		undo = func() { n.disk.setSlow(0) }
+	case faultQuestions: // the transaction may end before its partition hears that it is open
+		s.note("fault", "coordinators take up to %v to say whether a transaction is open, for %v", amount, last)
+		s.armed.slowQuestions = amount
+		undo = func() { s.armed.slowQuestions = 0 }
 	default:
 		s.note("fault", "the disk of node %d is full for %v", n.id, last)
 		n.disk.setFull(true)
@@ -292,7 +328,7 @@ func (s *Sim) powerFailure() {
 // endFaults ends all faults and starts all nodes that are down.
 func (s *Sim) endFaults() {
 	s.note("fault", "all faults end")
-	s.atAck = nil
+	s.armed = armed{}
 	clear(s.net.cut)
 	clear(s.net.slow)
 	s.net.drop = 0

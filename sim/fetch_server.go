@@ -32,6 +32,7 @@ type sessionPart struct {
 	high   int64
 	start  int64
 	cursor log.Cursor
+	tiered kafkaproto.Offset
 }
 
 // pendingFetch is a fetch that waits for records.
@@ -142,7 +143,7 @@ func (p *pendingFetch) look(last bool) bool {
 		part := p.session.parts[id]
 		out, told := p.read(id, part)
 		enough = enough || told
-		if !told && (out.HighWatermark == part.high && out.LogStartOffset == part.start) {
+		if !told && (out.HighWatermark == part.high && out.LogStartOffset == part.start && tieredEnd(&out) == part.tiered) {
 			continue
 		}
 		if cur == nil || cur.TopicID != id.Topic {
@@ -174,7 +175,7 @@ func (p *pendingFetch) answer(resp *kmsg.FetchResponse) {
 		for j := range t.Partitions {
 			out := &t.Partitions[j]
 			part := p.session.parts[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(out.Partition)}]
-			if part.high, part.start = out.HighWatermark, out.LogStartOffset; out.ErrorCode != 0 {
+			if part.high, part.start, part.tiered = out.HighWatermark, out.LogStartOffset, tieredEnd(out); out.ErrorCode != 0 {
 				part.high = -1
 			}
 		}
@@ -213,11 +214,18 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		return out, true
 	}
 	out.HighWatermark, out.LogStartOffset = int64(res.HighWatermark), int64(res.LogStart)
+	if res.TieredEnd >= 0 {
+		out.UnknownTags.Set(kafkaproto.TagTieredEnd, kafkaproto.AppendInt64s(nil, int64(res.TieredEnd)))
+	}
 	if out.RecordBatches, err = readSpans(res.Read); err != nil {
 		out.ErrorCode = kafkaproto.ErrKafkaStorageError.Num
 		return out, true
 	}
 	return out, len(out.RecordBatches) > 0
+}
+
+func tieredEnd(p *kmsg.FetchResponseTopicPartition) kafkaproto.Offset {
+	return kafkaproto.TaggedOffset(&p.UnknownTags, kafkaproto.TagTieredEnd)
 }
 
 // readSpans copies the records, and releases the read.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -14,6 +15,7 @@ import (
 type group struct {
 	name  string
 	shard int32 // partition of __consumer_offsets
+	newer bool  // the coordinator assigns (member_consumer.go)
 	parts []kafkaproto.TopicPartition
 }
 
@@ -21,9 +23,10 @@ type group struct {
 type member struct {
 	client
 	g          *group
-	id         string // as the coordinator knows it
-	generation int32
-	joins      int // counts memberships; answers that belong to an earlier one are ignored
+	id         string        // as the coordinator knows it
+	generation int32         // of a consumer group: the member's epoch
+	joins      int           // counts memberships; answers that belong to an earlier one are ignored
+	heard      time.Duration // when it sent the last heartbeat that a consumer group has answered
 	dead       bool
 	owned      []kafkaproto.TopicPartition
 	positions  map[kafkaproto.TopicPartition]kafkaproto.Offset
@@ -45,7 +48,7 @@ func (s *Sim) addGroups() {
 		}
 	}
 	for i, members := range s.plan.membersOf {
-		g := &group{name: fmt.Sprintf("g%d", i), parts: all}
+		g := &group{name: fmt.Sprintf("g%d", i), parts: all, newer: s.plan.newer[i]}
 		g.shard = kafkaproto.CoordinatorPartition(g.name, int32(s.plan.groupShards))
 		s.groups = append(s.groups, g)
 		for n := range members {
@@ -114,6 +117,10 @@ func (m *member) join() {
 		return
 	}
 	m.forget()
+	if m.g.newer {
+		m.enter()
+		return
+	}
 	in := classic.JoinGroup{
 		Group: m.g.name, MemberID: m.id, ClientID: m.name, ClientHost: "/1.1.1.1", NewMemberID: fmt.Sprintf("%s-%d", m.name, m.joins),
 		SessionTimeout: memberSession, RebalanceTimeout: memberRebalance, ProtocolType: "consumer",
@@ -171,7 +178,13 @@ func (m *member) sync(a classic.JoinGroupAnswer) {
 		}
 		m.s.note(m.name, "generation %d: %d partitions", m.generation, len(m.owned))
 		m.s.check.assigned(m.g, m.generation, m.id, m.owned)
-		m.fetchOffsets()
+		m.fetchOffsets(m.owned, func(err error) {
+			if err != nil {
+				m.joinAfter(err)
+				return
+			}
+			m.begin()
+		})
 	})
 }
 
@@ -188,31 +201,31 @@ func (m *member) joinAfter(err error) {
 	m.joinLater()
 }
 
-// fetchOffsets asks for the committed offsets of the assigned partitions.
-func (m *member) fetchOffsets() {
-	if len(m.owned) == 0 {
-		m.begin()
+// fetchOffsets asks for the committed offsets of assigned partitions, which are the member's positions then.
+func (m *member) fetchOffsets(of []kafkaproto.TopicPartition, done func(error)) {
+	if len(of) == 0 {
+		done(nil)
 		return
 	}
 	in := groups.OffsetFetch{Group: m.g.name, RequireStable: true}
-	for _, id := range m.owned {
+	for _, id := range of {
 		in.Topics = append(in.Topics, groups.OffsetFetchTopic{Topic: m.s.topicName(id), Partitions: []kafkaproto.PartitionID{id.Partition}})
 	}
 	before := m.s.check.commits(m.g)
 	m.coordinator(in, requestTimeout, func(v any, err error) {
 		a, ok := v.(groups.OffsetFetchAnswer)
 		if err != nil || !ok {
-			m.joinAfter(err)
+			done(cmp.Or(err, errNet))
 			return
 		}
 		for i, t := range a.Topics {
-			id := m.owned[i]
+			id := of[i]
 			m.s.check.committedAt(m.g, id, t.Partitions[0].Offset, before[id], m.name)
 			m.positions[id] = max(t.Partitions[0].Offset, 0)
 			m.read[id] = t.Partitions[0].LeaderEpoch
 			m.learnEpoch(id, t.Partitions[0].LeaderEpoch)
 		}
-		m.begin()
+		done(nil)
 	})
 }
 
@@ -276,10 +289,15 @@ func (m *member) lastEpoch(id kafkaproto.TopicPartition) kafkaproto.LeaderEpoch 
 
 // commit stores the positions.
 func (m *member) commit(done func()) {
-	in := groups.OffsetCommit{Group: m.g.name, MemberID: m.id, Generation: m.generation, Retention: -1}
+	in := groups.OffsetCommit{Group: m.g.name, MemberID: m.id, Generation: m.generation, Retention: -1, KnowsEpochs: m.g.newer}
 	at := map[kafkaproto.TopicPartition]kafkaproto.Offset{}
+	var of []kafkaproto.TopicPartition
 	for _, id := range m.owned {
-		at[id] = m.positions[id]
+		position, ok := m.positions[id]
+		if !ok {
+			continue // it is asked for
+		}
+		of, at[id] = append(of, id), position
 		in.Offsets = append(in.Offsets, groups.CommitOffset{Topic: m.s.topicName(id), Partition: id.Partition, Offset: at[id], LeaderEpoch: m.lastEpoch(id)})
 	}
 	if len(in.Offsets) == 0 {
@@ -293,7 +311,7 @@ func (m *member) commit(done func()) {
 		if rows, ok := v.([]groups.OffsetCommitAnswer); ok && err == nil {
 			for i, row := range rows {
 				if row.Err == nil {
-					m.s.check.commitAcked(m.g, m.owned[i], at[m.owned[i]])
+					m.s.check.commitAcked(m.g, of[i], at[of[i]])
 				}
 			}
 		}

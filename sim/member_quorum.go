@@ -84,7 +84,9 @@ func (l *process) follow() {
 			}
 			l.queueMu.Unlock()
 			l.manager.Apply(next.image, next.changes)
+			l.tellTopics(next)
 			l.host.Apply(next.image, next.changes)
+			l.applyToShares(next)
 			l.txns.Apply(next.image, next.changes)
 			l.tellDeleted(next.image)
 			l.s.after(0, &event{owner: l.n, process: l, what: "image seen", do: func() { l.sawImage(next) }})

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/groups"
@@ -98,6 +99,7 @@ func (r *moverRun) init() {
 			return
 		}
 		r.producer = v.(machine.Producer)
+		r.s.moverOf[kafkaproto.ProducerID(r.producer.ID)] = r.m
 		r.readPosition()
 	})
 }
@@ -205,7 +207,7 @@ func (r *moverRun) send(part *transactionPart, batch int, done func(error)) {
 	}
 	id, transactionalID, version := part.id, r.m.id, r.m.produceVersion()
 	r.repeat("write", part.id, r.s.plan.patience, func(l *process, reply func(any)) {
-		l.produceInTransaction(id, records, transactionalID, version, reply)
+		l.produceInTransaction(id, slices.Clone(records), transactionalID, version, reply) // a log stamps what it gets
 	}, func(_ any, err error) {
 		if err != nil {
 			done(err)
@@ -297,11 +299,16 @@ func isFenced(err error) bool {
 
 // coordinate sends an input to the coordinator of the transactional id.
 func (r *moverRun) coordinate(in any, until patience, then func(any, error)) {
-	shard := kafkaproto.CoordinatorPartition(r.m.id, int32(r.s.plan.transactionShards))
-	at := kafkaproto.TopicPartition{Topic: r.s.transactions, Partition: kafkaproto.PartitionID(shard)}
+	at := r.m.coordinator()
 	r.repeat(fmt.Sprintf("%T", in), at, until, func(l *process, reply func(any)) {
-		go l.txns.Submit(shard, in, func(v any, err error) { reply(answered{v, err}) })
+		go l.txns.Submit(int32(at.Partition), in, func(v any, err error) { reply(answered{v, err}) })
 	}, then)
+}
+
+// coordinator is the partition of __transaction_state that has the mover's transactions.
+func (m *mover) coordinator() kafkaproto.TopicPartition {
+	shard := kafkaproto.CoordinatorPartition(m.id, int32(m.s.plan.transactionShards))
+	return kafkaproto.TopicPartition{Topic: m.s.transactions, Partition: kafkaproto.PartitionID(shard)}
 }
 
 // patience is how long a mover waits for each answer, and how often it asks; 0: without end.

@@ -27,10 +27,15 @@ type conn struct {
 	lane     string
 }
 
-// pipe is the state of a connection: when its last message arrives, and the messages that wait because the link is cut.
+// pipe is the state of a connection: when its last message arrives, the messages that wait because the link is cut, and until when the sender does not
+// know that it is broken. Nothing that is sent until then arrives: else a message could overtake the one that was lost before it.
 type pipe struct {
-	last time.Duration
-	held []*message
+	last   time.Duration
+	held   []*message
+	broken time.Duration
+	// attempt counts the connections that the sender has begun, and refused those that he could not have. What was sent over one of these never arrives,
+	// also if the port is open by then.
+	attempt, refused int
 }
 
 type message struct {
@@ -74,12 +79,14 @@ func (n *network) joined(a, b int32) bool { return !n.isCut(a, b) && !n.isCut(b,
 // send is called on the goroutine of Run.
 func (n *network) send(c conn, deliver, lost func()) {
 	m := &message{c: c, deliver: deliver, lost: lost}
-	r := dice{n.s, streamNet, c.from}
+	r, p := dice{n.s, streamNet, c.from}, n.pipe(c)
 	if n.drop > 0 && c.from != c.to && r.below(10_000) < n.drop {
-		n.s.later(r.between(time.Millisecond, 300*time.Millisecond), "message lost", lost)
+		p.broken = max(p.broken, n.s.now()+r.between(time.Millisecond, 300*time.Millisecond))
+	}
+	if p.broken > n.s.now() {
+		n.s.later(p.broken-n.s.now(), "message lost", lost)
 		return
 	}
-	p := n.pipe(c)
 	if n.isCut(c.from, c.to) || len(p.held) > 0 {
 		p.held = append(p.held, m)
 		m.event = n.s.later(r.between(breakMin, breakMost), "connection broke", func() { n.giveUp(m) })
@@ -193,11 +200,17 @@ func (s *Sim) ask(from, to int32, lane string, handle func(l *process, reply fun
 	r := &rpc{s: s, id: s.net.asked, c: conn{from, to, lane}, done: done}
 	lost := func() { r.finish(nil, errNet) }
 	n := s.node(to)
-	target := n.process
+	target, p := n.process, s.net.pipe(r.c)
+	attempt := p.attempt
 	s.net.send(r.c, func() {
-		refused := n.process == nil || n.process != target || !n.process.listens(lane)
+		refused := attempt < p.refused || n.process == nil || n.process != target || !n.process.listens(lane)
 		if n.powered && refused { // the port is closed, or the connection belonged to an earlier process
-			s.net.send(conn{to, from, lane}, lost, lost)
+			p.refused = max(p.refused, attempt+1)
+			told := func() {
+				p.attempt = max(p.attempt, attempt+1)
+				lost()
+			}
+			s.net.send(conn{to, from, lane}, told, told)
 			return
 		}
 		if n.process == nil || r.over {

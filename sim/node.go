@@ -12,11 +12,13 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/shard"
+	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/txns/courier"
 )
 
@@ -44,11 +46,14 @@ type process struct {
 
 	dir     *log.Directory
 	engine  *log.Engine
+	carrier *carrier.Carrier // nil: there is no object store
 	manager *partition.Manager
 	host    *shard.Host // coordinators of groups
 	txns    *shard.Host // coordinators of transactions
 	courier *courier.Courier
+	topics  *cluster.Topics // as the coordinators of groups know them
 	fetches *fetchServer
+	sharing
 	clean   bool
 	epoch   int64
 	opened  bool          // the directory is open
@@ -135,8 +140,13 @@ func (l *process) run(d *disk) {
 	<-l.ended
 	if l.engine != nil {
 		l.host.Close()
+		l.deliveries.Close()
+		l.shares.Close()
 		l.txns.Close()
 		l.manager.Close()
+		if l.carrier != nil {
+			l.carrier.Close()
+		}
 		_ = l.engine.Close()
 	}
 	if l.dir != nil {
@@ -165,7 +175,7 @@ func (l *process) open(d *disk) (err error) {
 	}
 	engine, err := log.Open(log.Options{
 		Directory: l.dir, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
-		ReserveBytes: 1 << 20, Events: log.Events{
+		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), Events: log.Events{
 			Recovered:  func(r log.Recovery) { l.clean = r.Clean },
 			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },
 			Trouble:    func(what string, err error) { s.note(l.n.name(), "trouble: %s: %v", what, err) },
@@ -175,17 +185,21 @@ func (l *process) open(d *disk) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := l.openCarrier(e); err != nil {
+		return err
+	}
 	l.fetches = newFetchServer(l)
 	l.courier = l.newCourier()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier,
-		Env:      e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
+		Verifier: l.courier, Carrier: l.carrier,
+		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
+	l.openShares(e)
 	l.host = shard.NewHost(shard.Options{
 		Env: e, NodeID: l.n.id, Topic: kafkaproto.OffsetsTopic, Partitions: l.manager, Lease: func() time.Time { return *l.lease.Load() },
 		New:   func(int32, kafkaproto.LeaderEpoch) shard.Machine { return groups.New(s.plan.groupOptions()) },
-		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes,
+		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: l.state,
 	})
 	l.openTransactions(e)
 	l.engine = engine
@@ -330,12 +344,18 @@ type answered struct {
 }
 
 func (p peers) ask(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any))) (any, error) {
+	return p.askAnd(ctx, to, lane, handle, func() {})
+}
+
+// askAnd calls sent as soon as the request is on its way.
+func (p peers) askAnd(ctx context.Context, to int32, lane string, handle func(l *process, reply func(any)), sent func()) (any, error) {
 	l := p.l
 	ch := make(chan answered, 1)
 	l.s.after(0, &event{owner: l.n, process: l, what: "ask " + lane, do: func() {
 		l.s.ask(l.n.id, to, lane, handle, func(v any, err error) {
 			l.s.after(0, &event{owner: l.n, process: l, what: "answered " + lane, do: func() { ch <- answered{v, err} }})
 		})
+		sent()
 	}})
 	select {
 	case a := <-ch:
@@ -374,9 +394,13 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 	var err error
 	switch req := req.(type) {
 	case *kmsg.WriteTxnMarkersRequest:
-		v, err = p.ask(ctx, to, "markers", func(at *process, reply func(any)) { at.writeMarkers(req, reply) })
+		v, err = p.askAnd(ctx, to, "markers", func(at *process, reply func(any)) { at.writeMarkers(req, reply) }, func() { p.l.markersLeft(to, req) })
 	case *kmsg.AddPartitionsToTxnRequest:
-		v, err = p.ask(ctx, to, "questions", func(at *process, reply func(any)) { at.addPartitions(req, reply) })
+		v, err = p.ask(ctx, to, "questions", func(at *process, reply func(any)) {
+			at.addPartitions(req, at.slowly((dice{at.s, streamNet, at.n.id}).between(0, at.s.armed.slowQuestions), reply))
+		})
+	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest:
+		v, err = p.ask(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
 	default: // of one partition
 		v, err = p.ask(ctx, to, "offsets", func(at *process, reply func(any)) { reply(at.listForReplica(req.(*kmsg.ListOffsetsRequest))) })
 	}

@@ -52,13 +52,19 @@ type plan struct {
 	topics        []topicPlan
 	groupShards   int
 	producers     int
-	membersOf     []int // members of each group
-	powered       bool  // all lose power at once, once
+	membersOf     []int  // members of each group
+	newer         []bool // whether the coordinator assigns the group's partitions
+	// assignmentInterval is how long such groups keep an assignment at least.
+	assignmentInterval time.Duration
+	powered            bool // all lose power at once, once
 	// Movers, the partitions that they write to, those of __transaction_state, and the version of transactions that all use.
 	movers, movedPartitions, transactionShards int
 	transactionVersion                         int16
 	transactionTimeout                         time.Duration
+	sharers, shareShards                       int      // members of the share group, and partitions of __share_group_state; 0: there is none
+	successions                                int      // leaders that are replaced while they have answers of the share group's members
 	patience                                   patience // of a mover that writes, before it aborts the transaction
+	moves                                      int      // of partitions to other nodes
 	faults                                     faultMix
 	script                                     func(*Sim) // instead of chance, in tests: called when the workload begins
 }
@@ -76,6 +82,7 @@ type topicPlan struct {
 	replicas   int
 	rules      topicRules
 	own        bool // the policy is set on the topic, and differs from that of the brokers
+	tiered     bool
 }
 
 // makePlan makes all random choices that hold for the whole run.
@@ -116,6 +123,21 @@ func makePlan(o Options) plan {
 	p.patience = patience{[]time.Duration{30 * time.Millisecond, 300 * time.Millisecond, requestTimeout}[d.below(3)], []int{1, 3, 8}[d.below(3)]}
 	p.faults = makeFaults(d, &p)
 	p.config = makeConfig(d, p.policy)
+	for range p.membersOf {
+		p.newer = append(p.newer, d.percent(50))
+	}
+	p.assignmentInterval = []time.Duration{0, time.Second}[d.below(2)]
+	if d.percent(30) {
+		p.sharers, p.shareShards = 1+d.below(3), 1+d.below(2)
+		p.successions = 1 + d.below(2)
+	}
+	tiered := d.percent(40)
+	for i := range p.topics {
+		p.topics[i].tiered = tiered
+	}
+	if d.percent(40) {
+		p.moves = 3 + d.below(15)
+	}
 	return p
 }
 
@@ -149,12 +171,15 @@ func (t topicPlan) configs() map[string]*string {
 	case t.own:
 		set("flush.ms", "50")
 	}
+	if t.tiered {
+		tieredConfigs(set, uint64(t.partitions+len(t.name)))
+	}
 	return out
 }
 
 func makeConfig(d *planDice, p policy) *config.Config {
 	set := []string{
-		"log.flush.policy=" + p.String(),
+		"log.flush.policy=" + p.String(), "remote.log.storage.system.enable=true",
 		fmt.Sprintf("replica.lag.time.max.ms=%d", 1000+1000*d.below(4)),
 		fmt.Sprintf("replica.fetch.wait.max.ms=%d", 100+100*d.below(5)),
 		fmt.Sprintf("replica.fetch.backoff.ms=%d", 50+50*d.below(5)),
@@ -176,20 +201,22 @@ func (p *plan) groupOptions() groups.Options {
 		Classic: classic.Options{
 			InitialRebalanceDelay: 200 * time.Millisecond, MinSessionTimeout: time.Second, MaxSessionTimeout: time.Minute, MaxSize: 100,
 		},
-		MaxMetadataBytes: 4096, OffsetRetention: 24 * time.Hour, RetentionCheck: time.Hour,
+		Consumer: p.consumerOptions(), Share: p.shareOptions(), MaxMetadataBytes: 4096, OffsetRetention: 24 * time.Hour, RetentionCheck: time.Hour,
 	}
 }
 
 // text is the plan in a few lines.
 func (p *plan) text() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%v, %d nodes, policy %s, flush interval %v, files of %d KiB, %d producers, groups of %v members, powered %v\n",
-		p.length, p.nodes, p.policy, p.flushInterval, p.fileBytes>>10, p.producers, p.membersOf, p.powered)
+	fmt.Fprintf(&b, "%v, %d nodes, policy %s, flush interval %v, files of %d KiB, %d producers, groups of %v members (the coordinator assigns: %v), powered %v\n",
+		p.length, p.nodes, p.policy, p.flushInterval, p.fileBytes>>10, p.producers, p.membersOf, p.newer, p.powered)
 	for _, t := range p.topics {
-		fmt.Fprintf(&b, "topic %s: %d partitions, %d replicas, policy %s, min.insync.replicas %d, unclean elections %v\n",
-			t.name, t.partitions, t.replicas, t.rules.policy, t.rules.minISR, t.rules.unclean)
+		fmt.Fprintf(&b, "topic %s: %d partitions, %d replicas, policy %s, min.insync.replicas %d, unclean elections %v, tiered %v\n",
+			t.name, t.partitions, t.replicas, t.rules.policy, t.rules.minISR, t.rules.unclean, t.tiered)
 	}
 	fmt.Fprintf(&b, "%d movers, version %d of transactions with a timeout of %v, %d partitions with %d coordinators\n", p.movers, p.transactionVersion, p.transactionTimeout, p.movedPartitions, p.transactionShards)
+	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their answers is replaced\n", p.sharers, p.shareShards, p.successions)
+	fmt.Fprintf(&b, "%d times a partition moves\n", p.moves)
 	fmt.Fprintf(&b, "faults: %s\n", p.faults)
 	return b.String()
 }

@@ -19,6 +19,8 @@ const (
 	streamCrash
 	streamCheck
 	streamMover
+	streamStore
+	streamMoves
 )
 
 type streamKey struct {

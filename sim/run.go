@@ -22,6 +22,7 @@ type Result struct {
 	Faults   int
 	Acked    int // acknowledged records
 	Read     int // records that consumers were shown
+	Stored   int // records that only the object store had in the end
 	Length   time.Duration
 	// Disturbed says that a step took so long, in real time, that Go may have taken the processor away from a goroutine in the
 	// middle of it and let others go first. Another run of the seed may then differ.
@@ -33,7 +34,8 @@ type Result struct {
 const slice = 10 * time.Millisecond
 
 // How long phases of a run may take at most. bootTime is for the start, settleTime for the recovery after all faults. Replicas are compared
-// every probeTime. A transaction may be open for hangTime after that.
+// every probeTime. A transaction may be open for hangTime after that,
+// and a partition without its consumer.
 const (
 	bootTime   = 30 * time.Second
 	settleTime = 90 * time.Second
@@ -49,11 +51,14 @@ func Run(o Options) Result { return runPlan(o, makePlan(o)) }
 func runPlan(o Options, p plan) Result {
 	procs := runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(procs)
-	s := &Sim{plan: p, counts: map[streamKey]uint64{}}
+	s := &Sim{plan: p, counts: map[streamKey]uint64{}, moverOf: map[kafkaproto.ProducerID]*mover{}}
 	s.trace = trace{hash: fnvOffset, most: 600, full: o.Trace}
 	s.watchQuiet()
 	s.check.init(s)
 	s.net.init(s)
+	if p.topics[0].tiered {
+		s.store = newStore(s)
+	}
 	s.nodes = []*node{nil}
 	for id := 1; id <= s.plan.nodes; id++ {
 		n := &node{s: s, id: int32(id), drift: 1 + float64(dice{s, streamEnv, int32(id)}.below(401)-200)/1e6}
@@ -69,7 +74,7 @@ func runPlan(o Options, p plan) Result {
 func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
-		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Length: s.now(),
+		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Length: s.now(),
 		Disturbed: s.slowest >= slice,
 	}
 }
@@ -88,6 +93,7 @@ func (s *Sim) run() {
 	s.addProducers()
 	s.addGroups()
 	s.addMovers()
+	s.addSharers()
 	s.compareNowAndThen()
 	began := s.now()
 	if s.plan.script != nil {
@@ -100,6 +106,9 @@ func (s *Sim) run() {
 		return
 	}
 	s.endFaults()
+	if s.store != nil {
+		s.store.calm.Store(true)
+	}
 	s.stopping = true
 	if !s.runUntil(s.now()+settleTime, s.hasRecovered) {
 		s.failNotRecovered()
@@ -111,9 +120,37 @@ func (s *Sim) run() {
 		}
 		return
 	}
+	if !s.runUntil(s.now()+hangTime, func() bool { return s.check.ownerless() == "" }) && !s.check.failed() {
+		s.check.fail("%v after the cluster has recovered: %s", hangTime, s.check.ownerless())
+		return
+	}
+	for missing := s.check.queue.missing(); missing != ""; { // members may have much to catch up with, but they must get on
+		var now string
+		moved := s.runUntil(s.now()+2*hangTime, s.nowAndThen(func() bool { now = s.check.queue.missing(); return now != missing }))
+		if s.check.failed() {
+			return
+		}
+		if !moved {
+			s.check.fail("%v after the cluster has recovered, a share group does not get on: %s", 2*hangTime, missing)
+			return
+		}
+		missing = now
+	}
 	s.runUntil(s.now()+time.Second, nil)
 	s.check.compareDisks(nil)
 	s.check.checkEnd()
+}
+
+// nowAndThen is a condition that takes long to find out.
+func (s *Sim) nowAndThen(holds func() bool) func() bool {
+	next := s.now()
+	return func() bool {
+		if s.now() < next {
+			return false
+		}
+		next = s.now() + 50*time.Millisecond
+		return holds()
+	}
 }
 
 func (s *Sim) allServe() bool {
@@ -132,6 +169,9 @@ func (s *Sim) createTopics() bool {
 	}
 	plans := append([]topicPlan{own(kafkaproto.OffsetsTopic, s.plan.groupShards)}, s.plan.topics...)
 	plans = append(plans, own(kafkaproto.TransactionsTopic, s.plan.transactionShards), own(movedTopic, s.plan.movedPartitions), own(doomedTopic, 1))
+	if s.plan.sharers > 0 {
+		plans = append(plans, own(kafkaproto.ShareGroupsTopic, s.plan.shareShards))
+	}
 	var c controller.CreateTopics
 	for i, t := range plans {
 		create := controller.CreateTopic{Name: t.name, NumPartitions: -1, ReplicationFactor: -1, Configs: map[string]*string{}}
@@ -163,8 +203,11 @@ func (s *Sim) createTopics() bool {
 		s.check.fail("topics are not created within %v", bootTime)
 		return false
 	}
-	rest := c.IDs[len(c.IDs)-3:]
+	rest := c.IDs[1+len(s.plan.topics):]
 	s.offsets, s.transactions, s.moved, s.doomed = c.IDs[0], rest[0], rest[1], rest[2]
+	if s.plan.sharers > 0 {
+		s.shared = rest[3]
+	}
 	for i, t := range s.plan.topics {
 		s.topics = append(s.topics, &topic{name: t.name, id: c.IDs[i+1], partitions: t.partitions, rules: t.rules})
 	}
@@ -193,15 +236,18 @@ func (s *Sim) notRecovered() string {
 		}
 	}
 	for _, m := range s.movers {
-		if !m.done {
+		if !m.done && !s.check.txns.mayHang(m) {
 			return m.id + " has not come to an end"
 		}
 	}
 	for t := range s.quorum.image.Topics() {
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
-			if len(p.ISR) < len(p.Replicas) || p.Leader < 0 {
-				return fmt.Sprintf("%s has leader %d and ISR %v", s.name(id), p.Leader, p.ISR)
+			if len(p.ISR) < len(p.Replicas) || p.Leader < 0 || p.Moving() {
+				return fmt.Sprintf("%s has leader %d, replicas %v, of which %v go, and ISR %v", s.name(id), p.Leader, p.Replicas, p.Removing, p.ISR)
+			}
+			if why := s.leftOver(id, p); why != "" {
+				return why
 			}
 			for _, r := range p.Replicas {
 				if why := s.missingIn(s.node(r), id); why != "" {

@@ -28,7 +28,7 @@ func TestABrokerThatLostWhatATopicDidNotFlushIsNotElected(t *testing.T) {
 				cut(s, leader, leader%3+1)
 			})
 			s.later(10*time.Second, "wait for an ack", func() {
-				s.atAck = func(*node) {
+				s.armed.atAck = func(*node) {
 					leader := s.known(id).Leader
 					follower := s.nodes[(leader+1)%3+1]
 					for host := range int32(4) {

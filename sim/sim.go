@@ -30,6 +30,7 @@ type Sim struct {
 	nodes     []*node // by id; the first is nil
 	net       network
 	quorum    quorum
+	store     *store // nil: no topic is tiered
 	topics    []*topic
 	producers []*producer
 	members   []*member
@@ -37,13 +38,32 @@ type Sim struct {
 	check     checks
 	steps     int
 	slowest   time.Duration // real time of one step
-	atAck     func(*node)   // a fault that waits for the next acknowledgement
-	// Topics that are no clients' topics: __consumer_offsets, __transaction_state, and those of movers.
-	offsets, transactions, moved, doomed kafkaproto.TopicID
-	movers                               []*mover
-	producerIDs                          int64 // the last that a mover was given
-	stopping                             bool  // the workload makes nothing new
-	over                                 bool
+	armed     armed
+	internalTopics
+	sharers     []*sharer
+	movers      []*mover
+	moverOf     map[kafkaproto.ProducerID]*mover
+	producerIDs int64 // the last that a mover was given
+	stopping    bool  // the workload makes nothing new
+	over        bool
+}
+
+// internalTopics are those that are no clients' topics.
+type internalTopics struct {
+	offsets, transactions kafkaproto.TopicID // __consumer_offsets, __transaction_state
+	moved, doomed         kafkaproto.TopicID // of movers
+	shared                kafkaproto.TopicID // __share_group_state, where there is a share group
+}
+
+// armed are faults that wait for the moment when they do the most harm.
+type armed struct {
+	atAck     func(*node)                    // the next acknowledgement
+	atMarkers func(from, to *node, m *mover) // markers that one node sends to another
+	atStable  func(*node)                    // a node tells a last stable offset while its log goes on behind the high watermark
+	// slowQuestions is how long a coordinator takes at most to tell another node whether a transaction is open.
+	slowQuestions time.Duration
+	atAnswers     func(*process, *sharer, kafkaproto.TopicPartition) // what a member says of its records reaches the leader of their partition
+	atShared      func(*process, kafkaproto.TopicPartition)          // a leader has given records to a member of the share group
 }
 
 // event is something that happens at a time. An event of a node waits while the node is paused. An event of a process does not happen any more

@@ -68,13 +68,13 @@ func few(n int) int {
 
 // The seeds of every test run.
 func TestPromisesAreKept(t *testing.T) {
-	var acked, faults int
+	var acked, faults, stored int
 	for seed := range uint64(few(48)) {
 		r := run(t, Options{Seed: 1 + seed})
-		acked, faults = acked+r.Acked, faults+r.Faults
+		acked, faults, stored = acked+r.Acked, faults+r.Faults, stored+r.Stored
 	}
-	if acked < 500*few(48) || faults < 4*few(48) {
-		t.Errorf("only %d records were acknowledged, with %d faults: the seeds show nothing", acked, faults)
+	if acked < 500*few(48) || faults < 4*few(48) || stored < 100*few(48) {
+		t.Errorf("only %d records were acknowledged, with %d faults, and %d left the disks for the store: the seeds show nothing", acked, faults, stored)
 	}
 }
 

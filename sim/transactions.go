@@ -86,6 +86,14 @@ func (l *process) writeMarkers(req *kmsg.WriteTxnMarkersRequest, reply func(any)
 	go l.courier.WriteMarkers(req, func(resp *kmsg.WriteTxnMarkersResponse) { reply(resp) })
 }
 
+// markersLeft is called when a node has just sent markers to another one, and perhaps not yet to a third. That is the worst moment to die.
+func (l *process) markersLeft(to int32, req *kmsg.WriteTxnMarkersRequest) {
+	if fault := l.s.armed.atMarkers; fault != nil && len(req.Markers) > 0 {
+		l.s.armed.atMarkers = nil
+		fault(l.n, l.s.node(to), l.s.moverOf[kafkaproto.ProducerID(req.Markers[0].ProducerID)])
+	}
+}
+
 // addPartitions answers AddPartitionsToTxn of another node, which has one partition.
 func (l *process) addPartitions(req *kmsg.AddPartitionsToTxnRequest, reply func(any)) {
 	t := &req.Transactions[0]
@@ -102,6 +110,16 @@ func (l *process) addPartitions(req *kmsg.AddPartitionsToTxnRequest, reply func(
 		}}
 		reply(resp)
 	})
+}
+
+// slowly gives an answer after a while.
+func (l *process) slowly(wait time.Duration, reply func(any)) func(any) {
+	if wait == 0 {
+		return reply
+	}
+	return func(v any) {
+		l.s.after(wait, &event{owner: l.n, process: l, what: "slow answer", do: func() { reply(v) }})
+	}
 }
 
 // produceInTransaction appends a mover's records.

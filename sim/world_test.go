@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares/delivery"
 )
 
 // alone is a Sim in which nothing happens but what a test does.
@@ -198,6 +200,27 @@ func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
 			c.assigned(g, 1, "a", []kafkaproto.TopicPartition{s.topics[0].partition(0)})
 			c.assigned(g, 1, "b", []kafkaproto.TopicPartition{s.topics[0].partition(0)})
 		},
+		"a partition of two consumers": func(s *Sim, c *checks) {
+			g := &group{name: "g", newer: true}
+			has := []kafkaproto.TopicPartition{s.topics[0].partition(0)}
+			s.members = []*member{{g: g, owned: has}, {g: g, owned: has}}
+			c.given(s.members[0])
+		},
+		"a record that comes again after it was accepted": func(s *Sim, c *checks) {
+			id := s.topics[0].partition(0)
+			c.queue.answered(id, sayOne(delivery.Accept, 1))
+			c.queue.given(1, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 2}}, s.now()+1)
+		},
+		"a record that is accepted after the next leader has given it": func(s *Sim, c *checks) {
+			id := s.topics[0].partition(0)
+			c.queue.given(2, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 1}}, s.now())
+			c.queue.answered(id, sayOne(delivery.Accept, 1))
+		},
+		"a delivery that is forgotten": func(s *Sim, c *checks) {
+			id := s.topics[0].partition(0)
+			c.queue.answered(id, sayOne(delivery.Release, 2))
+			c.queue.given(1, id, "b", []delivery.Taken{{First: 3, Last: 3, Count: 2}}, s.now())
+		},
 		"two leaders": func(s *Sim, c *checks) {
 			c.leads(s.topics[0].partition(0), 3, &process{n: s.nodes[1], no: 1})
 			c.leads(s.topics[0].partition(0), 3, &process{n: s.nodes[1], no: 2})
@@ -210,10 +233,19 @@ func TestCheckersNoticeWhatTheyAreThereFor(t *testing.T) {
 	} {
 		s, _ := alone()
 		s.topics = []*topic{{name: "t0", partitions: 1}}
+		s.plan.groupShards, s.plan.shareShards, s.quorum.image = 1, 1, controller.NewImage()
+		s.clock.Store(1)
 		s.trace.most = 10
 		bad(s, &s.check)
 		if !s.check.failed() {
 			t.Errorf("%s: not noticed", name)
 		}
+	}
+}
+
+// sayOne is what a member has said of offset 3, and the leader of epoch 1 has stored.
+func sayOne(what delivery.AckType, deliveries int16) *said {
+	return &said{
+		who: "a", epoch: 1, taken: []delivery.Taken{{First: 3, Last: 3, Count: deliveries}}, acks: []delivery.Ack{{First: 3, Last: 3, Types: []delivery.AckType{what}}},
 	}
 }

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,12 +29,15 @@ type brokerMetrics struct {
 	transactions *prometheus.CounterVec
 	logins       *prometheus.CounterVec
 
+	listeners   *sync.Map // name -> *listenerCounts
+	errorCounts *sync.Map // apiError -> *atomic.Uint64
+
 	byKey *sync.Map // int16 -> prometheus.Observer: a lookup by label costs more than the observation
 }
 
 func newBrokerMetrics(r *prometheus.Registry) brokerMetrics {
 	m := brokerMetrics{
-		byKey: new(sync.Map),
+		byKey: new(sync.Map), listeners: new(sync.Map), errorCounts: new(sync.Map),
 		connections: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "streambus_connections", Help: "Connections of clients now."}, []string{"listener"}),
 		handling: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -61,8 +65,12 @@ func (m *Metrics) BrokerEvents() broker.Events {
 		ConnectionOpened: func(listener string) {
 			b.connections.WithLabelValues(listener).Inc()
 			b.opened.WithLabelValues(listener).Inc()
+			b.listener(listener).opened.Add(1)
 		},
-		ConnectionClosed:  func(listener string) { b.connections.WithLabelValues(listener).Dec() },
+		ConnectionClosed: func(listener string) {
+			b.connections.WithLabelValues(listener).Dec()
+			b.listener(listener).closed.Add(1)
+		},
 		ConnectionRefused: func(listener, reason string) { b.refused.WithLabelValues(listener, reason).Inc() },
 		ConnectionFailed:  func(listener string, _ error) { b.failed.WithLabelValues(listener).Inc() },
 		Login: func(listener, mechanism string, ok bool) {
@@ -74,11 +82,17 @@ func (m *Metrics) BrokerEvents() broker.Events {
 		},
 		Request: func(e broker.RequestEvent) {
 			b.observer(e.Key).Observe(e.Handling.Seconds())
+			m.latencies.observe(&e)
+			m.slow.observe(&e)
+			m.sendSpans(&e)
 			b.bytesIn.Add(float64(e.BytesIn))
 			b.bytesOut.Add(float64(e.BytesOut))
 		},
 		PartitionError: func(key, code int16) {
-			b.errors.WithLabelValues(kmsg.NameForKey(key), kafkaproto.ErrorForCode(code).Name).Inc()
+			e := apiError{kmsg.NameForKey(key), kafkaproto.ErrorForCode(code).Name}
+			b.errors.WithLabelValues(e.api, e.error).Inc()
+			count, _ := b.errorCounts.LoadOrStore(e, new(atomic.Uint64))
+			count.(*atomic.Uint64).Add(1)
 		},
 		Produced: func(n int) { b.produced.Add(float64(n)) },
 		Fetched:  func(n int) { b.fetched.Add(float64(n)) },
@@ -91,6 +105,17 @@ func (m *Metrics) BrokerEvents() broker.Events {
 		},
 		ClientMetrics: m.clients.push, ClientMetricsRefused: m.clients.refused,
 	}
+}
+
+// apiError names errors of partitions by request.
+type apiError struct{ api, error string }
+
+func (b *brokerMetrics) listener(name string) *listenerCounts {
+	c, ok := b.listeners.Load(name)
+	if !ok {
+		c, _ = b.listeners.LoadOrStore(name, new(listenerCounts))
+	}
+	return c.(*listenerCounts)
 }
 
 func (b *brokerMetrics) observer(key int16) prometheus.Observer {

@@ -217,7 +217,17 @@ func clientMetricName(name string) string {
 // families implements series. The names are up to the clients.
 func (*clientMetrics) families() []*family { return nil }
 
-func (c *clientMetrics) scrape(dst []byte) []byte {
+func (c *clientMetrics) read() reading { return clientsReading{c} }
+
+type clientsReading struct{ *clientMetrics }
+
+func (c clientsReading) weigh(add func(string, int)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	add("", c.extent.series)
+}
+
+func (c clientsReading) write(dst []byte, _ *selection) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expire()

@@ -156,7 +156,7 @@ func FuzzClientMetrics(f *testing.F) {
 		if m.clients.push(clientEvent(data)) != nil {
 			return
 		}
-		for line := range strings.Lines(string(m.clients.scrape(nil))) {
+		for line := range strings.Lines(string(m.clients.read().write(nil, &selection{}))) {
 			if !strings.HasPrefix(line, "# TYPE ") && !sampleLine.MatchString(line) {
 				t.Fatalf("this line is not valid: %q", line)
 			}

@@ -34,6 +34,7 @@ func (m *Metrics) QuorumEvents() quorum.Events {
 		BatchCommitted: func(events, _ int, took time.Duration) {
 			q.commits.Observe(took.Seconds())
 			q.events.Add(float64(events))
+			m.committed.add(events, took)
 		},
 		BatchFailed: func(err error) {
 			q.failures.Inc()

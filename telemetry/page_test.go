@@ -1,44 +1,60 @@
 package telemetry
 
 import (
+	"flag"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/streambus/streambus/telemetry/catalog"
 )
 
-// described is a metric as its page or the registry has it.
+// described is a metric as the catalog or the registry has it.
 type described struct{ kind, labels string }
 
-// TestThePageDescribesEveryMetric compares docs/metrics.md with what a node serves.
+var update = flag.Bool("update", false, "write the tables of docs/metrics.md anew")
+
+// TestThePageDescribesEveryMetric compares the catalog with what a node serves, and docs/metrics.md with the catalog.
 func TestThePageDescribesEveryMetric(t *testing.T) {
+	served, listed := registered(t, busy(t)), map[string]bool{}
+	for _, s := range catalog.Sections {
+		for _, m := range s.Metrics {
+			want, ok := served[m.Name]
+			if got := (described{m.Kind, strings.Join(m.Labels, ", ")}); !ok {
+				t.Errorf("the catalog has %s, which is not served", m.Name)
+			} else if got != want {
+				t.Errorf("%s: the catalog says %v, but it is %v", m.Name, got, want)
+			}
+			if listed[m.Name] || m.Meaning == "" {
+				t.Errorf("%s: described twice, or not at all", m.Name)
+			}
+			listed[m.Name] = true
+		}
+	}
+	for name, want := range served {
+		if !listed[name] {
+			t.Errorf("%s (%s) is served, but telemetry/catalog does not describe it", name, want.kind)
+		}
+	}
 	text, err := os.ReadFile("../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := map[string]described{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `(streambus_\\w+)` \\|([^|]*)\\|([^|]*)\\| *(.*?) *\\|$").FindAllStringSubmatch(string(text), -1) {
-		if _, twice := page[row[1]]; twice || row[4] == "" {
-			t.Errorf("%s: described twice, or not at all", row[1])
-		}
-		page[row[1]] = described{strings.TrimSpace(row[2]), strings.TrimSpace(row[3])}
+	page, err := catalog.Page(string(text))
+	if err != nil {
+		t.Fatal(err)
 	}
-	served := registered(t, busy(t))
-	for name, want := range served {
-		if got, ok := page[name]; !ok {
-			t.Errorf("%s (%s) is served, but docs/metrics.md does not describe it", name, want.kind)
-		} else if got != want {
-			t.Errorf("%s: docs/metrics.md says %v, but it is %v", name, got, want)
+	if *update {
+		if err := os.WriteFile("../docs/metrics.md", []byte(page), 0o644); err != nil {
+			t.Fatal(err)
 		}
+	} else if page != string(text) {
+		t.Error("docs/metrics.md is older than telemetry/catalog: go test ./telemetry -update")
 	}
-	for name := range page {
-		if _, ok := served[name]; !ok {
-			t.Errorf("docs/metrics.md describes %s, which is not served", name)
-		}
-	}
-	for _, name := range regexp.MustCompile(`streambus_\w+`).FindAllString(string(text), -1) {
+	for _, name := range regexp.MustCompile(`streambus_\w+`).FindAllString(page, -1) {
 		base := strings.TrimSuffix(name, "_bucket")
 		if _, ok := served[base]; !ok && name != "streambus_cluster_" {
 			t.Errorf("docs/metrics.md mentions %s, which is not served", name)
@@ -74,6 +90,7 @@ func registered(t *testing.T, m *Metrics) map[string]described {
 			all[f.name] = described{f.kind, strings.Join(f.labels, ", ")}
 		}
 	}
+	all[summedTopics.name] = described{kind: summedTopics.kind}
 	for name, d := range all {
 		if d.kind == "" {
 			t.Errorf("%s is never served here: let busy make it happen", name)

@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -16,10 +15,10 @@ import (
 
 // image has two brokers, one of them fenced, and a topic of three partitions: one well, one led by another than its
 // preferred replica, one without a leader.
-func image(t *testing.T) *controller.Image {
+func image(t testing.TB) *controller.Image {
 	t.Helper()
 	events := []controller.Event{
-		&controller.BrokerRegistered{Broker: controller.Broker{ID: 1}},
+		&controller.BrokerRegistered{Broker: controller.Broker{ID: 1, Listeners: []controller.Listener{{Name: "PLAINTEXT", Host: "a", Port: 9092}}}},
 		&controller.BrokerRegistered{Broker: controller.Broker{ID: 2, Fenced: true}},
 		&controller.TopicCreated{ID: kafkaproto.TopicID{1}, Name: "orders"},
 	}
@@ -67,15 +66,15 @@ func TestTheActiveControllerAloneTellsOfTheCluster(t *testing.T) {
 }
 
 func TestTopicsBeyondTheLimitAreSummedUpAndNeverFall(t *testing.T) {
-	var topics []partition.TopicTraffic
-	c := &topicTraffic{most: 2, read: func() []partition.TopicTraffic { return append([]partition.TopicTraffic(nil), topics...) }}
+	c := &topicTraffic{}
 	in := func(counts ...uint64) string {
-		topics = nil
+		topics, weights := []partition.TopicTraffic(nil), map[string]int{}
 		for i, n := range counts {
 			topics = append(topics, partition.TopicTraffic{Topic: string(rune('a' + i)), BytesIn: n})
+			weights[topics[i].Topic] = 6
 		}
 		var b strings.Builder
-		for _, s := range c.topics() {
+		for _, s := range c.sumOthers(topics, selectTopics(weights, func() []partition.TopicTraffic { return topics }, 12)) {
 			fmt.Fprintf(&b, "%s=%d ", s.Topic, s.BytesIn)
 		}
 		return strings.TrimSpace(b.String())
@@ -85,15 +84,34 @@ func TestTopicsBeyondTheLimitAreSummedUpAndNeverFall(t *testing.T) {
 		want   string
 	}{
 		{[]uint64{1, 2}, "a=1 b=2"},
-		{[]uint64{10, 20, 1, 2}, "b=20 a=10 (other)=3"},
-		{[]uint64{10, 20, 5, 2}, "b=20 a=10 (other)=7"},
-		{[]uint64{10, 20, 5, 30}, "d=30 b=20 (other)=7"}, // d has grown, a's 10 were told before
-		{[]uint64{11, 20, 6, 30}, "d=30 b=20 (other)=9"},
-		{[]uint64{11, 20, 1, 30}, "d=30 b=20 (other)=10"}, // c was deleted and created again
+		{[]uint64{10, 20, 1, 2}, "a=10 b=20 (other)=3"},
+		{[]uint64{10, 20, 5, 2}, "a=10 b=20 (other)=7"},
+		{[]uint64{10, 20, 5, 30}, "b=20 d=30 (other)=7"}, // d has grown, a's 10 were told before
+		{[]uint64{11, 20, 6, 30}, "b=20 d=30 (other)=9"},
+		{[]uint64{11, 20, 1, 30}, "b=20 d=30 (other)=10"}, // c was deleted and created again
 	} {
 		if got := in(step.counts...); got != step.want {
 			t.Errorf("scrape %d: got %s, want %s", i, got, step.want)
 		}
+	}
+}
+
+type countingReplicas struct {
+	fakeReplicas
+	reads *int
+}
+
+func (c countingReplicas) TopicTraffic() []partition.TopicTraffic {
+	*c.reads++
+	return c.fakeReplicas.TopicTraffic()
+}
+
+func TestAScrapeReadsTheTrafficOfTopicsOnce(t *testing.T) {
+	m, s, reads := New(discard), source(t), 0
+	s.Replicas = countingReplicas{reads: &reads}
+	m.Watch(s)
+	if scrape(t, m); reads != 1 {
+		t.Errorf("it was read %d times", reads)
 	}
 }
 
@@ -121,17 +139,18 @@ func fakeLogs(n int, asked *int) []storedLog {
 func TestSizesOfLogsAreFoundBitByBit(t *testing.T) {
 	asked := 0
 	logs := fakeLogs(4, &asked)
-	c := &logSizes{partitions: func() []storedLog { return logs }, most: 2}
+	c := &logSizes{partitions: func() []storedLog { return logs }}
 	for scrape, want := range []int{1, 2, 3, 4, 4} {
 		got, complete := c.measure()
 		if len(got) != want || complete != (want == 4) || asked != scrape+1 {
 			t.Errorf("scrape %d: %d sizes, complete %v, after asking for %d", scrape, len(got), complete, asked)
 		}
 	}
-	expect(t, "\n"+string(c.scrape(nil)),
+	expect(t, "\n"+string(c.read().write(nil, &selection{})),
 		"# TYPE streambus_directory_log_bytes gauge\n"+`streambus_directory_log_bytes{directory="/da\"ta"} 10`,
-		`streambus_partition_log_bytes{topic="orders",partition="3"} 4`, `streambus_partition_log_bytes{topic="(other)",partition=""} 3`,
-		`no streambus_partition_log_bytes{topic="orders",partition="1"`)
+		`streambus_partition_log_bytes{topic="orders",partition="3"} 4`, "no "+`streambus_partition_log_bytes{topic="(other)"`)
+	expect(t, "\n"+string(c.read().write(nil, &selection{summed: map[string]bool{"orders": true}})),
+		`streambus_partition_log_bytes{topic="(other)",partition=""} 10`, `no streambus_partition_log_bytes{topic="orders"`)
 	logs = logs[3:]
 	if got, complete := c.measure(); len(got) != 1 || !complete || len(c.sizes) != 1 {
 		t.Errorf("after partitions have gone: %v, %v, %d kept", got, complete, len(c.sizes))
@@ -160,23 +179,5 @@ func TestAScrapeIsCompressedForThoseWhoAskForIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect(t, string(text), "streambus_active_controller 1\n", `streambus_topic_bytes_in_total{topic="orders"} 2`+"\n")
-	}
-}
-
-// BenchmarkScrape is a node with 10,000 partitions of 2,000 topics.
-func BenchmarkScrape(b *testing.B) {
-	asked := 0
-	logs := fakeLogs(10_000, &asked)
-	topics := make([]partition.TopicTraffic, 2_000)
-	for i := range topics {
-		topics[i] = partition.TopicTraffic{Topic: fmt.Sprintf("topic-with-a-usual-name-%d", i), BytesIn: uint64(i) << 20, MessagesIn: uint64(i)}
-	}
-	m := New(discard)
-	m.series = []series{
-		&topicTraffic{read: func() []partition.TopicTraffic { return topics }, most: mostTopics},
-		&logSizes{partitions: func() []storedLog { return logs }, most: mostLogs, budget: time.Second},
-	}
-	for b.Loop() {
-		scrape(b, m)
 	}
 }

@@ -1,16 +1,12 @@
 package telemetry
 
 import (
-	"compress/gzip"
-	"net/http"
 	"strconv"
 	"strings"
-
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// This file writes metrics that have a series for each topic or partition. Prometheus' library needs 5 µs of CPU for each series,
-// which is 50 ms for 10,000 partitions. Writing the text directly takes a fifth of that.
+// This file writes metrics that have a series for each topic, partition or group. Prometheus' library needs 5 µs of CPU for each series,
+// which is 250 ms for 50,000. Writing the text directly takes a twentieth of that.
 
 // family is a metric with many series.
 type family struct {
@@ -28,65 +24,73 @@ func (f *family) header(dst []byte) []byte {
 
 var labelEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// sample appends one series. There is a value for each of the family's labels.
-func (f *family) sample(dst []byte, value uint64, labels ...string) []byte {
-	dst = append(dst, f.name...)
-	for i, label := range labels {
+// appendLabels appends labels with their values, as they stand behind a metric's name.
+func appendLabels(dst []byte, names []string, values ...string) []byte {
+	for i, value := range values {
 		separator := byte(',')
 		if i == 0 {
 			separator = '{'
 		}
-		dst = append(append(append(dst, separator), f.labels[i]...), `="`...)
-		dst = append(append(dst, labelEscaper.Replace(label)...), '"')
+		dst = append(append(append(dst, separator), names[i]...), `="`...)
+		if strings.ContainsAny(value, "\\\"\n") {
+			value = labelEscaper.Replace(value)
+		}
+		dst = append(append(dst, value...), '"')
 	}
-	return append(strconv.AppendUint(append(dst, "} "...), value, 10), '\n')
+	if len(values) > 0 {
+		dst = append(dst, '}')
+	}
+	return append(dst, ' ')
 }
 
-// series appends the series of its families to a scrape.
+// sample appends one series. There is a value for each of the family's labels.
+func (f *family) sample(dst []byte, value int64, labels ...string) []byte {
+	return append(strconv.AppendInt(appendLabels(append(dst, f.name...), f.labels, labels...), value, 10), '\n')
+}
+
+// rows are the labels of series that several metrics have, written once.
+type rows struct {
+	text []byte
+	ends []int
+}
+
+func (r *rows) add(names []string, values ...string) {
+	r.text = appendLabels(r.text, names, values...)
+	r.ends = append(r.ends, len(r.text))
+}
+
+// write appends a metric with a value for each row. A row for which ok is false has no series of this metric.
+func (r *rows) write(dst []byte, f *family, value func(row int) (v float64, ok bool)) []byte {
+	dst = f.header(dst)
+	begin := 0
+	for i, end := range r.ends {
+		if v, ok := value(i); ok {
+			dst = append(append(dst, f.name...), r.text[begin:end]...)
+			dst = append(appendValue(dst, v), '\n')
+		}
+		begin = end
+	}
+	return dst
+}
+
+// appendValue appends a number. Whole ones are usual, and faster.
+func appendValue(dst []byte, v float64) []byte {
+	if whole := int64(v); float64(whole) == v && whole < 1<<53 && whole > -1<<53 {
+		return strconv.AppendInt(dst, whole, 10)
+	}
+	return strconv.AppendFloat(dst, v, 'g', -1, 64)
+}
+
+// series are metrics whose number of series depends on what the node has.
 type series interface {
 	families() []*family
-	scrape(dst []byte) []byte
+	// read takes the figures for one scrape.
+	read() reading
 }
 
-// Handler answers GET /metrics.
-func (m *Metrics) Handler() http.Handler {
-	registry := promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{ErrorLog: m.errors(), DisableCompression: true})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Add("Vary", "Accept-Encoding")
-		if acceptsGzip(r) {
-			w.Header().Set("Content-Encoding", "gzip")
-			out := gzip.NewWriter(w)
-			defer out.Close()
-			w = gzipResponse{w, out}
-		}
-		plain := r.Clone(r.Context())
-		plain.Header.Del("Accept") // the series are text, so the rest must be
-		registry.ServeHTTP(w, plain)
-		var text []byte
-		for _, s := range m.series {
-			text = s.scrape(text[:0])
-			if _, err := w.Write(text); err != nil {
-				return
-			}
-		}
-	})
-}
-
-// gzipResponse compresses the body of an answer.
-type gzipResponse struct {
-	http.ResponseWriter
-	body *gzip.Writer
-}
-
-// Write implements http.ResponseWriter.
-func (g gzipResponse) Write(b []byte) (int, error) { return g.body.Write(b) }
-
-func acceptsGzip(r *http.Request) bool {
-	for encoding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
-		name, quality, _ := strings.Cut(strings.ReplaceAll(encoding, " ", ""), ";")
-		if name == "gzip" {
-			return quality == "" || strings.Trim(quality, "q=0.") != ""
-		}
-	}
-	return false
+// reading has the figures of one scrape.
+type reading interface {
+	// weigh tells how many series each topic would have, and under an empty name how many there are in any case.
+	weigh(add func(topic string, series int))
+	write(dst []byte, own *selection) []byte
 }

@@ -16,7 +16,7 @@ type shardMetrics struct {
 	batches  prometheus.Counter
 }
 
-// newShardMetrics makes the metrics of one kind of coordinators: "group" or "transaction".
+// newShardMetrics makes the metrics of one kind of coordinators: "group", "share" or "transaction".
 func newShardMetrics(r *prometheus.Registry, kind, topic string) shardMetrics {
 	name := "streambus_" + kind + "_coordinator_"
 	return shardMetrics{
@@ -30,6 +30,18 @@ func newShardMetrics(r *prometheus.Registry, kind, topic string) shardMetrics {
 
 // GroupEvents returns the handlers of the group coordinators' events.
 func (m *Metrics) GroupEvents() shard.Events { return m.groupShards.events() }
+
+// ShareEvents returns the handlers of the share coordinators' events.
+func (m *Metrics) ShareEvents() shard.Events { return m.shareShards.events() }
+
+// DeadLetters counts letters that were written, or given up.
+func (m *Metrics) DeadLetters(records int, err error) {
+	result := "written"
+	if err != nil {
+		result = "given up"
+	}
+	m.letters.WithLabelValues(result).Add(float64(records))
+}
 
 // TransactionEvents returns the handlers of the transaction coordinators' events.
 func (m *Metrics) TransactionEvents() shard.Events { return m.transactionShards.events() }

@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,9 +11,6 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// mostLogs limits the logs that have a series of their own. The smallest ones beyond it share a series.
-const mostLogs = 10_000
-
 // sizesBudget limits the time that a scrape spends on sizes, because each one is read from the index on disk. The remaining logs keep
 // the size of an earlier scrape. The next scrape continues with them.
 const sizesBudget = 20 * time.Millisecond
@@ -22,7 +18,6 @@ const sizesBudget = 20 * time.Millisecond
 // logSizes serves the sizes of this node's logs, by partition and by directory.
 type logSizes struct {
 	partitions func() []storedLog // always in the same order
-	most       int
 	budget     time.Duration
 
 	mu    sync.Mutex
@@ -47,9 +42,15 @@ var (
 		name: "streambus_directory_log_bytes", kind: "gauge", help: "Bytes of record batches in a data directory.",
 		labels: []string{"directory"},
 	}
+	directoryFree = family{
+		name: "streambus_directory_free_bytes", kind: "gauge", help: "Bytes that the disk of a data directory has left.",
+		labels: []string{"directory"},
+	}
 )
 
-func (*logSizes) families() []*family { return []*family{&partitionBytes, &directoryBytes} }
+func (*logSizes) families() []*family {
+	return []*family{&partitionBytes, &directoryBytes, &directoryFree}
+}
 
 // sizedLog is a partition with the size of its log.
 type sizedLog struct {
@@ -57,30 +58,52 @@ type sizedLog struct {
 	bytes int64
 }
 
-func (c *logSizes) scrape(dst []byte) []byte {
+func (c *logSizes) read() reading {
 	logs, complete := c.measure()
-	directories := map[string]int64{}
-	for _, l := range logs {
-		directories[l.Dir().Path] += l.bytes
+	return sizesReading{logs, complete}
+}
+
+// sizesReading has the logs whose size is known.
+type sizesReading struct {
+	logs     []sizedLog
+	complete bool // these are all logs
+}
+
+func (s sizesReading) weigh(add func(string, int)) {
+	for i := range s.logs {
+		add(s.logs[i].TopicName(), 1)
 	}
-	if complete {
+}
+
+func (s sizesReading) write(dst []byte, own *selection) []byte {
+	directories, free := map[string]int64{}, map[string]int64{}
+	for _, l := range s.logs {
+		d := l.Dir()
+		if directories[d.Path] += l.bytes; d.Engine != nil {
+			free[d.Path] = int64(d.Engine.Free())
+		}
+	}
+	dst = directoryFree.header(dst)
+	for _, path := range slices.Sorted(maps.Keys(free)) {
+		dst = directoryFree.sample(dst, free[path], path)
+	}
+	if s.complete {
 		dst = directoryBytes.header(dst)
 		for _, path := range slices.Sorted(maps.Keys(directories)) {
-			dst = directoryBytes.sample(dst, uint64(directories[path]), path)
+			dst = directoryBytes.sample(dst, directories[path], path)
 		}
 	}
 	dst = partitionBytes.header(dst)
-	if len(logs) > c.most {
-		slices.SortFunc(logs, func(a, b sizedLog) int { return cmp.Compare(b.bytes, a.bytes) })
-		others := int64(0)
-		for _, l := range logs[c.most:] {
+	others := int64(0)
+	for _, l := range s.logs {
+		if name := l.TopicName(); own.has(name) {
+			dst = partitionBytes.sample(dst, l.bytes, name, strconv.Itoa(int(l.ID().Partition)))
+		} else {
 			others += l.bytes
 		}
-		dst = partitionBytes.sample(dst, uint64(others), otherTopics, "")
-		logs = logs[:c.most]
 	}
-	for _, l := range logs {
-		dst = partitionBytes.sample(dst, uint64(l.bytes), l.TopicName(), strconv.Itoa(int(l.ID().Partition)))
+	if len(own.summed) > 0 {
+		dst = partitionBytes.sample(dst, others, otherTopics, "")
 	}
 	return dst
 }

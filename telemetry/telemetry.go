@@ -1,22 +1,31 @@
 // Package telemetry turns the events of the layers below into metrics for Prometheus and lines of the log. It never influences what it
 // observes: an event handler counts, observes or writes one line, and returns. Package node makes one Metrics for the process. It
 // passes the event handlers to the other packages, and Handler to the admin listener. This file has the registry and
-// what it asks at scrape time; broker.go, log.go, metadata.go and shard.go have the events of each layer, cluster.go, replicas.go,
-// topics.go and sizes.go what is read of the metadata and the partitions; clients.go has what clients push, which otlp.go reads; series.go writes
-// what has many series. docs/metrics.md explains every metric.
+// what it asks at scrape time; broker.go, log.go, tiers.go, metadata.go and shard.go have the events of each layer, cluster.go, replicas.go,
+// topics.go, sizes.go and exporter.go what is read of the metadata and the partitions, groups.go the lag of groups, which package lag finds
+// out; clients.go has what clients push, which otlp.go reads. page.go answers a scrape, series.go writes what has many series, and selection.go
+// chooses the topics that have some of their own. mbeans.go serves the same under the names that others gave to Kafka's metrics. requests.go has
+// what is told of single requests: slow ones are logged, and spans.go makes spans of those that are traced. record.go feeds the history. docs/metrics.md explains every metric.
 package telemetry
 
 import (
 	stdlog "log"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/telemetry/history"
+	"github.com/streambus/streambus/telemetry/lag"
+	"github.com/streambus/streambus/telemetry/tracing"
 )
 
 // Metrics has all metrics of a process.
@@ -25,15 +34,36 @@ type Metrics struct {
 	log                            *slog.Logger
 	broker                         brokerMetrics
 	engine                         engineMetrics
+	store                          storeMetrics
+	backup                         backupMetrics
 	quorum                         quorumMetrics
 	groupShards, transactionShards shardMetrics
+	shareShards                    shardMetrics
+	letters                        *prometheus.CounterVec
 	clients                        *clientMetrics
-	series                         []series // set by Watch
+	latencies                      latencies
+	slow                           slowRequests
+	tracer                         *tracing.Exporter // nil if nothing is traced
+	committed                      commitCounts
+	rates                          atomic.Pointer[rates] // as of the last Record
+	lastCounters                   rateCounters          // the same
+	history                        *history.Store
+
+	// Set by Watch.
+	source      Source
+	cluster     *clusterState
+	otherTopics *topicTraffic // of the pages with others' names
+	wholeMu     sync.Mutex    // held from reading the topics' counters until they are summed up: older ones would look like a restart
+	whole       risingSum     // of all topics, for the same pages
+	series      []series
+	traffic     func() []partition.TopicTraffic
+	mostSeries  int
+	recorder    *recorder // nil on a node that is no broker
 }
 
 // New makes a Metrics that already serves those of the process: CPU, memory, open files, goroutines.
 func New(logger *slog.Logger) *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), log: logger}
+	m := &Metrics{registry: prometheus.NewRegistry(), log: logger, history: history.New(), traffic: func() []partition.TopicTraffic { return nil }}
 	m.registry.MustRegister(
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
@@ -41,9 +71,15 @@ func New(logger *slog.Logger) *Metrics {
 	m.broker = newBrokerMetrics(m.registry)
 	m.clients = newClientMetrics(m.registry)
 	m.engine = newEngineMetrics(m.registry)
+	m.store = newStoreMetrics(m.registry)
+	m.backup = newBackupMetrics(m.registry)
 	m.quorum = newQuorumMetrics(m.registry)
 	m.groupShards = newShardMetrics(m.registry, "group", "__consumer_offsets")
+	m.shareShards = newShardMetrics(m.registry, "share", "__share_group_state")
+	m.letters = counters(m.registry, "streambus_share_dead_letters_total", "Dead letters of share groups, by whether they could be written.", "result")
 	m.transactionShards = newShardMetrics(m.registry, "transaction", "__transaction_state")
+	m.slow.log = logger
+	m.watchTracing()
 	return m
 }
 
@@ -60,6 +96,11 @@ type Source struct {
 	Replicas   Replicas // nil on a node that is no broker
 	// Groups counts the groups by state. It returns nil while coordinators are being loaded.
 	Groups func() map[string]int
+	Lag    func() *lag.Sample
+	// MostSeries limits the series (metrics.series.max): beyond it topics are summed up.
+	MostSeries int
+	// Broker counts what the server of clients holds.
+	Broker func() broker.Stats
 	// Certificates returns when the certificates of the listeners that have TLS expire. nil on a node that is no broker.
 	Certificates func() map[string]time.Time
 }
@@ -69,6 +110,7 @@ type Replicas interface {
 	Partitions() []*partition.Partition
 	Summary() partition.Summary
 	TopicTraffic() []partition.TopicTraffic
+	Bounds(kafkaproto.TopicPartition) (partition.Bounds, bool)
 }
 
 // Watch adds the metrics that are read at each scrape. Call it once, when the node has started.
@@ -94,16 +136,26 @@ func (m *Metrics) Watch(s Source) {
 	gauge("streambus_active_controller", "1 on the active controller, 0 on all other nodes.", func() float64 { return bit(active()) })
 	gauge("streambus_controller_epoch", "Epoch of the active controller that this node knows.",
 		func() float64 { _, epoch, _ := s.Controller(); return float64(epoch) })
-	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, &clusterState{active: active, image: s.Image})
+	exists := func(topic string) bool {
+		_, ok := s.Image().Topic(topic)
+		return ok
+	}
+	m.source, m.mostSeries, m.cluster = s, s.MostSeries, &clusterState{active: active, image: s.Image}
+	m.otherTopics, m.whole.exists = &topicTraffic{other: risingSum{exists: exists}}, exists
+	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, m.cluster)
+	exporter := &exporterSeries{node: s.NodeID, active: active, image: s.Image, bounds: noBounds}
+	m.series = []series{exporter}
 	if s.Replicas != nil {
 		m.registry.MustRegister(replicaSummary{read: s.Replicas.Summary}, certificates{expire: s.Certificates})
-		m.series = []series{
-			&topicTraffic{read: s.Replicas.TopicTraffic, most: mostTopics},
-			&logSizes{partitions: partitions, most: mostLogs, budget: sizesBudget},
-			m.clients,
-		}
+		m.traffic, exporter.bounds = s.Replicas.TopicTraffic, s.Replicas.Bounds
+		sizes, lag := &logSizes{partitions: partitions, budget: sizesBudget}, &groupLag{sample: s.Lag, now: time.Now, most: s.MostSeries / seriesForAGroup}
+		m.series = append(m.series, &topicTraffic{traffic: m.traffic, other: risingSum{exists: exists}}, sizes, lag, m.clients)
+		m.recorder = &recorder{store: m.history, sizes: sizes, bounds: exporter, lag: lag, traffic: m.traffic}
 	}
 }
+
+// seriesForAGroup is the share of MostSeries for which there can be one group. Each has six series at least.
+const seriesForAGroup = 20
 
 func bit(b bool) float64 {
 	if b {

@@ -12,7 +12,10 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/telemetry/lag"
+	"github.com/streambus/streambus/tier/carrier"
 )
 
 var discard = slog.New(slog.DiscardHandler)
@@ -35,13 +38,25 @@ func (fakeReplicas) Summary() partition.Summary {
 	return partition.Summary{Leaders: 1, UnderReplicated: 2, UnderMinISR: 3, AtMinISR: 4, Reassigning: 5, OfflineReplicas: 6, ISRShrinks: 7, ISRExpands: 8, FailedISRUpdates: 9}
 }
 func (fakeReplicas) TopicTraffic() []partition.TopicTraffic {
+	store := &partition.StoreTraffic{Traffic: &carrier.Traffic{}, Stock: carrier.Stock{WaitingBytes: 13, Bytes: 14}}
+	store.CopiedBytes.Store(12)
 	return []partition.TopicTraffic{{
-		Topic: "orders", MessagesIn: 1, BytesIn: 2, BytesOut: 3, BytesRejected: 4, ReplicationBytesIn: 5, ReplicationBytesOut: 6,
+		Topic: "orders", MessagesIn: 1, BytesIn: 2, BytesOut: 3, BytesRejected: 4, ReplicationBytesIn: 5, ReplicationBytesOut: 6, Store: store,
 	}}
+}
+func (fakeReplicas) Bounds(id kafkaproto.TopicPartition) (partition.Bounds, bool) {
+	return partition.Bounds{Start: 5, HighWatermark: 25, MinInSync: 2}, id.Partition == 0
+}
+
+// behind has a group that has read one partition to its end, and is 7 records behind in another one.
+func behind() *lag.Sample {
+	return &lag.Sample{Groups: []lag.Group{{Name: "billing", Members: 2, Topics: []lag.Topic{{Name: "orders", Partitions: []lag.Partition{
+		{ID: 0, Committed: 25, End: 25, Since: -1}, {ID: 1, Committed: 3, End: 10, Records: 7, Since: kafkaproto.Timestamp(time.Now().Add(-time.Minute).UnixMilli())},
+	}}}}}}
 }
 
 // source is node 1 of two, and the active controller.
-func source(t *testing.T) Source {
+func source(t testing.TB) Source {
 	metadata := image(t)
 	return Source{
 		NodeID: 1, Replicas: fakeReplicas{},
@@ -49,6 +64,9 @@ func source(t *testing.T) Source {
 		Offline:      func() int { return 1 },
 		Engine:       func() log.Stats { return log.Stats{Logs: 7, Syncs: 3, Full: true} },
 		Controller:   func() (int32, int32, bool) { return 1, 4, true },
+		Lag:          behind,
+		MostSeries:   50_000,
+		Broker:       func() broker.Stats { return broker.Stats{FetchSessions: 3, EvictedSessions: 1} },
 		Groups:       func() map[string]int { return map[string]int{"Stable": 3} },
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"SSL": time.Now().Add(time.Hour)} },
 	}
@@ -75,6 +93,8 @@ func busy(t *testing.T) *Metrics {
 	groups.Loaded(3, 100, time.Millisecond)
 	groups.Failed(3, errors.New("no"))
 	groups.Appended(3, 12, 5)
+	m.DeadLetters(3, nil)
+	m.StoreRequest(objstore.Request{Call: "put", Bytes: 5, Took: time.Second})
 	return m
 }
 
@@ -83,7 +103,7 @@ func TestEventsShowInAScrape(t *testing.T) {
 		`streambus_connections{listener="PLAINTEXT"} 1`,
 		`streambus_request_seconds_count{api="Produce"} 1`,
 		`streambus_partition_errors_total{api="Produce",error="KAFKA_STORAGE_ERROR"} 1`,
-		`streambus_log_logs 7`, `streambus_log_syncs_total 3`, `streambus_log_full 1`, `streambus_log_sync_seconds_count 1`,
+		`streambus_log_logs 7`, `streambus_log_syncs_total 3`, `streambus_log_full 1`, `streambus_tier_waiting_bytes 13`, `streambus_log_sync_seconds_count 1`,
 		`streambus_partitions 0`, `streambus_active_controller 1`, `streambus_controller_epoch 4`,
 		`streambus_metadata_events_total 3`, `go_goroutines `,
 		`streambus_groups{state="Stable"} 3`, `streambus_groups{state="Empty"} 0`, `streambus_group_coordinator_load_seconds_count 1`,
@@ -97,6 +117,24 @@ func TestEventsShowInAScrape(t *testing.T) {
 		`streambus_topic_records_in_total{topic="orders"} 1`, `streambus_topic_bytes_in_total{topic="orders"} 2`,
 		`streambus_topic_bytes_out_total{topic="orders"} 3`, `streambus_topic_bytes_rejected_total{topic="orders"} 4`,
 		`streambus_topic_replication_bytes_in_total{topic="orders"} 5`, `streambus_topic_replication_bytes_out_total{topic="orders"} 6`,
+	)
+}
+
+func TestGroupsAndTopicsShowUnderTheNamesOfKafkaExporter(t *testing.T) {
+	text := scrape(t, busy(t))
+	expect(t, text,
+		`streambus_group_members{group="billing"} 2`, `streambus_group_lag_records{group="billing",topic="orders"} 7`,
+		`streambus_group_lag_seconds{group="billing",topic="orders"} 60.`,
+		`kafka_brokers 1`, `kafka_broker_info{id="1",address="a:9092"} 1`, `kafka_topic_partitions{topic="orders"} 3`,
+		`kafka_topic_partition_current_offset{topic="orders",partition="0"} 25`, `kafka_topic_partition_oldest_offset{topic="orders",partition="0"} 5`,
+		`kafka_topic_partition_leader{topic="orders",partition="0"} 1`, `kafka_topic_partition_leader_is_preferred{topic="orders",partition="0"} 1`,
+		`kafka_topic_partition_replicas{topic="orders",partition="0"} 2`, `kafka_topic_partition_in_sync_replica{topic="orders",partition="0"} 2`,
+		`kafka_topic_partition_under_replicated_partition{topic="orders",partition="0"} 0`, `no kafka_topic_partition_leader{topic="orders",partition="1"}`,
+		`kafka_consumergroup_members{consumergroup="billing"} 2`,
+		`kafka_consumergroup_current_offset{consumergroup="billing",topic="orders",partition="1"} 3`,
+		`kafka_consumergroup_lag{consumergroup="billing",topic="orders",partition="1"} 7`,
+		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 7`,
+		`kafka_consumergroup_current_offset_sum{consumergroup="billing",topic="orders"} 28`,
 	)
 }
 

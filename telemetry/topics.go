@@ -1,30 +1,17 @@
 package telemetry
 
 import (
-	"cmp"
-	"slices"
 	"sync"
 
 	"github.com/streambus/streambus/partition"
 )
 
-// mostTopics limits the topics that have series of their own. Those with the least traffic beyond it share the series of otherTopics.
-const mostTopics = 2000
-
-// otherTopics is no valid name of a topic, so it can't be mistaken for one.
-const otherTopics = "(other)"
-
 // topicTraffic serves the traffic of each topic.
 type topicTraffic struct {
-	read func() []partition.TopicTraffic
-	most int
+	traffic func() []partition.TopicTraffic
 
-	mu sync.Mutex
-	// Used while there are more topics than most: the counters at the last scrape, and the sum of what the others have counted since.
-	// Adding up their counters at each scrape would be wrong: the sum would fall when one of them gets a series of its own, and
-	// Prometheus takes a falling counter for a restart.
-	before map[string]partition.TopicTraffic
-	other  partition.TopicTraffic
+	mu    sync.Mutex
+	other risingSum // of the topics without series of their own, while there are such
 }
 
 var topicRows = []struct {
@@ -53,47 +40,47 @@ func (*topicTraffic) families() (all []*family) {
 	for i := range topicRows {
 		all = append(all, &topicRows[i].family)
 	}
-	return all
+	return append(all, &waitingBytes)
 }
 
-func (c *topicTraffic) scrape(dst []byte) []byte {
-	topics := c.topics()
-	for _, r := range topicRows {
-		dst = r.header(dst)
-		for i := range topics {
-			dst = r.sample(dst, *r.of(&topics[i]), topics[i].Topic)
-		}
+func (c *topicTraffic) read() reading { return trafficReading{c, c.traffic()} }
+
+type trafficReading struct {
+	of  *topicTraffic
+	all []partition.TopicTraffic
+}
+
+func (t trafficReading) weigh(add func(string, int)) {
+	for i := range t.all {
+		add(t.all[i].Topic, len(topicRows))
 	}
-	return dst
 }
 
-// topics returns at most c.most topics, and the sum of the others.
-func (c *topicTraffic) topics() []partition.TopicTraffic {
-	all := c.read()
+func (t trafficReading) write(dst []byte, own *selection) []byte {
+	topics, labels := t.of.sumOthers(t.all, own), rows{}
+	for i := range topics {
+		labels.add(topicRows[0].labels, topics[i].Topic)
+	}
+	for _, r := range topicRows {
+		dst = labels.write(dst, &r.family, func(i int) (float64, bool) { return float64(*r.of(&topics[i])), true })
+	}
+	return waitingBytes.sample(waitingBytes.header(dst), waitingForStore(t.all))
+}
+
+// sumOthers returns the selected topics, and the sum of the others.
+func (c *topicTraffic) sumOthers(all []partition.TopicTraffic, own *selection) []partition.TopicTraffic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(all) <= c.most {
-		c.before, c.other = nil, partition.TopicTraffic{}
+	if len(own.summed) == 0 {
+		c.other = risingSum{exists: c.other.exists}
 		return all
 	}
-	bytes := func(t partition.TopicTraffic) uint64 {
-		return t.BytesIn + t.BytesOut + t.ReplicationBytesIn + t.ReplicationBytesOut
-	}
-	slices.SortStableFunc(all, func(a, b partition.TopicTraffic) int { return cmp.Compare(bytes(b), bytes(a)) })
-	for _, t := range all[c.most:] {
-		before := c.before[t.Topic]
-		for _, r := range topicRows {
-			now, then := *r.of(&t), *r.of(&before)
-			if now < then { // the topic was deleted and created again
-				then = 0
-			}
-			*r.of(&c.other) += now - then
+	selected := make([]partition.TopicTraffic, 0, len(all))
+	for _, t := range all {
+		if own.has(t.Topic) {
+			selected = append(selected, t)
 		}
 	}
-	c.before = make(map[string]partition.TopicTraffic, len(all))
-	for _, t := range all {
-		c.before[t.Topic] = t
-	}
-	c.other.Topic = otherTopics
-	return append(all[:c.most:c.most], c.other)
+	c.other.add(all, func(topic string) bool { return !own.has(topic) })
+	return append(selected, c.other.traffic(otherTopics))
 }

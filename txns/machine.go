@@ -93,6 +93,7 @@ func (m *Machine) Loaded(now time.Time) machine.Result[machine.Record] {
 
 func (m *Machine) result() machine.Result[machine.Record] {
 	res := m.res
+	res.Unawaited = res.Unawaited && len(res.Replies) == 0
 	m.res = machine.Result[machine.Record]{}
 	return res
 }

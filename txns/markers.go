@@ -69,6 +69,7 @@ func (m *Machine) completeIfWritten(t *transaction) {
 	}
 	t.unwritten = nil
 	m.write(t, t.completed(m.time()))
+	m.res.Unawaited = true
 	m.goOn(t)
 }
 

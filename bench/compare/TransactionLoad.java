@@ -105,6 +105,9 @@ public final class TransactionLoad {
                 if (offsets) {
                     producer.sendOffsetsToTransaction(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(n)), group);
                 }
+                // Without this, kafka-clients 4 may send the commit before the record, about once in 100,000 transactions: it looks for unsent
+                // records before it looks for the commit, and both can come in between.
+                producer.flush();
                 producer.commitTransaction();
                 if (phase == Phase.MEASURING) {
                     took = count == took.length ? Arrays.copyOf(took, 2 * count) : took;

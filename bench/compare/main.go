@@ -40,6 +40,7 @@ type settings struct {
 	maxBytes  int64
 	out       string
 	log       io.Writer
+	identity  *identity // nil unless a subject is secure
 }
 
 func main() {

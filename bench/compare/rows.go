@@ -27,6 +27,7 @@ func allRows() []row {
 	return []row{
 		bulkNever, bulkAlways, smallAlways, smallNever, fetchLarge, fetchSmall, e2ePlain, e2eNever, e2eAlways,
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
+		secureProduce, secureFetch, secureLogins,
 	}
 }
 

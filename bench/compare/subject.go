@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/bench"
 )
 
 // subject is a broker with one set of settings.
@@ -59,6 +61,8 @@ var measures = map[string]subject{
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
 	},
+	ourSecure:   {title: "StreamBus with TLS and logins", command: secureStreamBus},
+	theirSecure: {title: "Apache Kafka " + kafkaVersion + " with TLS and logins", command: kafkaCommand, prepare: formatSecureKafka},
 }
 
 func subjectOf(name string) (subject, bool) {
@@ -103,7 +107,8 @@ func kafkaCommand(s settings, p place) *exec.Cmd {
 
 func properties(p place) string { return filepath.Join(p.dir, "server.properties") }
 
-func formatKafka(extra string) func(context.Context, settings, place) error {
+// formatKafka formats the directory. Where extra names a property again, it holds.
+func formatKafka(extra string, more ...string) func(context.Context, settings, place) error {
 	return func(ctx context.Context, s settings, p place) error {
 		text := fmt.Sprintf(`process.roles=broker,controller
 node.id=1
@@ -119,8 +124,10 @@ transaction.state.log.min.isr=1
 		if err := os.WriteFile(properties(p), []byte(text), 0o600); err != nil {
 			return err
 		}
-		out, err := exec.CommandContext(ctx, "java", "-cp", filepath.Join(s.jars, "*"), "kafka.tools.StorageTool",
-			"format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", properties(p)).CombinedOutput()
+		args := []string{
+			"-cp", filepath.Join(s.jars, "*"), "kafka.tools.StorageTool", "format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", properties(p),
+		}
+		out, err := exec.CommandContext(ctx, "java", append(args, more...)...).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("format: %w\n%s", err, out)
 		}
@@ -134,6 +141,7 @@ type running struct {
 	place   place
 	started time.Time
 	ended   chan struct{} // closed when the process has ended
+	secured bench.Security
 }
 
 func (s settings) start(ctx context.Context, name string) (*running, error) {
@@ -150,6 +158,9 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 		if err := subject.prepare(ctx, s, p); err != nil {
 			return nil, errors.Join(err, os.RemoveAll(p.dir))
 		}
+	}
+	if isSecure(name) {
+		r.secured = s.identity.client
 	}
 	r.cmd = subject.command(s, p)
 	log, err := os.Create(filepath.Join(p.dir, "log"))

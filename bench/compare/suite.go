@@ -83,7 +83,7 @@ type suite struct {
 
 // targets runs the rows, and writes the table anew after each of them. The error is about rows that could not be measured, not
 // about targets that were missed.
-func (s settings) targets(ctx context.Context, p plan) error {
+func (s settings) targets(ctx context.Context, p plan) (err error) {
 	chosen, err := p.choose()
 	if err != nil {
 		return err
@@ -94,6 +94,7 @@ func (s settings) targets(ctx context.Context, p plan) error {
 			s.subjects = append(s.subjects, r.sides[c])
 		}
 	}
+	defer func() { err = errors.Join(err, s.identity.remove()) }()
 	if err := s.provide(ctx); err != nil {
 		return err
 	}
@@ -327,9 +328,7 @@ func (u *suite) load(ctx context.Context, side, topic string, partitions int32, 
 
 // load puts a load on a broker; anything that went wrong in it is an error.
 func (r *running) load(ctx context.Context, topic string, partitions int32, load loadFunc) (*bench.Result, error) {
-	found, err := load(ctx, bench.Target{
-		Bootstrap: []string{r.place.address(0)}, Topic: topic, Partitions: partitions, ReplicationFactor: 1, PIDs: []int{r.pid()},
-	})
+	found, err := load(ctx, r.target(topic, partitions))
 	if err == nil {
 		err = ctx.Err()
 	}
@@ -340,6 +339,12 @@ func (r *running) load(ctx context.Context, topic string, partitions int32, load
 		return nil, err
 	}
 	return found, nil
+}
+
+func (r *running) target(topic string, partitions int32) bench.Target {
+	return bench.Target{
+		Bootstrap: []string{r.place.address(0)}, Topic: topic, Partitions: partitions, ReplicationFactor: 1, PIDs: []int{r.pid()}, Security: r.secured,
+	}
 }
 
 const (
@@ -359,7 +364,7 @@ func (u *suite) remove(ctx context.Context, side, topic string) error {
 	if err != nil {
 		return err
 	}
-	if err := bench.DeleteTopic(ctx, []string{b.place.address(0)}, topic); err != nil {
+	if err := bench.DeleteTopic(ctx, b.target(topic, 0)); err != nil {
 		return fmt.Errorf("remove topic %s: %w", topic, err)
 	}
 	tick := time.NewTicker(100 * time.Millisecond)

@@ -13,6 +13,7 @@ type advertised struct {
 	cluster string
 	alone   bool // the cluster has one broker
 	member  Member
+	name    string    // of its listener; empty: not known
 	seen    *Endpoint // nil: not looked at
 }
 
@@ -34,8 +35,7 @@ func advertisedFindings(a *advertised, now time.Time) []Finding {
 
 func (a *advertised) findings(now time.Time) []Finding {
 	if a.member.Fenced {
-		return []Finding{{Severity: Warning, What: "this broker is registered but fenced",
-			Why: "no client is sent there, and it leads nothing", Do: "start it; if it runs, see its log for why its heartbeats don't reach the controller"}}
+		return []Finding{fencedFinding()}
 	}
 	if f, bad := a.misleading(); bad {
 		return []Finding{f}
@@ -55,6 +55,11 @@ func (a *advertised) findings(now time.Time) []Finding {
 	}
 	list = append(list, a.secured(now)...)
 	return append(list, a.identity(now)...)
+}
+
+func fencedFinding() Finding {
+	return Finding{Severity: Warning, What: "this broker is registered but fenced", Why: "no client is sent there, and it leads nothing",
+		Do: "start it; if it runs, see its log for why its heartbeats don't reach the controller"}
 }
 
 // secured compares the protocol of the advertised address with that of the bootstrap address. A client uses the same protocol for both, and
@@ -189,7 +194,7 @@ func (a *advertised) identity(now time.Time) []Finding {
 	id, view := a.seen.Answer.Identity, a.seen.Answer.View
 	var list []Finding
 	switch {
-	case a.cluster != "" && view.ClusterID != "" && view.ClusterID != a.cluster:
+	case view != nil && a.cluster != "" && view.ClusterID != "" && view.ClusterID != a.cluster:
 		return []Finding{{Severity: Problem, What: fmt.Sprintf("the advertised address leads to another cluster: %s, not %s", view.ClusterID, a.cluster),
 			Why: "clients that bootstrap here read and write there, or fail with errors about unknown topics", Do: a.advise()}}
 	case id.Checked && !id.Match:
@@ -220,8 +225,11 @@ func (a *advertised) advise() string {
 		"KAFKA_ADVERTISED_LISTENERS in a container; streambus serve --advertise %s) and restart it", a.member.ID, a.listener(), to, what, to)
 }
 
-// listener guesses the name of the listener. By default it is the name of its protocol.
+// listener returns the name of the listener, or guesses it: by default it is that of its protocol.
 func (a *advertised) listener() string {
+	if a.name != "" {
+		return a.name
+	}
 	if a.start.Answer == nil {
 		return "PLAINTEXT"
 	}

@@ -24,6 +24,7 @@ type expected struct {
 	cluster string
 	node    int32
 	led     []Partition // partitions that only it answers for
+	known   bool        // it is known to tell its identity before a login, so nothing else is asked
 }
 
 // session is what answer works with: it can open more connections to the same place.
@@ -68,6 +69,10 @@ func (p *prober) answer(ctx context.Context, at place, who *expected) *Answer {
 	defer c.Close()
 	a.Kind = Broker
 	if a.Versions.Code != 0 {
+		return a
+	}
+	if who != nil && who.known {
+		s.identifyByName(a, who)
 		return a
 	}
 	if _, ok := a.Versions.best(keyMetadata, 127); !ok {

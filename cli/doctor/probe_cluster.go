@@ -129,14 +129,32 @@ func (c *conn) addFenced(a *Answer, v *View) {
 // how new the newest records are.
 func (c *conn) identify(a *Answer, who *expected) {
 	c.newest(a, who)
-	if _, ok := a.Versions.best(keyVersions, 5); ok && a.Versions.Ranges[keyVersions].Max >= 5 && who.cluster != "" {
-		resp, err := c.apiVersions(5, who)
-		if err == nil && (resp.ErrorCode == 0 || resp.ErrorCode == codeRebootstrap) {
-			a.Identity.Checked, a.Identity.Match = true, resp.ErrorCode == 0
-			return
-		}
+	if !c.askName(a, who) {
+		c.askConfig(a, who)
 	}
-	c.askConfig(a, who)
+}
+
+// askName returns false if there was no answer that says who is there.
+func (c *conn) askName(a *Answer, who *expected) bool {
+	if _, ok := a.Versions.best(keyVersions, 5); !ok || a.Versions.Ranges[keyVersions].Max < 5 || who.cluster == "" {
+		return false
+	}
+	resp, err := c.apiVersions(5, who)
+	if err != nil || resp.ErrorCode != 0 && resp.ErrorCode != codeRebootstrap {
+		return false
+	}
+	a.Identity.Checked, a.Identity.Match = true, resp.ErrorCode == 0
+	return true
+}
+
+// identifyByName asks on a connection of its own: before a login, a broker answers ApiVersions once.
+func (s *session) identifyByName(a *Answer, who *expected) {
+	c, err := s.open()
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	c.askName(a, who)
 }
 
 func (c *conn) askConfig(a *Answer, who *expected) {

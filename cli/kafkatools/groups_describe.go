@@ -12,7 +12,7 @@ import (
 )
 
 func describeGroups(c *call, t cli.Target) error {
-	o := cli.DescribeGroupsOptions{Groups: c.values["group"], All: c.has("all-groups"), View: cli.GroupOffsets}
+	o := cli.DescribeGroupsOptions{Groups: c.values["group"], All: c.has("all-groups"), View: cli.GroupOffsets, CountOffsets: true}
 	show := printGroupOffsets
 	switch {
 	case c.has("members"):

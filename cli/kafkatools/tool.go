@@ -42,7 +42,7 @@ type tool struct {
 
 // tools are filled by a function, because the help of a tool refers to the tool.
 func tools() []*tool {
-	return []*tool{topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool()}
+	return []*tool{topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool()}
 }
 
 // Tools lists the tools. Their names have no .sh.

@@ -20,12 +20,12 @@ func newBench(a *app) *cobra.Command {
 		Short: "Put load on a broker and measure it",
 		Long: `Puts load on any Kafka-compatible broker and prints throughput and latency. produce and consume use raw connections
 and batches that are encoded once, so that the driver costs little beside the broker; e2e goes through a real client.
-With --pid of a broker on this machine its CPU time and memory are printed too. Connections are plain text, nobody logs in.`,
+With --pid of a broker on this machine its CPU time and memory are printed too.`,
 		Example: `  streambus bench produce --duration 30s --pid $(pgrep -x streambus)
   streambus bench consume
   streambus bench e2e --rate 1000`,
 	}
-	c.AddCommand(newBenchProduce(a), newBenchConsume(a), newBenchEndToEnd(a), newBenchCompare(a), newBenchGroups(a), newBenchReady(a), newBenchSyncLoop(a))
+	c.AddCommand(newBenchProduce(a), newBenchConsume(a), newBenchEndToEnd(a), newBenchLogins(a), newBenchCompare(a), newBenchGroups(a), newBenchReady(a), newBenchSyncLoop(a))
 	group(c)
 	return c
 }
@@ -38,18 +38,39 @@ type benchTarget struct {
 	drawn   bool // the terminal shows a line of progress
 }
 
-func (t *benchTarget) add(c *cobra.Command) {
+func (t *benchTarget) add(a *app, c *cobra.Command) {
+	t.addCluster(a, c)
 	f := c.Flags()
-	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
 	f.StringVar(&t.Topic, "topic", "bench", "the topic; it is created if it does not exist")
 	f.Int32Var(&t.Partitions, "partitions", 1, "partitions of the topic, if it is created")
 	f.Int16Var(&t.ReplicationFactor, "replication-factor", -1, "replicas of the topic, if it is created; -1: the broker's default")
 	f.StringArrayVar(&t.configs, "config", nil, "a property of the topic, if it is created, key=value; may be repeated")
-	f.IntSliceVar(&t.PIDs, "pid", nil, "process ids of the broker or brokers, to measure their CPU time and memory together")
-	f.BoolVarP(&t.quiet, "quiet", "q", false, "print no progress on standard error")
 }
 
-func (t *benchTarget) read(c *cobra.Command) (bench.Target, error) {
+// addCluster has the flags of add that are not about a topic.
+func (t *benchTarget) addCluster(a *app, c *cobra.Command) {
+	f := c.Flags()
+	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
+	f.IntSliceVar(&t.PIDs, "pid", nil, "process ids of the broker or brokers, to measure their CPU time and memory together")
+	f.BoolVarP(&t.quiet, "quiet", "q", false, "print no progress on standard error")
+	a.credentials(c)
+}
+
+// benchSecurity reads the flags that say how the connections of a load are encrypted and who logs in.
+func (a *app) benchSecurity(c *cobra.Command) (s bench.Security, err error) {
+	t := cli.Target{TLS: a.connection.tls, SASL: a.connection.sasl}
+	a.connection.password(c, &t)
+	if s.TLS, err = t.TLS.Config(); err == nil {
+		s.Login, err = t.SASL.Login()
+	}
+	return s, err
+}
+
+func (t *benchTarget) read(a *app, c *cobra.Command) (bench.Target, error) {
+	var err error
+	if t.Security, err = a.benchSecurity(c); err != nil {
+		return t.Target, err
+	}
 	t.Configs = map[string]string{}
 	for _, s := range t.configs {
 		k, v, ok := strings.Cut(s, "=")
@@ -116,7 +137,7 @@ func newBenchProduce(a *app) *cobra.Command {
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	t.add(c)
+	t.add(a, c)
 	f := c.Flags()
 	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of a record's value")
 	f.IntVar(&o.BatchRecords, "batch", 1000, "records of a batch; a request carries one")
@@ -152,7 +173,7 @@ until the time is over.`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	t.add(c)
+	t.add(a, c)
 	f := c.Flags()
 	f.IntVar(&o.Connections, "connections", 1, "connections to each broker, which share its partitions")
 	f.Int32Var(&o.MaxBytes, "max-bytes", 50<<20, "bytes of one fetch at most")
@@ -179,7 +200,7 @@ A record counts from the moment it was due, so a stall shows in all records it h
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	t.add(c)
+	t.add(a, c)
 	f := c.Flags()
 	f.Float64Var(&o.Rate, "rate", 1000, "records a second")
 	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of a record's value")
@@ -206,7 +227,7 @@ func (a *app) bench(c *cobra.Command, t *benchTarget, load func(context.Context,
 		if err != nil {
 			return err
 		}
-		target, err := t.read(c)
+		target, err := t.read(a, c)
 		if err != nil {
 			return err
 		}

@@ -44,13 +44,14 @@ consume reads what produce has written into one topic of each side before the fi
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	o.flags(c)
+	a.credentials(c)
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		f, err := format()
 		if err != nil {
 			return err
 		}
-		if err := o.read(c); err != nil {
+		if err := o.read(a, c); err != nil {
 			return err
 		}
 		if !o.target.quiet && f == cli.Table {
@@ -97,14 +98,14 @@ func (o *benchCompare) flags(c *cobra.Command) {
 }
 
 // read copies the flags to the options of the workloads.
-func (o *benchCompare) read(c *cobra.Command) error {
+func (o *benchCompare) read(a *app, c *cobra.Command) error {
 	if len(o.A.Bootstrap) == 0 || len(o.B.Bootstrap) == 0 {
 		return usage(c, errors.New("--a and --b are needed"))
 	}
 	if !slices.Contains(bench.Workloads, o.Workload) {
 		return usage(c, fmt.Errorf("unknown workload %q (allowed: %s)", o.Workload, strings.Join(bench.Workloads, ", ")))
 	}
-	target, err := o.target.read(c)
+	target, err := o.target.read(a, c)
 	if err != nil {
 		return err
 	}

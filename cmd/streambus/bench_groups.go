@@ -42,7 +42,7 @@ and compares. It waits for a broker that is not there yet, so started with a bro
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	o.add(c)
+	o.add(a, c)
 	f := c.Flags()
 	f.IntVar(&o.load.Groups, "groups", 1000, "how many groups; -1: none")
 	f.IntVar(&o.load.Members, "members", 3, "members of each group")
@@ -67,7 +67,7 @@ and compares. It waits for a broker that is not there yet, so started with a bro
 		if err := exclusive(c, "commit-only", "fetch-all", "delete"); err != nil {
 			return err
 		}
-		target, err := o.read(c)
+		target, err := o.read(a, c)
 		if err != nil {
 			return err
 		}

@@ -35,10 +35,14 @@ Make a topic with many partitions and load, end the broker with kill -9, and beg
 	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of the value that each partition gets")
 	f.DurationVar(&o.Timeout, "timeout", time.Minute, "how long to wait")
 	f.IntSliceVar(&o.PIDs, "pid", nil, "process ids of brokers that run already, to measure their CPU time and memory together")
+	a.credentials(c)
 	format := a.read(c)
-	c.RunE = func(*cobra.Command, []string) error {
+	c.RunE = func(c *cobra.Command, _ []string) error {
 		f, err := format()
 		if err != nil {
+			return err
+		}
+		if o.Security, err = a.benchSecurity(c); err != nil {
 			return err
 		}
 		ctx, stop := interruptible()

@@ -15,8 +15,12 @@ type benchResult bench.Result
 func (r *benchResult) WriteTable(w io.Writer) error {
 	t := cli.NewTableWriter(w)
 	t.Row("load", r.load())
-	t.Row("records", fmt.Sprintf("%d in %.2f s", r.Records, r.Seconds))
-	t.Row("throughput", fmt.Sprintf("%.0f records/s, %s/s", r.RecordsSec, cli.FormatBytes(int64(r.BytesSec))))
+	t.Row(r.unit()+"s", fmt.Sprintf("%d in %.2f s", r.Records, r.Seconds))
+	throughput := fmt.Sprintf("%.0f %ss/s", r.RecordsSec, r.unit())
+	if r.Bytes > 0 {
+		throughput += fmt.Sprintf(", %s/s", cli.FormatBytes(int64(r.BytesSec)))
+	}
+	t.Row("throughput", throughput)
 	if r.Requests > 0 {
 		t.Row("requests", fmt.Sprintf("%.0f/s", r.RequestsSec))
 	}
@@ -25,11 +29,11 @@ func (r *benchResult) WriteTable(w io.Writer) error {
 			millis(l.P50), millis(l.P90), millis(l.P99), millis(l.P999), millis(l.Max), l.Of))
 	}
 	if p := r.Broker; p != nil {
-		t.Row("broker", process(p)+fmt.Sprintf(", %s resident (%s anonymous, peak %s)",
+		t.Row("broker", r.process(p)+fmt.Sprintf(", %s resident (%s anonymous, peak %s)",
 			cli.FormatBytes(p.RSS), cli.FormatBytes(p.Anonymous), cli.FormatBytes(p.Peak)))
 	}
 	if p := r.Driver; p != nil {
-		t.Row("driver", process(p))
+		t.Row("driver", r.process(p))
 	}
 	if r.Errors > 0 {
 		t.Row("errors", fmt.Sprintf("%d, the first: %s", r.Errors, r.FirstError))
@@ -37,7 +41,18 @@ func (r *benchResult) WriteTable(w io.Writer) error {
 	return t.Flush()
 }
 
+// unit is what Records counts.
+func (r *benchResult) unit() string {
+	if r.Kind == "logins" {
+		return "login"
+	}
+	return "record"
+}
+
 func (r *benchResult) load() string {
+	if r.Topic == "" {
+		return fmt.Sprintf("%s, %d connections", r.Kind, r.Connections)
+	}
 	s := fmt.Sprintf("%s, topic %s, %d partitions, %d connections", r.Kind, r.Topic, r.Partitions, r.Connections)
 	if r.BatchRecords > 0 {
 		s += fmt.Sprintf(", batches of %d x %d B (%d B, %s), %d in flight", r.BatchRecords, r.RecordSize, r.BatchBytes, r.Compression, r.InFlight)
@@ -51,8 +66,8 @@ func (r *benchResult) load() string {
 	return s
 }
 
-func process(p *bench.Process) string {
-	return fmt.Sprintf("%.3f us CPU a record, %.0f%% of a core", p.MicrosPerRecord, p.CPUPercent)
+func (r *benchResult) process(p *bench.Process) string {
+	return fmt.Sprintf("%.3f us CPU a %s, %.0f%% of a core", p.MicrosPerRecord, r.unit(), p.CPUPercent)
 }
 
 func millis(us int64) string { return fmt.Sprintf("%.2f ms", float64(us)/1000) }

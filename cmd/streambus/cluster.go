@@ -11,11 +11,14 @@ import (
 func newCluster(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the cluster as a whole",
+		Short: "Show the cluster as a whole, change which nodes it has, and move replicas between them",
 		Example: `  streambus cluster describe
-  streambus cluster describe --partitions -o json`,
+  streambus cluster describe --partitions -o json
+  streambus cluster remove 4`,
 	}
-	c.AddCommand(newClusterDescribe(a))
+	c.AddCommand(
+		newClusterDescribe(a), newClusterDrain(a), newClusterUndrain(a), newClusterBalance(a), newClusterRemove(a), newClusterAddVoter(a), newClusterRemoveVoter(a),
+	)
 	group(c)
 	return c
 }

@@ -40,10 +40,15 @@ func (a *app) profiles(c *cobra.Command) {
 	c.Flags().StringVar(&a.connection.file, "config-file", "", "where profiles are (STREAMBUS_CONFIG; default ~/.config/streambus/config.yaml)")
 }
 
-// security adds the flags for TLS and SASL.
+// security adds the flags for the client's name, TLS and SASL.
 func (a *app) security(c *cobra.Command) {
+	c.Flags().StringVar(&a.connection.clientID, "client-id", "", "what the broker logs of this client; streambus if empty")
+	a.credentials(c)
+}
+
+// credentials adds the flags for TLS and SASL.
+func (a *app) credentials(c *cobra.Command) {
 	f, n := c.Flags(), &a.connection
-	f.StringVar(&n.clientID, "client-id", "", "what the broker logs of this client; streambus if empty")
 	f.BoolVar(&n.tls.Enabled, "tls", false, "encrypt connections")
 	f.StringVar(&n.tls.CA, "tls-ca", "", "file with certificates to trust, PEM; the system's if empty")
 	f.StringVar(&n.tls.Cert, "tls-cert", "", "file with this client's certificate, PEM")

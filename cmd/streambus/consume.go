@@ -15,6 +15,7 @@ type consumeFlags struct {
 	partitions                                         []string
 	offset, since, isolation, keyEncoding, valEncoding string
 	member                                             cli.ConsumeGroupOptions
+	share                                              bool
 }
 
 var isolations = []string{"read_uncommitted", "read_committed"}
@@ -31,6 +32,9 @@ waits for more until it is interrupted.
 With --group it joins a consumer group, goes on where the group has committed, and begins at --offset (earliest, latest) or
 --timestamp elsewhere. What was printed is committed as it goes and at the end, when it also leaves the group.
 
+With --group and --share it joins a share group, whose members are given each record once, and accepts what was printed. Where
+such a group begins is its property share.auto.offset.reset.
+
 Text (-o text, --format) has keys and values byte for byte. JSON and YAML write what is not UTF-8 as base64 and say so in
 keyEncoding and valueEncoding; produce --format json reads it back. A table shows control characters as \n, \x1b.
 
@@ -46,7 +50,8 @@ What --format prints for a record:
   streambus consume orders --since 15m --until-end -o json
   streambus consume orders --timestamp 2026-01-31T12:00:00Z --format '%p:%o %k=%s\n'
   streambus consume orders payments --group billing --count 100
-  streambus consume orders --group billing --offset latest --instance-id worker-1 --no-commit`,
+  streambus consume orders --group billing --offset latest --instance-id worker-1 --no-commit
+  streambus consume jobs --group workers --share --count 1`,
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.topicNames(true),
 	}
@@ -82,8 +87,12 @@ What --format prints for a record:
 		ctx, stop := interruptible()
 		defer stop()
 		if flags.member.Group != "" {
+			consume := cli.ConsumeGroup
+			if flags.share {
+				consume = cli.ConsumeShare
+			}
 			flags.member.ConsumeOptions, flags.member.Topics = o, args
-			_, err = cli.ConsumeGroup(ctx, a.target(), flags.member, a.out)
+			_, err = consume(ctx, a.target(), flags.member, a.out)
 			return err
 		}
 		_, err = cli.Consume(ctx, a.target(), o, a.out)
@@ -99,6 +108,7 @@ func (flags *consumeFlags) add(c *cobra.Command) {
 	f.StringVar(&flags.member.InstanceID, "instance-id", "", "be this static member of the group (group.instance.id)")
 	choice(c, &flags.member.Assignor, "assignor", "", cli.Assignors[0], "how the group shares partitions out", cli.Assignors)
 	f.BoolVar(&flags.member.NoCommit, "no-commit", false, "commit nothing")
+	f.BoolVar(&flags.share, "share", false, "the group is a share group")
 }
 
 // checkGroup refuses flags that need --group, and flags that exclude it.
@@ -107,9 +117,14 @@ func (flags *consumeFlags) checkGroup(c *cobra.Command, topics []string) error {
 		if flags.member.Group == "" {
 			return usage(c, errors.New("--group is empty"))
 		}
+		for _, name := range []string{"offset", "timestamp", "since", "until-end", "isolation-level", "instance-id", "assignor", "no-commit"} {
+			if flags.share && c.Flags().Changed(name) {
+				return usage(c, fmt.Errorf("--%s is not for members of a share group", name))
+			}
+		}
 		return exclusive(c, "group", "partition")
 	}
-	for _, name := range []string{"instance-id", "assignor", "no-commit"} {
+	for _, name := range []string{"instance-id", "assignor", "no-commit", "share"} {
 		if c.Flags().Changed(name) {
 			return usage(c, fmt.Errorf("--%s is for members of a --group", name))
 		}

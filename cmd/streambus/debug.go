@@ -15,13 +15,13 @@ import (
 func newDebug(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "debug",
-		Short: "Send any request, show versions, error codes and the content of files",
+		Short: "Send any request, show versions, error codes and the content of files, collect a bundle for support",
 		Example: `  streambus debug request Metadata
   streambus debug versions
   streambus debug errors 27
   streambus debug wal ./data/wal/0000000001.wal`,
 	}
-	c.AddCommand(newDebugRequest(a), newDebugVersions(a), newDebugErrors(a), newDebugWAL(a), newDebugIndex(a))
+	c.AddCommand(newDebugRequest(a), newDebugVersions(a), newDebugErrors(a), newDebugWAL(a), newDebugIndex(a), newDebugBundle(a))
 	group(c)
 	return c
 }

@@ -12,7 +12,7 @@ import (
 func newGroup(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
-		Short: "List, describe, reset and delete consumer groups",
+		Short: "List, describe, reset and delete groups of consumers",
 		Example: `  streambus group list --state stable,empty
   streambus group describe billing
   streambus group reset-offsets billing --topic orders --to-earliest --execute
@@ -60,7 +60,7 @@ log ends and how many records lie between. The end is the high watermark. A - me
 		ValidArgsFunction: a.groups(true),
 	}
 	f := c.Flags()
-	f.BoolVar(&o.All, "all", false, "every group that has offsets of topics (classic and consumer)")
+	f.BoolVar(&o.All, "all", false, "every group")
 	f.BoolVar(&o.All, "all-groups", false, "the same as --all")
 	f.BoolVar(&offsets, "offsets", false, "offsets and lag of each partition (the default)")
 	f.BoolVar(&members, "members", false, "the members and what they are assigned")
@@ -157,7 +157,7 @@ it. Semicolons, tabs or blanks may separate the fields, and a first line may nam
 	a.topicFlag(c, &topics)
 	f := c.Flags()
 	f.BoolVar(&o.AllTopics, "all-topics", false, "every partition that the group has committed an offset of")
-	f.BoolVar(&o.AllGroups, "all-groups", false, "every classic and consumer group")
+	f.BoolVar(&o.AllGroups, "all-groups", false, "every group that has offsets of topics (all but share groups)")
 	resetFlags(c, &o.To)
 	f.BoolVar(&o.Execute, "execute", false, "commit the new offsets")
 	f.BoolVar(&dryRun, "dry-run", false, "only show the new offsets (the default)")

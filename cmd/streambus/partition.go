@@ -11,13 +11,13 @@ import (
 func newPartition(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "partition",
-		Short: "Show partitions in detail and elect their leaders",
+		Short: "Show partitions in detail, move them and elect their leaders",
 		Example: `  streambus partition list orders
   streambus partition describe orders:0
   streambus partition elect orders --type preferred
   streambus partition producers orders:0`,
 	}
-	c.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionElect(a), newPartitionProducers(a))
+	c.AddCommand(newPartitionList(a), newPartitionDescribe(a), newPartitionElect(a), newPartitionMove(a), newPartitionProducers(a))
 	group(c)
 	return c
 }

@@ -82,7 +82,7 @@ func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
 	}
 	defer done()
 	var bar *cli.Progress
-	if file != "-" && f == cli.Table && o.PerRecord == nil {
+	if file != "-" && o.PerRecord == nil {
 		bar = a.progress("B", fileSize(file))
 		in = bar.Reader(in)
 	}

@@ -36,6 +36,8 @@ type app struct {
 	timeout    time.Duration
 	connection connection
 	signals    chan os.Signal // of serve
+
+	forPrograms bool // the output, as -o says; see output
 }
 
 // errSilent ends a command with exit code 1 without a message, because the command has printed one.
@@ -108,7 +110,7 @@ streambus completion bash --help (or zsh, fish, powershell) says how.`,
 		newTopic(a), newPartition(a), newGroup(a), newTxn(a),
 		newACL(a), newUser(a), newToken(a), newQuota(a),
 		newProduce(a), newConsume(a),
-		newBench(a), newDoctor(a), newVerify(a), newCert(a), newProfile(a), newDebug(a), newVersion(a),
+		newBench(a), newDoctor(a), newVerify(a), newBackup(a), newCert(a), newProfile(a), newTelemetry(a), newDebug(a), newVersion(a),
 	)
 	root.AddGroup(&kafkaGroup)
 	root.AddCommand(newKafkaTools(a)...)
@@ -149,7 +151,7 @@ func takes(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// output adds -o.
+// output adds -o. The result reads it, and notes in a whether programs are to read the output.
 func (a *app) output(c *cobra.Command, def cli.Format, allowed ...cli.Format) func() (cli.Format, error) {
 	names := make([]string, len(allowed))
 	for i, f := range allowed {
@@ -157,7 +159,11 @@ func (a *app) output(c *cobra.Command, def cli.Format, allowed ...cli.Format) fu
 	}
 	var value string
 	choice(c, &value, "output", "o", string(def), "how to print", names)
-	return func() (cli.Format, error) { return cli.ParseFormat(value, allowed...) }
+	return func() (cli.Format, error) {
+		f, err := cli.ParseFormat(value, allowed...)
+		a.forPrograms = f == cli.JSON || f == cli.YAML
+		return f, err
+	}
 }
 
 // read adds -o with the formats of commands that read.
@@ -169,6 +175,11 @@ func (a *app) read(c *cobra.Command) func() (cli.Format, error) {
 // ask returns nil and an error if there is nothing to print.
 func (a *app) answer(c *cobra.Command, ask func(ctx context.Context, args []string) (cli.Printable, error)) *cobra.Command {
 	a.cluster(c)
+	return a.show(c, ask)
+}
+
+// show is answer for a command that asks something else than the cluster.
+func (a *app) show(c *cobra.Command, ask func(ctx context.Context, args []string) (cli.Printable, error)) *cobra.Command {
 	format := a.read(c)
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		f, err := format()

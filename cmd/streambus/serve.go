@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -59,7 +60,8 @@ streambus config print shows what came of it. SIGTERM and SIGINT stop the broker
 type server interface {
 	Addr() string
 	Stop(context.Context) error
-	Wait() error // returns the reason when it ends
+	Wait() error     // returns the reason when it ends
+	Responds() error // hangs if the node does
 }
 
 type starter func(context.Context, *config.Config, *slog.Logger) (server, error)
@@ -68,6 +70,8 @@ type starter func(context.Context, *config.Config, *slog.Logger) (server, error)
 func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-chan os.Signal) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	systemd := findManager(logger)
+	systemd.tell("STATUS=Starting: waits for the metadata quorum, and opens its data")
 	n, first, err := startUnlessStopped(cancel, func() (server, error) { return start(ctx, cfg, logger) }, signals)
 	if err != nil {
 		return fmt.Errorf("start: %w", err)
@@ -79,6 +83,8 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 	ended := make(chan error, 1)
 	go func() { ended <- n.Wait() }()
 	if first == nil {
+		systemd.tell("READY=1\nSTATUS=" + strings.TrimSpace("Serving "+n.Addr()))
+		go systemd.feed(n.Responds, ctx.Done())
 		select {
 		case err := <-ended:
 			return err
@@ -86,6 +92,7 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 		}
 	}
 	logger.Info("stopping", "signal", first.String())
+	systemd.tell("STOPPING=1\nSTATUS=Stopping: hands its leaderships over, and answers what it was asked")
 	drain, cancelDrain := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 	defer cancelDrain()
 	stopped := make(chan error, 1)
@@ -133,9 +140,19 @@ func startUnlessStopped(cancel func(), start func() (server, error), signals <-c
 
 // newLogger makes a logger that writes one line for each event. It reads the level from cfg each time, because the level can change.
 func newLogger(w io.Writer, cfg *config.Config) *slog.Logger {
-	o := &slog.HandlerOptions{Level: cfg}
+	o := &slog.HandlerOptions{Level: cfg, ReplaceAttr: errorsInOneLine}
 	if cfg.String("log.format") == "json" {
 		return slog.New(slog.NewJSONHandler(w, o))
 	}
 	return slog.New(slog.NewTextHandler(w, o))
+}
+
+// errorsInOneLine writes what an error says. slog would ask it for all it has, and Pebble's errors then print their stacks.
+func errorsInOneLine(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindAny {
+		if err, ok := a.Value.Any().(error); ok {
+			a.Value = slog.StringValue(err.Error())
+		}
+	}
+	return a
 }

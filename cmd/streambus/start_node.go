@@ -11,5 +11,12 @@ import (
 
 // startNode starts a node on the machine as it is.
 func startNode(ctx context.Context, cfg *config.Config, logger *slog.Logger) (server, error) {
-	return node.Start(ctx, node.Options{Config: cfg, Env: env.System(), Logger: logger})
+	n, err := node.Start(ctx, node.Options{Config: cfg, Env: env.System(), Logger: logger})
+	if err != nil {
+		return nil, err
+	}
+	if err := env.ReleaseCode(); err != nil {
+		logger.Debug("the memory of the start's code is not given back", "error", err)
+	}
+	return n, nil
 }

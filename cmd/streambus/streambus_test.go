@@ -117,6 +117,22 @@ func endsWith(t *testing.T, args string, want int) {
 	}
 }
 
+func TestProgressIsShownOnlyToPeople(t *testing.T) {
+	for format, shown := range map[string]bool{"table": true, "json": false, "yaml": false} {
+		a := &app{}
+		c := a.show(&cobra.Command{}, func(context.Context, []string) (cli.Printable, error) {
+			if bar := a.progress("B", 1); (bar != nil) != shown {
+				t.Errorf("-o %s: shown is %v", format, bar != nil)
+			}
+			return nil, nil
+		})
+		c.SetArgs([]string{"-o", format})
+		if err := c.Execute(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestRecordsGoInAndComeOut(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
@@ -237,13 +253,15 @@ func TestAPlainAdvertisedAddressNeedsOneListener(t *testing.T) {
 
 // fakeNode is a server that does what the test says.
 type fakeNode struct {
-	ended chan error
-	stop  func(context.Context) error
+	ended    chan error
+	stop     func(context.Context) error
+	responds func() error
 }
 
 func (n *fakeNode) Addr() string                   { return "127.0.0.1:0" }
 func (n *fakeNode) Wait() error                    { return <-n.ended }
 func (n *fakeNode) Stop(ctx context.Context) error { return n.stop(ctx) }
+func (n *fakeNode) Responds() error                { return n.responds() }
 
 func serveFake(t *testing.T, n *fakeNode, startErr error, signals ...os.Signal) error {
 	t.Helper()

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log"
@@ -14,32 +16,40 @@ import (
 
 func newVerify(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "verify DIR",
-		Short: "Check a data directory that no broker uses",
+		Use:   "verify DIR|URL",
+		Short: "Check a data directory that no broker uses, or the object store of tiered topics and backups",
 		Long: `Reads all that is in a data directory and checks it: checksums, order, and whether the index and the log agree. It
 changes nothing. The exit code is 1 if anything was found; what a crash left unfinished at the end of the log is no
-damage, the next start cuts it off.`,
+damage, the next start cuts it off.
+
+Of a store (remote.log.storage.url) it looks whether all objects of tiered topics and of backups are there, and as long as they
+should be. With --deep it reads and checks them, too. The cluster may go on meanwhile.`,
 		Example: `  streambus verify ./data
+  streambus verify 's3://bucket/prefix?region=eu-west-1'
   streambus verify /var/lib/streambus -o json`,
 		Args: takes(1, 1),
 	}
 	format := a.read(c)
 	digests := c.Flags().Bool("digests", false, "print a checksum of each partition's records: replicas that hold the same have the same, after a clean stop")
-	c.RunE = func(_ *cobra.Command, args []string) error {
+	deep := c.Flags().Bool("deep", false, "of a store: read all objects")
+	keyFile := c.Flags().String("key-file", "", "of a store: the file that backup.key.file named")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
 		f, err := format()
 		if err != nil {
 			return err
 		}
+		if strings.Contains(args[0], "://") {
+			key, err := backup.ReadKey(*keyFile)
+			if err != nil {
+				return err
+			}
+			return a.verifyStore(cmd.Context(), args[0], key, *deep, f)
+		}
 		if _, err := os.Stat(args[0]); err != nil {
 			return err
 		}
-		fs := env.System().FS
-		var bar *cli.Progress
-		if f == cli.Table {
-			bar = a.progress("B", dataSize(args[0]))
-			fs = &watchedFS{fs, bar}
-		}
-		report, err := log.Verify(fs, args[0])
+		bar := a.progress("B", dataSize(args[0]))
+		report, err := log.Verify(&watchedFS{env.System().FS, bar}, args[0])
 		bar.Done()
 		if err != nil {
 			return fmt.Errorf("verify %s: %w", args[0], err)

@@ -3,6 +3,7 @@ package quorum
 import (
 	"context"
 	"encoding/base64"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,9 +63,13 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 	if err := members.Error(); err != nil {
 		return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower.With("%w", err)
 	}
-	q.progress.removeOthers(members.Configuration().Servers)
+	servers := members.Configuration().Servers
+	if !slices.ContainsFunc(votersOf(servers), func(s raft.Server) bool { return s.ID == q.id }) {
+		return controller.QuorumState{}, kafkaproto.ErrNotLeaderOrFollower // it has just lost its vote, and steps down
+	}
+	q.progress.removeOthers(servers)
 	s := controller.QuorumState{LeaderID: leader.id, LeaderEpoch: int32(leader.term), HighWatermark: int64(r.CommitIndex()) + 1}
-	for _, server := range members.Configuration().Servers {
+	for _, server := range servers {
 		m := controller.QuorumMember{Address: string(server.Address), LogEndOffset: -1}
 		m.ID, _ = nodeOf(server.ID)
 		m.DirectoryID = directoryOf(server.ID)

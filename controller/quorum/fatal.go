@@ -1,8 +1,10 @@
 package quorum
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 )
 
@@ -46,7 +48,7 @@ func (f *fatal) failed() bool {
 	}
 }
 
-// pebbleLogger passes Pebble's log lines on. Pebble calls Fatalf when its own log can't be written. Fatalf must not return, because Apply
+// pebbleLogger passes Pebble's log lines on, without the stacks that Pebble asks for by %+v. Pebble calls Fatalf when its own log can't be written. Fatalf must not return, because Apply
 // would then report success for data that was not written.
 type pebbleLogger struct {
 	log   *slog.Logger
@@ -54,13 +56,17 @@ type pebbleLogger struct {
 }
 
 func (l pebbleLogger) Infof(format string, args ...any) {
-	l.log.Debug(fmt.Sprintf(format, args...))
+	l.log.Debug(withoutStacks(format, args))
 }
 
 func (l pebbleLogger) Errorf(format string, args ...any) {
-	l.log.Warn(fmt.Sprintf(format, args...))
+	l.log.Warn(withoutStacks(format, args))
 }
 
 func (l pebbleLogger) Fatalf(format string, args ...any) {
-	l.fatal.reportAndBlock(fmt.Errorf("raft store: "+format, args...))
+	l.fatal.reportAndBlock(errors.New("raft store: " + withoutStacks(format, args)))
+}
+
+func withoutStacks(format string, args []any) string {
+	return fmt.Sprintf(strings.ReplaceAll(format, "%+v", "%v"), args...)
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
 )
 
 // How a new cluster gets its first members.
@@ -84,6 +86,15 @@ func listOf(named []founder) string {
 	return hex.EncodeToString(sum[:8])
 }
 
+// restoredAs tells nodes apart that were restored from a backup and others, which must not found a cluster together: it would begin empty if one of
+// those led first. The producer ids of each restore begin elsewhere.
+func restoredAs(img *controller.Image) string {
+	if img == nil {
+		return ""
+	}
+	return "-" + strconv.FormatInt(img.NextProducerID(), 36)
+}
+
 // text is how a hello carries it.
 func (f foundingState) text() string {
 	state := "new"
@@ -105,7 +116,7 @@ func parseFounding(text string) (f foundingState, ok bool) {
 }
 
 func (f *founding) state() foundingState {
-	return foundingState{member: f.q.member(), list: listOf(f.named()), clusterID: f.q.options.ClusterID}
+	return foundingState{member: f.q.member(), list: listOf(f.named()) + restoredAs(f.q.options.Restored), clusterID: f.q.options.ClusterID}
 }
 
 // member returns true if this node's directory is in a quorum: it has entries of raft's log, or a snapshot. A term or a vote alone
@@ -234,7 +245,7 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 		case told && other.clusterID != mine.clusterID:
 			missing = fmt.Sprintf("%s was given %s, and this node %s: all need the same CLUSTER_ID, or none", who, orNone(other.clusterID), orNone(mine.clusterID))
 		case told && other.list != mine.list:
-			missing = who + " was given another list of nodes"
+			missing = who + " was given another list of nodes, or was not restored from the same backup"
 		case !told && n.id < 0:
 			missing = who + " runs a version that needs controller.quorum.voters"
 		}

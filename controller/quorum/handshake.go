@@ -25,10 +25,11 @@ type hello struct {
 
 // Purposes of a connection.
 const (
-	purposeRaft  byte = 1
-	purposeProbe byte = 2 // the caller only wants the answer
-	purposeAsk   byte = 3 // requests to the active controller (frame.go)
-	purposeAlive byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
+	purposeRaft   byte = 1
+	purposeProbe  byte = 2 // the caller only wants the answer
+	purposeAsk    byte = 3 // requests to the active controller (frame.go)
+	purposeAlive  byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
+	purposeClient byte = 5 // a user of the calling node wants to speak to this one's broker (clients.go)
 )
 
 const (
@@ -142,7 +143,7 @@ func (h hello) refusal(caller hello) string {
 		return fmt.Sprintf("this is %s, not %s", h.serverID(), caller.Wanted)
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:
 		return fmt.Sprintf("node id %d is taken", h.NodeID)
-	case caller.Purpose < purposeRaft || caller.Purpose > purposeAlive:
+	case caller.Purpose < purposeRaft || caller.Purpose > purposeClient:
 		return fmt.Sprintf("unknown purpose %d", caller.Purpose)
 	}
 	return ""

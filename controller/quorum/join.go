@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxVoters is how many members vote. Further ones are observers: the leader sends them the log as well, but waits for none
-// of them.
+// maxVoters is how many members get a vote by joining. Further ones are observers, unless they get one by request (voters.go): the leader
+// sends them the log as well, but waits for none of them.
 const maxVoters = 5
 
 const (
@@ -25,23 +24,23 @@ const (
 )
 
 // join asks the members of a cluster, one after the other, to add this node, until the quorum's configuration has it with its current
-// address and ServerID.
-func (q *Quorum) join(addresses []string) {
+// address and ServerID. It returns false if the cluster refuses that, or the quorum closes.
+func (q *Quorum) join(addresses []string) bool {
 	for try := 0; ; try++ {
 		if q.joined() {
-			return
+			return true
 		}
 		address := addresses[try%len(addresses)]
 		err := q.askToJoin(address)
 		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) {
 			q.options.Logger.Error("this node may not join the cluster", "member", address, "error", err)
 			q.refuseJoin(err)
-			return
+			return false
 		} else if err != nil && try%50 == 0 {
 			q.options.Logger.Info("waiting for a member to join", "member", address, "error", err)
 		}
 		if !q.stream.pause(joinPause) {
-			return
+			return false
 		}
 	}
 }
@@ -137,7 +136,8 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 }
 
 // addMember makes a node a member. A member with the same node id and another directory is removed first: that directory
-// was lost.
+// was lost. A node that was a member without a vote, and comes with another address or directory, gets none: it may have been taken from
+// it by request (voters.go).
 func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, vote bool) error {
 	select {
 	case q.joinSlot <- struct{}{}:
@@ -156,7 +156,11 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 			if err := q.removeLostMember(s); err != nil {
 				return err
 			}
+			vote = vote && s.Suffrage == raft.Voter
 			continue
+		}
+		if s.ID == id && s.Address != address {
+			vote = vote && s.Suffrage == raft.Voter
 		}
 		if s.Suffrage == raft.Voter {
 			voters++
@@ -185,15 +189,9 @@ func sameNode(a, b raft.ServerID) bool {
 	return ok && also && x == y
 }
 
-// removeLostMember removes a member whose node came back with another directory. It must be certain that the old process has ended: no
-// process listens at its address, or another node does. If the address can't be reached, the member must have been silent for silentAfter.
+// removeLostMember removes a member whose node came back with another directory. The old process must have ended.
 func (q *Quorum) removeLostMember(old raft.Server) error {
-	c, _, err := q.stream.call(string(old.Address), string(old.ID), purposeProbe, dialTimeout)
-	ended := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRefused) || err != nil && q.isSilent(old.ID)
-	if err == nil {
-		_ = c.Close()
-	}
-	if !ended {
+	if !(membership{q}).hasEnded(old) {
 		id, _ := nodeOf(old.ID)
 		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", id, old.ID, old.Address)
 	}

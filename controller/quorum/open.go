@@ -148,9 +148,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	r.RegisterObserver(raft.NewObserver(q.driver.observed, false, nil))
 	q.running.Add(1)
 	go q.driver.run()
-	if via := q.others(); len(via) > 0 {
-		q.spawn(func() { q.join(via) })
-	}
+	q.spawn(membership{q}.stay)
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)

@@ -59,6 +59,13 @@ func (p *progress) of(id raft.ServerID, term uint64) (memberProgress, bool) {
 	return m, ok && m.term == term
 }
 
+// last returns the index of the last entry that a member certainly had when it answered last.
+func (p *progress) last(id raft.ServerID) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.members[id].match
+}
+
 // removeOthers removes the members that are not in servers.
 func (p *progress) removeOthers(servers []raft.Server) {
 	p.mu.Lock()

@@ -48,11 +48,15 @@ type Options struct {
 	ClusterID string
 	// Users can log in to a cluster that this node creates. They have no effect on one that exists.
 	Users []controller.ScramSet
+	// Restored is what a cluster begins with that this node creates; nil: it is a new one. All that found it must have the same.
+	Restored *controller.Image
 	// MustExist makes Open fail with ErrNoState if the directory is empty, because there must have been metadata.
 	MustExist bool
 	Defaults  controller.Defaults
-	Events    Events
-	Logger    *slog.Logger // nil: none
+	// ServeClient gets the connections that other nodes make by CallBroker, and closes them. It doesn't block. nil: there is no broker.
+	ServeClient func(c net.Conn, client string)
+	Events      Events
+	Logger      *slog.Logger // nil: none
 	// OnFatal is called once, when the state on disk can't be trusted any more (a failed write or sync, a batch that this
 	// version can't read). The process must end; the quorum does nothing more.
 	OnFatal func(error)
@@ -175,11 +179,23 @@ func (q *Quorum) leads() bool {
 	return q.leader.leading
 }
 
-// decideHere lets this node's own machine decide a command.
+// decideHere carries a command out on this node: it changes the members itself, and lets the machine decide all else.
 func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
-	if u, ok := c.command.(controller.UpdateFeatures); ok {
-		c.command = askFeatures(q, u)
+	switch command := c.command.(type) {
+	case controller.AlterQuorum:
+		return outcome{err: membership{q}.alter(ctx, command)}
+	case controller.UpdateFeatures:
+		c.command = askFeatures(q, command)
 	}
+	o := q.askMachine(ctx, c)
+	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
+		membership{q}.forgetBroker(u.ID)
+	}
+	return o
+}
+
+// askMachine lets this node's own machine decide a command.
+func (q *Quorum) askMachine(ctx context.Context, c *call) outcome {
 	select {
 	case q.driver.calls <- c:
 	case <-ctx.Done():

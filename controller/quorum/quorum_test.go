@@ -164,7 +164,7 @@ func TestNewQuorumOfOneLeadsAtOnceAndMakesACluster(t *testing.T) {
 	if len(img.ClusterID()) != 22 {
 		t.Errorf("cluster id %q", img.ClusterID())
 	}
-	if img.Features()[controller.MetadataVersion] != 33 || img.Features()[controller.KRaftVersion] != 1 || img.Features()[controller.EligibleReplicas] != 1 || img.Features()[controller.TransactionVersion] != 2 || img.Features()["group.version"] != 1 || len(img.Features()) != 6 {
+	if img.Features()[controller.MetadataVersion] != 33 || img.Features()[controller.KRaftVersion] != 1 || img.Features()[controller.EligibleReplicas] != 1 || img.Features()[controller.TransactionVersion] != 2 || img.Features()["group.version"] != 1 || img.Features()["share.version"] != 2 || img.Features()["streams.version"] != 1 || len(img.Features()) != 8 {
 		t.Errorf("features %v", img.Features())
 	}
 	if id, epoch, ok := q.Leader(); id != 1 || epoch < 1 || !ok {

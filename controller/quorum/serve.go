@@ -34,6 +34,10 @@ type served struct {
 
 // serve answers the requests of another member until its connection ends.
 func (q *Quorum) serve(conn net.Conn, caller hello) {
+	if caller.Purpose == purposeClient {
+		q.serveClient(conn)
+		return
+	}
 	s := &served{q: q, conn: conn, caller: caller}
 	q.mu.Lock()
 	if len(q.served) >= maxServed || q.stopping {

@@ -109,6 +109,8 @@ func (s *store) bootstrap(c raft.Configuration) {
 	}
 	s.must(b.Set(logKey(1), encodeLog(nil, entry), nil))
 	s.commit(b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.first, s.last = 1, 1
 }
 

@@ -65,13 +65,15 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
 // campaign starts an election at once, without waiting for the election timeout: it sends this node raft's TimeoutNow message from itself.
 // It is used when this node is the only voter, which then leads within a fraction of a millisecond, and when the leader is dead.
 func (t *transport) campaign(id raft.ServerID) {
-	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raftProtocol, ID: []byte(id), Addr: []byte(t.LocalAddr()),
-	}}
 	select {
-	case t.messages <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+	case t.messages <- raft.RPC{Command: t.timeoutNow(id), RespChan: make(chan raft.RPCResponse, 1)}:
 	case <-t.closing:
 	}
+}
+
+// timeoutNow is the message, from this node, whose receiver starts an election.
+func (t *transport) timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
+	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol, ID: []byte(id), Addr: []byte(t.LocalAddr())}}
 }
 
 // Close is as raft.WithClose says.

@@ -1,7 +1,8 @@
 // Package assign says which member of a group gets which partitions. Its functions are pure: what they return depends on nothing but
 // their arguments, and for the same arguments it is what Apache Kafka's assignors return.
 //
-// Read this file for what goes in and out, then uniform.go. uniform_mixed.go is for members that are subscribed to different topics.
+// Read this file for what goes in and out, then uniform.go. uniform_mixed.go is for members that are subscribed to different topics. sticky.go is for the
+// tasks of streams groups.
 package assign
 
 import (
@@ -15,6 +16,8 @@ import (
 type Topic struct {
 	ID         kafkaproto.TopicID
 	Partitions int32
+	// Ready are the partitions that a share group may use, in ascending order. Only Simple looks at them.
+	Ready []int32
 }
 
 // Member is a member of the group.
@@ -38,6 +41,14 @@ type TopicPartitions struct {
 // Equal tells whether two sets are the same.
 func (p Partitions) Equal(q Partitions) bool {
 	return slices.EqualFunc(p, q, func(a, b TopicPartitions) bool { return a.Topic == b.Topic && slices.Equal(a.Partitions, b.Partitions) })
+}
+
+// Sort brings what another program has written into the order that all here rely on.
+func (p Partitions) Sort() {
+	for i := range p {
+		slices.Sort(p[i].Partitions)
+	}
+	slices.SortFunc(p, func(a, b TopicPartitions) int { return Compare(a.Topic, b.Topic) })
 }
 
 // Len counts the partitions.
@@ -76,6 +87,8 @@ func ByName(name string) (Assignor, bool) {
 		return Uniform, true
 	case "range":
 		return Range, true
+	case "simple":
+		return Simple, true
 	}
 	return nil, false
 }

@@ -19,10 +19,16 @@ import (
 //	go test ./groups/assign -run Kafka -questions /tmp/q.tsv -rounds 10000
 //	cd compat-tests && go test -run KafkasAssignors -assignments /tmp/q.tsv .      fills in the answers
 //	go test ./groups/assign -run Kafka -answers /tmp/q.tsv
+//
+// For the tasks of streams groups the flags are -task-questions, -tasks and -task-answers.
 var (
 	answers   = flag.String("answers", "testdata/kafka.tsv", "groups with what Kafka's assignors give to their members")
 	questions = flag.String("questions", "", "write random groups to this file")
-	rounds    = flag.Int("rounds", 150, "how many random groups")
+
+	taskAnswers   = flag.String("task-answers", "testdata/kafka_tasks.tsv", "streams groups with what Kafka's assignor gives to their members")
+	taskQuestions = flag.String("task-questions", "", "write random streams groups to this file")
+
+	rounds = flag.Int("rounds", 150, "how many random groups")
 )
 
 func TestPartitionsAreAssignedAsKafkaDoes(t *testing.T) {
@@ -58,12 +64,26 @@ type group struct {
 
 func topicID(i int) kafkaproto.TopicID { return kafkaproto.TopicID{15: byte(i + 1)} }
 
-// parseGroup reads fields divided by tabs: the assignor, how many partitions each topic has, and each member as its instance id, the topics
-// that it is subscribed to and what it has, as in "i1;0,2;0/0,0/1".
+// first are the first n partitions of a topic.
+func first(n int32) []int32 {
+	out := make([]int32, n)
+	for i := range out {
+		out[i] = int32(i)
+	}
+	return out
+}
+
+// parseGroup reads fields divided by tabs: the assignor, how many partitions each topic has (in share groups also how many of them are ready, as in
+// "6:4"), and each member as its instance id, the topics that it is subscribed to and what it has, as in "i1;0,2;0/0,0/1".
 func parseGroup(t *testing.T, line string) (assignor string, g group) {
 	fields := strings.Split(line, "\t")
 	for i, size := range strings.Fields(fields[1]) {
-		g.topics = append(g.topics, Topic{ID: topicID(i), Partitions: parse(t, size)})
+		size, ready, _ := strings.Cut(size, ":")
+		topic := Topic{ID: topicID(i), Partitions: parse(t, size)}
+		if ready != "" {
+			topic.Ready = first(parse(t, ready))
+		}
+		g.topics = append(g.topics, topic)
 	}
 	for i, field := range fields[2:] {
 		parts := strings.Split(field, ";")
@@ -112,6 +132,9 @@ func (g *group) question(assignor string) string {
 			out.WriteByte(' ')
 		}
 		fmt.Fprint(&out, t.Partitions)
+		if assignor == "simple" {
+			fmt.Fprint(&out, ":", len(t.Ready))
+		}
 	}
 	for i := range g.members {
 		mb := &g.members[i]
@@ -159,6 +182,23 @@ func writeQuestions(t *testing.T) {
 				}
 			}
 			g.change(r)
+		}
+	}
+	for n := 0; n < *rounds; {
+		g := randomGroup(r)
+		for range 1 + r.IntN(6) {
+			for i := range g.topics {
+				g.topics[i].Ready = first(max(int32(len(g.topics[i].Ready)), g.topics[i].Partitions-int32(r.IntN(2)*r.IntN(3))))
+			}
+			out.WriteString(g.question("simple") + "\t\n")
+			n++
+			g.give(Simple(g.topics, g.members))
+			g.change(r)
+			if r.IntN(3) == 0 {
+				for range r.IntN(20) {
+					g.join(r, r.IntN(8) > 0)
+				}
+			}
 		}
 	}
 	if err := os.WriteFile(*questions, []byte(out.String()), 0o644); err != nil {

@@ -16,6 +16,9 @@ func (g *membership) State() string { return g.state.String() }
 // ProtocolType is what the members said; empty without members.
 func (g *membership) ProtocolType() string { return g.protocolType }
 
+// MemberCount is the number of members.
+func (g *membership) MemberCount() int { return len(g.members) }
+
 // Loaded is called when this node begins to lead. All members get new sessions. A group that is larger than the present limit rebalances,
 // and the last members to join find no room.
 func (g *Group) Loaded(s *machine.Step) {

@@ -1,8 +1,6 @@
 package classic
 
 import (
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
@@ -15,9 +13,10 @@ const (
 	syncKind    = "sync "
 )
 
-func sessionKey(group, member string) string {
-	return sessionKind + strconv.Itoa(len(group)) + ":" + group + " " + member
-}
+// Timers are the kinds of a classic group's timers.
+var Timers = machine.TimerKinds{OfGroup: []string{joinKind, syncKind}, OfMember: []string{sessionKind}}
+
+func sessionKey(group, member string) string { return machine.MemberTimer(sessionKind, group, member) }
 
 // newSession begins a session of the length that the member asked for.
 func (g *Group) newSession(s *machine.Step, mb *member) { g.extendSession(s, mb, mb.sessionTimeout) }
@@ -29,30 +28,9 @@ func (g *Group) extendSession(s *machine.Step, mb *member, d time.Duration) {
 	mb.session.Extend(s, d)
 }
 
-// GroupOfTimer finds the group in a timer's key; false if the key is not a classic group's.
-func GroupOfTimer(key string) (group string, ok bool) {
-	_, group, _, ok = parseTimer(key)
-	return group, ok
-}
-
-// parseTimer reads what sessionKey, setJoinTimer and setSyncTimer write.
-func parseTimer(key string) (kind, group, member string, ok bool) {
-	kind, rest, _ := strings.Cut(key, " ")
-	switch kind += " "; kind {
-	case joinKind, syncKind:
-		return kind, rest, "", true
-	case sessionKind:
-		digits, rest, _ := strings.Cut(rest, ":")
-		if n, err := strconv.Atoi(digits); err == nil && n >= 0 && n < len(rest) {
-			return kind, rest[:n], rest[n+1:], true
-		}
-	}
-	return "", "", "", false
-}
-
 // TimerFired handles a timer of this group. A timer that was removed or set anew while it fired does nothing.
 func (g *Group) TimerFired(s *machine.Step, key string) {
-	switch kind, _, member, _ := parseTimer(key); kind {
+	switch kind, _, member, _ := Timers.Parse(key); kind {
 	case joinKind:
 		if due(g.joinDeadline, s.Now) {
 			g.joinDeadline = time.Time{}

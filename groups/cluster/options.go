@@ -9,6 +9,8 @@ import (
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/groups/consumer"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/groups/streams"
 )
 
 // Options are the properties of group coordinators. Some groups have properties of their own, which image has.
@@ -21,6 +23,8 @@ func Options(c *config.Config, image *controller.Image) groups.Options {
 			MaxSize:               c.Int("group.max.size"),
 		},
 		Consumer:         consumerOptions(c, image),
+		Share:            shareOptions(c, image),
+		Streams:          streamsOptions(c, image),
 		MaxMetadataBytes: c.Int("offset.metadata.max.bytes"),
 		OffsetRetention:  time.Duration(c.Int64("offsets.retention.minutes")) * time.Minute,
 		RetentionCheck:   c.Duration("offsets.retention.check.interval.ms"),
@@ -40,7 +44,7 @@ func consumerOptions(c *config.Config, image *controller.Image) consumer.Options
 			HeartbeatInterval:  c.Duration("group.consumer.heartbeat.interval.ms"),
 			AssignmentInterval: c.Duration("group.consumer.assignment.interval.ms"),
 		},
-		OfGroup:      timesOfGroups(c, image),
+		OfGroup:      consumerTimes(c, image),
 		MaxSize:      c.Int("group.consumer.max.size"),
 		Assignors:    assignors,
 		RegexRefresh: c.Duration("group.consumer.regex.refresh.interval.ms"),
@@ -48,18 +52,68 @@ func consumerOptions(c *config.Config, image *controller.Image) consumer.Options
 	}
 }
 
-// timesOfGroups finds the groups with properties of their own. The broker's bounds hold for them, also where they were set under others.
-func timesOfGroups(c *config.Config, image *controller.Image) map[string]consumer.Times {
-	out := map[string]consumer.Times{}
+func shareOptions(c *config.Config, image *controller.Image) share.Options {
+	return share.Options{
+		Times: share.Times{
+			SessionTimeout:     c.Duration("group.share.session.timeout.ms"),
+			HeartbeatInterval:  c.Duration("group.share.heartbeat.interval.ms"),
+			AssignmentInterval: c.Duration("group.share.assignment.interval.ms"),
+		},
+		OfGroup:         shareTimes(c, image),
+		MaxSize:         c.Int("group.share.max.size"),
+		InitializeRetry: c.Duration("group.share.initialize.retry.interval.ms"),
+	}
+}
+
+// streamsOptions are made of the same properties for the broker and for groups, which have them without "group." in front.
+func streamsOptions(c *config.Config, image *controller.Image) streams.Options {
+	const tags = "streams.rack.aware.assignment.tags"
+	settings := func(number func(name string) int64, tags []string) streams.Settings {
+		value := func(name string) time.Duration { return time.Duration(number(name)) * time.Millisecond }
+		return streams.Settings{
+			SessionTimeout: value("streams.session.timeout.ms"), HeartbeatInterval: value("streams.heartbeat.interval.ms"),
+			AssignmentInterval: value("streams.assignment.interval.ms"), InitialDelay: value("streams.initial.rebalance.delay.ms"),
+			OffsetInterval: value("streams.task.offset.interval.ms"), RecoveryLag: number("streams.acceptable.recovery.lag"),
+			Standbys: int(number("streams.num.standby.replicas")), RequiredTags: strings.Join(tags, ","),
+		}
+	}
+	out := streams.Options{
+		Settings: settings(func(name string) int64 { return c.Int64("group." + name) }, c.List("group."+tags)),
+		OfGroup:  map[string]streams.Settings{}, MaxSize: c.Int("group.streams.max.size"),
+	}
 	for name := range image.ConfigNames(controller.GroupConfig) {
 		set := image.Config(controller.GroupConfig, name)
-		value := func(name string) time.Duration {
-			return time.Duration(config.GroupInt(c, set, name)) * time.Millisecond
-		}
-		out[name] = consumer.Times{
+		out.OfGroup[name] = settings(func(name string) int64 { return config.GroupInt(c, set, name) }, config.GroupList(c, set, tags))
+	}
+	return out
+}
+
+func consumerTimes(c *config.Config, image *controller.Image) map[string]consumer.Times {
+	return ofGroups(c, image, func(value func(string) time.Duration) consumer.Times {
+		return consumer.Times{
 			SessionTimeout: value("consumer.session.timeout.ms"), HeartbeatInterval: value("consumer.heartbeat.interval.ms"),
 			AssignmentInterval: value("consumer.assignment.interval.ms"),
 		}
+	})
+}
+
+func shareTimes(c *config.Config, image *controller.Image) map[string]share.Times {
+	return ofGroups(c, image, func(value func(string) time.Duration) share.Times {
+		return share.Times{
+			SessionTimeout: value("share.session.timeout.ms"), HeartbeatInterval: value("share.heartbeat.interval.ms"),
+			AssignmentInterval: value("share.assignment.interval.ms"),
+		}
+	})
+}
+
+// ofGroups finds the groups with properties of their own. The broker's bounds hold for them, also where they were set under others.
+func ofGroups[T any](c *config.Config, image *controller.Image, times func(value func(name string) time.Duration) T) map[string]T {
+	out := map[string]T{}
+	for name := range image.ConfigNames(controller.GroupConfig) {
+		set := image.Config(controller.GroupConfig, name)
+		out[name] = times(func(name string) time.Duration {
+			return time.Duration(config.GroupInt(c, set, name)) * time.Millisecond
+		})
 	}
 	return out
 }

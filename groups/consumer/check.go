@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -41,7 +42,7 @@ func (g *membership) checkMember(i int, mb *member) error {
 		return fmt.Errorf("it is not found by instance id")
 	case mb.session.TimerAt.IsZero():
 		return fmt.Errorf("it has no session")
-	case (mb.state == unrevoked) != (len(mb.revoking) > 0) && mb.epoch != leftStaticEpoch:
+	case (mb.state == unrevoked) != (len(mb.revoking) > 0) && mb.epoch != epochs.Away:
 		return fmt.Errorf("state %d, to be given up: %v", mb.state, mb.revoking)
 	}
 	for _, h := range []holding{mb.assigned, mb.revoking} {

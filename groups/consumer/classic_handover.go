@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/classic"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -35,7 +36,7 @@ func (g *Group) TakeOver(generation int32, members []classic.Member) error {
 			return err
 		}
 		x := &subscription{
-			instance: m.InstanceID, clientID: m.ClientID, clientHost: m.ClientHost, topics: sortedNames(said.Topics),
+			instance: m.InstanceID, clientID: m.ClientID, clientHost: m.ClientHost, topics: epochs.SortedNames(said.Topics),
 			rebalanceTimeout: int32(m.RebalanceTimeout.Milliseconds()), classic: newClassicMember(m.SessionTimeout, m.Protocols),
 		}
 		if said.Rack != nil && *said.Rack != "" {
@@ -77,7 +78,7 @@ func (g *Group) readAssignment(data []byte) (ps assign.Partitions, err error) {
 			ps = append(ps, assign.TopicPartitions{Topic: topic.ID, Partitions: t.Partitions})
 		}
 	}
-	sortPartitions(ps)
+	ps.Sort()
 	return ps, nil
 }
 
@@ -92,7 +93,7 @@ func (g *Group) WriteAll(s *machine.Step) {
 }
 
 // Size is how many bytes WriteAll writes.
-func (g *Group) Size() int { return sizeOf(g.Records()) }
+func (g *Group) Size() int { return machine.SizeOf(g.Records()) }
 
 // BecomesClassic tells whether the group is to be a classic one, because all its members speak the classic protocol.
 func (g *Group) BecomesClassic() bool {

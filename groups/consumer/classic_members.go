@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/classic"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -48,7 +49,7 @@ func (g *Group) Join(s *machine.Step, t machine.Ticket, in *classic.JoinGroup) {
 	changed := g.subscriptionChanged(s, &old, next, assignor, nil)
 	g.updateTarget(s)
 	g.reconcile(s, mb, changed, g.ownedOf(said), true)
-	allowParts(s)
+	s.AllowParts()
 	mb.join.Stop(s)
 	mb.rebalance.Stop(s) // if it has spoken the consumer protocol until now
 	g.extendSession(s, mb)
@@ -104,7 +105,7 @@ func (g *membership) supports(in *classic.JoinGroup) bool {
 func joined(old *subscription, in *classic.JoinGroup, said *kmsg.ConsumerMemberMetadata) *subscription {
 	next := *old
 	next.clientID, next.clientHost, next.pattern = strings.Clone(in.ClientID), strings.Clone(in.ClientHost), ""
-	next.rebalanceTimeout, next.topics = int32(in.RebalanceTimeout.Milliseconds()), sortedNames(said.Topics)
+	next.rebalanceTimeout, next.topics = int32(in.RebalanceTimeout.Milliseconds()), epochs.SortedNames(said.Topics)
 	if in.InstanceID != nil {
 		next.instance = cloneString(in.InstanceID)
 	}

@@ -5,13 +5,11 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/groups/topics"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
-
-// noEpoch is the epoch of a target assignment that there is not.
-const noEpoch int32 = -1
 
 // Group is a consumer group.
 type Group struct {
@@ -28,6 +26,7 @@ type Group struct {
 // at once, because what it decides next builds on that, and a load calls them for each record that it reads.
 type membership struct {
 	id          string
+	log         epochs.Log
 	epoch       int32  // rises with each change of members, subscriptions or topics
 	hash        uint64 // of the topics that members are subscribed to
 	targetEpoch int32  // the epoch that the target assignment is for
@@ -39,7 +38,7 @@ type membership struct {
 	// hasPartitionMetadata: the log has a record that only older versions of Kafka write.
 	hasPartitionMetadata bool
 
-	subscribers map[string]int                           // by topic: how many members name it, and patterns match it
+	subscribers topics.Counts                            // by topic: how many members name it, and patterns match it
 	owners      map[kafkaproto.TopicID]map[int32]*member // who has each partition, or has yet to give it up
 }
 
@@ -70,8 +69,9 @@ type Cluster struct {
 
 // New makes a group without members, of which no record tells.
 func New(id string, c *Cluster) *Group {
+	id = strings.Clone(id)
 	return &Group{cluster: c, topicsSeen: -1, membership: membership{
-		id: strings.Clone(id), epoch: 1, targetEpoch: noEpoch, members: map[string]*member{}, static: map[string]*member{},
-		patterns: map[string]*pattern{}, subscribers: map[string]int{}, owners: map[kafkaproto.TopicID]map[int32]*member{},
+		id: id, log: epochs.Log(id), epoch: 1, targetEpoch: epochs.None, members: map[string]*member{}, static: map[string]*member{},
+		patterns: map[string]*pattern{}, subscribers: topics.Counts{}, owners: map[kafkaproto.TopicID]map[int32]*member{},
 	}}
 }

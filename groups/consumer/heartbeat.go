@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 )
 
@@ -39,7 +40,7 @@ func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbe
 	mb.sync.Stop(s)
 	g.updateTarget(s)
 	g.reconcile(s, mb, changed, in.Owned, in.TellsOwned)
-	allowParts(s)
+	s.AllowParts()
 	g.extendSession(s, mb)
 	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
 	mb.quiet = answer
@@ -115,7 +116,7 @@ func (in *Heartbeat) applyTo(old *subscription) *subscription {
 		next.assignor = cloneString(in.Assignor)
 	}
 	if in.Topics != nil {
-		next.topics = sortedNames(in.Topics)
+		next.topics = epochs.SortedNames(in.Topics)
 	}
 	if in.Pattern != nil {
 		next.pattern = strings.Clone(*in.Pattern)
@@ -129,16 +130,6 @@ func (in *Heartbeat) applyTo(old *subscription) *subscription {
 	return &next
 }
 
-// sortedNames copies names, each once.
-func sortedNames(names []string) []string {
-	out := make([]string, len(names))
-	for i, name := range names {
-		out[i] = strings.Clone(name)
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
-}
-
 // raiseEpoch begins another epoch if the members are subscribed to other topics, or if the topics are not what they were.
 func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
 	version := g.cluster.Topics.Version()
@@ -147,7 +138,7 @@ func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
 	}
 	g.topicsSeen = version
 	if g.hasPartitionMetadata {
-		s.Record(g.tombstone(partitionMetadataKey))
+		s.Record(g.log.Tombstone(partitionMetadataKey))
 		g.hasPartitionMetadata = false
 	}
 	if hash := g.topicsHash(); changed || hash != g.hash {

@@ -74,10 +74,3 @@ func (h holding) sort() {
 	}
 	slices.SortFunc(h, func(a, b held) int { return assign.Compare(a.topic, b.topic) })
 }
-
-func sortPartitions(ps assign.Partitions) {
-	for i := range ps {
-		slices.Sort(ps[i].Partitions)
-	}
-	slices.SortFunc(ps, func(a, b assign.TopicPartitions) int { return assign.Compare(a.Topic, b.Topic) })
-}

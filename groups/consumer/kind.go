@@ -29,6 +29,9 @@ func (g *membership) State() string {
 	return "Stable"
 }
 
+// MemberCount is the number of members.
+func (g *membership) MemberCount() int { return len(g.members) }
+
 // Replay applies a record of the log. Those that a step has just written were applied by it.
 func (g *Group) Replay(_ int64, r machine.Record, live bool) error {
 	if live {
@@ -151,21 +154,21 @@ func (g *membership) Unused() bool { return len(g.members) == 0 }
 func (g *Group) Delete(s *machine.Step) {
 	for _, version := range []int16{currentKey, targetMemberKey} {
 		for _, mb := range g.order {
-			s.Record(g.tombstone(version, mb.id))
+			s.Record(g.log.Tombstone(version, mb.id))
 		}
 	}
-	s.Record(g.tombstone(targetKey))
+	s.Record(g.log.Tombstone(targetKey))
 	for _, mb := range g.order {
-		s.Record(g.tombstone(subscriptionKey, mb.id))
+		s.Record(g.log.Tombstone(subscriptionKey, mb.id))
 		mb.stopTimers(s)
 	}
 	for _, text := range slices.Sorted(maps.Keys(g.patterns)) {
 		if g.patterns[text].matches != nil {
-			s.Record(g.tombstone(patternKey, text))
+			s.Record(g.log.Tombstone(patternKey, text))
 		}
 	}
-	s.Record(g.tombstone(partitionMetadataKey))
-	s.Record(g.tombstone(GroupKey))
+	s.Record(g.log.Tombstone(partitionMetadataKey))
+	s.Record(g.log.Tombstone(GroupKey))
 	if g.search != nil {
 		g.search = nil
 	}

@@ -1,8 +1,8 @@
 package consumer
 
 import (
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
-	"github.com/streambus/streambus/kafkaproto"
 )
 
 // leave removes a member that says so. A static one may say that it will be back: then its partitions wait for it until its session ends. Kafka:
@@ -10,18 +10,16 @@ import (
 func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 	mb := g.members[in.MemberID]
 	if in.InstanceID != nil {
-		mb = g.static[*in.InstanceID]
+		var err error
+		if mb, err = g.validateStatic(in); err != nil {
+			return nil, err
+		}
 	}
-	switch {
-	case mb == nil && in.InstanceID != nil:
-		return nil, kafkaproto.ErrUnknownMemberID.With("Instance id %s is unknown.", *in.InstanceID)
-	case mb == nil:
+	if mb == nil {
 		return nil, g.unknown(in.MemberID)
-	case mb.id != in.MemberID:
-		return nil, kafkaproto.ErrFencedInstanceID.With("Static member %s with instance id %s was fenced by member %s.", in.MemberID, *in.InstanceID, mb.id)
 	}
 	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: in.Epoch}
-	if in.Epoch == leftStaticEpoch && in.InstanceID != nil {
+	if in.Epoch == epochs.Away && in.InstanceID != nil {
 		mb.rebalance.Stop(s) // it has given up all
 		g.writeCurrent(s, mb, mb.away())
 		return answer, nil
@@ -33,7 +31,7 @@ func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
 // away is a static member that will be back under another id. From then on its old id can't commit offsets.
 func (mb *member) away() *current {
 	x := mb.current
-	x.epoch, x.revoking, x.assigned = leftStaticEpoch, nil, make(holding, len(mb.assigned))
+	x.epoch, x.revoking, x.assigned = epochs.Away, nil, make(holding, len(mb.assigned))
 	for i, t := range mb.assigned {
 		x.assigned[i] = held{topic: t.topic, partitions: t.partitions, epochs: make([]int32, len(t.epochs))}
 	}
@@ -53,7 +51,7 @@ func (g *Group) remove(s *machine.Step, members ...*member) {
 		text := mb.subscription.pattern
 		g.removeMember(mb.id)
 		if p := g.patterns[text]; p != nil && p.members <= 0 && p.matches != nil {
-			tombstones = append(tombstones, g.tombstone(patternKey, text))
+			tombstones = append(tombstones, g.log.Tombstone(patternKey, text))
 			g.setMatches(text, nil, false)
 		}
 	}
@@ -72,5 +70,5 @@ func (g *Group) remove(s *machine.Step, members ...*member) {
 	if len(g.members) == 0 {
 		g.writeTargetEpoch(s, g.epoch, 0) // there is nothing to assign
 	}
-	allowParts(s)
+	s.AllowParts()
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
+	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -13,7 +15,7 @@ func (g *membership) findOrAdd(id string) *member {
 	if mb := g.members[id]; mb != nil {
 		return mb
 	}
-	mb := &member{id: id, current: current{previous: noEpoch}}
+	mb := &member{id: id, current: current{previous: epochs.None}}
 	g.members[id] = mb
 	i, _ := slices.BinarySearchFunc(g.order, id, func(m *member, id string) int { return cmp.Compare(m.id, id) })
 	g.order = slices.Insert(g.order, i, mb)
@@ -35,7 +37,7 @@ func (g *membership) setSubscription(id string, x *subscription) {
 	mb := g.findOrAdd(id)
 	g.forgetSubscription(mb)
 	mb.subscription = *x
-	g.countTopics(x.topics, 1)
+	g.subscribers.Add(x.topics, 1)
 	if x.pattern != "" {
 		g.pattern(x.pattern).members++
 	}
@@ -45,7 +47,7 @@ func (g *membership) setSubscription(id string, x *subscription) {
 }
 
 func (g *membership) forgetSubscription(mb *member) {
-	g.countTopics(mb.topics, -1)
+	g.subscribers.Add(mb.topics, -1)
 	if p := g.patterns[mb.subscription.pattern]; p != nil {
 		p.members--
 		g.dropUnused(mb.subscription.pattern)
@@ -54,15 +56,6 @@ func (g *membership) forgetSubscription(mb *member) {
 		delete(g.static, *mb.instance)
 	}
 	mb.subscription = subscription{}
-}
-
-// countTopics adds n to how many are subscribed to the topics.
-func (g *membership) countTopics(names []string, n int) {
-	for _, name := range names {
-		if g.subscribers[name] += n; g.subscribers[name] == 0 {
-			delete(g.subscribers, name)
-		}
-	}
 }
 
 func (g *membership) setTarget(id string, x assign.Partitions, exists bool) {
@@ -80,7 +73,9 @@ func (g *membership) setCurrent(id string, x *current, exists bool) {
 	g.release(mb)
 	mb.current, mb.quiet = *x, nil
 	g.claim(mb, x.assigned)
-	g.claim(mb, x.revoking)
+	if !planted.Is(planted.FreeTooEarly) {
+		g.claim(mb, x.revoking)
+	}
 }
 
 // release forgets that a member has partitions. Others may have got some of them meanwhile.
@@ -116,5 +111,5 @@ func (g *membership) claim(mb *member, h holding) {
 // isFree tells whether a member may be given a partition: nobody has it, or only the member itself, which was to give it up.
 func (g *membership) isFree(topic kafkaproto.TopicID, partition int32, to *member) bool {
 	owner := g.owners[topic][partition]
-	return owner == nil || owner == to
+	return owner == nil || owner == to || planted.Is(planted.OwnerByEpoch) && owner.epoch < g.targetEpoch
 }

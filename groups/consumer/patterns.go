@@ -65,7 +65,7 @@ func (g *membership) setMatches(text string, x *matches, exists bool) {
 	}
 	p := g.pattern(text)
 	if p.matches != nil {
-		g.countTopics(p.matches.topics, -1)
+		g.subscribers.Add(p.matches.topics, -1)
 		p.matches = nil
 	}
 	if !exists {
@@ -76,7 +76,7 @@ func (g *membership) setMatches(text string, x *matches, exists bool) {
 	if p.seenAllAt.IsZero() {
 		p.seenAllAt = p.seenAt
 	}
-	g.countTopics(x.topics, 1)
+	g.subscribers.Add(x.topics, 1)
 }
 
 // compile returns the expression for whole names, or the error for the client.
@@ -204,7 +204,7 @@ func (g *Group) writeMatches(s *machine.Step, text string, names []string, versi
 // deleteMatches writes that the topics of an expression are not needed any more.
 func (g *Group) deleteMatches(s *machine.Step, text string) {
 	if p := g.patterns[text]; p != nil && p.matches != nil {
-		s.Record(g.tombstone(patternKey, text))
+		s.Record(g.log.Tombstone(patternKey, text))
 		g.setMatches(text, nil, false)
 	}
 }

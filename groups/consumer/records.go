@@ -2,11 +2,11 @@ package consumer
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/groups/format"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
@@ -14,15 +14,13 @@ import (
 
 // Versions of the records' keys, which tell what a record is.
 const (
-	GroupKey                   = 3 // the group's epoch; its tombstone deletes the group
-	partitionMetadataKey       = 4 // what Kafka wrote before 4.1; only deleted here
-	subscriptionKey            = 5 // of a member
-	targetKey                  = 6 // the epoch of the target assignment
-	targetMemberKey            = 7 // what a member is to have
-	currentKey                 = 8 // what a member has
-	patternKey                 = 16
-	leftEpoch            int32 = -1 // of a member that leaves
-	leftStaticEpoch      int32 = -2 // of a static one that will be back
+	GroupKey             = 3 // the group's epoch; its tombstone deletes the group
+	partitionMetadataKey = 4 // what Kafka wrote before 4.1; only deleted here
+	subscriptionKey      = 5 // of a member
+	targetKey            = 6 // the epoch of the target assignment
+	targetMemberKey      = 7 // what a member is to have
+	currentKey           = 8 // what a member has
+	patternKey           = 16
 )
 
 // subscription is a member as it describes itself.
@@ -157,28 +155,6 @@ func (h *holding) fields(c *format.Coder, memberEpoch int32) {
 	})
 }
 
-func partitionFields(p *assign.Partitions) func(*format.Coder) {
-	return func(c *format.Coder) {
-		format.Array(c, (*[]assign.TopicPartitions)(p), func(c *format.Coder, t *assign.TopicPartitions) {
-			c.ID((*[16]byte)(&t.Topic))
-			format.Array(c, &t.Partitions, (*format.Coder).Int32)
-			c.Tags()
-		})
-		c.Tags()
-	}
-}
-
-// epochAnd is a record that has an epoch, and a tagged number whose default is 0.
-type epochAnd struct {
-	epoch  int32
-	number int64
-}
-
-func (x *epochAnd) fields(c *format.Coder) {
-	c.Int32(&x.epoch)
-	c.Tags(format.Tag{Number: 0, Set: x.number != 0, Fields: func(c *format.Coder) { c.Int64(&x.number) }})
-}
-
 // matches are the topics that a regular expression stands for.
 type matches struct {
 	topics  []string // sorted
@@ -193,11 +169,6 @@ func (x *matches) fields(c *format.Coder) {
 	c.Tags()
 }
 
-// tombstone deletes a record.
-func (g *membership) tombstone(version int16, more ...string) machine.Record {
-	return machine.Record{Key: format.Key(version, g.id, more...)}
-}
-
 // Owns tells whether a key's version is that of a record of consumer groups.
 func Owns(version int16) bool {
 	return version >= GroupKey && version <= currentKey || version == patternKey
@@ -206,20 +177,14 @@ func Owns(version int16) bool {
 // replay reads a record and applies it. In whatever order they come, and whichever of them are missing, it is no error: the log may be in the
 // middle of a compaction.
 func (g *membership) replay(r machine.Record) error {
-	version, _, name, err := format.ReadKey(r.Key)
+	e, err := epochs.Open(r)
 	if err != nil {
-		return fmt.Errorf("key: %w", err)
+		return err
 	}
-	read := func(fields func(*format.Coder)) bool {
-		if r.Value != nil {
-			err = format.ReadValue(r.Value, fields)
-		}
-		return err == nil
-	}
-	switch version {
+	switch e.Version {
 	case GroupKey:
-		if x := (epochAnd{epoch: 1}); read(x.fields) {
-			g.epoch, g.hash = x.epoch, uint64(x.number)
+		if x := (epochs.Epoch{Epoch: 1}); e.Read(x.Fields) {
+			g.epoch, g.hash = x.Epoch, uint64(x.Number)
 		}
 	case partitionMetadataKey:
 		g.hasPartitionMetadata = r.Value != nil
@@ -227,33 +192,33 @@ func (g *membership) replay(r machine.Record) error {
 		x := subscription{classic: &classicMember{}}
 		switch {
 		case r.Value == nil:
-			g.removeMember(name)
-		case read(x.fields):
+			g.removeMember(e.Name)
+		case e.Read(x.fields):
 			slices.Sort(x.topics)
-			g.setSubscription(strings.Clone(name), &x)
+			g.setSubscription(strings.Clone(e.Name), &x)
 		}
 	case targetKey:
-		if x := (epochAnd{epoch: noEpoch}); read(x.fields) {
-			g.targetEpoch, g.targetAt = x.epoch, x.number
+		if x := (epochs.Epoch{Epoch: epochs.None}); e.Read(x.Fields) {
+			g.targetEpoch, g.targetAt = x.Epoch, x.Number
 		}
 	case targetMemberKey:
 		var x assign.Partitions
-		if read(partitionFields(&x)) {
-			sortPartitions(x)
-			g.setTarget(strings.Clone(name), x, r.Value != nil)
+		if e.Read(epochs.PartitionFields(&x)) {
+			x.Sort()
+			g.setTarget(strings.Clone(e.Name), x, r.Value != nil)
 		}
 	case currentKey:
-		x := current{epoch: leftEpoch, previous: leftEpoch}
-		if read(x.fields) {
+		x := current{epoch: epochs.Left, previous: epochs.Left}
+		if e.Read(x.fields) {
 			x.assigned.sort()
 			x.revoking.sort()
-			g.setCurrent(strings.Clone(name), &x, r.Value != nil)
+			g.setCurrent(strings.Clone(e.Name), &x, r.Value != nil)
 		}
 	case patternKey:
 		var x matches
-		if read(x.fields) {
-			g.setMatches(strings.Clone(name), &x, r.Value != nil)
+		if e.Read(x.fields) {
+			g.setMatches(strings.Clone(e.Name), &x, r.Value != nil)
 		}
 	}
-	return err
+	return e.Err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/groups/format"
 )
 
@@ -98,10 +99,10 @@ func TestRecordsHaveTheLayoutOfKafkasSchemas(t *testing.T) {
 			all(nullable, nullable, text, text, list(text), text, int32s, nullable, always(0, classicOrNot)),
 			func() func(*format.Coder) { return (&subscription{classic: &classicMember{}}).fields },
 		},
-		"ConsumerGroupMetadataValue":                 {all(int32s, tag(0, int64s)), func() func(*format.Coder) { return new(epochAnd).fields }},
-		"ConsumerGroupTargetAssignmentMetadataValue": {all(int32s, tag(0, int64s)), func() func(*format.Coder) { return new(epochAnd).fields }},
+		"ConsumerGroupMetadataValue":                 {all(int32s, tag(0, int64s)), func() func(*format.Coder) { return new(epochs.Epoch).Fields }},
+		"ConsumerGroupTargetAssignmentMetadataValue": {all(int32s, tag(0, int64s)), func() func(*format.Coder) { return new(epochs.Epoch).Fields }},
 		"ConsumerGroupTargetAssignmentMemberValue": {
-			all(list(all(uuid, list(int32s), noTags)), noTags), func() func(*format.Coder) { return partitionFields(new(assign.Partitions)) },
+			all(list(all(uuid, list(int32s), noTags)), noTags), func() func(*format.Coder) { return epochs.PartitionFields(new(assign.Partitions)) },
 		},
 		"ConsumerGroupCurrentMemberAssignmentValue": {
 			all(int32s, int32s, int8s, list(all(uuid, epochsOfPartitions)), list(all(uuid, epochsOfPartitions)), noTags),
@@ -131,11 +132,11 @@ func TestRecordsHaveTheLayoutOfKafkasSchemas(t *testing.T) {
 // What newer versions of Kafka may add to a record is skipped.
 func TestUnknownTaggedFieldsAreSkipped(t *testing.T) {
 	value := []byte{0, 0, 0, 0, 0, 7, 2, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 5, 3, 1, 2, 3}
-	var x epochAnd
-	if err := format.ReadValue(value, x.fields); err != nil || fmt.Sprint(x) != "{7 9}" {
+	var x epochs.Epoch
+	if err := format.ReadValue(value, x.Fields); err != nil || fmt.Sprint(x) != "{7 9}" {
 		t.Errorf("%v %v", x, err)
 	}
-	if err := format.ReadValue([]byte{0, 1, 0, 0, 0, 7, 0}, x.fields); err == nil {
+	if err := format.ReadValue([]byte{0, 1, 0, 0, 0, 7, 0}, x.Fields); err == nil {
 		t.Error("a value of version 1 is no error")
 	}
 }

@@ -1,10 +1,11 @@
 package consumer
 
 import (
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/groups/topics"
 	"github.com/streambus/streambus/internal/machine"
 )
@@ -15,10 +16,10 @@ import (
 // Only members whose target changes get a record, and the epoch's record comes last. If the log loses some of them, the group is still at the old
 // epoch, and makes its target anew.
 func (g *Group) updateTarget(s *machine.Step) {
-	if g.targetEpoch >= g.epoch || !g.mayAssign(s.Now) {
+	if g.targetEpoch >= g.epoch || epochs.Pause(s.Now, g.targetAt, g.times().AssignmentInterval) > 0 {
 		return
 	}
-	if sizeOf(s.Result.Records) > s.BatchBytes/2 {
+	if s.Size() > s.BatchBytes/2 {
 		return // a large classic group was taken over, which must be written all or none; the target can wait for the next heartbeat
 	}
 	all, members := g.assignorInput()
@@ -32,11 +33,6 @@ func (g *Group) updateTarget(s *machine.Step) {
 		}
 	}
 	g.writeTargetEpoch(s, g.epoch, s.Now.UnixMilli())
-}
-
-func (g *Group) mayAssign(now time.Time) bool {
-	pause := g.times().AssignmentInterval
-	return g.targetAt == 0 || pause == 0 || now.UnixMilli() >= g.targetAt+pause.Milliseconds()
 }
 
 // assignorInput is what an assignor asks for: the topics that members are subscribed to, and the members in the order of g.order.
@@ -82,18 +78,8 @@ func (g *membership) topicIndexes(mb *member, index map[string]int32) (out []int
 }
 
 // topicsHash changes with the topics that members are subscribed to, their partitions and racks.
-func (g *Group) topicsHash() (h uint64) {
-	names := make([]string, 0, len(g.subscribers))
-	for name := range g.subscribers {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		if t, ok := g.cluster.Topics.Topic(name); ok {
-			h = topics.Combine(h, g.cluster.Topics.Hash(t))
-		}
-	}
-	return h
+func (g *Group) topicsHash() uint64 {
+	return topics.HashOf(g.cluster.Topics, slices.Sorted(maps.Keys(g.subscribers)))
 }
 
 // preferredAssignor is the assignor that most members ask for. Where two have as many votes, it is the one that the configuration names first.

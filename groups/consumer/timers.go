@@ -1,8 +1,6 @@
 package consumer
 
 import (
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
@@ -17,10 +15,13 @@ const (
 	searchTimer    = "search "    // a search for topics goes on
 )
 
+// Timers are the kinds of a consumer group's timers.
+var Timers = machine.TimerKinds{OfGroup: []string{searchTimer}, OfMember: []string{heartbeatTimer, rebalanceTimer, joinTimer, syncTimer}}
+
 // extend sets one of a member's timers.
 func (g *Group) extend(s *machine.Step, x *machine.Session, kind string, mb *member, d time.Duration) {
 	if x.Key == "" {
-		x.Key = kind + strconv.Itoa(len(g.id)) + ":" + g.id + " " + mb.id
+		x.Key = machine.MemberTimer(kind, g.id, mb.id)
 	}
 	x.Extend(s, d)
 }
@@ -40,30 +41,9 @@ func (mb *member) stopTimers(s *machine.Step) {
 	}
 }
 
-// GroupOfTimer finds the group in a timer's key; false if the key is not a consumer group's.
-func GroupOfTimer(key string) (group string, ok bool) {
-	_, group, _, ok = parseTimer(key)
-	return group, ok
-}
-
-// parseTimer reads a timer's key.
-func parseTimer(key string) (kind, group, member string, ok bool) {
-	kind, rest, _ := strings.Cut(key, " ")
-	switch kind += " "; kind {
-	case searchTimer:
-		return kind, rest, "", true
-	case heartbeatTimer, rebalanceTimer, joinTimer, syncTimer:
-		digits, rest, _ := strings.Cut(rest, ":")
-		if n, err := strconv.Atoi(digits); err == nil && n >= 0 && n < len(rest) {
-			return kind, rest[:n], rest[n+1:], true
-		}
-	}
-	return "", "", "", false
-}
-
 // TimerFired handles a timer of this group. One of a member removes it: it was not heard of in time, or did not do its part of a rebalance.
 func (g *Group) TimerFired(s *machine.Step, key string) {
-	kind, _, id, _ := parseTimer(key)
+	kind, _, id, _ := Timers.Parse(key)
 	if kind == searchTimer {
 		if g.search != nil && g.goOnSearching(s) {
 			g.raiseEpoch(s, true)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -13,13 +14,13 @@ import (
 func (in *Heartbeat) Check(assignors []string) error {
 	invalid := kafkaproto.ErrInvalidRequest.With
 	switch {
-	case isBlank(&in.MemberID):
+	case epochs.IsBlank(&in.MemberID):
 		return invalid("MemberId can't be empty.")
-	case isBlank(&in.Group):
+	case epochs.IsBlank(&in.Group):
 		return invalid("GroupId can't be empty.")
-	case isBlank(in.InstanceID):
+	case epochs.IsBlank(in.InstanceID):
 		return invalid("InstanceId can't be empty.")
-	case isBlank(in.Rack):
+	case epochs.IsBlank(in.Rack):
 		return invalid("RackId can't be empty.")
 	case in.Epoch == 0 && in.RebalanceTimeout < 0:
 		return invalid("RebalanceTimeoutMs must be provided in first request.")
@@ -27,17 +28,15 @@ func (in *Heartbeat) Check(assignors []string) error {
 		return invalid("TopicPartitions must be empty when (re-)joining.")
 	case in.Epoch == 0 && in.Topics == nil && in.Pattern == nil:
 		return invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
-	case in.Epoch == leftStaticEpoch && in.InstanceID == nil:
+	case in.Epoch == epochs.Away && in.InstanceID == nil:
 		return invalid("InstanceId can't be null.")
-	case in.Epoch < leftStaticEpoch:
+	case in.Epoch < epochs.Away:
 		return invalid("MemberEpoch is invalid.")
 	case in.Assignor != nil && !slices.Contains(assignors, *in.Assignor):
 		return kafkaproto.ErrUnsupportedAssignor.With("ServerAssignor %s is not supported. Supported assignors: %s.", *in.Assignor, strings.Join(assignors, ", "))
 	}
 	return in.checkLengths()
 }
-
-func isBlank(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 
 // checkLengths refuses what a record can't hold. Kafka finds that out when it writes the record.
 func (in *Heartbeat) checkLengths() error {
@@ -50,8 +49,8 @@ func (in *Heartbeat) checkLengths() error {
 	for _, s := range in.Topics {
 		longest = max(longest, len(s))
 	}
-	if longest > longestString {
-		return kafkaproto.ErrInvalidRequest.With("a text is longer than %d bytes", longestString)
+	if longest > epochs.LongestString {
+		return kafkaproto.ErrInvalidRequest.With("a text is longer than %d bytes", epochs.LongestString)
 	}
 	return nil
 }
@@ -91,40 +90,31 @@ func (g *Group) validate(in *Heartbeat) (*member, error) {
 	return mb, nil
 }
 
-func (g *membership) unknown(memberID string) error {
-	return kafkaproto.ErrUnknownMemberID.With("Member %s is not a member of group %s.", memberID, g.id)
-}
+func (g *membership) unknown(memberID string) error { return epochs.UnknownMember(g.id, memberID) }
 
 // validateStatic finds the member with an instance id. Another one may take its place when it has left, or if it speaks the classic protocol.
 func (g *Group) validateStatic(in *Heartbeat) (*member, error) {
 	mb := g.static[*in.InstanceID]
-	switch {
-	case in.Epoch != 0 && mb == nil:
-		return nil, kafkaproto.ErrUnknownMemberID.With("Instance id %s is unknown.", *in.InstanceID)
-	case mb == nil:
+	claim := epochs.Static{Instance: *in.InstanceID, MemberID: in.MemberID, Epoch: in.Epoch}
+	if mb != nil {
+		claim.Owner, claim.Replaceable = mb.id, mb.classic != nil || mb.epoch == epochs.Away
+	}
+	if err := claim.Check(); err != nil {
+		return nil, err
+	}
+	if mb == nil {
 		return g.members[in.MemberID], nil
-	case in.Epoch != 0 && mb.id != in.MemberID:
-		return nil, kafkaproto.ErrFencedInstanceID.With("Static member %s with instance id %s was fenced by member %s.", in.MemberID, *in.InstanceID, mb.id)
-	case mb.id != in.MemberID && mb.classic == nil && mb.epoch != leftStaticEpoch:
-		return nil, kafkaproto.ErrUnreleasedInstanceID.With("Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
-			in.MemberID, *in.InstanceID, mb.id)
 	}
 	return mb, nil
 }
 
-// checkEpoch refuses a member that is not where the group thinks it is. The previous epoch is accepted if the member has no more than it was given:
-// then the answer with the new epoch was lost.
+// checkEpoch refuses a member that is not where the group thinks it is.
 func (mb *member) checkEpoch(in *Heartbeat) error {
-	fenced := kafkaproto.ErrFencedMemberEpoch.With
-	switch {
-	case in.Epoch > mb.epoch:
-		return fenced("The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). "+
-			"The member must abandon all its partitions and rejoin.", in.Epoch, mb.epoch)
-	case in.Epoch < mb.epoch && (in.Epoch != mb.previous || !in.TellsOwned || !mb.assigned.contains(in.Owned)):
-		return fenced("The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). "+
-			"The member must abandon all its partitions and rejoin.", in.Epoch, mb.epoch)
-	case mb.state > unreleased && (!in.TellsOwned || len(in.Owned) > 0):
-		return fenced("The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
+	if err := epochs.Check("consumer", in.Epoch, mb.epoch, mb.previous, func() bool { return in.TellsOwned && mb.assigned.contains(in.Owned) }); err != nil {
+		return err
+	}
+	if mb.state > unreleased && (!in.TellsOwned || len(in.Owned) > 0) {
+		return kafkaproto.ErrFencedMemberEpoch.With("The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
 	}
 	return nil
 }

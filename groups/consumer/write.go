@@ -5,42 +5,38 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/groups/assign"
-	"github.com/streambus/streambus/groups/format"
+	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
 )
 
 // Each of these functions writes a record and applies it at once.
 
-func (g *membership) write(s *machine.Step, version int16, fields func(*format.Coder), more ...string) {
-	s.Record(machine.Record{Key: format.Key(version, g.id, more...), Value: format.Value(fields)})
-}
-
 func (g *Group) writeSubscription(s *machine.Step, id string, x *subscription) *member {
-	g.write(s, subscriptionKey, x.fields, id)
+	g.log.Write(s, subscriptionKey, x.fields, id)
 	g.setSubscription(id, x)
 	return g.members[id]
 }
 
 func (g *Group) writeEpoch(s *machine.Step, epoch int32, hash uint64) {
 	g.epoch, g.hash = epoch, hash
-	x := epochAnd{epoch, int64(hash)}
-	g.write(s, GroupKey, x.fields)
+	x := epochs.Epoch{Epoch: epoch, Number: int64(hash)}
+	g.log.Write(s, GroupKey, x.Fields)
 }
 
 func (g *Group) writeTarget(s *machine.Step, mb *member, target assign.Partitions) {
-	g.write(s, targetMemberKey, partitionFields(&target), mb.id)
+	g.log.Write(s, targetMemberKey, epochs.PartitionFields(&target), mb.id)
 	g.setTarget(mb.id, target, true)
 }
 
 // writeTargetEpoch ends a new target assignment. at is when it was made, 0 for one that nobody has made.
 func (g *Group) writeTargetEpoch(s *machine.Step, epoch int32, at int64) {
 	g.targetEpoch, g.targetAt = epoch, at
-	x := epochAnd{epoch, at}
-	g.write(s, targetKey, x.fields)
+	x := epochs.Epoch{Epoch: epoch, Number: at}
+	g.log.Write(s, targetKey, x.Fields)
 }
 
 func (g *Group) writeCurrent(s *machine.Step, mb *member, x *current) {
-	g.write(s, currentKey, x.fields, mb.id)
+	g.log.Write(s, currentKey, x.fields, mb.id)
 	g.setCurrent(mb.id, x, true)
 }
 
@@ -54,43 +50,30 @@ func (g *Group) writeRemoval(s *machine.Step, mb *member) {
 }
 
 func (g *membership) memberTombstones(mb *member) []machine.Record {
-	return []machine.Record{g.tombstone(currentKey, mb.id), g.tombstone(targetMemberKey, mb.id), g.tombstone(subscriptionKey, mb.id)}
-}
-
-// allowParts lets records that do not fit into one batch be written in several. Those of a step are in such an order that the first ones are valid
-// without the others.
-func allowParts(s *machine.Step) {
-	s.Result.Loose = sizeOf(s.Result.Records) > s.BatchBytes
-}
-
-func sizeOf(records []machine.Record) (size int) {
-	for _, r := range records {
-		size += len(r.Key) + len(r.Value)
-	}
-	return size
+	return []machine.Record{g.log.Tombstone(currentKey, mb.id), g.log.Tombstone(targetMemberKey, mb.id), g.log.Tombstone(subscriptionKey, mb.id)}
 }
 
 // Records are all that the log has of the group after compaction, in the order in which Kafka writes them.
 func (g *membership) Records() []machine.Record {
 	var s machine.Step
 	for _, mb := range g.order {
-		g.write(&s, subscriptionKey, mb.subscription.fields, mb.id)
+		g.log.Write(&s, subscriptionKey, mb.subscription.fields, mb.id)
 	}
 	for _, text := range slices.Sorted(maps.Keys(g.patterns)) {
 		if m := g.patterns[text].matches; m != nil {
-			g.write(&s, patternKey, m.fields, text)
+			g.log.Write(&s, patternKey, m.fields, text)
 		}
 	}
-	epoch, target := epochAnd{g.epoch, int64(g.hash)}, epochAnd{g.targetEpoch, g.targetAt}
-	g.write(&s, GroupKey, epoch.fields)
+	epoch, target := epochs.Epoch{Epoch: g.epoch, Number: int64(g.hash)}, epochs.Epoch{Epoch: g.targetEpoch, Number: g.targetAt}
+	g.log.Write(&s, GroupKey, epoch.Fields)
 	for _, mb := range g.order {
 		if mb.hasTarget {
-			g.write(&s, targetMemberKey, partitionFields(&mb.target), mb.id)
+			g.log.Write(&s, targetMemberKey, epochs.PartitionFields(&mb.target), mb.id)
 		}
 	}
-	g.write(&s, targetKey, target.fields)
+	g.log.Write(&s, targetKey, target.Fields)
 	for _, mb := range g.order {
-		g.write(&s, currentKey, mb.current.fields, mb.id)
+		g.log.Write(&s, currentKey, mb.current.fields, mb.id)
 	}
 	return s.End().Records
 }

@@ -1,5 +1,5 @@
-// Package format reads and writes the records that Kafka's newer kinds of groups have in __consumer_offsets. kmsg has no types for them. A
-// value begins with its version, and then has the protocol's flexible format: compact strings and arrays, and tagged fields at the end.
+// Package format reads and writes the records that Kafka's newer kinds of groups have in __consumer_offsets and __share_group_state. kmsg has no
+// types for them. A value begins with its version, and then has the protocol's flexible format: compact strings and arrays, and tagged fields at the end.
 //
 // Each record has one function that names its fields in order. It fills them when the record is read, and encodes them when it is written.
 package format
@@ -61,12 +61,23 @@ func ReadKey(key []byte) (version int16, group, more string, err error) {
 	return version, group, more, b.Complete()
 }
 
+// Reads tells whether fields are filled in, and not encoded.
+func (c *Coder) Reads() bool { return c.reads }
+
 func (c *Coder) Int8(v *int8) {
 	if c.reads {
 		*v = c.in.Int8()
 		return
 	}
 	c.out = kbin.AppendInt8(c.out, *v)
+}
+
+func (c *Coder) Int16(v *int16) {
+	if c.reads {
+		*v = c.in.Int16()
+		return
+	}
+	c.out = kbin.AppendInt16(c.out, *v)
 }
 
 func (c *Coder) Int32(v *int32) {
@@ -135,13 +146,26 @@ func Array[T any](c *Coder, v *[]T, fields func(*Coder, *T)) {
 	}
 }
 
-// Exists begins a structure that may be missing.
+// Exists begins a structure that may be null, in a tagged field.
 func (c *Coder) Exists(v *bool) {
 	if c.reads {
 		*v = c.in.Uvarint() > 0
 		return
 	}
 	c.out = kbin.AppendBool(c.out, *v)
+}
+
+// Present begins a structure that may be null, and is no tagged field.
+func (c *Coder) Present(v *bool) {
+	if c.reads {
+		*v = c.in.Int8() > 0
+		return
+	}
+	flag := int8(-1)
+	if *v {
+		flag = 1
+	}
+	c.out = kbin.AppendInt8(c.out, flag)
 }
 
 // Tag is a tagged field. It is written if Set says so, which is where its value is not the default.

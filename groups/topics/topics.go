@@ -2,7 +2,14 @@
 // keeps: whoever drives them makes one of it. The package has no state.
 package topics
 
-import "github.com/streambus/streambus/kafkaproto"
+import (
+	"encoding/binary"
+	"unicode/utf16"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
 
 // Snapshot is the topics of a cluster at one moment. It never changes: when a topic does, there is another Snapshot.
 type Snapshot interface {
@@ -25,51 +32,48 @@ type Topic struct {
 	Partitions int32
 }
 
-// Hash is a number that changes with a topic's id, its number of partitions and the racks that they are on, sorted. Groups remember it, so it
-// must be the same on all nodes and after a restart.
+// Hash is the number that Kafka has for a topic in the records of groups. It changes with the topic's id and name, its number of partitions and the racks
+// that they are on, sorted.
 func Hash(t Topic, racks func(partition int32) []string) uint64 {
-	h := offset64
-	h = add(h, string(t.ID[:]))
-	h = add(h, t.Name)
-	h = addNumber(h, uint64(t.Partitions))
+	b := append(make([]byte, 0, 256), hashVersion)
+	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[:8]))
+	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[8:]))
+	b = appendText(b, t.Name)
+	b = binary.LittleEndian.AppendUint32(b, uint32(t.Partitions))
 	for p := range t.Partitions {
-		on := racks(p)
-		h = addNumber(h, uint64(len(on)))
-		for _, rack := range on {
-			h = add(h, rack)
+		b = binary.LittleEndian.AppendUint32(b, uint32(p))
+		for _, rack := range racks(p) {
+			b = binary.LittleEndian.AppendUint32(b, uint32(len(utf16.Encode([]rune(rack)))))
+			b = appendText(b, rack)
 		}
 	}
-	return h
+	return xxh3.Hash(b)
 }
 
-// Combine is the hash of several topics, of which more are added to h. It begins with 0.
-func Combine(h, topic uint64) uint64 {
-	if h == 0 {
-		h = offset64
+// hashVersion is Kafka's version of the function.
+const hashVersion = 0
+
+// appendText appends a text as Kafka's hash function takes it: in UTF-16, the number of its units behind it.
+func appendText(b []byte, s string) []byte {
+	units := utf16.Encode([]rune(s))
+	for _, u := range units {
+		b = binary.LittleEndian.AppendUint16(b, u)
 	}
-	return addNumber(h, topic)
+	return binary.LittleEndian.AppendUint32(b, uint32(len(units)))
 }
 
-// FNV-1a with 64 bits.
-const (
-	offset64 uint64 = 14695981039346656037
-	prime64  uint64 = 1099511628211
-)
-
-// add takes in a text and its length, so that no two lists of texts look the same.
-func add(h uint64, s string) uint64 {
-	for i := range len(s) {
-		h = (h ^ uint64(s[i])) * prime64
+// HashOf is Kafka's hash of all topics of a group that exist; 0 if there are none. names are sorted.
+func HashOf(all Snapshot, names []string) uint64 {
+	var b []byte
+	for _, name := range names {
+		if t, ok := all.Topic(name); ok {
+			b = binary.LittleEndian.AppendUint64(b, all.Hash(t))
+		}
 	}
-	return addNumber(h, uint64(len(s)))
-}
-
-func addNumber(h, n uint64) uint64 {
-	for range 8 {
-		h = (h ^ n&0xff) * prime64
-		n >>= 8
+	if len(b) == 0 {
+		return 0
 	}
-	return h
+	return xxh3.Hash(b)
 }
 
 // None is the Snapshot of a cluster without topics.
@@ -81,3 +85,15 @@ func (None) TopicByID(kafkaproto.TopicID) (Topic, bool) { return Topic{}, false 
 func (None) Hash(Topic) uint64                          { return 0 }
 func (None) Names() func() (string, bool)               { return func() (string, bool) { return "", false } }
 func (None) CreatedSince(int64) ([]string, bool)        { return nil, true }
+
+// Counts says of topics, by name, how many are subscribed to them.
+type Counts map[string]int
+
+// Add adds n for each of the topics.
+func (c Counts) Add(names []string, n int) {
+	for _, name := range names {
+		if c[name] += n; c[name] == 0 {
+			delete(c, name)
+		}
+	}
+}

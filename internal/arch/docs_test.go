@@ -10,7 +10,7 @@ import (
 const shortestPackageComment = 200
 
 func TestEveryPackageSaysWhatItIs(t *testing.T) {
-	comments := map[string][]string{}
+	comments, names := map[string][]string{}, map[string]string{}
 	for _, s := range sources(t) {
 		if s.test {
 			continue
@@ -18,6 +18,7 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 		if _, ok := comments[s.pkg]; !ok {
 			comments[s.pkg] = nil
 		}
+		names[s.pkg] = s.file.Name.Name
 		if s.file.Doc != nil {
 			comments[s.pkg] = append(comments[s.pkg], s.file.Doc.Text())
 		}
@@ -27,7 +28,10 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 			t.Errorf("package %s has %d package comments, want one", pkg, len(texts))
 			continue
 		}
-		name := pkg[strings.LastIndexByte(pkg, '/')+1:]
+		name := names[pkg]
+		if name == "main" {
+			name = pkg[strings.LastIndexByte(pkg, '/')+1:]
+		}
 		if !strings.HasPrefix(texts[0], "Package "+name+" ") && !strings.HasPrefix(texts[0], "Command "+name+" ") {
 			t.Errorf("the comment of package %s does not start with its name", pkg)
 		}

@@ -10,16 +10,20 @@ import (
 
 // pure packages decide and never act, and so do the packages in their folders: what they are told is all they know. That is
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
-var pure = []string{"replication", "groups", "txns", "controller", "security", "internal/machine"}
+var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "internal/machine"}
 
 // impure packages stand in the folder of a pure one and act all the same, with the reason.
 var impure = map[string]string{
 	"txns/courier":      "it carries markers and questions between nodes",
 	"groups/cluster":    "it shows the controller's metadata to groups, which can't see it",
+	"shares/persister":  "it carries the state of share groups between nodes",
+	"shares/letters":    "it writes dead letters to topics",
+	"shares/leader":     "it gives the records of partitions to members of share groups",
 	"security/audit":    "it writes the file of what happened",
 	"security/certs":    "it reads the files of certificates, and looks at them again",
 	"security/nodes":    "it encrypts the connections between nodes",
 	"security/jwks":     "it fetches the keys of an issuer of tokens",
+	"tier/carrier":      "it carries logs to an object store and back",
 	"controller/quorum": "it drives the controller's machine: it has raft, its stores and its connections",
 }
 
@@ -36,7 +40,7 @@ var impureImports = map[string]string{
 	"sync": "locks", "sync/atomic": "shared state", "os": "the machine", "net": "sockets", "math/rand": "randomness",
 	"math/rand/v2": "randomness", "crypto/rand": "randomness", "io/ioutil": "files", "os/exec": "processes",
 	"os/signal": "signals", "context": "cancellation: whoever waits has it", "runtime": "the machine", "log": "output", "log/slog": "output",
-	module + "/internal/env": "the door to the outside", module + "/log": "storage", module + "/peer": "other nodes",
+	module + "/internal/env": "the door to the outside", module + "/log": "storage", module + "/peer": "other nodes", module + "/objstore": "object stores",
 }
 
 // impureCalls are functions of packages that are pure else.

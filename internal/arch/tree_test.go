@@ -42,7 +42,7 @@ func root(t *testing.T) string {
 	}
 }
 
-// sources parses every Go file of the product.
+// sources parses every Go file of the product that people write.
 func sources(t *testing.T) []source {
 	t.Helper()
 	top := root(t)
@@ -66,6 +66,9 @@ func sources(t *testing.T) []source {
 		f, err := parser.ParseFile(fset, path, nil, parser.ParseComments)
 		if err != nil {
 			return err
+		}
+		if ast.IsGenerated(f) {
+			return nil
 		}
 		out = append(out, source{
 			pkg: filepath.ToSlash(filepath.Dir(rel)), path: filepath.ToSlash(rel),

@@ -54,11 +54,13 @@ type Result[R any] struct {
 	Producer *Producer
 	// Loose allows to write the Records in parts, of which a crash may lose the last. It is for steps that decide more than fits into a batch, and
 	// whose first records are valid without the others. All other Records are written all or none.
-	Loose   bool
-	Replies []Reply
-	Timers  []Timer
-	Sends   []Send
-	Notes   []Note
+	Loose bool
+	// Unawaited allows to flush the Records a moment later. It is for those that nobody asks for soon.
+	Unawaited bool
+	Replies   []Reply
+	Timers    []Timer
+	Sends     []Send
+	Notes     []Note
 }
 
 // Note is something that operators may want to read. The driver logs it, at level info.

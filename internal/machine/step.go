@@ -41,6 +41,20 @@ func (s *Step) Answer(t Ticket, value any, err error) {
 // Record writes a record.
 func (s *Step) Record(r Record) { s.Result.Records = append(s.Result.Records, r) }
 
+// Size is how large the records are that were written so far.
+func (s *Step) Size() int { return SizeOf(s.Result.Records) }
+
+// SizeOf is how large records are, keys and values together.
+func SizeOf(records []Record) (n int) {
+	for _, r := range records {
+		n += len(r.Key) + len(r.Value)
+	}
+	return n
+}
+
+// AllowParts lets records that do not fit into one batch be written in several. It is for steps whose first records are valid without the others.
+func (s *Step) AllowParts() { s.Result.Loose = s.Result.Loose || s.Size() > s.BatchBytes }
+
 // Note tells operators of something. attrs are keys and values by turns.
 func (s *Step) Note(text string, attrs ...any) {
 	s.Result.Notes = append(s.Result.Notes, Note{Text: text, Attrs: attrs})
@@ -49,4 +63,9 @@ func (s *Step) Note(text string, attrs ...any) {
 // Timer sets the timer of a key; a zero time removes it.
 func (s *Step) Timer(key string, at time.Time) {
 	s.Result.Timers = append(s.Result.Timers, Timer{Key: key, At: at})
+}
+
+// Send sends a message to whoever leads a place.
+func (s *Step) Send(to Place, message any) {
+	s.Result.Sends = append(s.Result.Sends, Send{To: to, Message: message})
 }

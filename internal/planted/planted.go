@@ -52,6 +52,18 @@ const (
 	OutcomeLost
 	// DeletedAwaited: markers are awaited of partitions that were deleted.
 	DeletedAwaited
+	// FreeTooEarly: a partition that a member of a consumer group is to give up is free before it has done so.
+	FreeTooEarly
+	// OwnerByEpoch: a member of a consumer group has its partitions as long as its epoch is the group's, and not until it gives them up.
+	OwnerByEpoch
+	// SharesAnsweredEarly: a member of a share group is answered before its acknowledgements are stored.
+	SharesAnsweredEarly
+	// ShareEpochsIgnored: a share coordinator stores what a former leader of a partition sends.
+	ShareEpochsIgnored
+	// NamedTooEarly: a manifest names an object before the store has it.
+	NamedTooEarly
+	// NoCounter: a manifest does not say how often it was written, so that the store can't tell one from an earlier one with the same content.
+	NoCounter
 	bugs
 )
 
@@ -69,6 +81,7 @@ var names = [bugs]string{
 	"producers forgotten by followers", "sync counts too much", "latest too early", "markers before the decision", "no markers after a load",
 	"last stable offset too early", "aborted transactions forgotten", "batch behind its marker", "coordinator not asked", "epoch not raised",
 	"outcome of a marker lost", "markers of deleted partitions awaited",
+	"partitions free too early", "owner by epoch", "acknowledgements answered early", "former leaders store deliveries", "objects named too early", "manifests without a counter",
 }
 
 func (b Bug) String() string { return names[b] }

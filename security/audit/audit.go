@@ -1,6 +1,6 @@
 // Package audit writes who logged in, who was refused what, and who changed what: a JSON object a line, in a file of its own. A node that is
 // flooded with refusals stays fast: writing is another goroutine's, equal refusals are counted instead of repeated, and what the queue
-// can't hold is counted as lost. broker makes the events; node opens the log. This is its only file but for the tests.
+// can't hold is counted as lost. broker makes the events; node opens the log. read.go reads it for the admin API.
 package audit
 
 import (

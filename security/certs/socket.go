@@ -6,23 +6,26 @@ import (
 	"time"
 )
 
-// Accept returns the TLS side of a connection that the listener has accepted. The first use of it waits for the handshake.
-func (t *TLS) Accept(nc net.Conn) *tls.Conn { return tls.Server(socket{nc}, t.Server()) }
+// Accept returns the TLS side of a connection that the listener has accepted. Handshake comes next.
+func (t *TLS) Accept(nc net.Conn) *tls.Conn { return tls.Server(&socket{Conn: nc}, t.Server()) }
 
 // Connect returns the TLS side of a connection to the same listener of another broker, which was found under the name or address host.
 func (t *TLS) Connect(nc net.Conn, host string) *tls.Conn {
-	return tls.Client(socket{nc}, t.Client(host))
+	return tls.Client(&socket{Conn: nc}, t.Client(host))
 }
 
 // socket is the TCP connection below TLS.
-type socket struct{ net.Conn }
+type socket struct {
+	net.Conn
+	inTurn bool // see Handshake
+}
 
 // farewell is how long closing a connection may take.
 const farewell = 5 * time.Millisecond
 
 // SetWriteDeadline is only called by crypto/tls, when it says goodbye before it closes the connection. It would wait for five seconds until a
 // client that has stopped reading has room for that.
-func (s socket) SetWriteDeadline(t time.Time) error {
+func (s *socket) SetWriteDeadline(t time.Time) error {
 	if soon := time.Now().Add(farewell); t.After(soon) {
 		t = soon
 	}
@@ -30,7 +33,7 @@ func (s socket) SetWriteDeadline(t time.Time) error {
 }
 
 // CloseWrite ends the stream for the other side.
-func (s socket) CloseWrite() error {
+func (s *socket) CloseWrite() error {
 	if half, ok := s.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}

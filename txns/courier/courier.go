@@ -22,12 +22,6 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Lanes of the connections to other nodes.
-const (
-	markersLane   = 13
-	questionsLane = 14
-)
-
 // Courier is a shard.Courier for the coordinators of transactions, and a partition.Verifier. All fields must be set before the first
 // call, but for those that say otherwise.
 type Courier struct {
@@ -44,6 +38,7 @@ type Courier struct {
 	Transactions interface {
 		markerWriter
 		Submit(partition int32, input any, done func(value any, err error))
+		SubmitContinued(partition int32, input any, done func(value any, err error))
 	}
 	Groups markerWriter
 	// Settings are read for each question.
@@ -84,4 +79,30 @@ func leaderOf(image *controller.Image, at machine.Place) (node int32, exists boo
 		return leader, true, nil
 	}
 	return 0, true, kafkaproto.ErrLeaderNotAvailable
+}
+
+// idOf returns the id of a partition, and false if the partition does not exist.
+func (c *Courier) idOf(at machine.Place) (kafkaproto.TopicPartition, bool) {
+	topic, ok := c.Image().Topic(at.Topic)
+	if !ok || at.Partition < 0 || int(at.Partition) >= len(topic.Partitions) {
+		return kafkaproto.TopicPartition{}, false
+	}
+	return kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(at.Partition)}, true
+}
+
+// partitionAt returns this node's replica of a partition; nil if it has none.
+func (c *Courier) partitionAt(at machine.Place) *partition.Partition {
+	if id, ok := c.idOf(at); ok {
+		if p, err := c.Partitions.Partition(id); err == nil {
+			return p
+		}
+	}
+	return nil
+}
+
+// Precedes implements shard.Courier. The records of transactions and markers that follow the coordinator's can be flushed with them on a node
+// that has no replicas elsewhere.
+func (c *Courier) Precedes(coordinator *partition.Partition, to machine.Place) bool {
+	p := c.partitionAt(to)
+	return p != nil && partition.Precedes(coordinator, p)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/txns"
 )
 
@@ -27,8 +28,11 @@ type producerAt struct {
 
 func (m marker) key() producerAt { return producerAt{m.Producer.ID, m.at} }
 
+// fewMarkers are written to the log one by one. More of them are left to its writer, which gathers them.
+const fewMarkers = 3
+
 // Deliver implements shard.Courier: it has each marker (txns.Marker) written by the node that leads the marker's partition.
-func (c *Courier) Deliver(sends []machine.Send, done func(i int, answer any, err error)) {
+func (c *Courier) Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error)) {
 	image := c.Image()
 	var here []int
 	others := map[int32][]marker{}
@@ -45,15 +49,20 @@ func (c *Courier) Deliver(sends []machine.Send, done func(i int, answer any, err
 			others[node] = append(others[node], marker{send.Message.(txns.Marker), send.To, func(err error) { done(i, nil, err) }})
 		}
 	}
-	if len(here) > 0 {
-		go func() { // an append may wait for the storage engine, whose goroutine this may be
-			for _, i := range here {
-				c.writeMarker(sends[i].To, sends[i].Message.(txns.Marker), func(err error) { done(i, nil, err) })
-			}
-		}()
-	}
 	for _, node := range slices.Sorted(maps.Keys(others)) {
 		c.markers.add(node, others[node], c.sendMarkers)
+	}
+	write := func() {
+		for _, i := range here {
+			c.writeMarker(sends[i].To, sends[i].Message.(txns.Marker), len(here) <= fewMarkers, func(err error) { done(i, nil, err) })
+		}
+	}
+	switch {
+	case len(here) == 0:
+	case inline:
+		write()
+	default:
+		go write()
 	}
 }
 
@@ -67,7 +76,7 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 		})
 	})
 	defer watch.stop()
-	resp, err := c.Peers.Do(watch.ctx, node, markersLane, markersRequest(markers))
+	resp, err := c.Peers.Do(watch.ctx, node, peer.MarkersLane, markersRequest(markers))
 	if err != nil {
 		for _, m := range markers {
 			m.done(err)

@@ -93,7 +93,7 @@ func TestMarkersForANodeTravelTogether(t *testing.T) {
 	got := make([]error, len(sends))
 	var all sync.WaitGroup
 	all.Add(len(sends))
-	c.Deliver(sends, func(i int, _ any, err error) {
+	c.Deliver(sends, false, func(i int, _ any, err error) {
 		defer all.Done()
 		got[i] = err
 	})
@@ -133,7 +133,7 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 	n := silent{make(chan struct{})}
 	c := &Courier{Clock: clock, NodeID: 1, Image: func() *controller.Image { return imageOf(t, "t", leader.Load()) }, Peers: n}
 	failed := make(chan error, 1)
-	c.Deliver([]machine.Send{markerFor(10, "t", 0)}, func(_ int, _ any, err error) { failed <- err })
+	c.Deliver([]machine.Send{markerFor(10, "t", 0)}, false, func(_ int, _ any, err error) { failed <- err })
 	<-n.asked
 	clock.Advance(watchTime)
 	select {

@@ -44,7 +44,7 @@ func TestTransactionsThatEndTogetherNeedFewRequests(t *testing.T) {
 	var all sync.WaitGroup
 	all.Add(transactions)
 	for i := range transactions {
-		c.Deliver([]machine.Send{markerFor(int64(i), "t", 0)}, func(_ int, _ any, err error) {
+		c.Deliver([]machine.Send{markerFor(int64(i), "t", 0)}, false, func(_ int, _ any, err error) {
 			defer all.Done()
 			if err != nil {
 				t.Errorf("producer %d: %v", i, err)
@@ -73,7 +73,7 @@ func TestMarkersOfOneProducerForOnePartitionTravelApart(t *testing.T) {
 	next.Message = marker
 	var all sync.WaitGroup
 	all.Add(3)
-	c.Deliver([]machine.Send{old, next, markerFor(8, "t", 0)}, func(int, any, error) { all.Done() })
+	c.Deliver([]machine.Send{old, next, markerFor(8, "t", 0)}, false, func(int, any, error) { all.Done() })
 	all.Wait()
 	if first, second := <-n.sizes, <-n.sizes; first != 2 || second != 1 {
 		t.Errorf("requests with %d and %d markers", first, second)

@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/txns"
 )
 
@@ -99,19 +100,37 @@ func (c *Courier) SendGathered(transactionalID string) {
 	}
 }
 
-// ask asks whoever coordinates the transactional id now.
+// ask asks whoever coordinates the transactional id now. What follows an answer may append and wait, so it never runs on a goroutine that brings
+// the answer later: that may be the storage engine's.
 func (q *question) ask() {
 	node, shard, err := CoordinatorOf(q.c.Image(), q.txn.id)
 	switch {
 	case err != nil:
 		q.answered(nil, err)
 	case node == q.c.NodeID:
-		q.c.Transactions.Submit(shard, q.input(), func(value any, err error) {
-			each, _ := value.([]error)
-			go q.answered(each, err) // what follows may append, and this may be the storage engine's goroutine
-		})
+		q.askHere(shard)
 	default:
 		q.c.questions.add(node, []*question{q}, q.c.sendQuestions)
+	}
+}
+
+// askHere asks a coordinator on this node. Where all batches that wait are preceded by its records, their flush serves these, too.
+func (q *question) askHere(shard int32) {
+	submit := q.c.Transactions.SubmitContinued
+	coordinator := q.c.partitionAt(machine.Place{Topic: kafkaproto.TransactionsTopic, Partition: shard})
+	if coordinator == nil || slices.ContainsFunc(q.asked, func(p askedPartition) bool { return !q.c.Precedes(coordinator, p.at) }) {
+		submit = q.c.Transactions.Submit
+	}
+	var inTime partition.InlineAnswer
+	var each []error
+	submit(shard, q.input(), func(value any, err error) {
+		each, _ = value.([]error)
+		if !inTime.Set(err) {
+			go q.answered(each, err)
+		}
+	})
+	if ok, err := inTime.Get(); ok {
+		q.answered(each, err)
 	}
 }
 
@@ -144,7 +163,7 @@ func (c *Courier) sendQuestions(node int32, questions []*question) {
 	defer watch.stop()
 	ctx, cancel := context.WithTimeout(watch.ctx, c.Settings().MarkerTimeout)
 	defer cancel()
-	codes, err := codesOf(c.Peers.Do(ctx, node, questionsLane, req))
+	codes, err := codesOf(c.Peers.Do(ctx, node, peer.QuestionsLane, req))
 	go func() { // what follows may append, and the next request must not wait for that
 		for _, q := range questions {
 			q.answered(q.errors(codes[q.txn.id]), err)

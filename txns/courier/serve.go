@@ -40,7 +40,7 @@ func (c *Courier) WriteMarkers(req *kmsg.WriteTxnMarkersRequest, done func(*kmsg
 		c.writeMarker(w.at, txns.Marker{
 			Producer: machine.Producer{ID: w.request.ProducerID, Epoch: w.request.ProducerEpoch}, Commit: w.request.Committed,
 			CoordinatorEpoch: w.request.CoordinatorEpoch, Version: int16(w.request.TransactionVersion),
-		}, func(err error) {
+		}, false, func(err error) {
 			w.code = kafkaproto.Code(err)
 			answered()
 		})
@@ -79,14 +79,15 @@ func markersResponse(written []*writtenMarker) *kmsg.WriteTxnMarkersResponse {
 	return resp
 }
 
-// writeMarker writes a marker to a partition that this node leads. In the topics of coordinators it goes through the partition's coordinator.
-func (c *Courier) writeMarker(to machine.Place, m txns.Marker, done func(error)) {
+// writeMarker writes a marker to a partition that this node leads, with inline on this goroutine. In the topics of coordinators it goes through
+// the partition's coordinator.
+func (c *Courier) writeMarker(to machine.Place, m txns.Marker, inline bool, done func(error)) {
 	marker := partition.Marker{
 		ProducerID: kafkaproto.ProducerID(m.Producer.ID), ProducerEpoch: kafkaproto.ProducerEpoch(m.Producer.Epoch), Commit: m.Commit,
 		CoordinatorEpoch: m.CoordinatorEpoch, Version: m.Version,
 	}
-	topic, ok := c.Image().Topic(to.Topic)
-	if !ok || to.Partition < 0 || int(to.Partition) >= len(topic.Partitions) {
+	id, ok := c.idOf(to)
+	if !ok {
 		done(kafkaproto.ErrUnknownTopicOrPartition)
 		return
 	}
@@ -106,13 +107,13 @@ func (c *Courier) writeMarker(to machine.Place, m txns.Marker, done func(error))
 		})
 		return
 	}
-	p, err := c.Partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(to.Partition)})
+	p, err := c.Partitions.Partition(id)
 	if err != nil {
 		done(kafkaproto.ErrUnknownTopicOrPartition) // as in Kafka, also if another node has it
 		return
 	}
 	p.AppendMarker(partition.MarkerRequest{
-		Marker: marker, Timeout: c.Settings().MarkerTimeout, Done: func(r partition.AppendResult) { done(r.Err) },
+		Marker: marker, Timeout: c.Settings().MarkerTimeout, Inline: inline, Done: func(r partition.AppendResult) { done(r.Err) },
 	})
 }
 

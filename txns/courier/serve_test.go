@@ -24,6 +24,8 @@ func (c *coordinators) AppendMarker(partition int32, _ partition.Marker, done fu
 
 func (c *coordinators) Submit(int32, any, func(any, error)) {}
 
+func (c *coordinators) SubmitContinued(int32, any, func(any, error)) {}
+
 // markerRow is a marker for one partition, or for none if it has no topic.
 type markerRow struct {
 	producer  int64

@@ -1,0 +1,304 @@
+package api
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+)
+
+// ReadJSON sets the fields of a message that data has, and leaves the others as they are. Beside what AppendJSON writes it takes numbers and
+// booleans as strings, and one value for a list of one. A field that the message doesn't have is an error.
+func ReadJSON(data []byte, m proto.Message) error {
+	if !utf8.Valid(data) {
+		return errors.New("the JSON is not UTF-8: write such bytes as base64, and name the encoding beside them")
+	}
+	in := json.NewDecoder(bytes.NewReader(data))
+	in.UseNumber()
+	var v any
+	if err := in.Decode(&v); err != nil {
+		return malformed(err, in)
+	}
+	if _, err := in.Token(); !errors.Is(err, io.EOF) {
+		return fmt.Errorf("malformed JSON: something follows the first value, at byte %d", in.InputOffset())
+	}
+	return reader{}.message(m.ProtoReflect(), v)
+}
+
+func malformed(err error, in *json.Decoder) error {
+	var syntax *json.SyntaxError
+	switch {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("malformed JSON: it ends too early")
+	case errors.As(err, &syntax):
+		return fmt.Errorf("malformed JSON at byte %d: %w", syntax.Offset, err)
+	}
+	return fmt.Errorf("malformed JSON at byte %d: %w", in.InputOffset(), err)
+}
+
+// SetField sets a field from texts, as a query has them. An entry of a map is written key=value.
+func SetField(m proto.Message, name string, values []string) error {
+	f := fieldNamed(m.ProtoReflect().Descriptor(), name)
+	switch {
+	case f == nil:
+		return unknownField(m.ProtoReflect().Descriptor(), name)
+	case f.IsMap():
+		entries := map[string]any{}
+		for _, v := range values {
+			key, value, ok := strings.Cut(v, "=")
+			if !ok {
+				return fmt.Errorf("%s: %q is not key=value", name, v)
+			}
+			entries[key] = value
+		}
+		return reader{}.field(m.ProtoReflect(), f, entries)
+	case f.IsList():
+		list := make([]any, len(values))
+		for i, v := range values {
+			list[i] = v
+		}
+		return reader{}.field(m.ProtoReflect(), f, list)
+	case len(values) > 1:
+		return fmt.Errorf("%s is given %d times", name, len(values))
+	}
+	return reader{}.field(m.ProtoReflect(), f, values[0])
+}
+
+// reader sets messages from what encoding/json has read.
+type reader struct {
+	lenient bool // leave out what the message doesn't have
+}
+
+func fieldNamed(d protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {
+	if f := d.Fields().ByJSONName(name); f != nil {
+		return f
+	}
+	return d.Fields().ByName(protoreflect.Name(name))
+}
+
+func unknownField(d protoreflect.MessageDescriptor, name string) error {
+	var names []string
+	for i := range d.Fields().Len() {
+		names = append(names, d.Fields().Get(i).JSONName())
+	}
+	return fmt.Errorf("there is no field %q (allowed: %s)", name, strings.Join(names, ", "))
+}
+
+func (r reader) message(m protoreflect.Message, v any) error {
+	d := m.Descriptor()
+	switch d.FullName() {
+	case timestampName:
+		at, err := time.Parse(time.RFC3339Nano, fmt.Sprint(v))
+		if err == nil {
+			proto.Merge(m.Interface(), timestamppb.New(at))
+		}
+		return err
+	case partitionListName:
+		return r.field(m, d.Fields().Get(0), v)
+	}
+	object, ok := v.(map[string]any)
+	if !ok {
+		return fmt.Errorf("%s is not an object", shown(v))
+	}
+	for name, value := range object {
+		f := fieldNamed(d, name)
+		switch {
+		case f == nil && (r.lenient || isEncoding(d, name)):
+		case f == nil:
+			return unknownField(d, name)
+		case f.Kind() == protoreflect.BytesKind && !f.IsList():
+			b, err := bytesOf(value, notNil(object[encodingName(f)], object[f.JSONName()+"Encoding"]))
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			if b != nil {
+				m.Set(f, protoreflect.ValueOfBytes(b))
+			}
+		default:
+			if err := r.field(m, f, value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func notNil(a, b any) any {
+	if a != nil {
+		return a
+	}
+	return b
+}
+
+// isEncoding tells whether a name stands for the encoding of a field.
+func isEncoding(d protoreflect.MessageDescriptor, name string) bool {
+	for i := range d.Fields().Len() {
+		f := d.Fields().Get(i)
+		if f.Kind() == protoreflect.BytesKind && (name == encodingName(f) || name == f.JSONName()+"Encoding") {
+			return true
+		}
+	}
+	return false
+}
+
+// bytesOf returns nil for null.
+func bytesOf(v, encoding any) ([]byte, error) {
+	if v == nil {
+		return nil, nil
+	}
+	text, ok := v.(string)
+	if !ok {
+		return nil, fmt.Errorf("%s is not a string", shown(v))
+	}
+	b, err := []byte(text), error(nil)
+	switch encoding {
+	case nil, "", "string":
+	case "base64":
+		b, err = base64.StdEncoding.DecodeString(text)
+	case "hex":
+		b, err = hex.DecodeString(text)
+	default:
+		err = fmt.Errorf("unknown encoding %s (allowed: string, base64, hex)", shown(encoding))
+	}
+	return append([]byte{}, b...), err
+}
+
+// field sets one field. null leaves it as it is.
+func (r reader) field(m protoreflect.Message, f protoreflect.FieldDescriptor, v any) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%s: %w", f.JSONName(), err)
+		}
+	}()
+	switch {
+	case v == nil:
+		return nil
+	case f.IsMap():
+		return r.entries(m.Mutable(f).Map(), f, v)
+	case f.IsList():
+		list, ok := v.([]any)
+		if !ok {
+			list = []any{v}
+		}
+		to := m.Mutable(f).List()
+		for _, element := range list {
+			if element == nil && f.Kind() == protoreflect.FloatKind {
+				to.Append(protoreflect.ValueOfFloat32(float32(math.NaN())))
+				continue
+			}
+			value, err := r.value(f, element, to.NewElement)
+			if err != nil {
+				return err
+			}
+			to.Append(value)
+		}
+		return nil
+	}
+	value, err := r.value(f, v, func() protoreflect.Value { return m.NewField(f) })
+	if err == nil {
+		m.Set(f, value)
+	}
+	return err
+}
+
+func (r reader) entries(to protoreflect.Map, f protoreflect.FieldDescriptor, v any) error {
+	object, ok := v.(map[string]any)
+	if !ok {
+		return fmt.Errorf("%s is not an object", shown(v))
+	}
+	for k, element := range object {
+		key, err := r.value(f.MapKey(), k, nil)
+		if err != nil {
+			return err
+		}
+		value, err := r.value(f.MapValue(), element, to.NewValue)
+		if err != nil {
+			return fmt.Errorf("%s: %w", shown(k), err)
+		}
+		to.Set(key.MapKey(), value)
+	}
+	return nil
+}
+
+// value makes the value of a field that is neither a list nor a map, or of one element. empty makes an empty message.
+func (r reader) value(f protoreflect.FieldDescriptor, v any, empty func() protoreflect.Value) (protoreflect.Value, error) {
+	if f.Kind() == protoreflect.MessageKind {
+		value := empty()
+		return value, r.message(value.Message(), v)
+	}
+	text, isText := v.(string)
+	if n, ok := v.(json.Number); ok {
+		text = n.String()
+	}
+	wrong := func(what string) (protoreflect.Value, error) {
+		return protoreflect.Value{}, fmt.Errorf("%s is not %s", shown(v), what)
+	}
+	switch f.Kind() {
+	case protoreflect.StringKind:
+		if isText {
+			return protoreflect.ValueOfString(text), nil
+		}
+		if _, ok := v.(json.Number); ok {
+			return protoreflect.ValueOfString(text), nil // an offset may be a word or a number
+		}
+		return wrong("a string")
+	case protoreflect.BoolKind:
+		if b, ok := v.(bool); ok {
+			return protoreflect.ValueOfBool(b), nil
+		}
+		if b, err := strconv.ParseBool(text); err == nil {
+			return protoreflect.ValueOfBool(b), nil
+		}
+		return wrong("true or false")
+	case protoreflect.Int32Kind:
+		if n, err := strconv.ParseInt(text, 10, 32); err == nil {
+			return protoreflect.ValueOfInt32(int32(n)), nil
+		}
+		return wrong("a whole number of 32 bits")
+	case protoreflect.Int64Kind:
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return protoreflect.ValueOfInt64(n), nil
+		}
+		return wrong("a whole number")
+	case protoreflect.BytesKind:
+		if isText {
+			return protoreflect.ValueOfBytes([]byte(text)), nil
+		}
+		return wrong("a string")
+	case protoreflect.DoubleKind:
+		if x, err := strconv.ParseFloat(text, 64); err == nil && !math.IsNaN(x) {
+			return protoreflect.ValueOfFloat64(x), nil
+		}
+		return wrong("a number")
+	case protoreflect.FloatKind:
+		if x, err := strconv.ParseFloat(text, 32); err == nil && !math.IsNaN(x) {
+			return protoreflect.ValueOfFloat32(float32(x)), nil
+		}
+		return wrong("a number")
+	}
+	return protoreflect.Value{}, fmt.Errorf("%s has no form in JSON", f.Kind())
+}
+
+// shown is the beginning of a value, for errors.
+func shown(v any) string {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Sprintf("%.40q", fmt.Sprint(v))
+	}
+	if len(text) > 60 {
+		return strings.ToValidUTF8(string(text[:60]), "") + "…"
+	}
+	return string(text)
+}

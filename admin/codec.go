@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"io"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+	"connectrpc.com/connect/v2/connectproto"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/streambus/streambus/admin/api"
+	"github.com/streambus/streambus/admin/rest"
+)
+
+// jsonCodec gives Connect's and gRPC's JSON the form that /v1 has.
+type jsonCodec struct{}
+
+// Name implements connect.Codec.
+func (jsonCodec) Name() string { return connect.CodecNameJSON }
+
+// MarshalWrite implements connect.Codec.
+func (jsonCodec) MarshalWrite(_ context.Context, dst io.Writer, msg any) error {
+	_, err := dst.Write(api.AppendJSON(nil, msg.(proto.Message)))
+	return err
+}
+
+// UnmarshalRead implements connect.Codec. The transport has limited src.
+func (jsonCodec) UnmarshalRead(_ context.Context, src io.Reader, msg any) error {
+	data, err := io.ReadAll(src)
+	if err != nil || len(data) == 0 {
+		return err
+	}
+	return api.ReadJSON(data, msg.(proto.Message))
+}
+
+// leastCompressed is the size from which answers are compressed, for clients that ask for it.
+const leastCompressed = 1 << 10
+
+var callOptions = []connecthttp.Option{
+	connecthttp.WithCodecs(connectproto.NewBinaryCodec(), jsonCodec{}),
+	connecthttp.WithReadMaxBytes(rest.MostBytes),
+	connecthttp.WithCompressMinBytes(leastCompressed),
+}

@@ -1,0 +1,195 @@
+// Package proxy serves those calls of Confluent's REST Proxy v2 that move records, because many scripts and devices have them built in:
+// POST /topics/T, and consumers that live on this node under /consumers/G/instances/I. Redpanda's proxy and Strimzi's bridge have the same calls.
+// It has no access of its own: package admin finds out who calls, and gives it the users' Kafka clients of admin/rpc. It doesn't know
+// schemas; records are JSON or bytes.
+//
+// Read proxy.go first, then produce.go and topics.go. consumer.go is the life of one consumer, consumers.go has its calls.
+package proxy
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Server answers requests. Close ends its consumers.
+type Server struct {
+	api       *rpc.Server
+	mux       *http.ServeMux
+	consumers consumers
+	ending    context.Context
+	end       context.CancelFunc
+}
+
+// New makes a server with the clients of an API.
+func New(api *rpc.Server) *Server {
+	s := &Server{api: api, mux: http.NewServeMux()}
+	s.ending, s.end = context.WithCancel(context.Background())
+	s.consumers.init()
+	for path, handle := range map[string]func(*http.Request) (any, error){
+		"GET /topics":                                        s.listTopics,
+		"GET /topics/{topic}":                                s.describeTopic,
+		"GET /topics/{topic}/partitions":                     s.listPartitions,
+		"GET /topics/{topic}/partitions/{partition}":         s.describePartition,
+		"GET /topics/{topic}/partitions/{partition}/offsets": s.listOffsets,
+		"POST /topics/{topic}":                               s.produce,
+		"POST /topics/{topic}/partitions/{partition}":        s.produce,
+		"POST /consumers/{group}":                            s.createConsumer,
+	} {
+		s.mux.HandleFunc(path, answering(handle))
+	}
+	const instance = "/consumers/{group}/instances/{instance}"
+	for path, handle := range map[string]func(*consumer, *http.Request) (any, error){
+		"DELETE " + instance:                        (*consumer).delete,
+		"GET " + instance + "/records":              (*consumer).records,
+		"GET " + instance + "/subscription":         (*consumer).subscription,
+		"POST " + instance + "/subscription":        (*consumer).subscribe,
+		"DELETE " + instance + "/subscription":      (*consumer).unsubscribe,
+		"GET " + instance + "/assignments":          (*consumer).assignments,
+		"POST " + instance + "/assignments":         (*consumer).assign,
+		"GET " + instance + "/offsets":              (*consumer).committed,
+		"POST " + instance + "/offsets":             (*consumer).commit,
+		"POST " + instance + "/positions":           (*consumer).seek,
+		"POST " + instance + "/positions/beginning": (*consumer).seekToBeginning,
+		"POST " + instance + "/positions/end":       (*consumer).seekToEnd,
+	} {
+		s.mux.HandleFunc(path, answering(s.withConsumer(handle)))
+	}
+	s.mux.HandleFunc("/", answering(func(r *http.Request) (any, error) {
+		return nil, &failure{http.StatusNotFound, http.StatusNotFound, "HTTP 404 Not Found: " + r.Method + " is no call of this path, or there is none"}
+	}))
+	return s
+}
+
+// ServeHTTP implements http.Handler. The context must have its user, see rpc.WithUser.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+
+// Close ends all consumers and the requests that use them. They commit what was read, if they do so by themselves.
+func (s *Server) Close() {
+	s.end()
+	s.consumers.close()
+}
+
+// failure is an error as the proxy tells it.
+type failure struct {
+	status  int
+	Code    int    `json:"error_code"`
+	Message string `json:"message"`
+}
+
+func (f *failure) Error() string { return f.Message }
+
+// Codes of errors, as clients compare them.
+const (
+	codeUnauthenticated = 40101
+	codeForbidden       = 40301
+	codeNoTopic         = 40401
+	codeNoPartition     = 40402
+	codeNoConsumer      = 40403
+	codeOtherFormat     = 40601
+	codeExists          = 40902
+	codeState           = 40903
+	codeInvalid         = 42204
+	codeKafka           = 50002
+	codeRetriable       = 50003
+)
+
+var (
+	errNoPartition = &failure{http.StatusNotFound, codeNoPartition, "Partition not found."}
+	errNoConsumer  = &failure{http.StatusNotFound, codeNoConsumer, "Consumer instance not found."}
+)
+
+func unprocessable(format string, args ...any) error {
+	return &failure{http.StatusUnprocessableEntity, http.StatusUnprocessableEntity, fmt.Sprintf(format, args...)}
+}
+
+// failureOf makes the proxy's error of one of Kafka's.
+func failureOf(err error) *failure {
+	var own *failure
+	if errors.As(err, &own) {
+		return own
+	}
+	detail := rpc.DetailOf(rpc.Error(err))
+	kind := kafkaproto.ErrorForCode(int16(detail.Number))
+	switch {
+	case kind == kafkaproto.ErrSaslAuthenticationFailed:
+		return &failure{http.StatusUnauthorized, codeUnauthenticated, detail.Message}
+	case strings.HasSuffix(kind.Name, "_AUTHORIZATION_FAILED"):
+		return &failure{http.StatusForbidden, codeForbidden, detail.Message}
+	case kind == kafkaproto.ErrUnknownTopicOrPartition || kind == kafkaproto.ErrUnknownTopicID:
+		return &failure{http.StatusNotFound, codeNoTopic, "Topic not found."}
+	case kind == kafkaproto.ErrThrottlingQuotaExceeded:
+		return &failure{http.StatusTooManyRequests, http.StatusTooManyRequests, detail.Message}
+	case kind.Retriable:
+		return &failure{http.StatusInternalServerError, codeRetriable, "Retriable Kafka error: " + detail.Message}
+	}
+	return &failure{http.StatusInternalServerError, codeKafka, "Kafka error: " + detail.Message}
+}
+
+// Types of contents. Between kafka and v2 there may be the format of records.
+const (
+	plainType = "application/vnd.kafka.v2+json"
+	typeStart = "application/vnd.kafka."
+	typeEnd   = ".v2+json"
+)
+
+// typed is an answer with a type of its own.
+type typed struct {
+	contentType string
+	body        any
+}
+
+// answering makes a handler of a function that returns what is to be written as JSON. nil: there is nothing to say.
+func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, err := any(nil), error(nil)
+		if _, err = rpc.UserOf(r.Context()); err == nil {
+			body, err = handle(r)
+		}
+		status, contentType := http.StatusOK, plainType
+		if err != nil {
+			f := failureOf(err)
+			status, body = f.status, f
+		}
+		if t, ok := body.(typed); ok {
+			contentType, body = t.contentType, t.body
+		}
+		if body == nil {
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		text, err := json.Marshal(body)
+		if err != nil {
+			status, text = http.StatusInternalServerError, []byte(`{"error_code":500,"message":"the answer has no form in JSON"}`)
+		}
+		w.Header().Set("Content-Type", contentType)
+		w.WriteHeader(status)
+		_, _ = w.Write(text)
+	}
+}
+
+const mostBytes = 4 << 20 // of a body
+
+// readBody reads the body of a request into v. An empty one leaves v as it is, and is not an error if it may be empty.
+func readBody(r *http.Request, v any, mayBeEmpty bool) error {
+	text, err := io.ReadAll(io.LimitReader(r.Body, mostBytes+1))
+	switch {
+	case err != nil:
+		return &failure{http.StatusBadRequest, http.StatusBadRequest, "reading the body: " + err.Error()}
+	case len(text) > mostBytes:
+		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", mostBytes)}
+	case len(text) == 0 && mayBeEmpty:
+		return nil
+	}
+	if err := json.Unmarshal(text, v); err != nil {
+		return &failure{http.StatusBadRequest, http.StatusBadRequest, "malformed JSON: " + err.Error()}
+	}
+	return nil
+}

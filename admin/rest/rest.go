@@ -1,0 +1,52 @@
+// Package rest gives the calls of the admin API addresses for curl: /v1, with JSON. It is a table of method, path and call, and one handler
+// that makes the request's message of path, query and body and writes the answer. It knows nothing of what the calls do: they are those of
+// package admin/rpc, and package admin mounts the handler.
+//
+// Read routes.go first, the table; then handler.go for calls with one answer, stream.go for the others. openapi.go describes it all.
+package rest
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Limits of what a client may send.
+const (
+	MostBytes = 4 << 20  // of a body or, in a stream, of a line
+	mostQuery = 64 << 10 // of the path and the query
+)
+
+// New returns the handler of all paths below /v1/. The context of a request must have its user, see rpc.WithUser.
+func New(server *connect.Server) http.Handler {
+	mux := http.NewServeMux()
+	specs := slices.Collect(server.Specs())
+	for i := range routes {
+		r := &routes[i]
+		at := slices.IndexFunc(specs, func(s connect.Spec) bool { return s.Procedure == r.procedure() })
+		if at < 0 {
+			panic("rest: there is no call " + r.call) // a test makes the handler
+		}
+		mux.Handle(r.method+" "+r.path, &handler{route: r, spec: specs[at], server: server})
+	}
+	mux.HandleFunc("GET /v1/openapi.json", serveOpenAPI(specs))
+	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
+		writeError(w, kafkaproto.ErrResourceNotFound.With("%s %.200s is no call of this API: /v1/openapi.json has all", r.Method, r.URL.Path))
+	})
+	return mux
+}
+
+// procedure is how connect names the call of a route.
+func (r *route) procedure() string {
+	service, method, _ := strings.Cut(r.call, ".")
+	return "/streambus.v1." + service + "Service/" + method
+}
+
+func descriptor(spec connect.Spec) protoreflect.MethodDescriptor {
+	return spec.Schema.(protoreflect.MethodDescriptor)
+}

@@ -1,0 +1,189 @@
+package rest
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/streambus/streambus/admin/api"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// stream is a connect.ServerStream whose answers are lines of JSON, or server-sent events if the client accepts these. An error that comes
+// after the first answer is the last line, or an event named error.
+type stream struct {
+	h      *handler
+	r      *http.Request
+	query  url.Values
+	lines  *bufio.Scanner
+	first  bool // nothing was received yet
+	events bool
+
+	mu    sync.Mutex // answers may come from several goroutines
+	w     http.ResponseWriter
+	out   *bufio.Writer
+	begun bool // the status was sent
+	buf   []byte
+}
+
+const outBuffer = 32 << 10
+
+func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.Values) {
+	// A client may still send while it reads.
+	if h.body != noBody && r.ProtoMajor == 1 {
+		control := http.NewResponseController(w)
+		_ = control.EnableFullDuplex()
+		_ = control.SetReadDeadline(time.Time{})
+		// If a call returns before it has read the whole body, net/http goes on reading in the background, and would do so during the next
+		// request of this connection.
+		w.Header().Set("Connection", "close")
+	}
+	s := &stream{
+		h: h, r: r, query: query, lines: bufio.NewScanner(r.Body), first: true, w: w, out: bufio.NewWriterSize(w, outBuffer),
+		events: strings.Contains(r.Header.Get("Accept"), "text/event-stream"),
+	}
+	s.lines.Buffer(nil, MostBytes)
+	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, nil, s)
+	if err != nil && !s.begun {
+		writeError(w, err)
+		return
+	}
+	if err != nil {
+		s.sendError(err)
+	}
+	_ = s.flush()
+}
+
+// Receive implements connect.ServerStream.
+func (s *stream) Receive(msg any) error {
+	m := msg.(proto.Message)
+	begin := s.first
+	s.first = false
+	if begin && (s.h.body == noBody || s.h.body == laterBody) {
+		return s.h.fields(m, s.r, s.query)
+	}
+	if s.h.body == noBody {
+		return io.EOF
+	}
+	for s.lines.Scan() {
+		line := s.lines.Bytes()
+		if len(strings.TrimSpace(string(line))) == 0 {
+			continue
+		}
+		if err := api.ReadJSON(line, m); err != nil {
+			return invalid("%v", err)
+		}
+		if s.h.body == laterBody {
+			return nil
+		}
+		return s.defaults(m)
+	}
+	switch err := s.lines.Err(); {
+	case errors.Is(err, bufio.ErrTooLong):
+		return kafkaproto.ErrMessageTooLarge.With("a line is longer than %d bytes", MostBytes)
+	case err != nil:
+		return err
+	}
+	return io.EOF
+}
+
+// defaults sets the fields of the query that a line doesn't have.
+func (s *stream) defaults(m proto.Message) error {
+	missing := url.Values{}
+	for name, values := range s.query {
+		f := m.ProtoReflect().Descriptor().Fields().ByJSONName(name)
+		if f == nil || !m.ProtoReflect().Has(f) {
+			missing[name] = values
+		}
+	}
+	return s.h.fields(m, s.r, missing)
+}
+
+// SendHeaders implements connect.ServerStream.
+func (s *stream) SendHeaders() error { return s.flush() }
+
+// Send implements connect.ServerStream.
+func (s *stream) Send(msg any) error {
+	m := msg.(proto.Message).ProtoReflect()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.h.line == "" {
+		return s.write("", m.Interface())
+	}
+	var err error
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		event := f.JSONName()
+		if event == s.h.line {
+			event = ""
+		}
+		if event == "" || s.events { // lines are for programs that want what they asked for, and nothing else
+			err = s.write(event, v.Message().Interface())
+		}
+		return err == nil
+	})
+	return err
+}
+
+// write writes a line, or an event that may have a name. The caller holds mu.
+func (s *stream) write(event string, m proto.Message) error {
+	s.begin()
+	s.buf = s.buf[:0]
+	if s.events {
+		if event != "" {
+			s.buf = append(append(append(s.buf, "event: "...), event...), '\n')
+		}
+		s.buf = append(s.buf, "data: "...)
+	}
+	s.buf = append(api.AppendJSON(s.buf, m), '\n')
+	if s.events {
+		s.buf = append(s.buf, '\n')
+	}
+	_, err := s.out.Write(s.buf)
+	return err
+}
+
+func (s *stream) begin() {
+	if s.begun {
+		return
+	}
+	s.begun = true
+	kind := "application/x-ndjson"
+	if s.events {
+		kind = "text/event-stream"
+	}
+	s.w.Header().Set("Content-Type", kind)
+	s.w.Header().Set("Cache-Control", "no-store")
+	s.w.WriteHeader(http.StatusOK)
+}
+
+func (s *stream) flush() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.begin()
+	if err := s.out.Flush(); err != nil {
+		return err
+	}
+	return http.NewResponseController(s.w).Flush()
+}
+
+func (s *stream) sendError(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := rpc.Error(err)
+	if s.events {
+		_, _ = s.out.WriteString("event: error\ndata: ")
+	}
+	_, _ = s.out.Write(appendError(nil, rpc.DetailOf(e)))
+	if s.events {
+		_ = s.out.WriteByte('\n')
+	}
+}

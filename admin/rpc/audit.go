@@ -1,0 +1,153 @@
+package rpc
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const newestFirst = "-time"
+
+var auditColumns = map[string]func(**v1.AuditEvent) column{"time": func(e **v1.AuditEvent) column { return number((*e).Time.AsTime().UnixNano()) }}
+
+// auditName tells events apart. Of a node's events at the same time the last one comes first.
+func auditName(e **v1.AuditEvent) string {
+	return fmt.Sprintf("%d/%016x", (*e).Node, ^uint64((*e).Position))
+}
+
+// ListAuditEvents implements v1.TelemetryServiceHandler.
+func (t telemetryService) ListAuditEvents(ctx context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
+	own := func() (*v1.ListAuditEventsResponse, error) { return t.ownAudit(req, time.Now()) }
+	if isNode(ctx) {
+		return own()
+	}
+	if err := mayOnCluster(ctx, "DESCRIBE", "the audit log"); err != nil {
+		return nil, err
+	}
+	if _, err := auditSelectionOf(req, time.Now()); err != nil {
+		return nil, err
+	}
+	answers, errs := askNodes(ctx, t.s, nodeTime, own, func(ctx context.Context, c *connect.Client) (*v1.ListAuditEventsResponse, error) {
+		return v1.NewTelemetryServiceClient(c).ListAuditEvents(ctx, req)
+	})
+	if len(answers) == 0 {
+		return nil, errors.Join(errs...)
+	}
+	var found []*v1.AuditEvent
+	for _, a := range answers {
+		found = append(found, a.answer.Events...)
+	}
+	list, next, err := pageOf(req, newestFirst, found, auditName, auditColumns)
+	if err != nil {
+		return nil, err
+	}
+	return &v1.ListAuditEventsResponse{Events: list, NextPageToken: next, Errors: errorsOf(errors.Join(errs...))}, nil
+}
+
+// ownAudit returns the first events of a page that this node has, and one more, so that who merges them sees whether there is a next page.
+func (t telemetryService) ownAudit(req *v1.ListAuditEventsRequest, now time.Time) (*v1.ListAuditEventsResponse, error) {
+	s, err := auditSelectionOf(req, now)
+	if err != nil {
+		return nil, err
+	}
+	if t.s.o.AuditLog == nil {
+		return nil, kafkaproto.ErrResourceNotFound.With("there is no audit log: set audit.file")
+	}
+	resp := &v1.ListAuditEventsResponse{}
+	return resp, t.s.o.AuditLog(s.mayHave, func(e *v1.AuditEvent) bool {
+		e.Node = t.s.o.NodeID
+		if at := e.Time.AsTime(); at.Before(s.from) {
+			return false
+		}
+		if s.has(e) {
+			resp.Events = append(resp.Events, e)
+		}
+		return len(resp.Events) <= s.size
+	})
+}
+
+// auditSelection says which events a request is about.
+type auditSelection struct {
+	words    []string // in small letters
+	events   []string
+	from, to time.Time // zero: any
+	after    *pageToken
+	size     int
+	// The words and the events as a line of the file has them.
+	wordsInLine, eventsInLine [][]byte
+}
+
+func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSelection, err error) {
+	s.words, s.events, s.size = strings.Fields(strings.ToLower(req.Filter)), req.Events, cmp.Or(int(req.PageSize), defaultPage)
+	for _, kind := range req.Events {
+		if allowed := []string{"login", "login.failed", "denied", "changed"}; !slices.Contains(allowed, kind) {
+			return s, invalid("events: %.40q is not known (allowed: %s)", kind, strings.Join(allowed, ", "))
+		}
+		s.eventsInLine = append(s.eventsInLine, []byte(`"event":"`+kind+`"`))
+	}
+	for _, word := range s.words {
+		quoted, _ := json.Marshal(word)
+		s.wordsInLine = append(s.wordsInLine, quoted[1:len(quoted)-1])
+	}
+	if s.size < 1 || s.size > mostOnPage {
+		return s, invalid("pageSize %d is not between 1 and %d", req.PageSize, mostOnPage)
+	}
+	if req.From != "" {
+		if s.from, err = cli.ParseTime(req.From, now); err != nil {
+			return s, invalid("from: %w", err)
+		}
+	}
+	if req.To != "" {
+		if s.to, err = cli.ParseTime(req.To, now); err != nil {
+			return s, invalid("to: %w", err)
+		}
+	}
+	if req.PageToken != "" {
+		token, err := parseToken(req.PageToken, listOf(req))
+		if err != nil {
+			return s, err
+		}
+		s.after = &token
+	}
+	return s, nil
+}
+
+// mayHave says whether a line of the file is worth decoding.
+func (s *auditSelection) mayHave(line []byte) bool {
+	if len(s.eventsInLine) > 0 && !slices.ContainsFunc(s.eventsInLine, func(event []byte) bool { return bytes.Contains(line, event) }) {
+		return false
+	}
+	if len(s.wordsInLine) == 0 {
+		return true
+	}
+	line = bytes.ToLower(line)
+	return !slices.ContainsFunc(s.wordsInLine, func(word []byte) bool { return !bytes.Contains(line, word) })
+}
+
+func (s *auditSelection) has(e *v1.AuditEvent) bool {
+	at := e.Time.AsTime()
+	if len(s.events) > 0 && !slices.Contains(s.events, e.Event) || !s.to.IsZero() && !at.Before(s.to) {
+		return false
+	}
+	if s.after != nil && cmp.Or(cmp.Compare(s.after.Last.Number, at.UnixNano()), cmp.Compare(auditName(&e), s.after.Name)) <= 0 {
+		return false
+	}
+	fields := []string{
+		e.Event, e.GetPrincipal(), e.GetHost(), e.GetListener(), e.GetClient(), e.GetApi(), e.GetOperation(), e.GetResource(), e.GetCode(), e.GetReason(),
+	}
+	return !slices.ContainsFunc(s.words, func(word string) bool {
+		return !slices.ContainsFunc(fields, func(field string) bool { return hasText(field, word) })
+	})
+}

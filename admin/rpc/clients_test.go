@@ -1,0 +1,67 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/security"
+)
+
+func sprint(v any) string { return fmt.Sprint(v) }
+
+func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
+	c := newClients(func(context.Context, security.Client, string) (net.Conn, error) {
+		return nil, errors.New("nobody answers")
+	}, nil)
+	defer c.close()
+	user := func(name string, address byte) security.Client {
+		return security.Client{Principal: security.User(name), Address: netip.AddrFrom4([4]byte{10, 0, 0, address})}
+	}
+	first, release, err := c.target(user("alice", 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	again, releaseAgain, _ := c.target(user("alice", 1))
+	elsewhere, releaseElsewhere, _ := c.target(user("alice", 2))
+	if again.Client != first.Client || elsewhere.Client == first.Client {
+		t.Error("the same user at the same address has one client, and at another one another")
+	}
+	release()
+	release() // counts once
+	releaseAgain()
+	releaseElsewhere()
+
+	var releases []func()
+	for i := range mostClients { // the idle ones make room
+		_, release, err := c.target(user(fmt.Sprint("user", i), 3))
+		if err != nil {
+			t.Fatalf("user %d: %v", i, err)
+		}
+		releases = append(releases, release)
+	}
+	if _, _, err := c.target(user("bob", 1)); err == nil || !strings.Contains(err.Error(), "64 users") {
+		t.Errorf("one user too many: %v", err)
+	}
+	releases[7]()
+	if _, _, err := c.target(user("bob", 1)); err != nil || len(c.open) != mostClients {
+		t.Errorf("%d clients, %v", len(c.open), err)
+	}
+	releases[9]()
+	c.mu.Lock()
+	c.open[user("user9", 3)].lastCall = time.Now().Add(-idleTime - time.Second)
+	c.mu.Unlock()
+	c.closeIdle()
+	if len(c.open) != mostClients-1 {
+		t.Errorf("%d clients are open after one was idle", len(c.open))
+	}
+	c.close()
+	if _, _, err := c.target(user("alice", 1)); !errors.Is(err, errStopping) {
+		t.Errorf("after the end: %v", err)
+	}
+}

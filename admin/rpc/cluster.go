@@ -1,0 +1,85 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+type clusterService struct{ s *Server }
+
+// DescribeCluster implements v1.ClusterServiceHandler.
+func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClusterRequest) (*v1.DescribeClusterResponse, error) {
+	found, err := cli.DescribeCluster(ctx, target(ctx), cli.DescribeClusterOptions{Partitions: req.Partitions})
+	if found == nil {
+		return nil, err
+	}
+	if req.PartitionLimit > 0 {
+		found.Troubled = worst(found.Troubled, int(req.PartitionLimit))
+	}
+	for i := range found.Nodes {
+		n := &found.Nodes[i]
+		if slices.Contains(n.Roles, "broker") {
+			n.Address = c.s.address(n.ID)
+		}
+	}
+	return answer(&v1.DescribeClusterResponse{Errors: errorsOf(err)}, found)
+}
+
+// worst returns the partitions with the worst troubles, no more than some.
+func worst(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartition) {
+	for _, trouble := range cli.Troubles {
+		for i := range list {
+			if len(some) < limit && list[i].Troubles[0] == trouble {
+				some = append(some, list[i])
+			}
+		}
+	}
+	return some
+}
+
+// address returns a broker's host:port on a listener for clients. The connections of this API know brokers by other names.
+func (s *Server) address(broker int32) string {
+	host, port, ok := s.o.Address(broker)
+	if !ok {
+		return ""
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
+}
+
+// AnyAddress returns the address of a broker that is up, as clients reach it. Empty: there is none.
+func (s *Server) AnyAddress() string {
+	for _, id := range s.o.Nodes() {
+		if address := s.address(id); address != "" {
+			return address
+		}
+	}
+	return ""
+}
+
+// DescribeFeatures implements v1.ClusterServiceHandler.
+func (clusterService) DescribeFeatures(ctx context.Context, _ *v1.DescribeFeaturesRequest) (*v1.DescribeFeaturesResponse, error) {
+	found, err := cli.DescribeFeatures(ctx, target(ctx))
+	if found == nil {
+		return nil, err
+	}
+	return answer(&v1.DescribeFeaturesResponse{Errors: errorsOf(err)}, found)
+}
+
+// UpdateFeatures implements v1.ClusterServiceHandler.
+func (clusterService) UpdateFeatures(ctx context.Context, req *v1.UpdateFeaturesRequest) (*v1.UpdateFeaturesResponse, error) {
+	if len(req.Levels) == 0 {
+		return nil, invalid("levels: name a feature, such as streambus.version=2")
+	}
+	changes, err := cli.UpdateFeatures(ctx, target(ctx), cli.UpdateFeaturesOptions{
+		Levels: req.Levels, Downgrade: req.Downgrade || req.Unsafe, Unsafe: req.Unsafe, DryRun: req.DryRun,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.UpdateFeaturesResponse{}, rows{"changes": changes})
+}

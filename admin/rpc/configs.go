@@ -1,0 +1,94 @@
+package rpc
+
+import (
+	"context"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+type configService struct{ s *Server }
+
+// DescribeConfigs implements v1.ConfigServiceHandler.
+func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfigsRequest) (*v1.DescribeConfigsResponse, error) {
+	o := cli.DescribeConfigsOptions{Kind: req.Kind, Names: req.Names, Default: req.Default, All: req.All, Verbose: req.Verbose}
+	if len(o.Names) == 0 && !o.Default {
+		var err error
+		if o.Names, err = cli.ConfigNames(ctx, target(ctx), req.Kind); err != nil {
+			return nil, err
+		}
+		if len(o.Names) == 0 {
+			return &v1.DescribeConfigsResponse{}, nil
+		}
+	}
+	if len(o.Names) > mostNames {
+		return nil, invalid("names: there are %d, and one request describes at most %d", len(o.Names), mostNames)
+	}
+	list, err := cli.DescribeConfigs(ctx, target(ctx), o)
+	if len(list) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.DescribeConfigsResponse{Errors: errorsOf(err)}, rows{"resources": list})
+}
+
+// DiffConfigs implements v1.ConfigServiceHandler.
+func (configService) DiffConfigs(ctx context.Context, req *v1.DiffConfigsRequest) (*v1.DiffConfigsResponse, error) {
+	left, err := cli.ParseConfigResource(req.Kind, req.Name)
+	if err != nil {
+		return nil, err
+	}
+	var right cli.ConfigResource
+	if req.OtherKind != "" || req.OtherName != "" {
+		kind := req.OtherKind
+		if kind == "" {
+			kind = req.Kind
+		}
+		if right, err = cli.ParseConfigResource(kind, req.OtherName); err != nil {
+			return nil, err
+		}
+	}
+	diff, err := cli.DiffConfigs(ctx, target(ctx), left, right)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.DiffConfigsResponse{}, diff)
+}
+
+// AlterConfigs implements v1.ConfigServiceHandler.
+func (configService) AlterConfigs(ctx context.Context, req *v1.AlterConfigsRequest) (*v1.AlterConfigsResponse, error) {
+	resource, err := cli.ParseConfigResource(req.Kind, req.Name)
+	if err != nil {
+		return nil, err
+	}
+	o := cli.AlterConfigsOptions{Resource: resource, DryRun: req.DryRun}
+	for _, part := range []struct {
+		op   cli.ConfigOp
+		keys map[string]string
+	}{{cli.ConfigSet, req.Set}, {cli.ConfigAppend, req.Append}, {cli.ConfigSubtract, req.Subtract}} {
+		if err := checkKeys(string(part.op), part.keys); err != nil {
+			return nil, err
+		}
+		changes, err := cli.ParseConfigChanges(part.op, pairs(part.keys))
+		if err != nil {
+			return nil, err
+		}
+		o.Changes = append(o.Changes, changes...)
+	}
+	unset, err := cli.ParseConfigChanges(cli.ConfigUnset, req.Unset)
+	if err != nil {
+		return nil, err
+	}
+	o.Changes = append(o.Changes, unset...)
+	for i, c := range o.Changes {
+		for _, other := range o.Changes[:i] {
+			if c.Name == other.Name {
+				return nil, invalid("property %q is given twice", c.Name)
+			}
+		}
+	}
+	altered, err := cli.AlterConfigs(ctx, target(ctx), o)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.AlterConfigsResponse{}, altered)
+}

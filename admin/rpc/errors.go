@@ -1,0 +1,194 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Every error that leaves the API is one of Kafka's: what a broker has answered, or what comes next to the reason. The code of the call is
+// made of it by this table.
+var codes = map[connect.Code][]*kafkaproto.Error{
+	connect.CodeUnauthenticated: {kafkaproto.ErrSaslAuthenticationFailed},
+	connect.CodePermissionDenied: {
+		kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrClusterAuthorizationFailed,
+		kafkaproto.ErrTransactionalIDAuthorizationFailed, kafkaproto.ErrDelegationTokenAuthorizationFailed, kafkaproto.ErrPolicyViolation,
+	},
+	connect.CodeNotFound: {
+		kafkaproto.ErrUnknownTopicOrPartition, kafkaproto.ErrUnknownTopicID, kafkaproto.ErrGroupIDNotFound, kafkaproto.ErrTransactionalIDNotFound,
+		kafkaproto.ErrResourceNotFound, kafkaproto.ErrLogDirNotFound, kafkaproto.ErrBrokerIDNotRegistered,
+	},
+	connect.CodeAlreadyExists: {kafkaproto.ErrTopicAlreadyExists, kafkaproto.ErrDuplicateResource},
+	connect.CodeFailedPrecondition: {
+		kafkaproto.ErrNonEmptyGroup, kafkaproto.ErrGroupSubscribedToTopic, kafkaproto.ErrSecurityDisabled, kafkaproto.ErrTopicDeletionDisabled,
+		kafkaproto.ErrInvalidTxnState, kafkaproto.ErrProducerFenced, kafkaproto.ErrFeatureUpdateFailed, kafkaproto.ErrGroupDeletionFailed,
+		kafkaproto.ErrUnknownMemberID, kafkaproto.ErrFencedInstanceID,
+	},
+	connect.CodeOutOfRange:        {kafkaproto.ErrOffsetOutOfRange},
+	connect.CodeResourceExhausted: {kafkaproto.ErrThrottlingQuotaExceeded, kafkaproto.ErrGroupMaxSizeReached},
+	connect.CodeDeadlineExceeded:  {kafkaproto.ErrRequestTimedOut},
+	connect.CodeUnavailable:       {kafkaproto.ErrBrokerNotAvailable},
+	connect.CodeUnimplemented:     {kafkaproto.ErrUnsupportedVersion},
+	connect.CodeInternal:          {kafkaproto.ErrUnknownServerError},
+}
+
+func codeOf(kind *kafkaproto.Error) connect.Code {
+	for code, kinds := range codes {
+		for _, k := range kinds {
+			if k == kind {
+				return code
+			}
+		}
+	}
+	if kind.Retriable {
+		return connect.CodeUnavailable
+	}
+	return connect.CodeInvalidArgument
+}
+
+// kindOf says which of Kafka's errors one of connect's own stands for.
+var kinds = map[connect.Code]*kafkaproto.Error{
+	connect.CodeUnimplemented: kafkaproto.ErrUnsupportedVersion, connect.CodeResourceExhausted: kafkaproto.ErrMessageTooLarge,
+	connect.CodeDeadlineExceeded: kafkaproto.ErrRequestTimedOut, connect.CodeCanceled: kafkaproto.ErrNetworkException, connect.CodeUnavailable: kafkaproto.ErrNetworkException,
+}
+
+var (
+	errStopping = kafkaproto.ErrNetworkException.With("the node is stopping")
+	errLogin    = kafkaproto.ErrSaslAuthenticationFailed.With("log in as a user of Kafka")
+)
+
+func limitError(format string, args ...any) error {
+	return kafkaproto.ErrThrottlingQuotaExceeded.With(format, args...)
+}
+
+func invalid(format string, args ...any) error {
+	return kafkaproto.ErrInvalidRequest.With(format, args...)
+}
+
+// Error makes of any error one for clients, with a v1.Error as its detail.
+func Error(err error) *connect.Error {
+	detail := detailOf(err)
+	code := codeOf(kafkaproto.ErrorForCode(int16(detail.Number)))
+	var own *connect.Error
+	if errors.As(err, &own) {
+		if len(own.Details()) > 0 {
+			return own
+		}
+		code = own.Code()
+	}
+	e := connect.NewError(code, detail.Message).WithCause(err)
+	if d, failed := connectproto.NewErrorDetail(detail); failed == nil {
+		e = e.WithDetail(d)
+	}
+	return e
+}
+
+// DetailOf returns the v1.Error of an error that Error has made.
+func DetailOf(err *connect.Error) *v1.Error {
+	for _, d := range err.Details() {
+		if m, failed := connectproto.UnmarshalErrorDetail(d); failed == nil {
+			if detail, ok := m.(*v1.Error); ok {
+				return detail
+			}
+		}
+	}
+	return detailOf(err)
+}
+
+func detailOf(err error) *v1.Error {
+	list := unjoin(err)
+	first := list[0]
+	kind, text := kindOf(first), make([]string, len(list))
+	for i, e := range list {
+		text[i] = textOf(e)
+	}
+	return &v1.Error{Name: kind.Name, Number: int32(kind.Num), Retriable: kind.Retriable, Message: strings.Join(text, "; ")}
+}
+
+// errorsOf returns one error for each thing that failed.
+func errorsOf(err error) (list []*v1.Error) {
+	if err == nil {
+		return nil
+	}
+	for _, e := range unjoin(err) {
+		list = append(list, detailOf(e))
+	}
+	return list
+}
+
+var joined = reflect.TypeOf(errors.Join(io.EOF))
+
+// unjoin returns the errors that errors.Join has joined, at least one.
+func unjoin(err error) (list []error) {
+	if reflect.TypeOf(err) != joined {
+		return []error{err}
+	}
+	for _, e := range err.(interface{ Unwrap() []error }).Unwrap() {
+		list = append(list, unjoin(e)...)
+	}
+	return list
+}
+
+func kindOf(err error) *kafkaproto.Error {
+	var own *kafkaproto.Error
+	var usage *cli.UsageError
+	var network net.Error
+	var call *connect.Error
+	if answer, _ := cli.BrokerError(err); answer != nil {
+		return kafkaproto.ErrorForCode(answer.Code)
+	}
+	switch {
+	case errors.As(err, &own):
+		return own
+	case errors.As(err, &usage):
+		return kafkaproto.ErrInvalidRequest
+	case errors.As(err, &call):
+		if kind := kinds[call.Code()]; kind != nil {
+			return kind
+		}
+	case errors.Is(err, context.DeadlineExceeded):
+		return kafkaproto.ErrRequestTimedOut
+	case errors.Is(err, context.Canceled), errors.Is(err, io.EOF), errors.As(err, &network):
+		return kafkaproto.ErrNetworkException
+	}
+	return kafkaproto.ErrInvalidRequest // what is asked for can't be done as the cluster is
+}
+
+// flags are words such as --to-earliest in texts for the command line. The fields of requests are called the same, but for the spelling.
+var flags = regexp.MustCompile(`--([a-z]+)((?:-[a-z]+)*)`)
+
+func textOf(err error) string {
+	var call *connect.Error
+	if errors.As(err, &call) {
+		return call.Message()
+	}
+	text := strings.TrimPrefix(cli.Explain(err), kindOf(err).Name+": ") // clients are told the name in any case
+	var usage *cli.UsageError
+	if !errors.As(err, &usage) {
+		return text
+	}
+	return flags.ReplaceAllStringFunc(text, func(flag string) string {
+		words := strings.Split(flag[2:], "-")
+		for i, w := range words[1:] {
+			words[i+1] = strings.ToUpper(w[:1]) + w[1:]
+		}
+		return strings.Join(words, "")
+	})
+}
+
+// recovered makes an error of a panic.
+func recovered(p any) error {
+	return kafkaproto.ErrUnknownServerError.With("a bug in the admin API: %s", fmt.Sprint(p))
+}

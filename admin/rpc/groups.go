@@ -1,0 +1,181 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+type groupService struct{ s *Server }
+
+var groupColumns = map[string]func(*cli.GroupSummary) column{
+	"group":       func(g *cli.GroupSummary) column { return text(g.Group) },
+	"state":       func(g *cli.GroupSummary) column { return text(g.State) },
+	"type":        func(g *cli.GroupSummary) column { return text(g.Type) },
+	"coordinator": func(g *cli.GroupSummary) column { return number(int64(g.Coordinator)) },
+}
+
+// ListGroups implements v1.GroupServiceHandler.
+func (groupService) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error) {
+	found, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{States: req.States, Types: req.Types})
+	if len(found) == 0 && err != nil {
+		return nil, err
+	}
+	resp := &v1.ListGroupsResponse{Errors: errorsOf(err)}
+	var some cli.GroupList
+	for _, g := range found {
+		if hasText(g.Group, req.Filter) {
+			some = append(some, g)
+		}
+	}
+	list, next, err := pageOf(req, req.OrderBy, some, func(g *cli.GroupSummary) string { return g.Group }, groupColumns)
+	if err != nil {
+		return nil, err
+	}
+	resp.NextPageToken = next
+	return answer(resp, rows{"groups": list})
+}
+
+// DescribeGroups implements v1.GroupServiceHandler.
+func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroupsRequest) (*v1.DescribeGroupsResponse, error) {
+	if err := checkNames("groups", req.Groups); err != nil {
+		return nil, err
+	}
+	view := cli.GroupView(req.View)
+	switch view {
+	case "":
+		view = cli.GroupOffsets
+	case cli.GroupOffsets, cli.GroupMembers, cli.GroupState:
+	default:
+		return nil, invalid("view %.40q is not known (allowed: offsets, members, state)", req.View)
+	}
+	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: req.Groups, View: view})
+	if len(list) == 0 && err != nil {
+		return nil, err
+	}
+	for i := range list {
+		c := &list[i].Coordinator
+		c.Host, c.Port, _ = g.s.o.Address(c.ID)
+	}
+	return answer(&v1.DescribeGroupsResponse{Errors: errorsOf(err)}, rows{"groups": list})
+}
+
+// ResetOffsets implements v1.GroupServiceHandler.
+func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsRequest) (*v1.ResetOffsetsResponse, error) {
+	if err := checkNames("group", []string{req.Group}); err != nil {
+		return nil, err
+	}
+	if req.AllTopics == (len(req.Topics) > 0) {
+		return nil, invalid("say which partitions by one of topics, allTopics")
+	}
+	topics, err := cli.ParseSelections(req.Topics)
+	if err != nil {
+		return nil, err
+	}
+	to, err := resetTo(req.To)
+	if err != nil {
+		return nil, err
+	}
+	reset, err := cli.ResetOffsets(ctx, target(ctx), cli.ResetOffsetsOptions{
+		Groups: []string{req.Group}, Topics: topics, AllTopics: req.AllTopics, To: to, Execute: !req.DryRun,
+	})
+	if reset == nil {
+		return nil, err
+	}
+	return answer(&v1.ResetOffsetsResponse{Errors: errorsOf(err)}, reset)
+}
+
+// resetTo finds out which of Kafka's ways to name an offset a text is.
+func resetTo(to string) (r cli.ResetTo, err error) {
+	_, notNumber := strconv.ParseInt(to, 10, 64)
+	_, notDuration := time.ParseDuration(to)
+	switch {
+	case to == "":
+		return r, invalid("to: say where to by one of earliest, latest, current, an offset, +N, -N, a time or a duration ago")
+	case to == "earliest":
+		r.Earliest = true
+	case to == "latest":
+		r.Latest = true
+	case to == "current":
+		r.Current = true
+	case notNumber == nil && (to[0] == '+' || to[0] == '-'):
+		r.ShiftBy = to
+	case notNumber == nil:
+		r.Offset = to
+	case notDuration == nil, strings.HasPrefix(to, "P"):
+		r.Duration = to
+	default:
+		r.Datetime = to
+	}
+	return r, nil
+}
+
+// DeleteOffsets implements v1.GroupServiceHandler.
+func (groupService) DeleteOffsets(ctx context.Context, req *v1.DeleteOffsetsRequest) (*v1.DeleteOffsetsResponse, error) {
+	if err := errors.Join(checkNames("group", []string{req.Group}), checkNames("topics", req.Topics)); err != nil {
+		return nil, err
+	}
+	topics, err := cli.ParseSelections(req.Topics)
+	if err != nil {
+		return nil, err
+	}
+	deleted, err := cli.DeleteGroupOffsets(ctx, target(ctx), req.Group, topics)
+	if deleted == nil || err != nil && !anyDeleted(deleted.Offsets) {
+		return nil, err
+	}
+	return answer(&v1.DeleteOffsetsResponse{Errors: errorsOf(err)}, deleted)
+}
+
+func anyDeleted(list []cli.DeletedOffset) bool {
+	for _, o := range list {
+		if o.Error == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// DeleteGroups implements v1.GroupServiceHandler.
+func (groupService) DeleteGroups(ctx context.Context, req *v1.DeleteGroupsRequest) (*v1.DeleteGroupsResponse, error) {
+	if err := checkNames("groups", req.Groups); err != nil {
+		return nil, err
+	}
+	if req.DryRun {
+		return findGroups(ctx, req)
+	}
+	deleted, err := cli.DeleteGroups(ctx, target(ctx), cli.DeleteGroupsOptions{Groups: req.Groups, IfExists: req.IfExists})
+	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.DeleteGroupsResponse{Errors: errorsOf(err)}, deleted)
+}
+
+// findGroups answers a dry run of DeleteGroups with the groups that could be deleted.
+func findGroups(ctx context.Context, req *v1.DeleteGroupsRequest) (*v1.DeleteGroupsResponse, error) {
+	all, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{})
+	resp := &v1.DeleteGroupsResponse{DryRun: true, Errors: errorsOf(err)}
+	states := map[string]string{}
+	for _, g := range all {
+		states[g.Group] = g.State
+	}
+	for _, name := range req.Groups {
+		state, ok := states[name]
+		switch {
+		case ok && (state == "Empty" || state == "Dead"):
+			resp.Deleted = append(resp.Deleted, name)
+		case ok:
+			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrNonEmptyGroup.With("delete group %s: its state is %s", name, state)))
+		case req.IfExists:
+			resp.Missing = append(resp.Missing, name)
+		default:
+			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrGroupIDNotFound.With("delete group %s: there is none that this user may see", name)))
+		}
+	}
+	return resp, nil
+}

@@ -1,0 +1,319 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// historyMetric is a figure that nodes keep (telemetry/record.go).
+type historyMetric struct {
+	name           string
+	topics, groups bool // kept for each of them, too
+	largest        bool // the nodes' largest value is the cluster's, not their sum
+}
+
+var historyMetrics = []historyMetric{
+	{name: "bytes.in", topics: true}, {name: "bytes.out", topics: true}, {name: "records.in", topics: true}, {name: "size", topics: true}, {name: "end", topics: true},
+	{name: "lag.records", groups: true, largest: true}, {name: "lag.seconds", groups: true, largest: true}, {name: "produce.seconds", largest: true},
+}
+
+const (
+	leastStep   = 5 * time.Second
+	fineHistory = time.Hour // for which there are steps of less than a minute
+	allHistory  = 24 * time.Hour
+	// mostValues limits an answer to some 4 MB.
+	mostValues = 1_000_000
+	// everything asks for all topics or groups. It counts as if there were countedAll of them.
+	everything = "*"
+	countedAll = 500
+)
+
+// ReadHistory implements v1.TelemetryServiceHandler.
+func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRequest) (*v1.ReadHistoryResponse, error) {
+	if isNode(ctx) {
+		return t.ownHistory(req)
+	}
+	metrics, err := metricsOf(req)
+	if err != nil {
+		return nil, err
+	}
+	w, err := windowOf(req, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	if series := max(countNames(req.Topics)+countNames(req.Groups), 1); series*len(metrics)*w.points > mostValues {
+		return nil, invalid("these are %d values of %d series, and more than %d: make stepSeconds larger, or ask for less", w.points, series*len(metrics), mostValues)
+	}
+	may, errs := mayRead(ctx, req)
+	if may == nil {
+		return nil, errors.Join(errs...)
+	}
+	asked := &v1.ReadHistoryRequest{
+		Metrics: metrics, Topics: req.Topics, Groups: req.Groups, StepSeconds: int32(w.step / time.Second),
+		From: strconv.FormatInt(w.from.UnixMilli(), 10), To: strconv.FormatInt(w.end().UnixMilli(), 10),
+	}
+	answers, silent := askNodes(ctx, t.s, nodeTime, func() (*v1.ReadHistoryResponse, error) { return t.ownHistory(asked) },
+		func(ctx context.Context, c *connect.Client) (*v1.ReadHistoryResponse, error) {
+			return v1.NewTelemetryServiceClient(c).ReadHistory(ctx, asked)
+		})
+	if len(answers) == 0 {
+		return nil, errors.Join(silent...)
+	}
+	sum := summedSeries{}
+	for _, a := range answers {
+		for _, s := range a.answer.Series {
+			if s.Topic != nil && !may.topics[*s.Topic] || s.Group != nil && !may.groups[*s.Group] {
+				continue
+			}
+			sum.add(s, nil)
+			if req.ByNode && s.Topic == nil && s.Group == nil {
+				sum.add(s, &a.node)
+			}
+		}
+	}
+	return &v1.ReadHistoryResponse{
+		Begin: timestamppb.New(w.from), StepSeconds: asked.StepSeconds, Series: sum.sorted(), Errors: errorsOf(errors.Join(append(errs, silent...)...)),
+	}, nil
+}
+
+// metricsOf returns the metrics that a request is about.
+func metricsOf(req *v1.ReadHistoryRequest) (names []string, err error) {
+	var known []string
+	for _, m := range historyMetrics {
+		known = append(known, m.name)
+		if len(req.Metrics) == 0 || slices.Contains(req.Metrics, m.name) {
+			names = append(names, m.name)
+		}
+	}
+	for _, name := range req.Metrics {
+		if !slices.Contains(known, name) {
+			return nil, invalid("metrics: %.40q is not known (allowed: %s)", name, strings.Join(known, ", "))
+		}
+	}
+	return names, nil
+}
+
+func countNames(names []string) int {
+	if slices.Contains(names, everything) {
+		return countedAll
+	}
+	return len(names)
+}
+
+// window is a time with steps, all of which are over: before, some nodes have measured the last one, and others not.
+type window struct {
+	from   time.Time
+	step   time.Duration
+	points int
+}
+
+func (w *window) end() time.Time { return w.from.Add(w.step * time.Duration(w.points)) }
+
+func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
+	from, err := cli.ParseTime(cmp.Or(req.From, fineHistory.String()), now)
+	if err != nil {
+		return w, invalid("from: %w", err)
+	}
+	to, err := cli.ParseTime(cmp.Or(req.To, "0s"), now)
+	if err != nil {
+		return w, invalid("to: %w", err)
+	}
+	if req.StepSeconds < 0 || time.Duration(req.StepSeconds)*time.Second > allHistory {
+		return w, invalid("stepSeconds %d is not between 5 and 86400", req.StepSeconds)
+	}
+	w.step = max(time.Duration(req.StepSeconds)*time.Second, leastStep)
+	unit := leastStep
+	if now.Sub(from) > fineHistory+time.Second || w.step > time.Minute {
+		unit = time.Minute
+	}
+	w.step = (w.step + unit - 1) / unit * unit
+	if over := now.Truncate(leastStep); to.After(over) {
+		to = over
+	}
+	if oldest := now.Add(-allHistory); from.Before(oldest) {
+		from = oldest
+	}
+	w.from = time.Unix(0, from.UnixNano()/int64(w.step)*int64(w.step)) // as the steps of the nodes
+	if w.points = int(to.Sub(w.from) / w.step); w.points < 1 {
+		return w, invalid("between from and to there is not a whole step of %s", w.step)
+	}
+	return w, nil
+}
+
+// allowed are the topics and groups whose figures a user may see.
+type allowed struct{ topics, groups map[string]bool }
+
+// mayRead looks whether a user may see what he or she asks for. It returns nil if that is so of nothing, and an error for each topic and group of which
+// it is not. Figures of the cluster need DESCRIBE on the cluster.
+func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error) {
+	if len(req.Topics)+len(req.Groups) == 0 {
+		if err := mayOnCluster(ctx, "DESCRIBE", "figures of the whole cluster"); err != nil {
+			return nil, []error{err}
+		}
+		return &allowed{}, nil
+	}
+	var a allowed
+	var errs, failed []error
+	if len(req.Topics) > 0 {
+		var err error
+		if a.topics, failed, err = visibleTopics(ctx, req.Topics); err != nil {
+			return nil, []error{err}
+		}
+		errs = append(errs, failed...)
+	}
+	if len(req.Groups) > 0 {
+		found, err := cli.ListGroups(ctx, target(ctx), cli.ListGroupsOptions{})
+		if len(found) == 0 && err != nil {
+			return nil, []error{err}
+		}
+		a.groups = map[string]bool{}
+		for _, g := range found {
+			a.groups[g.Group] = true
+		}
+		for _, name := range req.Groups {
+			if name != everything && !a.groups[name] {
+				errs = append(errs, kafkaproto.ErrGroupIDNotFound.With("group %s: there is none that this user may see", name))
+			}
+		}
+	}
+	if len(errs) == len(req.Topics)+len(req.Groups) {
+		return nil, errs
+	}
+	return &a, errs
+}
+
+// visibleTopics returns which of some topics a user may DESCRIBE, with an error for each other one.
+func visibleTopics(ctx context.Context, names []string) (visible map[string]bool, errs []error, err error) {
+	req := kmsg.NewPtrMetadataRequest()
+	if !slices.Contains(names, everything) {
+		for _, name := range names {
+			t := kmsg.NewMetadataRequestTopic()
+			t.Topic = kmsg.StringPtr(name)
+			req.Topics = append(req.Topics, t)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
+	resp, err := req.RequestWith(ctx, target(ctx).Client)
+	if err != nil {
+		return nil, nil, err
+	}
+	visible = map[string]bool{}
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		if t.ErrorCode == 0 || t.ErrorCode == kafkaproto.ErrLeaderNotAvailable.Num {
+			visible[*t.Topic] = true
+		} else {
+			errs = append(errs, kafkaproto.ErrorForCode(t.ErrorCode).With("topic %s", *t.Topic))
+		}
+	}
+	return visible, errs, nil
+}
+
+// ownHistory tells what this node has measured. The request is one that another node, or ReadHistory, has made.
+func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistoryResponse, error) {
+	from, err1 := strconv.ParseInt(req.From, 10, 64)
+	to, err2 := strconv.ParseInt(req.To, 10, 64)
+	step := time.Duration(req.StepSeconds) * time.Second
+	if err1 != nil || err2 != nil || step < leastStep || to < from || time.Duration(to-from)*time.Millisecond/step > mostValues {
+		return nil, invalid("this is not how nodes ask each other")
+	}
+	points := int(time.Duration(to-from) * time.Millisecond / step)
+	resp := &v1.ReadHistoryResponse{}
+	add := func(metric, of string, s *v1.Series) {
+		if s.Values = t.s.o.History(metric, of, time.UnixMilli(from), step, points); s.Values != nil {
+			s.Metric = metric
+			resp.Series = append(resp.Series, s)
+		}
+	}
+	for _, m := range historyMetrics {
+		if !slices.Contains(req.Metrics, m.name) {
+			continue
+		}
+		if len(req.Topics)+len(req.Groups) == 0 {
+			add(m.name, "", &v1.Series{})
+		}
+		if m.topics {
+			for _, name := range t.kept(m.name, req.Topics) {
+				add(m.name, name, &v1.Series{Topic: &name})
+			}
+		}
+		if m.groups {
+			for _, name := range t.kept(m.name, req.Groups) {
+				add(m.name, name, &v1.Series{Group: &name})
+			}
+		}
+	}
+	return resp, nil
+}
+
+// kept replaces * by the names that this node has figures of.
+func (t telemetryService) kept(metric string, names []string) []string {
+	if slices.Contains(names, everything) {
+		names = t.s.o.HistoryNames(metric)
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" })
+}
+
+type seriesKey struct {
+	metric       int // in historyMetrics
+	topic, group string
+	node         int32
+}
+
+// summedSeries are the nodes' series in one.
+type summedSeries map[seriesKey]*v1.Series
+
+// add adds a series of a node to that of the cluster, or keeps it as the node's own.
+func (sum summedSeries) add(s *v1.Series, node *int32) {
+	key := seriesKey{metric: slices.IndexFunc(historyMetrics, func(m historyMetric) bool { return m.name == s.Metric }), topic: s.GetTopic(), group: s.GetGroup(), node: -1}
+	if key.metric < 0 {
+		return // of a later release
+	}
+	if node != nil {
+		key.node = *node
+	}
+	to := sum[key]
+	if to == nil {
+		sum[key] = &v1.Series{Metric: s.Metric, Topic: s.Topic, Group: s.Group, Node: node, Values: slices.Clone(s.Values)}
+		return
+	}
+	for i, v := range s.Values[:min(len(s.Values), len(to.Values))] {
+		before := to.Values[i]
+		switch {
+		case math.IsNaN(float64(v)):
+		case math.IsNaN(float64(before)):
+			to.Values[i] = v
+		case historyMetrics[key.metric].largest:
+			to.Values[i] = max(before, v)
+		default:
+			to.Values[i] = before + v
+		}
+	}
+}
+
+func (sum summedSeries) sorted() (list []*v1.Series) {
+	for _, key := range slices.SortedFunc(maps.Keys(sum), func(a, b seriesKey) int {
+		return cmp.Or(cmp.Compare(a.metric, b.metric), cmp.Compare(a.topic, b.topic), cmp.Compare(a.group, b.group), cmp.Compare(a.node, b.node))
+	}) {
+		list = append(list, sum[key])
+	}
+	return list
+}

@@ -1,0 +1,48 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli/doctor"
+)
+
+// checkTime is how long each step of the way to a listener may take. Between the nodes of a cluster it is milliseconds.
+const checkTime = 2 * time.Second
+
+// CheckListeners implements v1.ClusterServiceHandler. It goes over the network as clients do, and not by the user's connections, which need none of the
+// advertised addresses.
+func (c clusterService) CheckListeners(ctx context.Context, _ *v1.CheckListenersRequest) (*v1.CheckListenersResponse, error) {
+	if err := mayOnCluster(ctx, "DESCRIBE", "the addresses of brokers"); err != nil {
+		return nil, err
+	}
+	cluster, listeners := c.s.o.Listeners()
+	slices.SortStableFunc(listeners, func(a, b doctor.Listener) int { return cmp.Compare(a.Broker, b.Broker) })
+	checked, err := doctor.CheckListeners(ctx, doctor.Options{Timeout: checkTime}, cluster, listeners)
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.CheckListenersResponse{Node: c.s.o.NodeID}
+	for _, l := range checked {
+		one := &v1.CheckedListener{
+			Broker: l.Broker, Name: l.Name, Protocol: l.Protocol, Address: net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))), ResolvesTo: l.Addresses,
+		}
+		for _, f := range l.Findings {
+			one.Findings = append(one.Findings, &v1.Finding{Severity: string(f.Severity), What: f.What, Why: unlessEmpty(f.Why), Do: unlessEmpty(f.Do)})
+		}
+		resp.Listeners = append(resp.Listeners, one)
+	}
+	return resp, nil
+}
+
+func unlessEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

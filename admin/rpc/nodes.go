@@ -1,0 +1,105 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connecthttp"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Kafka has no request for what nodes measure. So the node that a user asks makes the same call on the other nodes, in its own name. It has checked the
+// user's rights; the others trust it because it has the cluster's secret, and tell only what they have themselves.
+
+const (
+	nodeTime     = 5 * time.Second // for which a node waits for another one
+	mostFromNode = 64 << 20        // bytes of an answer
+)
+
+// WithNode returns a context for the calls of another node of the cluster.
+func WithNode(ctx context.Context) context.Context {
+	return context.WithValue(ctx, userKey{}, nodeCall{})
+}
+
+type nodeCall struct{}
+
+func isNode(ctx context.Context) bool {
+	_, ok := ctx.Value(userKey{}).(nodeCall)
+	return ok
+}
+
+// nodeClient reaches nodes by addresses such as node-3.
+func nodeClient(dial func(node int32) (net.Conn, error)) *http.Client {
+	return &http.Client{Transport: &http.Transport{
+		DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+			var node int32
+			if _, err := fmt.Sscanf(address, "node-%d:", &node); err != nil {
+				return nil, err
+			}
+			return dial(node)
+		},
+		MaxIdleConnsPerHost: 1, IdleConnTimeout: time.Minute,
+	}}
+}
+
+// told is what a node has answered.
+type told[T any] struct {
+	node   int32
+	answer T
+}
+
+// askNodes returns what this node tells, and what all others answer to a call within some time. errs has those that don't answer.
+func askNodes[T any](ctx context.Context, s *Server, within time.Duration, own func() (T, error), call func(context.Context, *connect.Client) (T, error)) (answers []told[T], errs []error) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var mu sync.Mutex
+	take := func(node int32, answer T, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			errs = append(errs, kindOf(err).With("node %d: %s", node, textOf(err)))
+			return
+		}
+		answers = append(answers, told[T]{node, answer})
+	}
+	var asking sync.WaitGroup
+	for _, node := range s.o.Nodes() {
+		asking.Go(func() {
+			if node == s.o.NodeID {
+				answer, err := own()
+				take(node, answer, err)
+				return
+			}
+			transport := connecthttp.NewTransport(s.nodes, fmt.Sprintf("http://node-%d", node), connecthttp.WithReadMaxBytes(mostFromNode))
+			answer, err := call(ctx, connect.NewClient(transport))
+			take(node, answer, nodeError(err))
+		})
+	}
+	asking.Wait()
+	if len(answers) == 0 && len(errs) == 0 {
+		errs = append(errs, errNoBroker)
+	}
+	return answers, errs
+}
+
+// nodeError makes Kafka's error of what a node has answered, or of its silence.
+func nodeError(err error) error {
+	var e *connect.Error
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &e) && len(e.Details()) > 0:
+		detail := DetailOf(e)
+		return kafkaproto.ErrorForCode(int16(detail.Number)).With("%s", detail.Message)
+	}
+	return kafkaproto.ErrNetworkException.With("does not answer (only nodes with an admin.listener do)")
+}
+
+var errNoBroker = kafkaproto.ErrNetworkException.With("no broker is active")

@@ -1,0 +1,55 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// ListOperations implements v1.AccessServiceHandler. Who may do nothing is told so: that is no error here. Kafka tells what is allowed with the
+// cluster and with topics. It has no such answer for transactional ids, nor one for groups of all types.
+func (a accessService) ListOperations(ctx context.Context, req *v1.ListOperationsRequest) (*v1.ListOperationsResponse, error) {
+	for field, names := range map[string][]string{"topics": req.Topics, "groups": req.Groups, "transactionalIds": req.TransactionalIds} {
+		if len(names) == 0 {
+			continue
+		}
+		if err := checkNames(field, names); err != nil {
+			return nil, err
+		}
+	}
+	user, err := UserOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	may := a.s.o.Rights(user.Client)
+	resp := &v1.ListOperationsResponse{AnyTopic: operations(may, kmsg.ACLResourceTypeTopic, "")}
+	for _, name := range req.Groups {
+		resp.Groups = append(resp.Groups, &v1.GroupOperations{Group: name, Operations: operations(may, kmsg.ACLResourceTypeGroup, name)})
+	}
+	for _, id := range req.TransactionalIds {
+		resp.TransactionalIds = append(resp.TransactionalIds, &v1.TransactionalIdOperations{TransactionalId: id, Operations: operations(may, kmsg.ACLResourceTypeTransactionalId, id)})
+	}
+	if resp.Cluster, err = cli.ClusterOperations(ctx, target(ctx)); err != nil && detailOf(err).Number != int32(kafkaproto.ErrClusterAuthorizationFailed.Num) {
+		return nil, err
+	}
+	if len(req.Topics) == 0 {
+		return resp, nil
+	}
+	topics, err := cli.TopicOperations(ctx, target(ctx), req.Topics)
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range req.Topics {
+		resp.Topics = append(resp.Topics, &v1.TopicOperations{Topic: name, Operations: topics[i]})
+	}
+	return resp, nil
+}
+
+// operations returns what is allowed with a resource.
+func operations(may Rights, on kmsg.ACLResourceType, name string) []string {
+	return cli.OperationsOn(on, func(o kmsg.ACLOperation) bool { return may(o, on, name) })
+}

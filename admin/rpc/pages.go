@@ -1,0 +1,148 @@
+package rpc
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+const (
+	defaultPage = 100
+	mostOnPage  = 1000
+	mostNames   = 1000 // of things that one request describes
+)
+
+// pageRequest is a request for a page of a list.
+type pageRequest interface {
+	proto.Message
+	GetPageSize() int32
+	GetPageToken() string
+}
+
+// column is a value by which rows can be sorted: a number, or else a text.
+type column struct {
+	Number int64  `json:"n,omitempty"`
+	Text   string `json:"t,omitempty"`
+}
+
+func compareColumns(a, b column) int {
+	return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.Text, b.Text))
+}
+
+// pageToken says which row was the last one of a page. What is added or removed in front of it shifts nothing.
+type pageToken struct {
+	List uint64 `json:"l"` // of the request, without size and token
+	Last column `json:"c"`
+	Name string `json:"i"`
+}
+
+// pageOf sorts rows, and returns those that a request asks for with the token of the next page. name is what tells rows apart.
+func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) string, columns map[string]func(*T) column) ([]T, string, error) {
+	order, descending := strings.CutPrefix(orderBy, "-")
+	by, ok := columns[order]
+	switch {
+	case order == "":
+		by = func(r *T) column { return column{Text: name(r)} }
+	case !ok:
+		names := make([]string, 0, len(columns))
+		for n := range columns {
+			names = append(names, n)
+		}
+		slices.Sort(names)
+		return nil, "", invalid("orderBy %.40q is not known (allowed: %s)", orderBy, strings.Join(names, ", "))
+	}
+	compare := func(a, b column, nameA, nameB string) int {
+		c := compareColumns(a, b)
+		if descending {
+			c = -c
+		}
+		return cmp.Or(c, cmp.Compare(nameA, nameB))
+	}
+	size := int(req.GetPageSize())
+	switch {
+	case size < 0 || size > mostOnPage:
+		return nil, "", invalid("pageSize %d is not between 1 and %d", size, mostOnPage)
+	case size == 0:
+		size = defaultPage
+	}
+	slices.SortFunc(rows, func(a, b T) int { return compare(by(&a), by(&b), name(&a), name(&b)) })
+	list := listOf(req)
+	if text := req.GetPageToken(); text != "" {
+		last, err := parseToken(text, list)
+		if err != nil {
+			return nil, "", err
+		}
+		first := slices.IndexFunc(rows, func(r T) bool { return compare(by(&r), last.Last, name(&r), last.Name) > 0 })
+		if first < 0 {
+			first = len(rows)
+		}
+		rows = rows[first:]
+	}
+	if len(rows) <= size {
+		return rows, "", nil
+	}
+	last := &rows[size-1]
+	token, err := json.Marshal(pageToken{list, by(last), name(last)})
+	return rows[:size], base64.RawURLEncoding.EncodeToString(token), err
+}
+
+func parseToken(text string, list uint64) (t pageToken, err error) {
+	data, err := base64.RawURLEncoding.DecodeString(text)
+	if err == nil {
+		err = json.Unmarshal(data, &t)
+	}
+	switch {
+	case err != nil:
+		return t, invalid("pageToken %.40q is not one that this API has made", text)
+	case t.List != list:
+		return t, invalid("pageToken is of another list: the filter and the order must be those of the first page")
+	}
+	return t, nil
+}
+
+// listOf identifies a list by everything that a request says about it.
+func listOf(req pageRequest) uint64 {
+	bare := proto.Clone(req).ProtoReflect()
+	for _, name := range []protoreflect.Name{"page_size", "page_token"} {
+		bare.Clear(bare.Descriptor().Fields().ByName(name))
+	}
+	data, _ := proto.MarshalOptions{Deterministic: true}.Marshal(bare.Interface())
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%s %s", bare.Descriptor().FullName(), data)
+	return h.Sum64() >> 11 // so that it is the same as a number in JSON
+}
+
+// containing is a regular expression for names that have a text, in any case.
+func containing(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "(?i:.*" + regexp.QuoteMeta(text) + ".*)"
+}
+
+// hasText is containing for lists that are filtered here.
+func hasText(name, text string) bool {
+	return strings.Contains(strings.ToLower(name), strings.ToLower(text))
+}
+
+func text(s string) column  { return column{Text: s} }
+func number(n int64) column { return column{Number: n} }
+
+// checkNames refuses requests for too many things, and for none.
+func checkNames(field string, names []string) error {
+	if len(names) == 0 || len(names) > mostNames {
+		return invalid("%s: name between 1 and %d", field, mostNames)
+	}
+	if slices.Contains(names, "") {
+		return invalid("%s: a name is empty", field)
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+type recordService struct{ s *Server }
+
+// recordMessage is a record that was read. It shares the record's bytes.
+func recordMessage(r *kgo.Record) *v1.Record {
+	timestamp, kind := r.Timestamp.UnixMilli(), "CreateTime"
+	if r.Attrs.TimestampType() == 1 {
+		kind = "LogAppendTime"
+	}
+	m := &v1.Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: &timestamp, TimestampType: &kind, Key: r.Key, Value: r.Value}
+	if r.LeaderEpoch >= 0 {
+		m.LeaderEpoch = &r.LeaderEpoch
+	}
+	for _, h := range r.Headers {
+		m.Headers = append(m.Headers, &v1.Header{Key: append([]byte{}, h.Key...), Value: h.Value})
+	}
+	return m
+}
+
+// recordToWrite is the record that a message describes. topic is for one that names none.
+func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
+	r := &kgo.Record{Topic: m.Topic, Partition: -1, Key: m.Key, Value: m.Value}
+	if r.Topic == "" {
+		r.Topic = topic
+	}
+	if r.Topic == "" {
+		return nil, invalid("topic: a record names none")
+	}
+	if m.Partition != nil {
+		if r.Partition = *m.Partition; r.Partition < 0 {
+			return nil, invalid("partition %d is negative", r.Partition)
+		}
+	}
+	if m.Timestamp != nil {
+		r.Timestamp = time.UnixMilli(*m.Timestamp)
+	}
+	for _, h := range m.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(h.GetKey()), Value: h.GetValue()})
+	}
+	return r, nil
+}
+
+// startOf reads where a consumer begins: a word, an offset, or a time.
+func startOf(from string) (cli.Start, error) {
+	if from == "" {
+		from = "earliest"
+	}
+	start, err := cli.ParseStart(from)
+	if err == nil {
+		return start, nil
+	}
+	if start, err = cli.StartAtTime(from, time.Now()); err != nil {
+		return start, invalid("from: %.60q is none of earliest, latest, an offset, -N, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago", from)
+	}
+	return start, nil
+}
+
+// DeleteRecords implements v1.RecordServiceHandler.
+func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsRequest) (*v1.DeleteRecordsResponse, error) {
+	if err := checkNames("topic", []string{req.Topic}); err != nil {
+		return nil, err
+	}
+	if (len(req.Offsets) > 0) == (req.Before != "") {
+		return nil, invalid("say which records by one of offsets, before")
+	}
+	o := cli.DeleteRecordsOptions{Topic: req.Topic, Offsets: req.Offsets, DryRun: req.DryRun}
+	if req.Before != "" {
+		var err error
+		if o.Before, err = cli.ParseBefore(req.Before, time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	for partition, offset := range o.Offsets {
+		if partition < 0 || offset < -1 {
+			return nil, invalid("offsets: %d:%d is negative", partition, offset)
+		}
+	}
+	deleted, err := cli.DeleteRecords(ctx, target(ctx), o)
+	if deleted == nil {
+		return nil, err
+	}
+	failed := 0
+	for _, p := range deleted.Partitions {
+		if p.Error != "" {
+			failed++
+		}
+	}
+	if err != nil && failed == len(deleted.Partitions) {
+		return nil, err
+	}
+	return answer(&v1.DeleteRecordsResponse{Errors: errorsOf(err)}, deleted)
+}
+
+type flushKey struct{}
+
+// WithFlush returns a context for a stream whose answers are collected. flush sends them on; streams call it when nothing more is there for
+// the moment.
+func WithFlush(ctx context.Context, flush func() error) context.Context {
+	return context.WithValue(ctx, flushKey{}, flush)
+}
+
+func flush(ctx context.Context) error {
+	if f, ok := ctx.Value(flushKey{}).(func() error); ok {
+		return f()
+	}
+	return nil
+}

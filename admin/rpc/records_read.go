@@ -1,0 +1,139 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// progressInterval is how often a reader is told how far the stream has looked.
+const progressInterval = time.Second
+
+// errEnough ends a stream that has all that was asked for.
+var errEnough = errors.New("enough records")
+
+// Read implements v1.RecordServiceHandler.
+func (recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
+	filter, err := parseFilter(req.Filter)
+	if err != nil {
+		return err
+	}
+	selection, err := selected(req.Topic, req.Partitions)
+	if err != nil {
+		return err
+	}
+	if req.Count < 0 {
+		return invalid("count %d is negative", req.Count)
+	}
+	o := cli.NewConsumeOptions(req.Topic)
+	o.Partitions, o.UntilEnd, o.ReadCommitted = selection[0].Partitions, !req.Follow, req.ReadCommitted
+	if err := partToRead(req, &o); err != nil {
+		return err
+	}
+	r := &readStream{ctx: ctx, stream: stream, filter: filter, most: req.Count, told: time.Now()}
+	o.Began = func(ranges map[int32]cli.OffsetRange) {
+		if r.remaining = ranges; req.Follow {
+			for p, its := range ranges {
+				ranges[p] = cli.OffsetRange{Start: its.Start, End: cli.NoEnd}
+			}
+		}
+		if req.Announce {
+			_ = r.tell(false) // if that can't be sent, nothing else can
+		}
+	}
+	_, err = cli.ReadRecords(ctx, target(ctx), o, r)
+	if err != nil && !errors.Is(err, errEnough) {
+		return err
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err == nil {
+		r.remaining = nil // markers of transactions may follow the last record
+	}
+	return r.tell(true)
+}
+
+// partToRead sets the offsets that a request asks for.
+func partToRead(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
+	switch {
+	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
+		return invalid("ranges: partitions, from and until say the same in another way")
+	case req.Follow && req.Until != "":
+		return invalid("until: a stream that follows has no end")
+	}
+	if o.Ranges, err = cli.ParseRanges(req.Ranges); err != nil {
+		return invalid("ranges: %v", err)
+	}
+	if o.Start, err = startOf(req.From); err != nil {
+		return err
+	}
+	if req.Until != "" {
+		if o.End, err = cli.ParseEnd(req.Until, time.Now()); err != nil {
+			return invalid("until: %v", err)
+		}
+	}
+	return nil
+}
+
+// readStream sends the records that a filter lets through. It is a cli.RecordSink.
+type readStream struct {
+	ctx    context.Context
+	stream v1.RecordServiceReadServerStream
+	filter filter
+	most   int64 // 0: no limit
+
+	looked, found int64
+	remaining     map[int32]cli.OffsetRange
+	told          time.Time // when the progress was sent last
+}
+
+// Record implements cli.RecordSink.
+func (r *readStream) Record(record *kgo.Record) error {
+	r.looked++
+	r.remaining[record.Partition] = cli.OffsetRange{Start: record.Offset + 1, End: r.remaining[record.Partition].End}
+	if r.filter.matches(record) {
+		r.found++
+		if err := r.stream.Send(&v1.ReadResponse{Record: recordMessage(record)}); err != nil {
+			return err
+		}
+		if r.found == r.most {
+			return errEnough
+		}
+	}
+	if r.looked%1000 == 0 {
+		return r.tellInTime()
+	}
+	return nil
+}
+
+// Flush implements cli.RecordSink.
+func (r *readStream) Flush() error {
+	if err := r.tellInTime(); err != nil {
+		return err
+	}
+	return flush(r.ctx)
+}
+
+func (r *readStream) tellInTime() error {
+	if time.Since(r.told) < progressInterval {
+		return nil
+	}
+	return r.tell(false)
+}
+
+func (r *readStream) tell(done bool) error {
+	r.told = time.Now()
+	progress := &v1.ReadProgress{Looked: r.looked, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining)}
+	for _, its := range r.remaining {
+		if its.End != cli.NoEnd {
+			progress.RemainingOffsets += max(its.End-its.Start, 0)
+		}
+	}
+	return r.stream.Send(&v1.ReadResponse{Progress: progress})
+}

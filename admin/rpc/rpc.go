@@ -1,0 +1,196 @@
+// Package rpc does what the services of streambus.v1 promise, each call once, with the functions of package cli that the command line uses.
+// It has no port and no address: package admin serves its calls as gRPC, gRPC-Web and Connect, package admin/rest as JSON for curl.
+//
+// Whatever a call does reaches brokers as Kafka requests of the user who made it (clients.go). So no rule, quota or limit has to be repeated
+// here, and nothing here decides who may do what, but for those calls that need a login (rpc.go).
+//
+// Read rpc.go first: what happens around each call. errors.go makes Kafka's errors of all others, pages.go cuts lists. Then there is a file for
+// each service; the streams of records are in records_read.go, records_produce.go and records_consume.go, and filter.go has their filter.
+// What Kafka has no request for is asked of other nodes by the same calls (nodes.go).
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"runtime/debug"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/cli/doctor"
+	"github.com/streambus/streambus/security"
+)
+
+// Options are what a Server needs of its node.
+type Options struct {
+	Dial Dial
+	// Address returns a broker's address on a listener for clients. Listeners returns the cluster's id and what all brokers advertise.
+	Address   func(id int32) (host string, port int32, ok bool)
+	Listeners func() (cluster string, list []doctor.Listener)
+	NodeID    int32
+	// Metrics returns all metrics in Prometheus' text format.
+	Metrics func() []byte
+	// History returns figures of the last day of this node (history.Store.Read), and HistoryNames what a metric is kept of.
+	History      func(metric, of string, from time.Time, distance time.Duration, points int) []float32
+	HistoryNames func(metric string) []string
+	// SlowRequests returns what this node remembers, without its id. AuditLog reads its file, the last event first, until take returns false; wanted
+	// says of a line's text whether it is worth decoding. nil: there is none.
+	SlowRequests func() []*v1.SlowRequest
+	AuditLog     func(wanted func(line []byte) bool, take func(*v1.AuditEvent) bool) error
+	// Rights returns what the ACLs say about a user. Only pages ask, to offer what is allowed: brokers judge each request by themselves.
+	Rights func(security.Client) Rights
+	// Topics returns all topics that a user may describe, as this node's broker would, and all that was decided before the call is in them. nil: this
+	// node has no broker, and others are asked.
+	Topics func(context.Context, security.Client) cli.Topics
+	// Nodes are the brokers that are up, and DialNode connects to the API of one of them (WithNode).
+	Nodes    func() []int32
+	DialNode func(node int32) (net.Conn, error)
+	// Diagnose returns files about the process of this node, by name: its log, its profiles.
+	Diagnose func(ctx context.Context, profile time.Duration) map[string][]byte
+	Logger   *slog.Logger
+}
+
+// Rights tells whether a user may do an operation on a resource or, if it has no name, on at least one.
+type Rights = func(operation kmsg.ACLOperation, on kmsg.ACLResourceType, name string) bool
+
+// Server has the calls of all services.
+type Server struct {
+	*connect.Server
+	o       Options
+	clients *clients
+	nodes   *http.Client
+	streams chan struct{} // holds one for each stream
+	ending  context.Context
+	end     context.CancelFunc
+}
+
+// mostStreams limits how many streams run at a time: each has clients and records of its own.
+const mostStreams = 64
+
+// New makes a server. Close ends it.
+func New(o Options) *Server {
+	s := &Server{o: o, clients: newClients(o.Dial, o.Topics), nodes: nodeClient(o.DialNode), streams: make(chan struct{}, mostStreams)}
+	s.ending, s.end = context.WithCancel(context.Background())
+	s.Server = connect.NewServer(s.around)
+	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})
+	v1.RegisterTopicServiceHandler(s.Server, topicService{s})
+	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
+	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
+	v1.RegisterConfigServiceHandler(s.Server, configService{s})
+	v1.RegisterAccessServiceHandler(s.Server, accessService{s})
+	v1.RegisterTransactionServiceHandler(s.Server, transactionService{s})
+	v1.RegisterTelemetryServiceHandler(s.Server, telemetryService{s})
+	v1.RegisterBundleServiceHandler(s.Server, bundleService{s})
+	return s
+}
+
+// Close ends the calls that are running.
+func (s *Server) Close() {
+	s.end()
+	s.nodes.CloseIdleConnections()
+	s.clients.close()
+}
+
+// User is who makes a call.
+type User struct {
+	security.Client
+	LoggedIn bool // false: nobody had to say who he or she is
+}
+
+type (
+	userKey   struct{}
+	targetKey struct{}
+)
+
+// WithUser returns a context for the calls of a user. Without one they are refused.
+func WithUser(ctx context.Context, u User) context.Context {
+	return context.WithValue(ctx, userKey{}, u)
+}
+
+// WithRefusal returns a context in which all calls fail with an error, because nobody is known to make them.
+func WithRefusal(ctx context.Context, err error) context.Context {
+	return context.WithValue(ctx, userKey{}, err)
+}
+
+// target is the cluster as the user of a call sees it.
+func target(ctx context.Context) cli.Target {
+	t, _ := ctx.Value(targetKey{}).(cli.Target)
+	return t
+}
+
+// UserOf returns who makes the request of a context, or why nobody does.
+func UserOf(ctx context.Context) (User, error) {
+	switch who := ctx.Value(userKey{}).(type) {
+	case User:
+		return who, nil
+	case error:
+		return User{}, who
+	}
+	return User{}, errLogin
+}
+
+// Target returns the cluster as the user of a context sees it, for requests that are no calls. release must be called when they are answered.
+func (s *Server) Target(ctx context.Context) (t cli.Target, release func(), err error) {
+	user, err := UserOf(ctx)
+	if err != nil {
+		return t, nil, err
+	}
+	return s.clients.target(user.Client)
+}
+
+// onlyForUsers are the calls that need a login from other machines even where Kafka's listeners ask for none.
+var onlyForUsers = map[string]bool{
+	v1.AccessServiceListUsersProcedure: true, v1.AccessServiceSetPasswordProcedure: true, v1.AccessServiceRemoveUsersProcedure: true,
+	v1.BundleServiceCollectBundleProcedure: true,
+}
+
+// around is what happens around each call: it finds the user's client, and makes Kafka's errors of all others.
+func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
+	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {
+		defer func() {
+			if p := recover(); p != nil {
+				s.o.Logger.Error("a call panicked; this is a bug", "call", spec.Procedure, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+				err = recovered(p)
+			}
+			if err != nil {
+				err = Error(err)
+			}
+		}()
+		if isNode(ctx) {
+			return next(ctx, spec, stream)
+		}
+		user, err := UserOf(ctx)
+		if err != nil {
+			return err
+		}
+		if onlyForUsers[spec.Procedure] && !user.LoggedIn && !user.Address.IsLoopback() {
+			return errLogin
+		}
+		if spec.StreamType != connect.StreamTypeUnary {
+			select {
+			case s.streams <- struct{}{}:
+				defer func() { <-s.streams }()
+			default:
+				return limitError("%d streams are open already: try again later", mostStreams)
+			}
+			receiving := &receiver{ServerStream: stream, ended: make(chan struct{})}
+			defer receiving.end(ctx)
+			stream = receiving
+		}
+		t, release, err := s.clients.target(user.Client)
+		if err != nil {
+			return err
+		}
+		defer release()
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(s.ending, func() { cancel(errStopping) })()
+		return next(context.WithValue(cli.Fresh(ctx), targetKey{}, t), spec, stream)
+	}
+}

@@ -1,0 +1,172 @@
+package rpc
+
+import (
+	"context"
+	"slices"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+type topicService struct{ s *Server }
+
+var topicColumns = map[string]func(*cli.TopicSummary) column{
+	"name":              func(t *cli.TopicSummary) column { return text(t.Name) },
+	"partitions":        func(t *cli.TopicSummary) column { return number(int64(t.Partitions)) },
+	"replicationFactor": func(t *cli.TopicSummary) column { return number(int64(t.ReplicationFactor)) },
+}
+
+// ListTopics implements v1.TopicServiceHandler.
+func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (*v1.ListTopicsResponse, error) {
+	found, err := cli.ListTopics(ctx, target(ctx), cli.ListTopicsOptions{Internal: req.Internal})
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(found, func(t cli.TopicSummary) bool { return !hasText(t.Name, req.Filter) })
+	list, next, err := pageOf(req, req.OrderBy, found, func(t *cli.TopicSummary) string { return t.Name }, topicColumns)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.ListTopicsResponse{NextPageToken: next}, rows{"topics": list})
+}
+
+// DescribeTopics implements v1.TopicServiceHandler.
+func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRequest) (*v1.DescribeTopicsResponse, error) {
+	if err := checkNames("topics", req.Topics); err != nil {
+		return nil, err
+	}
+	list, err := cli.DescribeTopics(ctx, target(ctx), req.Topics)
+	if len(list) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.DescribeTopicsResponse{Errors: errorsOf(err)}, rows{"topics": list})
+}
+
+// CreateTopic implements v1.TopicServiceHandler.
+func (topicService) CreateTopic(ctx context.Context, req *v1.CreateTopicRequest) (*v1.CreateTopicResponse, error) {
+	if err := checkKeys("configs", req.Configs); err != nil {
+		return nil, err
+	}
+	if req.ReplicationFactor > 1<<15-1 {
+		return nil, kafkaproto.ErrInvalidReplicationFactor.With("replicationFactor %d is too large", req.ReplicationFactor)
+	}
+	o := cli.CreateTopicOptions{
+		Name: req.Topic, Partitions: req.Partitions, ReplicationFactor: int16(req.ReplicationFactor), Assignment: req.ReplicaAssignment,
+		Configs: pairs(req.Configs), IfNotExists: req.IfNotExists, DryRun: req.DryRun,
+	}
+	if o.Partitions == 0 {
+		o.Partitions = -1
+	}
+	if o.ReplicationFactor == 0 {
+		o.ReplicationFactor = -1
+	}
+	created, err := cli.CreateTopic(ctx, target(ctx), o)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.CreateTopicResponse{}, created)
+}
+
+// AlterTopic implements v1.TopicServiceHandler.
+func (topicService) AlterTopic(ctx context.Context, req *v1.AlterTopicRequest) (*v1.AlterTopicResponse, error) {
+	if err := checkKeys("configs", req.Configs); err != nil {
+		return nil, err
+	}
+	if err := checkNames("topic", []string{req.Topic}); err != nil {
+		return nil, err
+	}
+	altered, err := cli.AlterTopic(ctx, target(ctx), cli.AlterTopicOptions{
+		Name: req.Topic, Partitions: req.Partitions, Assignment: req.ReplicaAssignment, Configs: pairs(req.Configs), DeleteConfigs: req.DeleteConfigs, DryRun: req.DryRun,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.AlterTopicResponse{}, altered)
+}
+
+// DeleteTopics implements v1.TopicServiceHandler.
+func (topicService) DeleteTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTopicsResponse, error) {
+	if err := checkNames("topics", req.Topics); err != nil {
+		return nil, err
+	}
+	if req.DryRun {
+		return findTopics(ctx, req)
+	}
+	deleted, err := cli.DeleteTopics(ctx, target(ctx), cli.DeleteTopicsOptions{Names: req.Topics, IfExists: req.IfExists})
+	if deleted == nil || len(deleted.Deleted) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.DeleteTopicsResponse{Errors: errorsOf(err)}, deleted)
+}
+
+// findTopics answers a dry run of DeleteTopics with what there is to delete.
+func findTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTopicsResponse, error) {
+	all, err := cli.ListTopics(ctx, target(ctx), cli.ListTopicsOptions{Internal: true})
+	if err != nil {
+		return nil, err
+	}
+	resp := &v1.DeleteTopicsResponse{DryRun: true}
+	for _, name := range req.Topics {
+		switch {
+		case slices.ContainsFunc(all, func(t cli.TopicSummary) bool { return t.Name == name }):
+			resp.Deleted = append(resp.Deleted, name)
+		case req.IfExists:
+			resp.Missing = append(resp.Missing, name)
+		default:
+			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrUnknownTopicOrPartition.With("delete topic %s: there is none that this user may see", name)))
+		}
+	}
+	return resp, nil
+}
+
+// selected is some or all partitions of one topic.
+func selected(topic string, partitions []int32) ([]cli.PartitionSelection, error) {
+	if topic == "" {
+		return nil, invalid("topic: a name is empty")
+	}
+	return []cli.PartitionSelection{{Topic: topic, Partitions: slices.Compact(slices.Sorted(slices.Values(partitions)))}}, nil
+}
+
+// DescribePartitions implements v1.TopicServiceHandler.
+func (topicService) DescribePartitions(ctx context.Context, req *v1.DescribePartitionsRequest) (*v1.DescribePartitionsResponse, error) {
+	selection, err := selected(req.Topic, req.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	list, err := cli.DescribePartitions(ctx, target(ctx), selection)
+	if len(list) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.DescribePartitionsResponse{Errors: errorsOf(err)}, rows{"partitions": list})
+}
+
+// ElectLeaders implements v1.TopicServiceHandler.
+func (topicService) ElectLeaders(ctx context.Context, req *v1.ElectLeadersRequest) (*v1.ElectLeadersResponse, error) {
+	selection, err := cli.ParseSelections(req.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	o := cli.ElectLeadersOptions{Partitions: selection, All: req.All, Type: req.Type, DryRun: req.DryRun}
+	if o.Type == "" {
+		o.Type = cli.ElectionTypes[0]
+	}
+	list, err := cli.ElectLeaders(ctx, target(ctx), o)
+	if list == nil && err != nil {
+		return nil, err
+	}
+	return answer(&v1.ElectLeadersResponse{Errors: errorsOf(err)}, rows{"elections": list})
+}
+
+// ListProducers implements v1.TopicServiceHandler.
+func (topicService) ListProducers(ctx context.Context, req *v1.ListProducersRequest) (*v1.ListProducersResponse, error) {
+	selection, err := selected(req.Topic, req.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	list, err := cli.ListProducers(ctx, target(ctx), selection)
+	if len(list) == 0 && err != nil {
+		return nil, err
+	}
+	return answer(&v1.ListProducersResponse{Errors: errorsOf(err)}, rows{"producers": list})
+}

@@ -1,0 +1,172 @@
+package ui
+
+import (
+	"strings"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// access begins a page about who may do what, and how much.
+func (v *visit) access(title string) {
+	v.Title = title
+	v.Tabs = []link{{"ACLs", "/access"}, {"Users", "/access/users"}, {"Quotas", "/access/quotas"}}
+}
+
+// aclResources are the kinds of resources, as ACLs name them.
+var aclResources = []string{"topic", "group", "cluster", "transactional id", "delegation token", "user"}
+
+// acls shows a page of ACLs, and the form that adds some.
+func acls(v *visit) error {
+	v.access("ACLs")
+	request := &v1.ListACLsRequest{PageToken: v.get("page")}
+	principal, topic := v.get("principal"), v.get("topic")
+	if principal != "" {
+		request.Principals = []string{principal}
+	}
+	pattern := ""
+	if topic != "" {
+		pattern = "match"
+		request.Topics, request.Pattern = []string{topic}, pattern
+	}
+	v.Command = command(append([]string{"acl", "list"}, flags("--principal", principal, "--topic", topic, "--resource-pattern-type", pattern)...)...)
+	v.Curl = v.curl("/v1/acls", "principals", principal, "topics", topic, "pattern", pattern)
+	v.add("").Form = &form{To: "/access", Button: "Show", Fields: []field{
+		{Name: "principal", Label: "Of the user", Value: principal}, {Name: "topic", Label: "That hold for the topic", Value: topic},
+	}}
+	found, err := ask[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
+	if err != nil {
+		return err
+	}
+	list := v.add("")
+	list.Table = &table{Head: head("Principal", "", "Operation", "Resource", "Name", "Pattern", "Host", ""), Empty: "There is no such ACL."}
+	changes := v.allowed().withCluster("ALTER")
+	for _, a := range found.Acls {
+		permission := text(strings.ToLower(a.Permission))
+		if a.Permission == "DENY" {
+			permission.Class = "bad"
+		}
+		remove := cell{}
+		if changes {
+			remove = cell{Text: "Remove …", To: address("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
+				"principal", a.Principal, "host", a.Host, "operation", a.Operation, "permission", a.Permission)}
+		}
+		list.Table.Rows = append(list.Table.Rows, []cell{
+			text(a.Principal), permission, text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)),
+			text(a.Host), remove,
+		})
+	}
+	v.turn(list.Table, found.NextPageToken)
+	if changes {
+		add := v.add("New ACL")
+		add.Folded, add.Form = true, v.aclForm()
+	}
+	return nil
+}
+
+func (v *visit) aclForm() *form {
+	given := v.r.PostForm.Get
+	return &form{To: "/access", Post: true, Button: "Add", Fields: []field{
+		{Name: "principal", Label: "User, or User:* for everybody", Value: given("principal"), Required: true},
+		{Name: "permission", Label: "May", Kind: "choice", Value: given("permission"), Choices: []string{"ALLOW", "DENY"}},
+		{Name: "operation", Label: "Operation", Kind: "choice", Value: given("operation"), Choices: cli.ACLOperations},
+		{Name: "resource", Label: "On a", Kind: "choice", Value: given("resource"), Choices: aclResources},
+		{Name: "name", Label: "Name, or * for all", Value: given("name")},
+		{Name: "pattern", Label: "Pattern", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
+		{Name: "host", Label: "From the address", Value: given("host"), Hint: "all"},
+	}}
+}
+
+// aclGiven makes a request for the one ACL that the fields name. Requests to add and to remove have the same ones.
+func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
+	request := &v1.AddACLsRequest{Operations: []string{v.get("operation")}, Pattern: strings.ToLower(v.get("pattern"))}
+	names := []string{v.get("name")}
+	switch resource := sourceName(strings.ReplaceAll(v.get("resource"), " ", "_")); resource {
+	case "topic":
+		request.Topics = names
+	case "group":
+		request.Groups = names
+	case "cluster":
+		request.Cluster, request.Pattern = true, ""
+	case "transactional id":
+		request.TransactionalIds = names
+	case "delegation token":
+		request.DelegationTokens = names
+	case "user":
+		request.Users = names
+	default:
+		return nil, invalid("resource: %.40q is none that ACLs know", resource)
+	}
+	var hosts []string
+	if host := v.get("host"); host != "" {
+		hosts = []string{host}
+	}
+	switch strings.ToUpper(v.get("permission")) {
+	case "ALLOW":
+		request.AllowPrincipals, request.AllowHosts = []string{v.get("principal")}, hosts
+	case "DENY":
+		request.DenyPrincipals, request.DenyHosts = []string{v.get("principal")}, hosts
+	default:
+		return nil, invalid("permission: %.40q is neither ALLOW nor DENY", v.get("permission"))
+	}
+	return request, nil
+}
+
+// addACL adds one ACL.
+func addACL(v *visit) error {
+	v.access("New ACL")
+	request, err := v.aclGiven()
+	if err == nil {
+		var answer *v1.ACLChanges
+		if answer, err = ask[*v1.ACLChanges](v, v1.AccessServiceAddACLsProcedure, request); err == nil && len(answer.Errors) == 0 {
+			v.goTo = address("/access", "principal", v.get("principal"))
+			return nil
+		} else if err == nil {
+			v.errors(answer.Errors)
+		}
+	}
+	v.add("").Form = v.aclForm()
+	return err
+}
+
+// removeACL shows one ACL that would be removed, and then removes it.
+func removeACL(v *visit) error {
+	v.access("Remove an ACL")
+	one, err := v.aclGiven()
+	if err != nil {
+		return err
+	}
+	request := &v1.RemoveACLsRequest{
+		Topics: one.Topics, Groups: one.Groups, TransactionalIds: one.TransactionalIds, DelegationTokens: one.DelegationTokens, Users: one.Users, Cluster: one.Cluster,
+		Pattern: one.Pattern, AllowPrincipals: one.AllowPrincipals, AllowHosts: one.AllowHosts, DenyPrincipals: one.DenyPrincipals, DenyHosts: one.DenyHosts,
+		Operations: one.Operations, DryRun: !v.sure(),
+	}
+	answer, err := ask[*v1.ACLChanges](v, v1.AccessServiceRemoveACLsProcedure, request)
+	if err != nil {
+		return err
+	}
+	v.errors(answer.Errors)
+	if v.sure() && len(answer.Errors) == 0 {
+		v.goTo = "/access"
+		return nil
+	}
+	plan := v.add("")
+	plan.Table = &table{Head: head("Principal", "", "Operation", "Resource", "Name", "Pattern", "Host"), Empty: "There is no such ACL any more."}
+	for _, a := range answer.Acls {
+		plan.Table.Rows = append(plan.Table.Rows, []cell{
+			text(a.Principal), text(strings.ToLower(a.Permission)), text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)), text(a.Host),
+		})
+	}
+	if len(answer.Acls) > 0 && !v.sure() {
+		v.confirmIf(v.allowed().withCluster("ALTER"), v.add(""), "Remove "+plural(len(answer.Acls), "ACL"))
+	}
+	resource := map[bool]string{true: "--cluster"}[request.Cluster]
+	words := []string{"acl", "remove", resource}
+	if resource == "" {
+		flag := map[string]string{"TOPIC": "--topic", "GROUP": "--group", "TRANSACTIONAL_ID": "--transactional-id", "DELEGATION_TOKEN": "--delegation-token", "USER": "--user-principal"}
+		words = append(words[:2], flags(flag[v.get("resource")], v.get("name"), "--resource-pattern-type", request.Pattern)...)
+	}
+	side := "--" + strings.ToLower(v.get("permission"))
+	v.Command = command(append(words, flags(side+"-principal", v.get("principal"), side+"-host", v.get("host"), "--operation", v.get("operation"))...)...)
+	return nil
+}

@@ -1,0 +1,64 @@
+package ui
+
+import (
+	"slices"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+)
+
+// allowed is what the user may do. A page offers nothing else; who asks for it all the same is refused by the broker.
+type allowed struct {
+	known                       bool // else everything is offered
+	cluster, anyTopic           []string
+	topics, groups, transaction map[string][]string
+}
+
+// allowed finds out what the user may do with the cluster and some topics.
+func (v *visit) allowed(topics ...string) allowed {
+	return v.allowedWith(&v1.ListOperationsRequest{Topics: topics})
+}
+
+// allowedWith is allowed for groups and transactional ids, too. A page asks once for all its rows.
+func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
+	found, err := ask[*v1.ListOperationsResponse](v, v1.AccessServiceListOperationsProcedure, request)
+	if err != nil {
+		return allowed{}
+	}
+	a := allowed{known: true, cluster: found.Cluster, anyTopic: found.AnyTopic, topics: map[string][]string{}, groups: map[string][]string{}, transaction: map[string][]string{}}
+	for _, t := range found.Topics {
+		a.topics[t.Topic] = t.Operations
+	}
+	for _, g := range found.Groups {
+		a.groups[g.Group] = g.Operations
+	}
+	for _, t := range found.TransactionalIds {
+		a.transaction[t.TransactionalId] = t.Operations
+	}
+	return a
+}
+
+// with tells whether an operation on a topic is allowed. The others tell the same of what their names say.
+func (a allowed) with(topic, operation string) bool {
+	return !a.known || slices.Contains(a.topics[topic], operation)
+}
+
+func (a allowed) withAnyTopic(operation string) bool {
+	return !a.known || slices.Contains(a.anyTopic, operation)
+}
+
+func (a allowed) withCluster(operation string) bool {
+	return !a.known || slices.Contains(a.cluster, operation)
+}
+
+func (a allowed) withGroup(group, operation string) bool {
+	return !a.known || slices.Contains(a.groups[group], operation)
+}
+
+func (a allowed) withTransaction(id, operation string) bool {
+	return !a.known || slices.Contains(a.transaction[id], operation)
+}
+
+// abortsHanging tells whether the user may write markers of transactions, for which Kafka takes either right.
+func (a allowed) abortsHanging() bool {
+	return a.withCluster("ALTER") || a.withCluster("CLUSTER_ACTION")
+}

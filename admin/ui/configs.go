@@ -1,0 +1,144 @@
+package ui
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+)
+
+const defaultSource = "DEFAULT_CONFIG"
+
+// configs shows all configs of one resource: first what differs from the default, then the others.
+func (v *visit) configs(kind, name string) error {
+	request := &v1.DescribeConfigsRequest{Kind: kind, Names: []string{name}, All: true, Verbose: true}
+	words, path := []string{"config", "describe", kind, given(name)}, "/v1/configs"+segment(kind)+segment(name)
+	if name == "" {
+		request.Names, request.Default = nil, true
+		words, path = []string{"config", "describe", kind, "--default"}, "/v1/configs"+segment(kind)+"?default=true"
+	}
+	v.Command = command(append(words, "--all", "--verbose")...)
+	if name == "" {
+		v.Curl = v.curl(path + "&all=true&verbose=true")
+	} else {
+		v.Curl = v.curl(path, "all", "true", "verbose", "true")
+	}
+	found, err := ask[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, request)
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	for _, r := range found.Resources {
+		set, others := v.add("Set"), v.add("As by default")
+		set.Table = &table{Head: head("Name", "Value", "Default", "From"), Empty: "Nothing differs from the defaults."}
+		others.Table = &table{Head: head("Name", "Value"), Empty: "None."}
+		var asDefault [][]cell
+		for _, c := range r.Configs {
+			if !strings.Contains(c.Name, v.get("filter")) {
+				continue
+			}
+			label := cell{Text: c.Name, Detail: aboutConfig(c)}
+			if c.Source == defaultSource {
+				asDefault = append(asDefault, []cell{label, text(configValue(c))})
+				continue
+			}
+			set.Table.Rows = append(set.Table.Rows, []cell{label, text(configValue(c)), text(c.GetDefault()), text(sourceName(c.Source))})
+		}
+		if others.Table.Rows = cut(v, others.Table, asDefault); len(asDefault) == 0 {
+			v.Parts = v.Parts[:len(v.Parts)-1]
+		}
+	}
+	if v.mayConfigure(kind, name) {
+		v.add("Change").Form = configForm(kind, name, "", "")
+	}
+	return nil
+}
+
+// mayConfigure tells whether the user may change configs. Those of brokers and clients belong to the cluster.
+func (v *visit) mayConfigure(kind, name string) bool {
+	const operation = "ALTER_CONFIGS"
+	switch kind {
+	case "topic":
+		return v.allowed(name).with(name, operation)
+	case "group":
+		return v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}}).withGroup(name, operation)
+	}
+	return v.allowed().withCluster(operation)
+}
+
+func configForm(kind, name, key, value string) *form {
+	return &form{To: "/configs", Post: true, Button: "Change …", Fields: []field{
+		{Name: "kind", Kind: "hidden", Value: kind}, {Name: "name", Kind: "hidden", Value: name},
+		{Name: "key", Label: "Name", Value: key, Required: true}, {Name: "value", Label: "Value", Value: value},
+		{Name: "unset", Label: "Back to the default", Kind: "check", Value: "true"},
+	}}
+}
+
+func configValue(c *v1.ConfigValue) string {
+	switch {
+	case c.Sensitive:
+		return "(secret)"
+	case c.Value == nil:
+		return "–"
+	}
+	return *c.Value
+}
+
+func aboutConfig(c *v1.ConfigValue) string {
+	lines := []string{c.GetDocumentation(), "Type: " + strings.ToLower(c.GetType())}
+	if c.ReadOnly {
+		lines = append(lines, "A change needs a restart.")
+	}
+	return strings.TrimSpace(strings.Join(lines, "\n"))
+}
+
+// sourceName makes "dynamic topic config" of DYNAMIC_TOPIC_CONFIG.
+func sourceName(source string) string { return strings.ToLower(strings.ReplaceAll(source, "_", " ")) }
+
+// alterConfig shows a change of one config before and after, and then makes it.
+func alterConfig(v *visit) error {
+	kind, name, key, value := v.get("kind"), v.r.PostForm.Get("name"), v.get("key"), v.get("value")
+	v.Title = fmt.Sprintf("Change %s of %s %s", key, kind, name)
+	request := &v1.AlterConfigsRequest{Kind: kind, Name: name, DryRun: !v.sure()}
+	words := []string{"config", "set", kind, given(name), given(key + "=" + value)}
+	if v.get("unset") != "" {
+		request.Unset, words = []string{key}, []string{"config", "unset", kind, given(name), given(key)}
+	} else {
+		request.Set = map[string]string{key: value}
+	}
+	if name == "" {
+		words = append(slices.Delete(words, 3, 4), "--default")
+	}
+	answer, err := ask[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request)
+	if err != nil {
+		v.add("").Form = configForm(kind, name, key, value)
+		return err
+	}
+	if v.sure() {
+		v.goTo = address("/configs", "kind", kind, "name", name)
+		if kind == "topic" {
+			v.goTo = topicPage(name, "/configs")
+		}
+		return nil
+	}
+	plan := v.add("")
+	plan.Table = &table{Head: head("Name", "Before", "After")}
+	for _, c := range answer.Changes {
+		before, after := text("–"), text("the default")
+		if c.Before != nil {
+			before = text(*c.Before)
+		}
+		if c.Value != nil {
+			after = text(*c.Value)
+		}
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), before, after})
+	}
+	v.confirm(v.add(""), "Change")
+	path := "/v1/configs" + segment(kind)
+	if name != "" {
+		path += segment(name)
+	}
+	v.Command, v.Curl = command(words...), v.curlJSON("PATCH", path, request, "dryRun", "kind", "name")
+	return nil
+}

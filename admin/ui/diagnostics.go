@@ -1,0 +1,132 @@
+package ui
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+)
+
+// diagnostics begins a page about what the nodes say of themselves. It offers the pages that are for who may change something only to them.
+func (v *visit) diagnostics(title string) allowed {
+	v.Title = title
+	v.Tabs = []link{{"Slow requests", "/diagnostics"}, {"Metrics", "/diagnostics/metrics"}, {"Listeners", "/diagnostics/listeners"}}
+	may := v.allowed()
+	if may.withCluster("DESCRIBE_CONFIGS") {
+		v.Tabs = append(v.Tabs, link{"Log levels", "/diagnostics/log"})
+	}
+	if may.withCluster("ALTER") {
+		v.Tabs = append(v.Tabs, link{"Bundle", "/diagnostics/bundle"})
+	}
+	return may
+}
+
+// slowRequests shows the last requests that took long, with the stages of their way.
+func slowRequests(v *visit) error {
+	v.diagnostics("Slow requests")
+	request := &v1.ListSlowRequestsRequest{Filter: v.get("filter"), PageToken: v.get("page")}
+	v.Curl = v.curl("/v1/requests:slow", "filter", request.Filter)
+	v.add("").Form = &form{To: "/diagnostics", Button: "Show", Fields: []field{
+		{Name: "filter", Label: "API, client, address or topic contains", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+	}}
+	found, err := ask[*v1.ListSlowRequestsResponse](v, v1.TelemetryServiceListSlowRequestsProcedure, request)
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	list := v.add("")
+	list.Table = &table{Head: head("Time", "Node#", "Request", "Took#", "Stages", "Client", "Topic"), Empty: "No request has taken longer than slow.request.ms."}
+	for _, r := range found.Requests {
+		var stages []string
+		for _, s := range r.Stages {
+			stages = append(stages, s.Name+" "+milliseconds(s.TookMs))
+		}
+		list.Table.Rows = append(list.Table.Rows, []cell{
+			moment(r.Time), node(r.Node), text(r.Api), {Text: milliseconds(r.TookMs), Class: "number"}, text(strings.Join(stages, ", ")),
+			text(strings.TrimSpace(r.ClientId + " " + r.Peer)), text(r.GetTopic()),
+		})
+	}
+	v.turn(list.Table, found.NextPageToken)
+	return nil
+}
+
+func milliseconds(ms float64) string { return strconv.FormatFloat(ms, 'f', 1, 64) + " ms" }
+
+// metrics shows the metrics of the node that is asked.
+func metrics(v *visit) error {
+	v.diagnostics("Metrics")
+	filter := v.get("filter")
+	v.Curl = v.curl("/v1/metrics", "filter", filter)
+	v.add("").Form = &form{To: "/diagnostics/metrics", Button: "Show", Fields: []field{
+		{Name: "filter", Label: "Name contains", Kind: "search", Live: true, Class: "grow", Value: filter},
+	}}
+	found, err := ask[*v1.ListMetricsResponse](v, v1.TelemetryServiceListMetricsProcedure, &v1.ListMetricsRequest{Filter: filter})
+	if err != nil {
+		return err
+	}
+	list := v.add("")
+	list.say("faint", link{fmt.Sprintf("Of node %d. Prometheus gets the same at ", found.Node), ""}, link{"/metrics", "/metrics"})
+	list.Table = &table{Head: head("Name", "Labels", "Value#"), Empty: "There is no such metric."}
+	for _, m := range cut(v, list.Table, found.Metrics) {
+		var labels []string
+		for name, value := range m.Labels {
+			labels = append(labels, name+"="+value)
+		}
+		slices.Sort(labels)
+		list.Table.Rows = append(list.Table.Rows, []cell{text(m.Name), text(strings.Join(labels, ", ")), {Text: measured(m.Value), Class: "number"}})
+	}
+	return nil
+}
+
+// measured writes whole numbers with all their digits, as far as a float has them.
+func measured(f float64) string {
+	if f == math.Trunc(f) && math.Abs(f) < 1<<53 {
+		return grouped(int64(f))
+	}
+	return strconv.FormatFloat(f, 'g', -1, 64)
+}
+
+// auditEvents shows who has logged in, was refused, and has changed what.
+func auditEvents(v *visit) error {
+	v.Title = "Audit"
+	request := &v1.ListAuditEventsRequest{Filter: v.get("filter"), From: v.get("from"), PageToken: v.get("page")}
+	event := v.get("event")
+	if event != "" && event != "all" {
+		request.Events = []string{event}
+	}
+	v.Curl = v.curl("/v1/audit", "filter", request.Filter, "events", strings.Join(request.Events, ","), "from", request.From)
+	v.add("").Form = &form{To: "/audit", Button: "Show", Fields: []field{
+		{Name: "filter", Label: "Words that it has", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+		{Name: "event", Label: "Event", Kind: "choice", Value: event, Choices: []string{"all", "changed", "denied", "login", "login.failed"}},
+		{Name: "from", Label: "From", Class: "short", Value: request.From, Hint: "24h"},
+	}}
+	found, err := ask[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
+	if e := (*connect.Error)(nil); errors.As(err, &e) && e.Code() == connect.CodeNotFound {
+		v.add("").say("empty", link{"There is no audit log. Set audit.file on the nodes, and they note who logs in, is refused, and changes what.", ""})
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	list := v.add("")
+	list.Table = &table{Head: head("Time", "Node#", "Event", "Who", "From", "Request", "What", "Why"), Empty: "There are no such events. Nodes note them if audit.file is set."}
+	for _, e := range found.Events {
+		name := text(e.Event)
+		if e.Event == "denied" || e.Event == "login.failed" {
+			name.Class = "bad"
+		}
+		list.Table.Rows = append(list.Table.Rows, []cell{
+			moment(e.Time), node(e.Node), name, text(e.GetPrincipal()), text(e.GetHost()), text(e.GetApi()),
+			text(strings.TrimSpace(e.GetOperation() + " " + e.GetResource())), text(strings.TrimSpace(e.GetCode() + " " + e.GetReason())),
+		})
+	}
+	v.turn(list.Table, found.NextPageToken)
+	return nil
+}

@@ -1,0 +1,71 @@
+package ui
+
+import (
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+)
+
+const (
+	nodeLoggers = "broker-logger" // the kind of resource that has a node's log levels as its configs
+	everyNode   = "all"
+)
+
+// logLevels shows how much each node writes into its log, and offers to change it.
+func logLevels(v *visit) error {
+	may := v.diagnostics("Log levels")
+	v.Command, v.Curl = command("config", "describe", nodeLoggers, "--all"), v.curl("/v1/configs/"+nodeLoggers, "all", "true")
+	found, err := v.loggers()
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	list := v.add("")
+	list.Table = &table{Head: head("Node#", "Logger", "Level"), Empty: "No node tells."}
+	nodes := []string{everyNode}
+	for _, r := range found.Resources {
+		nodes = append(nodes, r.Name)
+		for _, c := range r.Configs {
+			list.Table.Rows = append(list.Table.Rows, []cell{{Text: r.Name, Class: "number"}, text(c.Name), text(configValue(c))})
+		}
+	}
+	if !may.withCluster("ALTER_CONFIGS") || len(list.Table.Rows) == 0 {
+		return nil
+	}
+	change := v.add("Change")
+	change.say("faint", link{"It takes effect at once and until the node ends. From its next start on, log.level holds again.", ""})
+	change.Form = &form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
+		{Name: "node", Label: "Node", Kind: "choice", Choices: nodes},
+		{Name: "level", Label: "Level", Kind: "choice", Value: "INFO", Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},
+	}}
+	return nil
+}
+
+func (v *visit) loggers() (*v1.DescribeConfigsResponse, error) {
+	return ask[*v1.DescribeConfigsResponse](v, v1.ConfigServiceDescribeConfigsProcedure, &v1.DescribeConfigsRequest{Kind: nodeLoggers, All: true})
+}
+
+// setLogLevel sets the level of one node, or that of all.
+func setLogLevel(v *visit) error {
+	nodes := []string{v.get("node")}
+	if nodes[0] == everyNode {
+		found, err := v.loggers()
+		if err != nil {
+			return err
+		}
+		nodes = nil
+		for _, r := range found.Resources {
+			nodes = append(nodes, r.Name)
+		}
+	}
+	v.goTo = "/diagnostics/log"
+	for _, node := range nodes {
+		request := &v1.AlterConfigsRequest{Kind: nodeLoggers, Name: node, Set: map[string]string{"root": v.get("level")}}
+		if _, err := ask[*v1.AlterConfigsResponse](v, v1.ConfigServiceAlterConfigsProcedure, request); err != nil {
+			v.fail(err)
+			v.goTo = ""
+		}
+	}
+	if v.goTo == "" {
+		return logLevels(v)
+	}
+	return nil
+}

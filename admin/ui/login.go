@@ -1,0 +1,73 @@
+package ui
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const loginPath = "/login"
+
+// mustLogIn tells whether a browser's request has failed because nobody has logged in. Programs get the error itself, and send a password with
+// each request.
+func (v *visit) mustLogIn(err error) bool {
+	if v.r.URL.Path == loginPath {
+		return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed)
+	}
+	return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) && strings.Contains(v.r.Header.Get("Accept"), "text/html") && v.r.Header.Get("Authorization") == ""
+}
+
+// loginFor is the address of the login that leads back to this page. A form that was sent is lost, so its page is shown again.
+func (v *visit) loginFor() string {
+	to := v.r.URL.RequestURI()
+	if v.r.Method != http.MethodGet {
+		from, err := url.Parse(v.r.Referer())
+		if err != nil || from.Host != v.r.Host {
+			from = &url.URL{Path: "/"}
+		}
+		to = from.RequestURI()
+	}
+	return address(loginPath, "to", to)
+}
+
+// backTo returns a path of this console, whatever the address of the login says.
+func backTo(to string) string {
+	u, err := url.Parse(to)
+	if err != nil || u.IsAbs() || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n\t") {
+		return "/"
+	}
+	return to
+}
+
+func loginForm(v *visit) error {
+	v.Title, v.Bare, v.User = "Log in", true, ""
+	v.w.Header().Del("WWW-Authenticate")
+	v.add("").Form = &form{To: loginPath, Post: true, Button: "Log in", Fields: []field{
+		{Name: "to", Kind: "hidden", Value: backTo(v.get("to"))},
+		{Name: "user", Label: "User of Kafka", Value: v.get("user"), Required: true, Complete: "username"},
+		{Name: "password", Label: "Password", Kind: "password", Required: true, Complete: "current-password"},
+	}}
+	return nil
+}
+
+// logIn begins a session and goes back to where somebody came from.
+func logIn(v *visit) error {
+	cookie, err := v.LogIn(v.r, v.r.PostForm.Get("user"), v.r.PostForm.Get("password"))
+	if err != nil {
+		_ = loginForm(v)
+		v.Errors, v.status = append(v.Errors, err.Error()), http.StatusForbidden
+		return nil
+	}
+	http.SetCookie(v.w, cookie)
+	v.goTo = backTo(v.r.PostForm.Get("to"))
+	return nil
+}
+
+func logOut(v *visit) error {
+	http.SetCookie(v.w, v.LogOut(v.r))
+	v.goTo = loginPath
+	return nil
+}

@@ -1,0 +1,262 @@
+package ui
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// page is what page.html writes.
+type page struct {
+	Title  string
+	Path   string // of the request
+	User   string // empty: nobody had to log in
+	Bare   bool   // without the menu
+	Errors []string
+	Tabs   []link
+	Parts  []*part
+	// Command and Curl give the same as the page.
+	Command, Curl string
+}
+
+type link struct{ Text, To string }
+
+// part is a piece of a page: a heading, lines of text, fields, a table. If it has a form, fields and table are in it.
+type part struct {
+	Heading string
+	Folded  bool // it shows its heading alone until it is opened
+	Fresh   bool // a script replaces it every few seconds
+	Lines   []line
+	Search  *searched
+	Record  *recordShown
+	Charts  []*chart
+	Form    *form
+	Table   *table
+	Help    []string // lines that the page shows when it is asked to
+}
+
+// line is a sentence whose pieces may be links.
+type line struct {
+	Class  string // good, bad or empty
+	Pieces []link
+}
+
+type form struct {
+	To     string
+	Post   bool
+	Fields []field
+	Button string
+	Danger bool // the button loses something
+	Below  bool // fields and button are below the table
+}
+
+// field is an input. Its kind is text if it has none.
+type field struct {
+	Name, Label, Value string
+	Kind               string   // text, search, number, password, area, choice, check, hidden
+	Class              string   // grow, short or empty
+	Live               bool     // a script shows results while somebody types
+	Choices            []string // of the kind choice
+	Hint               string
+	Checked, Required  bool
+	Complete           string // what a browser may fill in
+}
+
+type table struct {
+	Class  string
+	Head   []cell
+	Rows   [][]cell
+	Empty  string // what to say if there are no rows
+	Keep   bool   // the headings are there without rows, too
+	Next   string // the next page
+	First  string // the first page, if this is another one
+	Newest string // the first page of records
+	Newer  string // records after those of the table
+	Older  string // and before them
+}
+
+// cell is a text that may be a link, or opens to show more.
+type cell struct {
+	Text, To string
+	Opens    bool   // a script shows the page that To names below the row
+	Class    string // number, code, good, bad, or empty
+	Check    string // a box to tick, of this name, and Text as its value
+	Detail   string // shown when the cell is opened
+	Line     *chart // beside the text
+}
+
+// longWord is from how many bytes on a word may be broken. If shorter ones could be, too, one long name would squeeze all other columns.
+const longWord = 28
+
+// Classes returns those that the cell has in the page.
+func (c cell) Classes() string {
+	if c.Class == "" && slices.ContainsFunc(strings.Fields(c.Text), func(word string) bool { return len(word) >= longWord }) {
+		return "long"
+	}
+	return c.Class
+}
+
+// add appends a part to the page and returns it.
+func (p *page) add(heading string) *part {
+	added := &part{Heading: heading}
+	p.Parts = append(p.Parts, added)
+	return added
+}
+
+func (p *part) say(class string, pieces ...link) { p.Lines = append(p.Lines, line{class, pieces}) }
+
+// head makes a row of headings. One that ends with # is of numbers.
+func head(names ...string) (cells []cell) {
+	for _, name := range names {
+		c := cell{Text: name}
+		if text, ok := strings.CutSuffix(name, "#"); ok {
+			c = cell{Text: text, Class: "number"}
+		}
+		cells = append(cells, c)
+	}
+	return cells
+}
+
+func text(s string) cell { return cell{Text: s} }
+
+func number[N int | int32 | int64](n N) cell {
+	return cell{Text: grouped(int64(n)), Class: "number"}
+}
+
+// perhaps is a number that may be unknown.
+func perhaps(n *int64) cell {
+	if n == nil {
+		return cell{Text: "–", Class: "number"}
+	}
+	return number(*n)
+}
+
+// node is the number of a node, or none.
+func node(id int32) cell {
+	if id < 0 {
+		return cell{Text: "none", Class: "number bad"}
+	}
+	return cell{Text: strconv.Itoa(int(id)), Class: "number"}
+}
+
+func size(n *int64) cell {
+	if n == nil {
+		return cell{Text: "–", Class: "number"}
+	}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
+	f, unit := float64(*n), 0
+	for f >= 1024 && unit < len(units)-1 {
+		f, unit = f/1024, unit+1
+	}
+	if unit == 0 {
+		return cell{Text: fmt.Sprintf("%d B", *n), Class: "number"}
+	}
+	return cell{Text: fmt.Sprintf("%.1f %s", f, units[unit]), Class: "number"}
+}
+
+const timeFormat = "2006-01-02 15:04:05.000Z"
+
+// grouped writes a number with spaces between thousands.
+func grouped(n int64) string {
+	s := strconv.FormatInt(n, 10)
+	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
+		s = s[:i] + "\u202f" + s[i:]
+	}
+	return s
+}
+
+func ids(list []int32) string {
+	texts := make([]string, len(list))
+	for i, id := range list {
+		texts[i] = strconv.Itoa(int(id))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// plural writes a number with its word.
+func plural(n int, word string) string {
+	if n == 1 {
+		return "1 " + word
+	}
+	return grouped(int64(n)) + " " + word + "s"
+}
+
+// address makes a link with a query. Values that are empty are left out.
+func address(path string, pairs ...string) string {
+	query := url.Values{}
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			query.Add(pairs[i], pairs[i+1])
+		}
+	}
+	if len(query) == 0 {
+		return path
+	}
+	return path + "?" + query.Encode()
+}
+
+func topicPage(topic, tab string) string { return "/topics/" + url.PathEscape(topic) + tab }
+
+// with is the address of this page with another value in its query.
+func (v *visit) with(name, value string) string {
+	query := v.r.URL.Query()
+	query.Set(name, value)
+	if value == "" {
+		query.Del(name)
+	}
+	if len(query) == 0 {
+		return v.r.URL.EscapedPath()
+	}
+	return v.r.URL.EscapedPath() + "?" + query.Encode()
+}
+
+// turn sets the links to other pages of a list.
+func (v *visit) turn(t *table, next string) {
+	if next != "" {
+		t.Next = v.with("page", next)
+	}
+	if v.r.URL.Query().Get("page") != "" {
+		t.First = v.with("page", "")
+	}
+}
+
+// get returns a field of the query or the form, without the spaces around it.
+func (v *visit) get(name string) string { return strings.TrimSpace(v.r.Form.Get(name)) }
+
+// sure tells whether the user has seen what a form would do.
+func (v *visit) sure() bool { return v.r.PostForm.Get("sure") == "yes" }
+
+// confirm adds a form with the fields of this page's link or form, that does what the page shows.
+func (v *visit) confirm(p *part, button string) {
+	p.Form = &form{To: v.r.URL.EscapedPath(), Post: true, Button: button, Danger: true, Fields: []field{{Name: "sure", Kind: "hidden", Value: "yes"}}}
+	for _, name := range slices.Sorted(maps.Keys(v.r.Form)) {
+		for _, value := range v.r.Form[name] {
+			p.Form.Fields = append(p.Form.Fields, field{Name: name, Kind: "hidden", Value: value})
+		}
+	}
+}
+
+// confirmIf is confirm for who may do what the page shows. Others, whom a link has led here, are told that they may not.
+func (v *visit) confirmIf(may bool, p *part, button string) {
+	if !may {
+		p.say("empty", link{"You may look at this, but not do it.", ""})
+		return
+	}
+	v.confirm(p, button)
+}
+
+// cut returns the rows of a list that belong on this page, for lists that calls return as a whole.
+func cut[T any](v *visit, t *table, list []T) []T {
+	from, _ := strconv.Atoi(v.r.URL.Query().Get("page"))
+	from = min(max(from, 0), len(list))
+	to := min(from+pageSize, len(list))
+	next := ""
+	if to < len(list) {
+		next = strconv.Itoa(to)
+	}
+	v.turn(t, next)
+	return list[from:to]
+}

@@ -1,0 +1,91 @@
+package ui
+
+import (
+	"encoding/binary"
+	"math"
+	"strconv"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// mostField is the highest field that is taken for one: bytes that are no message often seem to have higher ones.
+const mostField = 10_000
+
+// treeOfProtobuf shows a message by the numbers of its fields, because their names are not in it. It returns nil for bytes that can be no message.
+func treeOfProtobuf(b []byte) *treeNode { return message("", b, 0, &growth{}) }
+
+func message(name string, b []byte, depth int, g *growth) *treeNode {
+	if len(b) == 0 || !g.take(depth) {
+		return nil
+	}
+	n := &treeNode{Name: name, Kind: "object"}
+	for len(b) > 0 {
+		number, kind, size := protowire.ConsumeTag(b)
+		if size < 0 || number > mostField {
+			return nil
+		}
+		b = b[size:]
+		if size = protowire.ConsumeFieldValue(number, kind, b); size < 0 || kind == protowire.StartGroupType {
+			return nil
+		}
+		if !g.take(depth + 1) {
+			n.More = true
+		} else {
+			n.Kids = append(n.Kids, protoField(strconv.Itoa(int(number)), kind, b[:size], depth, g))
+		}
+		b = b[size:]
+	}
+	return n
+}
+
+func protoField(name string, kind protowire.Type, b []byte, depth int, g *growth) *treeNode {
+	switch kind {
+	case protowire.VarintType:
+		v, _ := protowire.ConsumeVarint(b)
+		return scalar(name, int64(v))
+	case protowire.Fixed32Type:
+		return scalar(name, numberOf(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), uint64(binary.LittleEndian.Uint32(b))))
+	case protowire.Fixed64Type:
+		return scalar(name, numberOf(math.Float64frombits(binary.LittleEndian.Uint64(b)), binary.LittleEndian.Uint64(b)))
+	}
+	inner, _ := protowire.ConsumeBytes(b)
+	if isText(inner) {
+		return scalar(name, string(inner))
+	}
+	if m := message(name, inner, depth+1, g); m != nil {
+		return m
+	}
+	return scalar(name, append([]byte{}, inner...))
+}
+
+// numberOf guesses whether a fixed number is a fraction: as one, whole numbers would be next to nothing.
+func numberOf(fraction float64, whole uint64) any {
+	if size := math.Abs(fraction); size > 1e-6 && size < 1e15 {
+		return fraction
+	}
+	return whole
+}
+
+// withoutSchema takes off what serializers of a schema registry write before a value: a zero and the id of the schema.
+func withoutSchema(b []byte) (id uint32, value []byte, ok bool) {
+	if len(b) < 6 || b[0] != 0 {
+		return 0, b, false
+	}
+	return binary.BigEndian.Uint32(b[1:]), b[5:], true
+}
+
+// withoutIndexes takes off which message of its schema a Protobuf value is: a count and so many numbers, or a zero for the first message.
+func withoutIndexes(b []byte) []byte {
+	count, size := binary.Varint(b)
+	if size <= 0 || count < 0 || count > 100 {
+		return nil
+	}
+	b = b[size:]
+	for range count {
+		if _, size = binary.Varint(b); size <= 0 {
+			return nil
+		}
+		b = b[size:]
+	}
+	return b
+}

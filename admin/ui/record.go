@@ -1,0 +1,111 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// recordShown is what the page has of one record. A script shows it below the record's row, too.
+type recordShown struct {
+	About      []link // what the record is, and links
+	Key, Value []viewOfBytes
+	Headers    [][2]string
+	Copies     []copied
+	Remark     string // why something is not shown by its schema
+	Whole      string // address of the page with all of a long text
+}
+
+// copied is a text to copy, and what the button says.
+type copied struct{ Name, Text string }
+
+// record shows one record in all ways there are.
+func record(v *visit) error {
+	name := v.topic()
+	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
+	offset, err2 := strconv.ParseInt(v.r.PathValue("offset"), 10, 64)
+	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
+		return invalid("%.40s/%.40s is not a partition and an offset", v.r.PathValue("partition"), v.r.PathValue("offset"))
+	}
+	place := fmt.Sprintf("%d:%d-%d", partition, offset, offset+1)
+	one := &oneRecord{}
+	one.request = &v1.ReadRequest{Topic: name, Ranges: []string{place}}
+	if err := v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, one); err != nil {
+		return err
+	}
+	r := one.record
+	if r == nil {
+		return kafkaproto.ErrOffsetOutOfRange.With("there is no record at %s:%d:%d: it was deleted or compacted, or is the marker of a transaction", name, partition, offset)
+	}
+	longest, whole := longestText, v.get("whole") != ""
+	if whole {
+		longest = wholeValue
+	}
+	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTime)
+	defer cancel()
+	key, value, problem := v.explain(ctx, r)
+	shown := &recordShown{Key: viewsOf(r.Key, key, longest), Value: viewsOf(r.Value, value, longest)}
+	if problem != nil {
+		shown.Remark = remark(problem)
+	}
+	for _, h := range r.Headers {
+		shown.Headers = append(shown.Headers, [2]string{readable(start(h.Key, longValue)), readable(start(h.Value, longValue))})
+	}
+	shown.About = []link{
+		{fmt.Sprintf("%d:%d", partition, offset), recordPage(name, int32(partition), offset)},
+		{time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat) + " " + r.GetTimestampType(), ""},
+		{"key " + sizeOf(r.Key) + ", value " + sizeOf(r.Value), ""},
+		{"Those around it", address(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
+	}
+	may := v.allowed(name)
+	if may.withAnyTopic("WRITE") {
+		shown.About = append(shown.About, link{"Replay …", address(topicPage(name, "/replay"), "record", fmt.Sprintf("%d:%d", partition, offset))})
+	}
+	if !whole && len(r.Value) > longest {
+		shown.Whole = v.with("whole", "true")
+	}
+	from := strconv.FormatInt(offset, 10)
+	v.Command = command("consume", given(name), fmt.Sprintf("--partition=%d", partition), "--offset="+from, "--count=1")
+	v.Curl = v.curl("/v1/topics"+segment(name)+"/records", "ranges", place)
+	if isText(r.Value) && r.Value != nil && len(r.Value) <= longest {
+		shown.Copies = append(shown.Copies, copied{"value", string(r.Value)})
+	}
+	kcat := fmt.Sprintf("kcat -b %s -C -t %s -p %d -o %d -c 1", quoted(cmp.Or(v.Address(), "127.0.0.1:9092")), quoted(name), partition, offset)
+	shown.Copies = append(shown.Copies, copied{"curl", v.Curl}, copied{"kcat", kcat}, copied{"streambus", v.Command})
+	v.add("").Record = shown
+	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && len(r.Value) <= longestText {
+		t, err := v.describeTopic(name)
+		if err != nil {
+			return err
+		}
+		again := v.add("Write it again, edited")
+		again.Folded, again.Form = true, produceForm(v, partitionChoices(t), r)
+	}
+	return nil
+}
+
+func sizeOf(b []byte) string {
+	if b == nil {
+		return "null"
+	}
+	return size(ptr(int64(len(b)))).Text
+}
+
+// oneRecord is a call that reads one record.
+type oneRecord struct {
+	call
+	record *v1.Record
+}
+
+// Send implements connect.ServerStream.
+func (o *oneRecord) Send(msg any) error {
+	if m := msg.(*v1.ReadResponse); m.Record != nil {
+		o.record = m.Record
+	}
+	return nil
+}

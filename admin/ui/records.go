@@ -1,0 +1,251 @@
+package ui
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// searched is how far the search of a page is, and where a script goes on with it.
+type searched struct {
+	Text   string
+	Share  int    // in percent of what there is to read; 100: all
+	Stream string // address of more rows
+	At     string // the offsets that are left
+	Next   string // JSON: by partition, the offset from which new records are followed
+	Runs   bool   // the script goes on by itself
+	On     string // address of a page that goes on, for those without scripts
+}
+
+// records shows records of a topic, and the form that writes one.
+func records(v *visit) error {
+	name := v.topic()
+	t, err := v.describeTopic(name)
+	if err != nil {
+		return err
+	}
+	s, request, err := v.searchFor(t)
+	partitions := partitionChoices(t)
+	v.recordsForm(request, partitions)
+	v.recordCommands(request)
+	may := v.allowed(name)
+	if err == nil {
+		s.ticks = may.withAnyTopic("WRITE")
+		most := firstTime
+		if v.get("at") != "" {
+			most = readTime
+		}
+		err = v.run(s, t, most)
+	}
+	if err != nil {
+		return err
+	}
+	found := v.add("")
+	found.Search = v.searched(s, t, request)
+	found.Table = &table{Class: "records", Head: head("", "Time", "Partition:offset", "Key", "Value"), Keep: true, Empty: v.nothingFound(t, may)}
+	var problem error
+	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
+		found.say("faint", link{remark(problem), ""})
+	}
+	if s.ticks {
+		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay ticked records …", Below: true}
+	}
+	older, newer := s.neighbours(t)
+	found.Table.Older, found.Table.Newer = v.at(older, true), v.at(newer, false)
+	if s.back && v.get("at") != "" {
+		found.Table.Newest = address(topicPage(name, ""), "filter", request.Filter)
+	}
+	if may.with(name, "WRITE") {
+		write := v.add("Write a record")
+		write.Folded, write.Form = true, produceForm(v, partitions, nil)
+	}
+	return nil
+}
+
+func partitionChoices(t *v1.TopicDescription) []string {
+	choices := []string{"all"}
+	for _, p := range t.Partitions {
+		choices = append(choices, strconv.Itoa(int(p.Partition)))
+	}
+	return choices
+}
+
+func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
+	ask := v.add("")
+	ask.Form = &form{To: topicPage(request.Topic, ""), Button: "Show", Fields: []field{
+		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "paid key:42 header.trace:ab1 value.total>100 -test"},
+		{Name: "from", Label: "From", Value: v.get("from"), Hint: "the newest", Class: "short"},
+		{Name: "to", Label: "To", Value: v.get("to"), Hint: "end", Class: "short"},
+		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
+	}}
+	ask.Help = []string{
+		"Filter: words that must all hold. Text is looked for in key, value and headers; -text must not be there; \"two words\" are one.",
+		"key:42, value:paid and header.trace:ab1 look in one place; value.total>100 compares a field of JSON, with one of : = < > <= >=.",
+		"Without From, the newest records come first. From and to: an offset, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago. From is also earliest, or -10 for the last ten of each partition.",
+	}
+}
+
+func (v *visit) nothingFound(t *v1.TopicDescription, may allowed) string {
+	if v.get("filter")+v.get("from")+v.get("to")+v.get("at") != "" {
+		return "No record was found here."
+	}
+	if !may.with(t.Name, "WRITE") {
+		return "The topic has no records."
+	}
+	return "The topic has no records. Write one below, or: " + command("produce", given(t.Name))
+}
+
+func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searched {
+	next, _ := json.Marshal(s.next(t, request.Partitions))
+	end := &searched{Text: s.summary(0, 0), Share: s.share(0), At: joined(s.left), Next: string(next)}
+	back := ""
+	if s.back {
+		back = "true"
+	}
+	end.Stream = address(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back)
+	if s.dropped > 0 {
+		end.Text += fmt.Sprintf("; the newest %d are here", s.most)
+	}
+	if !s.done {
+		end.Runs, end.On = !s.full, v.at(s.left, s.back)
+	}
+	return end
+}
+
+func (v *visit) recordCommands(request *v1.ReadRequest) {
+	partition, from := ids(request.Partitions), flags("--offset", request.From)
+	if len(request.Ranges) == 1 {
+		its, _ := cli.ParseRanges(request.Ranges)
+		for p, r := range its {
+			partition, from = strconv.Itoa(int(p)), flags("--offset", strconv.FormatInt(r.Start, 10))
+		}
+	} else if _, err := cli.ParseStart(request.From); err != nil && request.From != "" {
+		from = flags("--timestamp", request.From)
+	}
+	v.Command = command(append(append([]string{"consume", given(request.Topic), "--until-end"}, from...), flags("--partition", partition)...)...)
+	query := []string{"from", request.From, "until", request.Until, "partitions", ids(request.Partitions), "filter", request.Filter}
+	for _, r := range request.Ranges {
+		query = append(query, "ranges", r)
+	}
+	v.Curl = v.curl("/v1/topics"+segment(request.Topic)+"/records", query...)
+}
+
+func recordPage(topic string, partition int32, offset int64) string {
+	return topicPage(topic, fmt.Sprintf("/records/%d/%d", partition, offset))
+}
+
+// rows returns what the page has of the records that were found, and why some are not shown by their schemas.
+func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
+	ctx, cancel := context.WithTimeout(ctx, schemaTime)
+	defer cancel()
+	for _, r := range s.records {
+		place := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
+		key, value, err := s.explain(ctx, r.Record)
+		if err != nil && r.size == len(r.Value) { // else the row has only the first bytes
+			problem = err
+		}
+		text := brief(r.Value, value)
+		if r.size > len(r.Value) {
+			text = strings.TrimSuffix(text, " …") + " … " + size(ptr(int64(r.size))).Text
+		}
+		tick := cell{}
+		if s.ticks {
+			tick = cell{Check: "record", Text: place}
+		}
+		cells := []cell{
+			tick, {Text: time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat), Class: "time"},
+			{Text: place, To: recordPage(r.Topic, r.GetPartition(), r.GetOffset()), Opens: true, Class: "place"}, {Text: brief(r.Key, key), Class: "code"}, {Text: text, Class: "code value"},
+		}
+		if r.Key == nil {
+			cells[3].Class = "code null"
+		}
+		if r.Value == nil {
+			cells[4].Class = "code null"
+		}
+		rows = append(rows, cells)
+	}
+	return rows, problem
+}
+
+func ptr[T any](v T) *T { return &v }
+
+// produceForm has the fields of a record to write, filled with those of another one if there is one.
+func produceForm(v *visit, partitions []string, like *v1.Record) *form {
+	choices := append([]string{"by key"}, partitions[1:]...)
+	given := v.r.PostForm.Get
+	key, value, headers := given("key"), given("value"), given("headers")
+	if like != nil {
+		key, value = string(like.Key), string(like.Value)
+		for _, h := range like.Headers {
+			headers += string(h.Key) + ": " + string(h.Value) + "\n"
+		}
+	}
+	return &form{To: topicPage(v.r.PathValue("topic"), ""), Post: true, Button: "Write", Fields: []field{
+		{Name: "key", Label: "Key", Value: key, Hint: "none"},
+		{Name: "into", Label: "Partition", Kind: "choice", Value: given("into"), Choices: choices},
+		{Name: "value", Label: "Value", Kind: "area", Value: value},
+		{Name: "headers", Label: "Headers, one in a line", Kind: "area", Value: headers, Hint: "name: value"},
+		{Name: "null", Label: "Null value, which deletes the key in a compacted topic", Kind: "check", Value: "true"},
+	}}
+}
+
+// produce writes one record and shows it.
+func produce(v *visit) error {
+	name := v.topic()
+	choices := []string{"", v.get("into")}
+	if v.get("into") == "by key" || v.get("into") == "" {
+		choices = choices[:1]
+	}
+	record, err := v.recordToWrite()
+	if err == nil {
+		var answer *v1.ProduceResponse
+		answer, err = ask[*v1.ProduceResponse](v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Topic: name, Records: []*v1.Record{record}})
+		if err == nil && answer.Records[0].Error == nil {
+			v.goTo = recordPage(name, answer.Records[0].Partition, answer.Records[0].Offset)
+			return nil
+		}
+		if err == nil {
+			v.errors([]*v1.Error{answer.Records[0].Error})
+			v.status = http.StatusConflict
+		}
+	}
+	v.add("Write a record").Form = produceForm(v, choices, nil)
+	return err
+}
+
+func (v *visit) recordToWrite() (*v1.Record, error) {
+	record := &v1.Record{}
+	form := func(name string) string { return strings.ReplaceAll(v.r.PostForm.Get(name), "\r\n", "\n") } // browsers send lines so
+	if key := form("key"); key != "" {
+		record.Key = []byte(key)
+	}
+	if form("null") == "" {
+		record.Value = append([]byte{}, form("value")...)
+	}
+	if into := v.get("into"); into != "" && into != "by key" {
+		n, err := strconv.ParseInt(into, 10, 32)
+		if err != nil {
+			return nil, invalid("partition: %.40q is not a number", into)
+		}
+		partition := int32(n)
+		record.Partition = &partition
+	}
+	for line := range strings.Lines(form("headers")) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(line, ":")
+		if !ok {
+			return nil, invalid("headers: %.60q is not name: value", line)
+		}
+		record.Headers = append(record.Headers, &v1.Header{Key: []byte(strings.TrimSpace(name)), Value: []byte(strings.TrimSpace(value))})
+	}
+	return record, nil
+}

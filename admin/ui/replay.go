@@ -1,0 +1,370 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+const (
+	replayBatch  = 500              // records that are written at a time
+	replayBytes  = 8 << 20          // and their bytes
+	mostTargets  = 1000             // topics that the headers of one replay may name
+	replayLook   = 20 * time.Second // how long a plan counts
+	mostFailures = 1000             // records that the page names because they were not written
+)
+
+// replay is a selection of records that are to be written again, each to a topic of its own or all to one.
+type replay struct {
+	*search
+	request *v1.ReadRequest
+	ticked  map[string]bool // partition:offset; nil: all that the request finds
+	into    string          // the topic, or
+	header  string          // the header that names it
+}
+
+// replayOf reads the fields of the page.
+func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
+	r := &replay{into: v.get("into"), header: v.r.Form.Get("header")}
+	var err error
+	if r.search, r.request, err = v.searchFor(t); err != nil {
+		return nil, err
+	}
+	list := v.r.Form["record"]
+	if len(list) == 0 {
+		return r, nil
+	}
+	r.ticked = map[string]bool{}
+	within := ranges{}
+	for _, place := range list {
+		partition, text, _ := strings.Cut(place, ":")
+		p, err1 := strconv.ParseInt(partition, 10, 32)
+		offset, err2 := strconv.ParseInt(text, 10, 64)
+		if err1 != nil || err2 != nil || p < 0 || offset < 0 {
+			return nil, invalid("record: %.40q is not PARTITION:OFFSET", place)
+		}
+		r.ticked[place] = true
+		its, ok := within[int32(p)]
+		if !ok {
+			its = cli.OffsetRange{Start: offset}
+		}
+		within[int32(p)] = cli.OffsetRange{Start: min(its.Start, offset), End: max(its.End, offset+1)}
+	}
+	r.request = &v1.ReadRequest{Topic: t.Name, Ranges: cli.FormatRanges(within), Announce: true}
+	r.call.request = r.request
+	return r, nil
+}
+
+// wants tells whether a record belongs to the selection.
+func (r *replay) wants(m *v1.Record) bool {
+	return r.ticked == nil || r.ticked[fmt.Sprintf("%d:%d", m.GetPartition(), m.GetOffset())]
+}
+
+// target returns the topic for a record; none if the header is missing.
+func (r *replay) target(m *v1.Record) string {
+	if r.header == "" {
+		return r.into
+	}
+	for _, h := range m.Headers {
+		if string(h.Key) == r.header {
+			return string(h.Value)
+		}
+	}
+	return ""
+}
+
+// replayPlan counts what would be written where.
+type replayPlan struct {
+	*replay
+	counts  map[string]int64
+	headers map[string]bool // those whose values may be names of topics
+	records int64
+}
+
+// Send implements connect.ServerStream.
+func (p *replayPlan) Send(msg any) error {
+	m := msg.(*v1.ReadResponse)
+	if m.Progress != nil {
+		p.progressed(m.Progress)
+		return nil
+	}
+	if !p.wants(m.Record) {
+		return nil
+	}
+	p.records++
+	for _, h := range m.Record.Headers {
+		if name := string(h.Key); len(p.headers) < pageSize && !p.headers[name] && maybeTopic(string(h.Value)) {
+			p.headers[name] = true
+		}
+	}
+	target := p.target(m.Record)
+	if _, known := p.counts[target]; !known && len(p.counts) > mostTargets {
+		return invalid("the header %.60q names more than %d topics", p.header, mostTargets)
+	}
+	p.counts[target]++
+	return nil
+}
+
+// maybeTopic guesses whether the text of a header is there to name a topic. Numbers and dates are not.
+func maybeTopic(s string) bool {
+	return isTopic(s) && strings.ContainsFunc(s, func(c rune) bool { return c >= 'A' })
+}
+
+// isTopic tells whether a topic can be called so.
+func isTopic(s string) bool {
+	return s != "" && s != "." && s != ".." && len(s) <= 249 && !strings.ContainsFunc(s, func(c rune) bool {
+		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && c != '.' && c != '_' && c != '-'
+	})
+}
+
+// planReplay asks where records are to go, and shows how many would be written where.
+func planReplay(v *visit) error {
+	name := v.topic()
+	v.Title = "Replay records of " + name
+	t, err := v.describeTopic(name)
+	if err != nil {
+		return err
+	}
+	r, err := v.replayOf(t)
+	if err != nil {
+		return err
+	}
+	p := &replayPlan{replay: r, counts: map[string]int64{}, headers: map[string]bool{}}
+	ctx, cancel := context.WithTimeout(v.r.Context(), replayLook)
+	defer cancel()
+	if err = v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, p); err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return err
+	}
+	if p.records == 0 {
+		v.add("").say("empty", link{"There is no record to replay.", ""})
+		return nil
+	}
+	v.replayForm(p)
+	if r.into == "" && r.header == "" {
+		return nil
+	}
+	known, topics := map[string]bool{}, topicsOf(p.counts)
+	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: topics})
+	if err == nil {
+		for _, t := range found.Topics {
+			known[t.Name] = true
+		}
+	}
+	may := v.allowed(topics...)
+	plan := v.add("Plan")
+	plan.Table = &table{Head: head("To the topic", "Records#", "")}
+	writes := int64(0)
+	for _, target := range slices.Sorted(maps.Keys(p.counts)) {
+		note := text("keys, values and headers as they are, with new times")
+		switch {
+		case target == "":
+			note = cell{Text: "left out: they have no header " + r.header, Class: "bad"}
+		case !known[target]:
+			note = cell{Text: "left out: there is no such topic that you may see", Class: "bad"}
+		case !may.with(target, "WRITE"):
+			note = cell{Text: "left out: you may not write to it", Class: "bad"}
+			delete(known, target)
+		default:
+			writes += p.counts[target]
+		}
+		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: target, To: topicPage(target, "")}, number(p.counts[target]), note})
+	}
+	if !p.done {
+		plan.say("", link{fmt.Sprintf("Counting has ended after %v: there are more records, which would be written, too.", replayLook), ""})
+	}
+	if writes == 0 {
+		return nil
+	}
+	// What is written is what the plan has seen, even if the topic grows.
+	for _, name := range []string{"from", "to", "partition", "at", "plan"} {
+		v.r.Form.Del(name)
+	}
+	if r.ticked == nil {
+		v.r.Form.Set("at", strings.Join(cli.FormatRanges(p.began), ","))
+	}
+	v.r.Form["target"] = nil
+	for target := range known {
+		v.r.Form.Add("target", target)
+	}
+	v.r.Form.Set("plan", v.plans.new())
+	v.confirm(v.add(""), "Write "+plural(int(writes), "record"))
+	return nil
+}
+
+func topicsOf(counts map[string]int64) (topics []string) {
+	for _, t := range slices.Sorted(maps.Keys(counts)) {
+		if isTopic(t) {
+			topics = append(topics, t)
+		}
+	}
+	return topics
+}
+
+func (v *visit) replayForm(p *replayPlan) {
+	where := v.add("")
+	where.say("", link{plural(int(p.records), "record") + " of ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Where are they to go?", ""})
+	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Show the plan"}
+	for _, name := range []string{"record", "at", "from", "to", "partition", "filter"} {
+		for _, value := range v.r.Form[name] {
+			where.Form.Fields = append(where.Form.Fields, field{Name: name, Kind: "hidden", Value: value})
+		}
+	}
+	where.Form.Fields = append(where.Form.Fields, field{Name: "into", Label: "Into the topic", Value: p.into},
+		field{Name: "header", Label: "or to the topic that this header names", Kind: "choice", Value: p.header, Choices: append([]string{""}, slices.Sorted(maps.Keys(p.headers))...)})
+}
+
+// replayRun writes the records of a selection, batch by batch, and says after each on the page what went.
+type replayRun struct {
+	*replay
+	v       *visit
+	targets map[string]bool
+	batch   []*v1.Record
+	places  []string // where the records of the batch came from
+	bytes   int
+	written int64
+	skipped int64
+	failed  []string
+	last    error
+}
+
+// Send implements connect.ServerStream.
+func (r *replayRun) Send(msg any) error {
+	m := msg.(*v1.ReadResponse)
+	if m.Progress != nil {
+		r.progressed(m.Progress)
+		return nil
+	}
+	record := m.Record
+	place := fmt.Sprintf("%d:%d", record.GetPartition(), record.GetOffset())
+	its := r.left[record.GetPartition()]
+	r.left[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: its.End}
+	if !r.wants(record) {
+		return nil
+	}
+	target := r.target(record)
+	if !r.targets[target] {
+		r.skipped++
+		delete(r.ticked, place)
+		return nil
+	}
+	r.batch = append(r.batch, proto.Clone(&v1.Record{Topic: target, Key: record.Key, Value: record.Value, Headers: record.Headers}).(*v1.Record))
+	r.places = append(r.places, place)
+	if r.bytes += len(record.Value); len(r.batch) >= replayBatch || r.bytes >= replayBytes {
+		return r.write()
+	}
+	return nil
+}
+
+// write writes the batch. It fails if nothing of it could be written, so that the rest is not tried.
+func (r *replayRun) write() error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+	answer, err := ask[*v1.ProduceResponse](r.v, v1.RecordServiceProduceProcedure, &v1.ProduceRequest{Records: r.batch})
+	first, last := r.places[0], r.places[len(r.places)-1]
+	if err != nil {
+		return err
+	}
+	wrong := 0
+	for i, a := range answer.Records {
+		if a.Error != nil {
+			wrong++
+			r.failed = append(r.failed, r.places[i])
+			r.last = errors.New(a.Error.Message)
+		} else {
+			delete(r.ticked, r.places[i])
+		}
+	}
+	r.written += int64(len(r.batch) - wrong)
+	r.batch, r.places, r.bytes = r.batch[:0], r.places[:0], 0
+	line := []link{{fmt.Sprintf("%s written, %s to %s", plural(int(r.written), "record"), first, last), ""}}
+	if on := r.on(); on != "" {
+		line = append(line, link{" · ", ""}, link{"go on from here", on})
+	}
+	return r.v.line("", line...)
+}
+
+// on is the address of a plan for what is left.
+func (r *replayRun) on() string {
+	if r.ticked != nil {
+		return ""
+	}
+	at := joined(r.left)
+	if at == "" {
+		return ""
+	}
+	return address(r.v.r.URL.EscapedPath(), "at", at, "filter", r.request.Filter, "into", r.into, "header", r.header)
+}
+
+// runReplay writes the records that a plan has shown.
+func runReplay(v *visit) error {
+	if !v.sure() {
+		return planReplay(v)
+	}
+	name := v.topic()
+	v.Title = "Replay records of " + name
+	if !v.plans.use(v.get("plan")) {
+		return invalid("this plan was carried out already, or another node has made it: make a new one")
+	}
+	planned, err := v.replayOf(&v1.TopicDescription{Name: name})
+	if err != nil {
+		return err
+	}
+	r := &replayRun{replay: planned, v: v, targets: map[string]bool{}}
+	for _, target := range v.r.PostForm["target"] {
+		r.targets[target] = true
+	}
+	if err := v.begin(); err != nil {
+		return err
+	}
+	_ = v.line("faint", link{"Each line says what was written. If this page ends before the last one, go on from there. To stop, close the page.", ""})
+	err = v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, r)
+	if err == nil {
+		err = r.write()
+	}
+	return r.end(err)
+}
+
+// end says what became of all records.
+func (r *replayRun) end(err error) error {
+	r.failed = append(r.failed, r.places...) // of a batch that was not written, or not even full when the reading has failed
+	v := r.v
+	if err != nil {
+		r.last = err
+	}
+	if r.skipped > 0 {
+		_ = v.line("", link{plural(int(r.skipped), "record") + " left out, as the plan says.", ""})
+	}
+	if len(r.failed) == 0 && err == nil {
+		return v.end("good", link{"Done: " + plural(int(r.written), "record") + " written, each once. ", ""}, link{"Back to the records", topicPage(r.request.Topic, "")})
+	}
+	why := "The replay has ended early"
+	if r.last != nil {
+		why += ": " + r.last.Error()
+	}
+	_ = v.line("bad", link{why, ""})
+	if on := r.on(); on != "" && err != nil {
+		_ = v.line("", link{"The records after these were not tried: ", ""}, link{"go on with them", on})
+	}
+	if r.ticked != nil {
+		r.failed = slices.Sorted(maps.Keys(r.ticked))
+	}
+	if len(r.failed) > 0 {
+		pairs := []string{"into", r.into, "header", r.header}
+		for _, place := range r.failed[:min(len(r.failed), mostFailures)] {
+			pairs = append(pairs, "record", place)
+		}
+		_ = v.line("", link{plural(len(r.failed), "record") + " not acknowledged: ", ""}, link{"plan these again", address(v.r.URL.EscapedPath(), pairs...)})
+	}
+	return v.end("", link{plural(int(r.written), "record") + " written.", ""})
+}

@@ -1,0 +1,43 @@
+package ui
+
+import (
+	"errors"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// Records that wait for the rest of their batch when the reading fails are not written. The page must say so.
+func TestAReplayNamesWhatItHasReadAndNotWritten(t *testing.T) {
+	page := httptest.NewRecorder()
+	r := &replayRun{
+		replay:  &replay{search: &search{left: ranges{2: cli.OffsetRange{Start: 5, End: 9}}}, request: &v1.ReadRequest{Topic: "dead"}, into: "orders"},
+		v:       &visit{r: httptest.NewRequest("POST", "/topics/dead/replay", nil), w: page},
+		targets: map[string]bool{"orders": true},
+	}
+	if err := r.Send(&v1.ReadResponse{Record: &v1.Record{Partition: ptr(int32(2)), Offset: ptr(int64(5))}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.end(errors.New("the leader is away")); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"1 record not acknowledged", "record=2%3A5", "at=2%3A6-9"} {
+		if !strings.Contains(page.Body.String(), text) {
+			t.Errorf("%q is missing in %s", text, page.Body)
+		}
+	}
+}
+
+func TestRecordsAreReplayedIntoTopicsWithoutLetters(t *testing.T) {
+	got := topicsOf(map[string]int64{"2024-01": 1, "orders": 1, "": 1, "a b": 1, ".": 1, "..": 1, strings.Repeat("x", 250): 1})
+	if want := []string{"2024-01", "orders"}; !slices.Equal(got, want) {
+		t.Errorf("the targets are %q, want %q", got, want)
+	}
+	if maybeTopic("2024-01") {
+		t.Error("a header with a number or a date is taken for one that names topics")
+	}
+}

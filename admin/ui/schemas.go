@@ -1,0 +1,94 @@
+package ui
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/schemas"
+)
+
+// schemaTime is how long a page waits for the schemas of all its records.
+const schemaTime = 3 * time.Second
+
+// explain finds out what the bytes of a record don't say themselves: those of Kafka's coordinators by the topic, others by their schemas. The
+// error says why a schema can't help.
+func (v *visit) explain(ctx context.Context, r *v1.Record) (key, value *viewOfBytes, problem error) {
+	if keyTree, valueTree := coordinatorTrees(r.Topic, r.Key, r.Value); keyTree != nil || valueTree != nil {
+		return treeView("Kafka", keyTree), treeView("Kafka", valueTree), nil
+	}
+	if v.Schemas == nil {
+		return nil, nil, nil
+	}
+	key, wrongKey := v.bySchema(ctx, r.Key)
+	value, wrongValue := v.bySchema(ctx, r.Value)
+	return key, value, errors.Join(wrongKey, wrongValue)
+}
+
+// remark tells who looks at records why he sees bytes.
+func remark(problem error) string {
+	return "Not everything is shown by its schema. " + strings.ReplaceAll(problem.Error(), "\n", "; ")
+}
+
+// treeView returns nil for no tree.
+func treeView(name string, tree *treeNode) *viewOfBytes {
+	if tree == nil {
+		return nil
+	}
+	return &viewOfBytes{Name: name, Tree: tree}
+}
+
+// bySchema shows bytes that begin with the id of a schema. JSON shows itself.
+func (v *visit) bySchema(ctx context.Context, b []byte) (*viewOfBytes, error) {
+	id, rest, ok := withoutSchema(b)
+	if !ok || id == 0 {
+		return nil, nil
+	}
+	schema, err := v.Schemas.Find(ctx, id)
+	if err == nil && schema.Format == "" {
+		return nil, nil
+	}
+	var value any
+	if err == nil {
+		value, err = schema.Read(rest)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("schema %d: %w", id, err)
+	}
+	return treeView(fmt.Sprintf("%s, schema %d", schema.Format, id), treeOfValue("", value, 0, &growth{})), nil
+}
+
+// treeOfValue returns nil where there is no room for more.
+func treeOfValue(name string, value any, depth int, g *growth) *treeNode {
+	if !g.take(depth) {
+		return nil
+	}
+	n := &treeNode{Name: name}
+	add := func(kid *treeNode) {
+		if kid == nil {
+			n.More = true
+			return
+		}
+		n.Kids = append(n.Kids, kid)
+	}
+	switch value := value.(type) {
+	case schemas.Object:
+		n.Kind = "object"
+		for _, f := range value {
+			add(treeOfValue(f.Name, f.Value, depth+1, g))
+		}
+	case []any:
+		n.Kind = "list"
+		for _, v := range value {
+			add(treeOfValue("", v, depth+1, g))
+		}
+	case time.Time:
+		return scalar(name, value.Format(time.RFC3339Nano))
+	default:
+		return scalar(name, value)
+	}
+	return n
+}

@@ -1,0 +1,120 @@
+package ui
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/rpc"
+)
+
+// updateInterval is how often a script gets rows: a browser that shows each record as it comes has no time for anything else.
+const updateInterval = 250 * time.Millisecond
+
+// followedRows is how many rows of an interval a script gets. The others have left the list before anybody could read them.
+const followedRows = 100
+
+// update is an event for the script of the page.
+type update struct {
+	Rows  string          `json:"rows"`  // HTML
+	Count int             `json:"count"` // of the rows
+	Below bool            `json:"below"` // the rows belong below the others
+	Text  string          `json:"text"`
+	Share int             `json:"share"`
+	At    string          `json:"at"`    // the offsets that are left
+	Next  map[int32]int64 `json:"next"`  // by partition, the offset of the next record
+	State string          `json:"state"` // runs, full or done
+	Found int64           `json:"found"`
+	// Looked counts those of earlier parts, too.
+	Looked int64 `json:"looked"`
+}
+
+// streamRecords goes on with the search of a page, or follows the topic, and sends rows as server-sent events.
+func streamRecords(v *visit) error {
+	topic := v.topic()
+	s, request, err := v.searchFor(&v1.TopicDescription{Name: topic})
+	if err != nil {
+		return err
+	}
+	s.ticks = v.allowed().withAnyTopic("WRITE")
+	looked, _ := strconv.ParseInt(v.get("looked"), 10, 64)
+	found, _ := strconv.ParseInt(v.get("found"), 10, 64)
+	if request.Follow = v.get("follow") != ""; request.Follow {
+		s.newest, s.back, s.most = true, false, followedRows
+		if len(request.Ranges) == 0 {
+			request.From = "latest"
+		}
+	}
+	v.w.Header().Set("Content-Type", "text/event-stream")
+	v.streamed = true
+	sent := time.Now()
+	send := func(state string) error {
+		sent = time.Now()
+		return v.event("", s.update(v.r.Context(), state, request.Follow, looked, found))
+	}
+	flush := func() error {
+		if time.Since(sent) < updateInterval || s.began == nil {
+			return nil
+		}
+		return send("runs")
+	}
+	s.onUpdate = flush
+	if s.back && !request.Follow {
+		s.onUpdate = func() error { return send("runs") }
+		err = v.runBack(v.r.Context(), s, &v1.TopicDescription{})
+	} else {
+		err = v.Server.Call(rpc.WithFlush(v.r.Context(), flush), v1.RecordServiceReadProcedure, nil, s)
+	}
+	switch {
+	case s.full:
+		return send("full")
+	case err != nil:
+		return v.event("problem", rpc.Error(err).Error())
+	}
+	return send("done")
+}
+
+// update takes the rows that a search has found since the last one. looked and found are those of its earlier parts.
+func (s *search) update(ctx context.Context, state string, follows bool, looked, found int64) update {
+	if !s.back {
+		s.cut()
+	}
+	reached, _ := s.reached()
+	u := update{Text: s.summary(looked, found), Share: s.share(looked), At: joined(s.left), State: state, Found: found + s.found, Looked: looked + reached, Below: s.back && !follows}
+	if follows {
+		u.Text, u.Share, u.Next = "Following: "+plural(int(u.Found), "new record"), 100, map[int32]int64{}
+		for p, its := range s.left {
+			u.Next[p] = its.Start
+		}
+	}
+	if u.Count = len(s.records); u.Count > 0 {
+		var text bytes.Buffer
+		rows, _ := s.rows(ctx)
+		_ = pageTemplate.ExecuteTemplate(&text, "rows", rows) // a buffer takes everything
+		u.Rows = text.String()
+	}
+	s.records = s.records[:0]
+	return u
+}
+
+// event sends a server-sent event with a message in JSON.
+func (v *visit) event(name string, message any) error {
+	var data bytes.Buffer
+	in := json.NewEncoder(&data)
+	in.SetEscapeHTML(false) // it is no part of a page, and would be larger
+	if err := in.Encode(message); err != nil {
+		return err
+	}
+	if name != "" {
+		name = "event: " + name + "\n"
+	}
+	if _, err := fmt.Fprintf(v.w, "%sdata: %s\n", name, data.Bytes()); err != nil {
+		return err
+	}
+	return http.NewResponseController(v.w).Flush()
+}

@@ -1,0 +1,190 @@
+package ui
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+)
+
+// pageSize is how many rows a list has.
+const pageSize = 100
+
+// groupsAtOnce is how many groups are looked at for the one page of those that read a topic.
+const groupsAtOnce = 1000
+
+// topic begins a page about one topic and returns the topic's name.
+func (v *visit) topic() string {
+	name := v.r.PathValue("topic")
+	v.Title = name
+	v.Tabs = []link{
+		{"Records", topicPage(name, "")}, {"Partitions", topicPage(name, "/partitions")}, {"Producers", topicPage(name, "/producers")},
+		{"Groups", topicPage(name, "/groups")}, {"Configs", topicPage(name, "/configs")},
+	}
+	return name
+}
+
+// describeTopic returns one topic with its partitions.
+func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
+	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: []string{name}})
+	if err != nil {
+		return nil, err
+	}
+	v.errors(found.Errors)
+	return found.Topics[0], nil
+}
+
+// partitions shows the partitions of a topic with their replicas.
+func partitions(v *visit) error {
+	name := v.topic()
+	v.Command, v.Curl = command("partition", "describe", given(name)), v.curl("/v1/topics"+segment(name)+"/partitions")
+	t, err := v.describeTopic(name)
+	if err != nil {
+		return err
+	}
+	v.addCharts("", &v1.ReadHistoryRequest{Metrics: []string{"bytes.in", "bytes.out", "size"}, Topics: []string{name}})
+	list := v.add("")
+	list.Table = &table{Head: head("Partition#", "Leader#", "Replicas", "In sync", "Start#", "End#", "Size#", "Replicas that lag")}
+	request := &v1.DescribePartitionsRequest{Topic: name}
+	for _, p := range cut(v, list.Table, t.Partitions) {
+		request.Partitions = append(request.Partitions, p.Partition)
+	}
+	found, err := ask[*v1.DescribePartitionsResponse](v, v1.TopicServiceDescribePartitionsProcedure, request)
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	for _, p := range found.Partitions {
+		isr := text(ids(p.Isr))
+		if len(p.Isr) < len(p.Replicas) {
+			isr.Class = "bad"
+		}
+		var lagging []string
+		for _, r := range p.ReplicaStates {
+			switch {
+			case r.Offline:
+				lagging = append(lagging, fmt.Sprintf("%d is offline", r.Broker))
+			case r.GetLag() > 0:
+				lagging = append(lagging, fmt.Sprintf("%d by %s", r.Broker, grouped(r.GetLag())))
+			}
+		}
+		list.Table.Rows = append(list.Table.Rows, []cell{
+			{Text: grouped(int64(p.Partition)), To: address(topicPage(name, ""), "partition", fmt.Sprint(p.Partition)), Class: "number"},
+			node(p.Leader), text(ids(p.Replicas)), isr, perhaps(p.Start), perhaps(p.End), size(p.Size), text(strings.Join(lagging, ", ")),
+		})
+	}
+	if !v.allowed(name).with(name, "ALTER") {
+		return nil
+	}
+	more := v.add("More partitions")
+	more.Folded = true
+	more.say("empty", link{"Keys may go to other partitions from then on, and there is no way back.", ""})
+	more.Form = partitionsForm(name, "")
+	return nil
+}
+
+func partitionsForm(topic, count string) *form {
+	return &form{To: topicPage(topic, "/partitions"), Post: true, Button: "Add …", Fields: []field{
+		{Name: "count", Label: "Partitions in all", Kind: "number", Value: count, Required: true},
+	}}
+}
+
+// addPartitions shows how many partitions a topic would get, and then adds them.
+func addPartitions(v *visit) error {
+	name := v.topic()
+	count, err := strconv.ParseInt(v.get("count"), 10, 32)
+	if err != nil || count < 1 {
+		v.add("").Form = partitionsForm(name, v.get("count"))
+		return invalid("partitions: %.40q is not a number above 0", v.get("count"))
+	}
+	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count), DryRun: !v.sure()}
+	answer, err := ask[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
+	if err != nil {
+		v.add("").Form = partitionsForm(name, v.get("count"))
+		return err
+	}
+	if v.sure() {
+		v.goTo = topicPage(name, "/partitions")
+		return nil
+	}
+	plan := v.add("")
+	plan.say("", link{fmt.Sprintf("%s has %s and would have %d.", name, plural(int(answer.PartitionsBefore), "partition"), count), ""})
+	v.confirm(plan, "Add partitions")
+	v.Command = command("topic", "alter", given(name), fmt.Sprintf("--partitions=%d", count))
+	v.Curl = v.curlJSON("PATCH", "/v1/topics"+segment(name), request, "dryRun", "topic")
+	return nil
+}
+
+// topicGroups shows the groups that have read something of a topic, or are about to.
+func topicGroups(v *visit) error {
+	name := v.topic()
+	v.Command, v.Curl = command("group", "describe", "--all"), v.curl("/v1/groups")
+	if _, err := v.describeTopic(name); err != nil {
+		return err
+	}
+	found, err := ask[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, &v1.ListGroupsRequest{PageSize: groupsAtOnce, PageToken: v.get("page")})
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	list := v.add("")
+	list.Table = &table{Head: head("Group", "Type", "State", "Members#", "Partitions#", "Lag#"), Empty: "No group that you may see reads this topic."}
+	v.turn(list.Table, found.NextPageToken)
+	if found.NextPageToken != "" {
+		list.Table.Empty = fmt.Sprintf("None of these %d groups reads this topic.", groupsAtOnce)
+	}
+	details, err := v.describeGroups(namesOf(found.Groups))
+	if err != nil {
+		return err
+	}
+	for _, summary := range found.Groups {
+		g := details[summary.Group]
+		if g == nil {
+			continue
+		}
+		partitions, lag := 0, int64(0)
+		for _, p := range g.Partitions {
+			if p.Topic == name {
+				partitions, lag = partitions+1, lag+p.GetLag()
+			}
+		}
+		if partitions > 0 {
+			list.Table.Rows = append(list.Table.Rows, []cell{
+				{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), text(g.State), number(g.MemberCount), number(partitions), number(lag),
+			})
+		}
+	}
+	return nil
+}
+
+func namesOf(groups []*v1.Group) []string {
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = g.Group
+	}
+	return names
+}
+
+// describeGroups returns groups by their names, with their members and offsets.
+func (v *visit) describeGroups(names []string) (map[string]*v1.GroupDescription, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	found, err := ask[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: names})
+	if err != nil {
+		return nil, err
+	}
+	v.errors(found.Errors)
+	byName := map[string]*v1.GroupDescription{}
+	for _, g := range found.Groups {
+		byName[g.Group] = g
+	}
+	return byName, nil
+}
+
+// topicConfigs shows and changes the configs of a topic.
+func topicConfigs(v *visit) error {
+	name := v.topic()
+	return v.configs("topic", name)
+}

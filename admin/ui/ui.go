@@ -1,0 +1,191 @@
+// Package ui is the web console: pages of HTML about the cluster, with forms that change it. It has no state and no rights of its own. All that
+// a page shows or does is a call of package admin/rpc, as the user who looks at it, and package admin finds out who that is before a request
+// comes here. The address has all that a page depends on, and only following a topic needs a script.
+//
+// Read ui.go first: what happens around each page. parts.go has what pages are made of, page.html writes them, commands.go makes the lines at
+// their foot. Then there is a file for each page.
+package ui
+
+import (
+	"bytes"
+	"embed"
+	"html/template"
+	"net/http"
+	"strconv"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/proto"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/rest"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/admin/schemas"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+//go:embed page.html console.css console.js
+var files embed.FS
+
+var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
+
+// policy lets a page load files of this listener alone, and be framed by nobody.
+const policy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// mostForm limits the bytes of a form. A record to write is in one.
+const mostForm = 4 << 20
+
+// view makes a page, or answers a form. An error is shown in place of what the page lacks.
+type view func(*visit) error
+
+// Options are what the pages need.
+type Options struct {
+	Server *connect.Server // has the calls of the API
+	// LogIn checks a password and returns the cookie of a session. LogOut returns the cookie that ends it.
+	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
+	LogOut func(*http.Request) *http.Cookie
+	// Address returns that of a broker, as clients reach it. Empty: none is up.
+	Address func() string
+	// Schemas has those by which records were written. nil: there is no registry.
+	Schemas *schemas.Registry
+}
+
+// console is what all visits have in common.
+type console struct {
+	Options
+	plans plans
+}
+
+// New returns the handler of all pages. The context of a request must have its user, see rpc.WithUser.
+func New(o Options) http.Handler {
+	mux, c := http.NewServeMux(), &console{Options: o}
+	for pattern, v := range views {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.serve(v, w, r) })
+	}
+	for _, name := range []string{"console.css", "console.js"} {
+		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
+			setHeaders(w)
+			w.Header().Set("Cache-Control", "no-cache")
+			http.ServeFileFS(w, r, files, name)
+		})
+	}
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		c.serve(func(v *visit) error {
+			v.Title = "No such page"
+			return kafkaproto.ErrResourceNotFound.With("there is no page %.200s", r.URL.Path)
+		}, w, r)
+	})
+	return mux
+}
+
+func setHeaders(w http.ResponseWriter) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", policy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+}
+
+// visit is a request for a page, and the page that it gets.
+type visit struct {
+	page
+	*console
+	r        *http.Request
+	w        http.ResponseWriter
+	goTo     string // where a form that has done its work leads
+	status   int    // of the answer
+	streamed bool   // the view writes the answer itself
+}
+
+func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
+	setHeaders(w)
+	r.Body = http.MaxBytesReader(w, r.Body, mostForm)
+	v := &visit{console: c, r: r, w: w, status: http.StatusOK}
+	v.Title, v.Path = "StreamBus", r.URL.Path
+	user, err := rpc.UserOf(r.Context())
+	if v.mustLogIn(err) {
+		if err = nil; r.URL.Path != loginPath {
+			http.Redirect(w, r, v.loginFor(), http.StatusSeeOther)
+			return
+		}
+	}
+	if err == nil {
+		if user.LoggedIn {
+			v.User = user.Principal.Name
+		}
+		if err = r.ParseForm(); err != nil {
+			err = kafkaproto.ErrInvalidRequest.With("the form can't be read: %w", err)
+		} else {
+			err = show(v)
+		}
+	}
+	if v.streamed {
+		return
+	}
+	if err != nil {
+		v.fail(err)
+	} else if v.goTo != "" {
+		http.Redirect(w, r, v.goTo, http.StatusSeeOther)
+		return
+	}
+	var out bytes.Buffer
+	if err := pageTemplate.Execute(&out, &v.page); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Length", strconv.Itoa(out.Len()))
+	w.WriteHeader(v.status)
+	_, _ = w.Write(out.Bytes())
+}
+
+// begin sends the page up to here. Lines are added as the work goes on, and end sends the rest.
+func (v *visit) begin() error {
+	v.streamed = true
+	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	// The time for the body of the request has ended with the body.
+	_ = http.NewResponseController(v.w).SetReadDeadline(time.Time{})
+	return v.send("begin", &v.page)
+}
+
+// line adds a sentence to a page that was begun.
+func (v *visit) line(class string, pieces ...link) error {
+	return v.send("line", line{class, pieces})
+}
+
+func (v *visit) end(class string, pieces ...link) error {
+	if err := v.line(class, pieces...); err != nil {
+		return err
+	}
+	return v.send("end", &v.page)
+}
+
+func (v *visit) send(template string, data any) error {
+	if err := pageTemplate.ExecuteTemplate(v.w, template, data); err != nil {
+		return err
+	}
+	return http.NewResponseController(v.w).Flush()
+}
+
+// fail shows an error on the page, and makes its status that of the answer.
+func (v *visit) fail(err error) {
+	e := rpc.Error(err)
+	v.errors([]*v1.Error{rpc.DetailOf(e)})
+	v.status = rest.Status(e)
+}
+
+// errors shows what a call could not do or find out.
+func (v *visit) errors(list []*v1.Error) {
+	for _, e := range list {
+		v.Errors = append(v.Errors, e.Message+" ("+e.Name+")")
+	}
+}
+
+// ask makes a call of the API as the user of the page.
+func ask[A proto.Message](v *visit, procedure string, request proto.Message) (answer A, err error) {
+	c := &call{request: request}
+	if err := v.Server.Call(v.r.Context(), procedure, nil, c); err != nil {
+		return answer, err
+	}
+	return c.answer.(A), nil
+}

@@ -1,0 +1,117 @@
+package ui
+
+import (
+	"encoding/json"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/schemas"
+)
+
+// Who copies a line from the foot of a page runs what the page says, whatever somebody has called a group.
+func TestCommandsTakeNamesAsTheyAre(t *testing.T) {
+	for _, name := range []string{"billing", "it's", "$(touch x)", "a\nb", "`id`", "", "--all-groups", "*"} {
+		line := command("group", "reset-offsets", given(name), "--all-topics")
+		printed, err := exec.Command("sh", "-c", strings.Replace(line, "streambus", `printf '%s|'`, 1)).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := "group|reset-offsets|" + name + "|--all-topics|"
+		if strings.HasPrefix(name, "-") {
+			want = "group|reset-offsets|--all-topics|--|" + name + "|"
+		}
+		if string(printed) != want {
+			t.Errorf("%s gives %q, want %q", line, printed, want)
+		}
+	}
+}
+
+func TestBytesAreReadable(t *testing.T) {
+	for _, c := range []struct {
+		bytes []byte
+		want  string
+	}{
+		{nil, "null"}, {[]byte{}, ""}, {[]byte("größer\n"), "größer\n"}, {[]byte{0, 1, 0xff}, "0x0001ff"}, {[]byte("\x1b[31m"), "0x1b5b33316d"},
+		{start([]byte("aö"), 2), "a"}, {start([]byte("aö"), 3), "aö"}, {start([]byte{0x80, 0x81, 0x82, 0x83, 0x84, 0x85}, 5), "0x80"},
+	} {
+		if got := readable(c.bytes); got != c.want {
+			t.Errorf("%x: %q, want %q", c.bytes, got, c.want)
+		}
+	}
+}
+
+func TestTheOverviewNamesTheWorstFirst(t *testing.T) {
+	two := int32(2)
+	found := findingsOf(&v1.DescribeClusterResponse{
+		Nodes:  []*v1.Node{{Id: 1, State: "up"}, {Id: 2, State: "fenced"}},
+		Quorum: &v1.Quorum{Leader: 1},
+		TroubledPartitions: []*v1.TroubledPartition{
+			{Topic: "a", Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1, 3}, MinIsr: &two},
+			{Topic: "b", Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1}, MinIsr: &two},
+			{Topic: "c", Partition: 3, Leader: -1, Replicas: []int32{2}, Isr: []int32{2}},
+			{Topic: "a", Partition: 1, Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1, 3}, MinIsr: &two},
+			{Topic: "d", Leader: 2, Replicas: []int32{1, 2}, Isr: []int32{1, 2}}, // another than the preferred leader is no trouble
+		},
+	})
+	var lines []string
+	for _, pieces := range found {
+		text := ""
+		for _, p := range pieces {
+			text += p.Text
+		}
+		lines = append(lines, text)
+	}
+	want := "Node 2 is fenced\nc:3 has no leader\nb:0 has 1 of 3 replicas in sync, too few to write with acks=all\n2 partitions of a have 2 of 3 replicas in sync"
+	if got := strings.Join(lines, "\n"); got != want {
+		t.Errorf("%s\nwant\n%s", got, want)
+	}
+}
+
+// A name without a space must fit into its column, but words such as classic stay whole.
+func TestOnlyLongWordsAreBroken(t *testing.T) {
+	for word, want := range map[string]string{"classic": "", "AlterPartitionReassignments": "", "a few short words in a sentence": "", strings.Repeat("x", 249): "long"} {
+		if got := text(word).Classes(); got != want {
+			t.Errorf("%s has the class %q, want %q", word, got, want)
+		}
+	}
+	if got := number(1).Classes(); got != "number" {
+		t.Errorf("a number has the class %q", got)
+	}
+}
+
+func TestValuesShowWhatTheyAre(t *testing.T) {
+	for _, c := range []struct{ bytes, name, line string }{
+		{`{"b":1,"a":[true,null,"x"]}`, "JSON", `{b: 1, a: [true, null, "x"]}`},
+		{"[1", "Text", ""},
+		{"\x82\xa2id\xcd\x01\x00\xa1t\xd6\xff\x00\x00\x00\x00", "MsgPack", `{id: 256, t: "1970-01-01T00:00:00Z"}`},
+		{"\x93\xd0\xff\xcb\x3f\xf8\x00\x00\x00\x00\x00\x00\xc4\x01\x00", "MsgPack", `[-1, 1.5, 0x00]`},
+		{"\x82\xa2id", "Hex", ""},
+		{"\x08\x96\x01\x12\x07testing\x1a\x04\x08\x01\x10\x02", "Protobuf", `{1: 150, 2: "testing", 3: {1: 1, 2: 2}}`},
+		{"\x00\x00\x00\x00\x2a\x00\x08\x05", "Protobuf, schema 42", `{1: 5}`},
+		{"\x00\x00\x00\x00\x07{\"a\":1}", "JSON, schema 7", `{a: 1}`},
+		{"\x00\x01\x02", "Hex", ""},
+		{strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000), "JSON", strings.Repeat("[", mostDepth+1) + strings.Repeat("]", mostDepth+1)},
+	} {
+		first := viewsOf([]byte(c.bytes), nil, longestText)[0]
+		line := ""
+		if first.Tree != nil {
+			line = first.Tree.Line(1000)
+		}
+		if first.Name != c.name || line != c.line {
+			t.Errorf("%.40q: %s %s, want %s %s", c.bytes, first.Name, line, c.name, c.line)
+		}
+	}
+}
+
+func TestValuesOfSchemasBecomeTrees(t *testing.T) {
+	value := schemas.Object{{Name: "b", Value: []any{nil, true, int64(1), json.Number("1.50"), []byte{1}}}, {Name: "a", Value: time.Unix(0, 0).UTC()}}
+	if got, want := treeOfValue("", value, 0, &growth{}).Line(1000), `{b: [null, true, 1, 1.50, 0x01], a: "1970-01-01T00:00:00Z"}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if n := treeOfValue("", make([]any, 2*mostNodes), 0, &growth{}); len(n.Kids) != mostNodes-1 || !n.More {
+		t.Errorf("%d pieces, more: %v", len(n.Kids), n.More)
+	}
+}

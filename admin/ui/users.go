@@ -1,0 +1,191 @@
+package ui
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+// users shows who has a password in the cluster.
+func users(v *visit) error {
+	v.access("Users")
+	v.Command, v.Curl = command("user", "list"), v.curl("/v1/users")
+	found, err := ask[*v1.ListUsersResponse](v, v1.AccessServiceListUsersProcedure, &v1.ListUsersRequest{})
+	if err != nil {
+		return err
+	}
+	v.errors(found.Errors)
+	list := v.add("")
+	list.Table = &table{Head: head("User", "Mechanism", "Iterations#", ""), Empty: "No user has a password in the cluster."}
+	changes := v.allowed().withCluster("ALTER")
+	for _, u := range cut(v, list.Table, found.Users) {
+		remove := cell{}
+		if changes {
+			remove = cell{Text: "Remove …", To: address("/access/users/remove", "user", u.User)}
+		}
+		list.Table.Rows = append(list.Table.Rows, []cell{{Text: u.User, To: address("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
+	}
+	if changes {
+		v.add("New user, or another password").Form = passwordForm("")
+	}
+	return nil
+}
+
+func passwordForm(user string) *form {
+	return &form{To: "/access/users", Post: true, Button: "Set password", Fields: []field{
+		{Name: "user", Label: "User", Value: user, Required: true}, {Name: "password", Label: "Password", Kind: "password", Required: true},
+	}}
+}
+
+// setPassword gives a user a password.
+func setPassword(v *visit) error {
+	v.access("Users")
+	request := &v1.SetPasswordRequest{User: v.get("user"), Password: v.r.PostForm.Get("password")}
+	answer, err := ask[*v1.UserChanges](v, v1.AccessServiceSetPasswordProcedure, request)
+	if err == nil && len(answer.Errors) == 0 {
+		v.goTo = "/access/users"
+		return nil
+	}
+	if err == nil {
+		v.errors(answer.Errors)
+	}
+	v.add("").Form = passwordForm(request.User)
+	return err
+}
+
+// removeUser shows the passwords that a user would lose, and then removes them.
+func removeUser(v *visit) error {
+	v.access("Remove a user")
+	user := v.get("user")
+	answer, err := ask[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, &v1.RemoveUsersRequest{Users: []string{user}, DryRun: !v.sure()})
+	if err != nil {
+		return err
+	}
+	v.errors(answer.Errors)
+	if len(answer.Errors) > 0 {
+		return nil
+	}
+	if v.sure() {
+		v.goTo = "/access/users"
+		return nil
+	}
+	plan := v.add("")
+	plan.say("", link{user + " could no longer log in with a password. ACLs and quotas stay.", ""})
+	v.confirmIf(v.allowed().withCluster("ALTER"), plan, "Remove "+user)
+	v.Command, v.Curl = command("user", "remove", given(user)), v.curlDelete("/v1/users"+segment(user), "", nil)
+	return nil
+}
+
+// quotas shows how much users, clients and addresses may use.
+func quotas(v *visit) error {
+	v.access("Quotas")
+	v.Command, v.Curl = command("quota", "list"), v.curl("/v1/quotas")
+	found, err := ask[*v1.ListQuotasResponse](v, v1.AccessServiceListQuotasProcedure, &v1.ListQuotasRequest{})
+	if err != nil {
+		return err
+	}
+	list := v.add("")
+	list.Table = &table{Head: head("User", "Client id", "Address", "Quota", "Value#"), Empty: "There are no quotas."}
+	var rows [][]cell
+	for _, q := range found.Quotas {
+		e := q.Entity
+		for _, name := range slices.Sorted(maps.Keys(q.Quotas)) {
+			rows = append(rows, []cell{
+				quotaOf(e.User, e.DefaultUser), quotaOf(e.ClientId, e.DefaultClientId), quotaOf(e.Ip, e.DefaultIp), text(name),
+				{Text: strconv.FormatFloat(q.Quotas[name], 'f', -1, 64), Class: "number"},
+			})
+		}
+	}
+	list.Table.Rows = cut(v, list.Table, rows)
+	if v.allowed().withCluster("ALTER_CONFIGS") {
+		v.add("Set a quota").Form = v.quotaForm()
+	}
+	return nil
+}
+
+// everyOther stands for those who have no quota of their own.
+const everyOther = "*"
+
+func quotaOf(name *string, isDefault bool) cell {
+	switch {
+	case isDefault:
+		return text(everyOther)
+	case name != nil:
+		return text(*name)
+	}
+	return text("")
+}
+
+func (v *visit) quotaForm() *form {
+	given := v.r.PostForm.Get
+	return &form{To: "/access/quotas", Post: true, Button: "Set …", Fields: []field{
+		{Name: "user", Label: "User, * for all others", Value: given("user")}, {Name: "client", Label: "Client id, * for all others", Value: given("client")},
+		{Name: "ip", Label: "Address, * for all others", Value: given("ip")},
+		{Name: "quota", Label: "Quota", Kind: "choice", Value: given("quota"), Choices: cli.QuotaNames}, {Name: "value", Label: "Value", Value: given("value"), Hint: "none"},
+	}}
+}
+
+// setQuota shows a quota before and after, and then sets or removes it.
+func setQuota(v *visit) error {
+	v.access("Set a quota")
+	request := &v1.AlterQuotasRequest{DryRun: !v.sure()}
+	words := []string{"quota", "set"}
+	for _, part := range []struct {
+		field, flag, defaults string
+		name                  *string
+		all                   *bool
+	}{
+		{"user", "--user", "--user-defaults", &request.User, &request.DefaultUser}, {"client", "--client", "--client-defaults", &request.ClientId, &request.DefaultClientId},
+		{"ip", "--ip", "--ip-defaults", &request.Ip, &request.DefaultIp},
+	} {
+		switch name := v.get(part.field); name {
+		case "":
+		case everyOther:
+			*part.all, words = true, append(words, part.defaults)
+		default:
+			*part.name, words = name, append(words, part.flag+"="+name)
+		}
+	}
+	quota, value := v.get("quota"), v.get("value")
+	if !slices.Contains(cli.QuotaNames, quota) {
+		return invalid("quota: there is none called %.40q", quota)
+	}
+	if value == "" {
+		words[1] = "remove"
+		request.Remove, words = []string{quota}, append(words, quota)
+	} else {
+		n, err := strconv.ParseFloat(value, 64)
+		if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
+			v.add("").Form = v.quotaForm()
+			return invalid("value: %.40q is not a number", value)
+		}
+		request.Set, words = map[string]float64{quota: n}, append(words, quota+"="+value)
+	}
+	answer, err := ask[*v1.AlterQuotasResponse](v, v1.AccessServiceAlterQuotasProcedure, request)
+	if err != nil {
+		v.add("").Form = v.quotaForm()
+		return err
+	}
+	if v.sure() {
+		v.goTo = "/access/quotas"
+		return nil
+	}
+	plan := v.add("")
+	plan.Table = &table{Head: head("Quota", "Before#", "After#"), Empty: "Nothing would change."}
+	figure := func(n *float64) cell {
+		if n == nil {
+			return perhaps(nil)
+		}
+		return cell{Text: strconv.FormatFloat(*n, 'f', -1, 64), Class: "number"}
+	}
+	for _, c := range answer.Changes {
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), figure(c.Before), figure(c.Value)})
+	}
+	v.confirm(v.add(""), "Change the quota")
+	v.Command, v.Curl = command(words...), v.curlJSON("PATCH", "/v1/quotas", request, "dryRun")
+	return nil
+}

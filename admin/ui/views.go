@@ -1,0 +1,88 @@
+package ui
+
+import "strings"
+
+// views has every page and every form by method and path. A GET changes nothing: some show what the POST of the same path would do.
+var views = map[string]view{
+	"GET /{$}": overview,
+
+	"GET /login":   loginForm,
+	"POST /login":  logIn,
+	"POST /logout": logOut,
+
+	"GET /topics":          topics,
+	"POST /topics":         createTopic,
+	"POST /topics:delete":  deleteTopics,
+	"GET /topics/{topic}":  records,
+	"POST /topics/{topic}": produce,
+	"GET /topics/{topic}/records/{partition}/{offset}": record,
+	"GET /topics/{topic}/stream":                       streamRecords,
+	"GET /topics/{topic}/replay":                       planReplay,
+	"POST /topics/{topic}/replay":                      runReplay,
+	"GET /topics/{topic}/partitions":                   partitions,
+	"POST /topics/{topic}/partitions":                  addPartitions,
+	"GET /topics/{topic}/producers":                    topicProducers,
+	"GET /topics/{topic}/groups":                       topicGroups,
+	"GET /topics/{topic}/configs":                      topicConfigs,
+
+	"GET /groups":        groups,
+	"GET /group":         group,
+	"POST /group:reset":  resetGroup,
+	"POST /group:delete": deleteGroup,
+
+	"GET /brokers":        brokers,
+	"POST /brokers:elect": electLeaders,
+
+	"GET /configs":  configsPage,
+	"POST /configs": alterConfig,
+
+	"GET /access":               acls,
+	"POST /access":              addACL,
+	"GET /access/remove":        removeACL,
+	"POST /access/remove":       removeACL,
+	"GET /access/users":         users,
+	"POST /access/users":        setPassword,
+	"GET /access/users/remove":  removeUser,
+	"POST /access/users/remove": removeUser,
+	"GET /access/quotas":        quotas,
+	"POST /access/quotas":       setQuota,
+
+	"GET /audit":                 auditEvents,
+	"GET /diagnostics":           slowRequests,
+	"GET /diagnostics/metrics":   metrics,
+	"GET /diagnostics/listeners": listeners,
+	"GET /diagnostics/log":       logLevels,
+	"POST /diagnostics/log":      setLogLevel,
+	"GET /diagnostics/bundle":    bundleForm,
+	"POST /diagnostics/bundle":   collectBundle,
+
+	"GET /transactions":                transactions,
+	"GET /transactions/abort":          terminate,
+	"POST /transactions/abort":         terminate,
+	"GET /transactions/hanging":        hanging,
+	"GET /transactions/hanging/abort":  abortHanging,
+	"POST /transactions/hanging/abort": abortHanging,
+}
+
+// entry is a page that all others link to. Icon is a path within 16 by 16.
+type entry struct{ Text, To, Icon string }
+
+// Menu has the pages that all others link to.
+func (p *page) Menu() []entry {
+	return []entry{
+		{"Overview", "/", "M2 2h5v6H2zM9 2h5v4H9zM2 10h5v4H2zM9 8h5v6H9z"},
+		{"Topics", "/topics", "M2 4l6-2 6 2-6 2zM2 8l6 2 6-2M2 12l6 2 6-2"},
+		{"Groups", "/groups", "M6 7a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5zM1.500 14v-2a3 3 0 0 1 3-3h3a3 3 0 0 1 3 3v2M11 2.500a2.500 2.500 0 0 1 0 4.500M12 9.200a3 3 0 0 1 2.500 3V14"},
+		{"Brokers", "/brokers", "M2 2h12v5H2zM2 9h12v5H2zM4.500 4.500h1M4.500 11.500h1"},
+		{"Configs", "/configs", "M2 4h7M13 4h1M9 2.500v3h4v-3zM2 12h1M7 12h7M3 10.500v3h4v-3z"},
+		{"Access", "/access", "M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2M8 10v1.500"},
+		{"Transactions", "/transactions", "M2 5h11l-3-3M14 11H3l3 3"},
+		{"Audit", "/audit", "M3 2h10v12H3zM5.500 5.500h5M5.500 8h5M5.500 10.500h3"},
+		{"Diagnostics", "/diagnostics", "M1.500 8h3l2-5 3 10 2-5h3"},
+	}
+}
+
+// In tells whether a page belongs to one of the menu.
+func (p *page) In(entry string) bool {
+	return p.Path == entry || entry != "/" && strings.HasPrefix(p.Path, strings.TrimSuffix(entry, "s"))
+}

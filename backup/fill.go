@@ -1,0 +1,155 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// coming is a chunk that is on its way.
+type coming struct {
+	id     chunkID
+	result chan arrived
+}
+
+// arrived has the pieces of a chunk that are wanted, and its data if there are any.
+type arrived struct {
+	pieces []piece
+	data   []byte
+	err    error
+}
+
+// mostComing is how many MiB of chunks are on their way or wait.
+const mostComing = 128
+
+func (c *chunkID) weight() int { return int(min(c.size>>20+1, mostComing)) }
+
+// needed returns the chunks that may have pieces of some logs, in the order of time, up to a point.
+func (c *Catalog) needed(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestamp) (out []chunkID) {
+	first := at + 1
+	for _, h := range logs {
+		if h.seen && h.end > h.begin {
+			first = min(first, h.first.at)
+		}
+	}
+	for _, t := range c.times {
+		if t >= first && t <= at {
+			out = append(out, c.at(t)...)
+		}
+	}
+	return out
+}
+
+// eachPiece reads chunks in order, and calls take with the batches of each piece that is wanted. Some chunks are on their way while one is taken in.
+func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, wants func(chunkID, *piece) bool, progress func(int64), take func(kafkaproto.TopicPartition, []byte) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	order, room := make(chan coming, readers), make(chan struct{}, mostComing)
+	go func() {
+		defer close(order)
+		for _, id := range chunks {
+			for range id.weight() {
+				select {
+				case room <- struct{}{}:
+				case <-ctx.Done():
+					return
+				}
+			}
+			next := coming{id, make(chan arrived, 1)}
+			go func() { next.result <- c.fetch(ctx, id, wants) }()
+			select {
+			case order <- next:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	for next := range order {
+		a := <-next.result
+		for range next.id.weight() {
+			<-room
+		}
+		for i := 0; i < len(a.pieces) && a.err == nil; i++ {
+			var batches []byte
+			if batches, a.err = a.pieces[i].batches(a.data); a.err == nil {
+				a.err = take(a.pieces[i].log(), batches)
+			}
+		}
+		if a.err != nil {
+			return fmt.Errorf("%s: %w", next.id.name, a.err)
+		}
+		if progress != nil {
+			progress(int64(len(a.data)))
+		}
+	}
+	return ctx.Err()
+}
+
+// fetch reads a chunk, but no more than its table if nothing else is wanted.
+func (c *Catalog) fetch(ctx context.Context, id chunkID, wants func(chunkID, *piece) bool) (a arrived) {
+	chunk, all, err := c.head(ctx, id)
+	if err == nil {
+		all = slices.DeleteFunc(all, func(p piece) bool { return !wants(id, &p) })
+	}
+	if err != nil || len(all) == 0 {
+		return arrived{err: err}
+	}
+	slices.SortFunc(all, func(a, b piece) int { return int(a.Position) - int(b.Position) })
+	if int64(len(chunk)) < id.size {
+		rest, err := c.getFrom(ctx, id.name, int64(len(chunk)))
+		if err != nil {
+			return arrived{err: err}
+		}
+		chunk = append(chunk, rest...)
+	}
+	data, err := decodeData(c.key, chunk)
+	return arrived{all, data, err}
+}
+
+// fill appends to the logs. What __transaction_state says in the last round is read first, because it decides about markers there.
+func (r *restore) fill(ctx context.Context) error {
+	chunks := r.c.needed(r.logs, r.at)
+	last, _ := slices.BinarySearchFunc(chunks, r.at, func(id chunkID, at kafkaproto.Timestamp) int { return int(id.at - at) })
+	decides := func(id chunkID, p *piece) bool {
+		h := r.logs[p.log()]
+		return h != nil && h.topic == kafkaproto.TransactionsTopic && h.needs(rankOf(id, p), p)
+	}
+	own := func(id chunkID, p *piece) bool {
+		return r.open[p.log()] != nil && r.logs[p.log()].needs(rankOf(id, p), p)
+	}
+	decide := func(id kafkaproto.TopicPartition, batches []byte) error {
+		return r.outcomes.addAll(id, batches, r.logs[id].end)
+	}
+	err := r.c.eachPiece(ctx, chunks[:last], func(id chunkID, p *piece) bool { return own(id, p) || decides(id, p) }, r.o.Progress,
+		func(id kafkaproto.TopicPartition, batches []byte) error {
+			if r.logs[id].topic == kafkaproto.TransactionsTopic {
+				if err := decide(id, batches); err != nil {
+					return err
+				}
+			}
+			return r.append(id, batches)
+		})
+	if err == nil {
+		err = r.c.eachPiece(ctx, chunks[last:], decides, nil, decide)
+	}
+	if err == nil {
+		err = r.c.eachPiece(ctx, chunks[last:], own, r.o.Progress, r.append)
+	}
+	return err
+}
+
+// append writes batches to a log, if this node has it.
+func (r *restore) append(id kafkaproto.TopicPartition, batches []byte) error {
+	l := r.open[id]
+	if l == nil {
+		return nil
+	}
+	n, err := l.append(r.outcomes, batches)
+	r.found.Bytes += int64(n)
+	if err != nil {
+		return fmt.Errorf("log %s of %s: %w", id, l.topic, err)
+	}
+	return nil
+}

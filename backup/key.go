@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// Key seals what is put into the store, with AES-256-GCM. A nil Key leaves everything as it is.
+type Key struct{ aead cipher.AEAD }
+
+// ErrKey: the backup was written with another key, or with one while none is given.
+var ErrKey = errors.New("backup.key.file does not fit the backup")
+
+// leastKey is how many bytes a key file has at least.
+const leastKey = 16
+
+// ReadKey makes a key of a file's content, whatever that is: all nodes have the same file. An empty name gives no key.
+func ReadKey(name string) (*Key, error) {
+	if name == "" {
+		return nil, nil
+	}
+	secret, err := os.ReadFile(name)
+	if err != nil {
+		return nil, fmt.Errorf("backup.key.file: %w", err)
+	}
+	if secret = bytes.TrimSpace(secret); len(secret) < leastKey {
+		return nil, fmt.Errorf("backup.key.file: %s has %d bytes; a key has %d at least (head -c 32 /dev/urandom | base64 > FILE)", name, len(secret), leastKey)
+	}
+	sum := sha256.Sum256(secret)
+	block, err := aes.NewCipher(sum[:])
+	if err != nil {
+		return nil, err
+	}
+	aead, err := cipher.NewGCM(block)
+	return &Key{aead}, err
+}
+
+// sealBytes is how much longer sealed bytes are.
+const sealBytes = 12 + 16
+
+// The byte in a file that says whether it is sealed.
+const (
+	plain  = 0
+	sealed = 1
+)
+
+func (k *Key) mark() byte {
+	if k == nil {
+		return plain
+	}
+	return sealed
+}
+
+// seal returns nonce, ciphertext and tag.
+func (k *Key) seal(b []byte) []byte {
+	if k == nil {
+		return b
+	}
+	nonce := make([]byte, k.aead.NonceSize(), len(b)+sealBytes)
+	_, _ = rand.Read(nonce) // it never fails
+	return k.aead.Seal(nonce, nonce, b, nil)
+}
+
+// open returns what was sealed.
+func (k *Key) open(mark byte, b []byte) ([]byte, error) {
+	switch {
+	case mark == plain:
+		return b, nil
+	case mark != sealed:
+		return nil, fmt.Errorf("%w: sealed in way %d", ErrNewer, mark)
+	case k == nil:
+		return nil, fmt.Errorf("%w: it is sealed, and no key is given", ErrKey)
+	case len(b) < sealBytes:
+		return nil, fmt.Errorf("%w: it is cut off", ErrDamaged)
+	}
+	n := k.aead.NonceSize()
+	out, err := k.aead.Open(nil, b[:n], b[n:], nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrKey, err)
+	}
+	return out, nil
+}

@@ -1,0 +1,106 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+)
+
+const metadataMagic = "SBUSMET1"
+
+// metadataPause is how long the same metadata is not put again. Older objects are deleted, so the newest must not be too old.
+const metadataPause = time.Hour
+
+// putMetadata puts the metadata if it has changed.
+func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at kafkaproto.Timestamp) error {
+	if image.LastIndex() == w.metadata && at-w.metadataAt < kafkaproto.Timestamp(metadataPause.Milliseconds()) {
+		return nil
+	}
+	data, err := encodeMetadata(image, w.o.Key)
+	if err != nil {
+		return err
+	}
+	if err := w.put(ctx, w.cluster+metadataFolder+timeName(at), data); errors.Is(err, errOther) {
+		return nil // the controller before was at it, too
+	} else if err != nil {
+		return err
+	}
+	w.metadata, w.metadataAt = image.LastIndex(), at
+	return nil
+}
+
+// encodeMetadata returns magic, whether it is sealed, and the image's snapshot with its sum. Secrets of users stay out unless it is sealed.
+func encodeMetadata(image *controller.Image, k *Key) ([]byte, error) {
+	var snapshot bytes.Buffer
+	write := image.WriteSnapshot
+	if k == nil {
+		write = image.WriteWithoutSecrets
+	}
+	if err := write(&snapshot); err != nil {
+		return nil, err
+	}
+	body := binary.BigEndian.AppendUint32(snapshot.Bytes(), crc32.Checksum(snapshot.Bytes(), castagnoli))
+	return append(append([]byte(metadataMagic), k.mark()), k.seal(body)...), nil
+}
+
+func decodeMetadata(data []byte, k *Key) (*controller.Image, error) {
+	n := len(metadataMagic)
+	if len(data) < n+1 || string(data[:n-1]) != metadataMagic[:n-1] {
+		return nil, fmt.Errorf("%w: this is no metadata of a backup", ErrDamaged)
+	}
+	if data[n-1] != metadataMagic[n-1] {
+		return nil, fmt.Errorf("%w: metadata of version %q", ErrNewer, data[n-1])
+	}
+	body, err := k.open(data[n], data[n+1:])
+	if err != nil {
+		return nil, err
+	}
+	end := len(body) - 4
+	if end < 0 || crc32.Checksum(body[:end], castagnoli) != binary.BigEndian.Uint32(body[end:]) {
+		return nil, fmt.Errorf("%w: the sum of the metadata does not match", ErrDamaged)
+	}
+	return controller.ReadSnapshot(bytes.NewReader(body[:end]))
+}
+
+// sweepPause is how often the active controller deletes what no restore needs any more.
+const sweepPause = time.Hour
+
+// sweep deletes rounds and metadata that are too old.
+func (w *Writer) sweep(ctx context.Context) error {
+	now := w.o.Env.Clock.Now()
+	if !w.o.Leads() || now.Sub(w.sweptAt) < sweepPause {
+		return nil
+	}
+	// A restore to the oldest moment needs rounds that are older by what Whole says, and the metadata before.
+	oldest := kafkaproto.Timestamp(now.Add(-w.o.Keep - w.o.Whole - 2*metadataPause).UnixMilli())
+	for _, folder := range []string{dataFolder, metadataFolder} {
+		old := func(o objstore.Object) bool {
+			c, ok := parseChunk(w.cluster, o)
+			if at, isMetadata := parseMetadata(w.cluster, o.Name); isMetadata {
+				return at < oldest
+			}
+			return ok && c.at < oldest
+		}
+		for o, err := range w.o.Store.List(ctx, w.cluster+folder) {
+			if err != nil {
+				return err
+			}
+			if !old(o) {
+				break // names are in the order of time
+			}
+			if err := w.o.Store.Delete(ctx, o.Name); err != nil {
+				return err
+			}
+		}
+	}
+	w.sweptAt = now
+	return nil
+}

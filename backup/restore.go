@@ -1,0 +1,398 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+// Target is the node that a restore makes.
+type Target struct {
+	Env    env.Env
+	NodeID int32
+	Broker bool // it has partitions, and is not a controller alone
+	// Dirs are its data directories (log.dirs). They must be empty, or not exist.
+	Dirs []string
+	// Progress is called with the bytes that have come.
+	Progress func(bytes int64)
+}
+
+// Restored is what a restore has done.
+type Restored struct {
+	At                 time.Time // may be a little before the point that was asked for
+	Topics, Partitions int
+	Bytes              int64 // of records written to the disk
+	Tiered             int   // logs whose older records stay in the store
+	Gaps               []string
+}
+
+// ErrNotEmpty: there is something where a restore would write.
+var ErrNotEmpty = errors.New("not empty")
+
+// restore is one restore of one node.
+type restore struct {
+	c        *Catalog
+	o        Target
+	at       kafkaproto.Timestamp
+	image    *controller.Image // as the new cluster begins
+	logs     map[kafkaproto.TopicPartition]*history
+	dirs     []*log.Directory
+	engines  []*log.Engine
+	open     map[kafkaproto.TopicPartition]*restoredLog
+	outcomes *outcomes
+	carrier  *carrier.Carrier
+	found    Restored
+}
+
+// restoredLog is a log while it is written.
+type restoredLog struct {
+	*history
+	id      kafkaproto.TopicPartition
+	log     *log.Log
+	next    kafkaproto.Offset
+	begun   bool
+	commits *commits                                       // of __consumer_offsets
+	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
+}
+
+// Restore writes the data directories of one node, as they were at a point. All nodes of the cluster are restored from the same point, then started. After an
+// error the directories are as they were.
+func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, error) {
+	if _, ok := p.image.Broker(o.NodeID); !ok && o.Broker {
+		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one that it had", c.Cluster, o.NodeID)
+	}
+	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil {
+		return Restored{}, err
+	}
+	p, logs, err := c.settled(ctx, p)
+	if err != nil {
+		return Restored{}, err
+	}
+	r := &restore{c: c, o: o, at: kafkaproto.Timestamp(p.At.UnixMilli()), logs: logs, open: map[kafkaproto.TopicPartition]*restoredLog{}}
+	r.outcomes, r.found.At = newOutcomes(r.at), p.At
+	if r.image, err = p.image.Restored(controller.RestoreOptions{
+		Directory: func(node int32) [16]byte { return r.directory(node, 0) }, ProducerID: producerIDs(c.Cluster, r.at) + 1<<39, // above those of newProducerID
+	}); err != nil {
+		return r.found, err
+	}
+	err = r.openDirectories()
+	if err == nil {
+		err = r.run(ctx)
+	}
+	for _, e := range r.engines {
+		err = errors.Join(err, e.Close())
+	}
+	for _, d := range r.dirs {
+		err = errors.Join(err, d.Close())
+	}
+	if err == nil {
+		err = writeImage(o.Env.FS, o.Dirs[0], r.image)
+	}
+	if err != nil {
+		err = errors.Join(err, empty(o.Env.FS, o.Dirs))
+	}
+	return r.found, err
+}
+
+// lostAndFound is in directories that are the root of a disk.
+const lostAndFound = "lost+found"
+
+func checkEmpty(f env.FS, dirs []string) error {
+	for _, dir := range dirs {
+		names, err := f.List(dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if names = slices.DeleteFunc(names, func(n string) bool { return n == lostAndFound }); len(names) > 0 {
+			return fmt.Errorf("%s is %w: it has %s. A restore needs empty directories", dir, ErrNotEmpty, names[0])
+		}
+	}
+	return nil
+}
+
+// empty removes what an unfinished restore has left in directories that were empty.
+func empty(f env.FS, dirs []string) (err error) {
+	for _, dir := range dirs {
+		names, _ := f.List(dir)
+		for _, name := range names {
+			if name != lostAndFound {
+				err = errors.Join(err, f.RemoveAll(filepath.Join(dir, name)))
+			}
+		}
+	}
+	return err
+}
+
+// directory is the id of a node's data directory. It follows from the restore, so that each node knows those of the others.
+func (r *restore) directory(node int32, n int) (id [16]byte) {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d", r.c.Cluster, r.at, node, n))
+	copy(id[:], sum[:])
+	id[0] &= 0x7f // so that its text does not begin with '-'
+	return id
+}
+
+// producerIDs is where the producer ids of a restored cluster begin: at a random multiple of 2^40, the same on each node.
+func producerIDs(cluster string, at kafkaproto.Timestamp) int64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", cluster, at))
+	return int64(1+binary.BigEndian.Uint32(sum[:])>>11) << 40
+}
+
+func (r *restore) openDirectories() error {
+	for i, dir := range r.o.Dirs {
+		d, err := log.CreateDirectory(r.o.Env, dir, r.o.NodeID, r.directory(r.o.NodeID, i), r.c.Cluster)
+		if err != nil {
+			return err
+		}
+		r.dirs = append(r.dirs, d)
+		e, err := log.Open(log.Options{Directory: d, Env: r.o.Env, FlushPolicy: log.FlushNever, ReserveBytes: -1})
+		if err != nil {
+			return err
+		}
+		r.engines = append(r.engines, e)
+	}
+	return nil
+}
+
+func (r *restore) run(ctx context.Context) (err error) {
+	r.carrier, err = carrier.New(carrier.Options{
+		Env: r.o.Env, Store: r.c.store, ClusterID: r.c.Cluster, Dir: filepath.Join(r.o.Dirs[0], "cold"), Limits: carrier.Limits{Readers: readers},
+	})
+	if err != nil {
+		return err
+	}
+	defer r.carrier.Close()
+	if err := r.createLogs(ctx); err != nil {
+		return err
+	}
+	if err := r.fill(ctx); err != nil {
+		return err
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(r.open), log.CompareIDs) {
+		if err := r.settle(r.open[id]); err != nil {
+			return fmt.Errorf("log %s of %s: %w", id, r.open[id].topic, err)
+		}
+	}
+	return nil
+}
+
+// createLogs creates the logs that this node has replicas of, and has those go on behind their objects that have any.
+func (r *restore) createLogs(ctx context.Context) error {
+	n := 0
+	for t := range r.image.Topics() {
+		r.found.Topics++
+		byEngine := make([][]kafkaproto.TopicPartition, len(r.engines))
+		for i, p := range t.Partitions {
+			if slices.Contains(p.Replicas, r.o.NodeID) {
+				e := n % len(r.engines)
+				byEngine[e] = append(byEngine[e], kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(i)})
+				n++
+			}
+		}
+		for i, ids := range byEngine {
+			if len(ids) == 0 {
+				continue
+			}
+			logs, err := r.engines[i].CreateLogs(ids, log.LogConfig{})
+			if err != nil {
+				return err
+			}
+			for _, l := range logs {
+				if err := r.begin(ctx, l); err != nil {
+					return fmt.Errorf("log %s of %s: %w", l.ID(), t.Name, err)
+				}
+			}
+		}
+	}
+	r.found.Partitions = n
+	return nil
+}
+
+// begin has a log begin where its parts do.
+func (r *restore) begin(ctx context.Context, l *log.Log) error {
+	h := r.logs[l.ID()]
+	defer func() { r.found.Gaps = append(r.found.Gaps, h.gaps...) }()
+	out := &restoredLog{history: h, id: l.ID(), log: l, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+	r.open[l.ID()] = out
+	if h.topic == kafkaproto.OffsetsTopic {
+		out.commits = newCommits()
+	}
+	if !h.tiered {
+		return nil
+	}
+	s, err := r.carrier.StateAt(ctx, l.ID(), h.begin)
+	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) || err == nil && s.End != h.begin {
+		if h.start < h.begin { // those objects were deleted since
+			h.missing(l.ID(), h.start, h.begin)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.Start = min(max(s.Start, h.start), s.End)
+	if err := log.Carry(l).Adopt(s.Tiered, s.Epochs, s.Producers); err != nil {
+		return err
+	}
+	out.begun = true
+	r.found.Tiered++
+	return nil
+}
+
+func (l *restoredLog) place() place { return place{l.topic, int32(l.id.Partition)} }
+
+// append writes the batches of a part.
+func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
+	if !l.begun && len(data) > 0 {
+		b, _, err := kafkaproto.NextBatch(data)
+		if err != nil {
+			return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+		l.next = min(l.next, b.BaseOffset()) // the log start offset may lie inside of a batch
+		if l.begun = true; l.next > 0 {
+			if err := l.log.AdvanceStart(l.next); err != nil {
+				return 0, err
+			}
+		}
+	}
+	data, next, err := l.trim(data, l.next)
+	if err != nil || len(data) == 0 {
+		return 0, err
+	}
+	for rest := data; len(rest) > 0; {
+		b, tail, err := kafkaproto.NextBatch(rest)
+		if err != nil {
+			return 0, err
+		}
+		if b.IsControl() {
+			if err := o.correct(l.place(), b, l.markers[b.ProducerID()]); err != nil {
+				return 0, err
+			}
+			l.markers[b.ProducerID()] = b.MaxTimestamp()
+		}
+		if l.commits != nil {
+			if err := l.commits.add(b); err != nil {
+				return 0, err
+			}
+		}
+		rest = tail
+	}
+	l.next = next
+	n := len(data)
+	_, err = l.log.Append(log.Append{Data: data, Follower: true, Origin: log.OriginReplication})
+	return n, err
+}
+
+// settle ends what would stay open in a log, and moves its start.
+func (r *restore) settle(l *restoredLog) error {
+	part, _ := r.image.Partition(l.id)
+	add := func(b kafkaproto.Batch) error {
+		b.SetBaseOffset(l.next)
+		b.SetPartitionLeaderEpoch(part.LeaderEpoch)
+		l.end = b.NextOffset()
+		_, err := l.append(nil, b)
+		return err
+	}
+	if !l.begun && l.begin > 0 { // its records were all deleted
+		if err := l.log.AdvanceStart(l.begin); err != nil {
+			return err
+		}
+		l.next, l.begun = l.begin, true
+	}
+	for _, p := range l.log.Producers() {
+		if p.TxnStart < 0 {
+			continue
+		}
+		if m := r.outcomes.marker(l.place(), p, l.markers[p.ID]); m != nil {
+			if err := add(m); err != nil {
+				return err
+			}
+		}
+	}
+	var records []kafkaproto.Record
+	var err error
+	switch l.topic {
+	case kafkaproto.OffsetsTopic:
+		records, err = l.commits.ahead(r.end)
+	case kafkaproto.TransactionsTopic:
+		records = r.outcomes.renewed(l.id, r.newProducerID(l.id))
+	}
+	if err == nil && len(records) > 0 {
+		err = add(r.batch(records))
+	}
+	if err != nil {
+		return err
+	}
+	if l.tiered {
+		// It begins a leader epoch here. So the leader does not take back what the store has from after the restore's time.
+		if err := add(leaderChange(r.at)); err != nil {
+			return err
+		}
+	}
+	if l.start > l.log.Ends().Start {
+		return l.log.AdvanceStart(min(l.start, l.next))
+	}
+	return nil
+}
+
+// end returns where a partition ends.
+func (r *restore) end(at place) (kafkaproto.Offset, bool) {
+	t, ok := r.image.Topic(at.topic)
+	if !ok {
+		return 0, false
+	}
+	h := r.logs[kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(at.partition)}]
+	if h == nil {
+		return 0, false
+	}
+	return h.end, true
+}
+
+// reservedIDs is how many producer ids a partition of __transaction_state may give out in a restore.
+const reservedIDs = 1 << 20
+
+// newProducerID returns a function that gives out producer ids for a partition of __transaction_state, below those that brokers will get.
+func (r *restore) newProducerID(log kafkaproto.TopicPartition) func() int64 {
+	next := producerIDs(r.c.Cluster, r.at) + int64(log.Partition)*reservedIDs
+	return func() int64 {
+		next++
+		return next
+	}
+}
+
+func (r *restore) batch(records []kafkaproto.Record) kafkaproto.Batch {
+	bb := kafkaproto.NewBuilder()
+	for _, rec := range records {
+		rec.Timestamp = r.at
+		bb.Append(rec)
+	}
+	return mustBatch(bb)
+}
+
+func mustBatch(bb *kafkaproto.Builder) kafkaproto.Batch {
+	b, err := bb.Batch()
+	if err != nil {
+		panic(err) // only compression can fail, and there is none
+	}
+	return b
+}
+
+// leaderChange is a control batch that clients skip, as Kafka's own quorum writes it at the start of an epoch.
+func leaderChange(at kafkaproto.Timestamp) kafkaproto.Batch {
+	bb := kafkaproto.NewBuilder()
+	bb.Control = true
+	bb.Append(kafkaproto.Record{Timestamp: at, Key: []byte{0, 0, 0, 2}, Value: []byte{0, 0, 0xff, 0xff, 0xff, 0xff, 1, 1, 0}})
+	return mustBatch(bb)
+}

@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+// place is a partition by its topic's name, as coordinators' records have it.
+type place struct {
+	topic     string
+	partition int32
+}
+
+// outcomes is what __transaction_state says of transactions around the time of a restore. It alone decides: a transaction is committed if it says so.
+//
+//   - Markers that were written after its end are turned into aborts, as other partitions may lack theirs, or records.
+//   - Where a transaction stays open, and its coordinator believes that all partitions have their markers, the restore writes the marker.
+//   - All others are left to the coordinators. They go on from the same records: they send the markers of what is decided, and abort what stays open.
+type outcomes struct {
+	at      kafkaproto.Timestamp
+	decided map[int64][]outcome // by producer id, in order
+	latest  map[string]*txnState
+	ids     map[int64]string // transactional ids by producer id
+}
+
+// txnState is the last record of a transactional id.
+type txnState struct {
+	*kmsg.TxnMetadataValue
+	log kafkaproto.TopicPartition // that has it
+}
+
+// outcome is a decision.
+type outcome struct {
+	epoch  int16 // of the markers
+	raises bool  // the records have the epoch before (version 2 of transactions)
+	commit bool
+	at     kafkaproto.Timestamp
+	places map[place]bool
+}
+
+// remembered is how long before the restore decisions may matter: markers are written right after them, unless a partition has no leader.
+const remembered = 10 * time.Minute
+
+func newOutcomes(at kafkaproto.Timestamp) *outcomes {
+	return &outcomes{at: at, decided: map[int64][]outcome{}, latest: map[string]*txnState{}, ids: map[int64]string{}}
+}
+
+// addAll takes in the batches of a partition of __transaction_state below an offset.
+func (o *outcomes) addAll(from kafkaproto.TopicPartition, data []byte, end kafkaproto.Offset) error {
+	for len(data) > 0 {
+		b, rest, err := kafkaproto.NextBatch(data)
+		if err != nil {
+			return err
+		}
+		if b.BaseOffset() < end && !b.IsControl() {
+			if err := kafkaproto.Records(b, func(r kafkaproto.Record) error { return o.add(from, r) }); err != nil {
+				return err
+			}
+		}
+		data = rest
+	}
+	return nil
+}
+
+func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) error {
+	var key kmsg.TxnMetadataKey
+	if len(r.Key) < 2 || binary.BigEndian.Uint16(r.Key) != 0 {
+		return nil
+	}
+	if err := key.ReadFrom(r.Key); err != nil {
+		return err
+	}
+	if r.Value == nil {
+		delete(o.latest, key.TransactionalID)
+		return nil
+	}
+	v := new(kmsg.TxnMetadataValue)
+	if err := v.ReadFrom(r.Value); err != nil {
+		return err
+	}
+	o.latest[key.TransactionalID], o.ids[v.ProducerID] = &txnState{v, from}, key.TransactionalID
+	if ends(v.State) && kafkaproto.Timestamp(v.LastUpdateTimestamp) >= o.at-kafkaproto.Timestamp(remembered.Milliseconds()) {
+		o.decided[v.ProducerID] = append(o.decided[v.ProducerID], outcome{
+			epoch: v.ProducerEpoch, raises: v.ClientTransactionVersion >= 2, commit: v.State == kmsg.TransactionStatePrepareCommit,
+			at: kafkaproto.Timestamp(v.LastUpdateTimestamp), places: placesOf(v),
+		})
+	}
+	return nil
+}
+
+func ends(s kmsg.TransactionState) bool {
+	return s == kmsg.TransactionStatePrepareCommit || s == kmsg.TransactionStatePrepareAbort
+}
+
+func placesOf(v *kmsg.TxnMetadataValue) map[place]bool {
+	out := map[place]bool{}
+	for _, t := range v.Topics {
+		for _, p := range t.Partitions {
+			out[place{t.Topic, p}] = true
+		}
+	}
+	return out
+}
+
+// correct turns a marker into an abort if nothing says that its transaction was committed. after is the time of the producer's marker before. Without
+// outcomes all markers are right.
+func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaproto.Timestamp) error {
+	if o == nil {
+		return nil
+	}
+	kind, coordinator, err := marker.ControlType()
+	if err != nil || kind != kafkaproto.ControlCommit || marker.MaxTimestamp() <= o.at-2*skewMillis {
+		return err
+	}
+	epoch := int16(marker.ProducerEpoch())
+	if slices.ContainsFunc(o.decided[int64(marker.ProducerID())], func(d outcome) bool {
+		return d.commit && d.epoch == epoch && d.places[where] && (d.raises || d.at >= after)
+	}) {
+		return nil
+	}
+	abort := kafkaproto.ControlBatch(kafkaproto.ControlAbort, marker.ProducerID(), marker.ProducerEpoch(), coordinator, marker.MaxTimestamp())
+	abort.SetBaseOffset(marker.BaseOffset())
+	abort.SetPartitionLeaderEpoch(marker.PartitionLeaderEpoch())
+	copy(marker, abort) // markers are of one size
+	return nil
+}
+
+// marker returns the marker that a partition lacks for a transaction that is open there, nil if its coordinator will send one. after is the time of the
+// producer's last marker there.
+func (o *outcomes) marker(where place, p log.ProducerState, after kafkaproto.Timestamp) kafkaproto.Batch {
+	id, epoch := int64(p.ID), int16(p.Epoch)
+	now := o.latest[o.ids[id]]
+	current := now != nil && now.ProducerID == id
+	for i, d := range o.decided[id] {
+		if !d.places[where] || d.raises && d.epoch != epoch+1 || !d.raises && (d.epoch != epoch || d.at < after) {
+			continue
+		}
+		if current && ends(now.State) && i == len(o.decided[id])-1 {
+			return nil
+		}
+		kind := kafkaproto.ControlAbort
+		if d.commit {
+			kind = kafkaproto.ControlCommit
+		}
+		return kafkaproto.ControlBatch(kind, p.ID, kafkaproto.ProducerEpoch(d.epoch), p.CoordinatorEpoch, o.at)
+	}
+	if current && now.ProducerEpoch == epoch && now.State == kmsg.TransactionStateOngoing && placesOf(now.TxnMetadataValue)[where] {
+		return nil
+	}
+	return kafkaproto.ControlBatch(kafkaproto.ControlAbort, p.ID, p.Epoch, p.CoordinatorEpoch, o.at)
+}
+
+// active is how long before the restore a transactional id was used for which logs may know later epochs than its coordinator.
+const active = time.Minute
+
+// lastEpoch is the last epoch that a producer gets. Its transactional id goes on with another producer id.
+const lastEpoch = math.MaxInt16 - 1
+
+// renewed returns records after which the transactional ids of a partition that were used last go on with new producer ids, of which no log knows anything.
+// newID gives those out.
+func (o *outcomes) renewed(log kafkaproto.TopicPartition, newID func() int64) (out []kafkaproto.Record) {
+	ids := slices.Sorted(maps.Keys(o.latest))
+	for _, id := range ids {
+		s := o.latest[id]
+		if s.log != log || kafkaproto.Timestamp(s.LastUpdateTimestamp) < o.at-kafkaproto.Timestamp(active.Milliseconds()) {
+			continue
+		}
+		v := *s.TxnMetadataValue
+		switch {
+		case !ends(v.State):
+			v.ProducerEpoch = lastEpoch
+		case v.ClientTransactionVersion >= 2:
+			v.NextProducerID = newID()
+		default:
+			continue
+		}
+		k := kmsg.TxnMetadataKey{TransactionalID: id}
+		out = append(out, kafkaproto.Record{Key: k.AppendTo(nil), Value: v.AppendTo(nil)})
+	}
+	return out
+}

@@ -1,0 +1,90 @@
+package broker
+
+// ShareAcknowledge (key 79): a member of a share group tells what became of its records, without asking for more (KIP-932)
+//
+// Versions: 1-2. Renewed locks (KIP-1222) from 2 on.
+//
+// Behaviour:
+//   - Each partition has its own error, and all its records count or none. The answer comes when that is stored.
+//   - A session's first request can't be this one. Its last one frees all records that the member still has.
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares/delivery"
+)
+
+func handleShareAcknowledge(server *Server, r *request) {
+	s := &server.sharing
+	req := r.req.(*kmsg.ShareAcknowledgeRequest)
+	err := s.checkShareMember(r, req.GroupID, req.MemberID)
+	var session *shareSession
+	switch {
+	case err != nil:
+	case req.ShareSessionEpoch == firstShareEpoch:
+		err = kafkaproto.ErrInvalidShareSessionEpoch
+	default:
+		session, err = s.next(shareSessionKey{*req.GroupID, *req.MemberID}, req.ShareSessionEpoch)
+	}
+	if err != nil {
+		s.refuse(r, err)
+		return
+	}
+	var acks []shareAck
+	for i := range req.Topics {
+		t := &req.Topics[i]
+		for j := range t.Partitions {
+			a := shareAck{at: sessionKey{byID: true, id: t.TopicID, partition: t.Partitions[j].Partition}}
+			for _, b := range t.Partitions[j].AcknowledgementBatches {
+				a.batches = append(a.batches, delivery.Ack{First: kafkaproto.Offset(b.FirstOffset), Last: kafkaproto.Offset(b.LastOffset), Types: b.AcknowledgeTypes})
+			}
+			acks = append(acks, a)
+		}
+	}
+	last := req.ShareSessionEpoch == lastShareEpoch
+	rules := ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}
+	r.releaseFrame()
+	var missing atomic.Int32
+	missing.Store(int32(len(acks)) + 1)
+	done := func() {
+		if missing.Add(-1) == 0 {
+			r.reply(s.acknowledged(r, session.group, acks))
+			if last {
+				s.end(session)
+			}
+		}
+	}
+	s.acknowledge(r, s.quorum.Image(), session, acks, rules, done)
+	done()
+}
+
+func (s *sharing) acknowledged(r *request, group string, acks []shareAck) kmsg.Response {
+	resp := kmsg.NewPtrShareAcknowledgeResponse()
+	resp.AcquisitionLockTimeoutMillis = int32(s.deliveries.LockTime(group).Milliseconds())
+	any := slices.ContainsFunc(acks, func(a shareAck) bool { return a.taken })
+	for i := range acks {
+		a := &acks[i]
+		if len(a.batches) == 0 && a.err == nil && !any {
+			continue // as in Kafka
+		}
+		if n := len(resp.Topics); n == 0 || resp.Topics[n-1].TopicID != a.at.id {
+			resp.Topics = append(resp.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: a.at.id})
+		}
+		t := &resp.Topics[len(resp.Topics)-1]
+		out := kmsg.ShareAcknowledgeResponseTopicPartition{Partition: a.at.partition, ErrorCode: kafkaproto.Code(a.err), ErrorMessage: kafkaproto.Message(a.err)}
+		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = s.leaderFor(r, a.at, a.err,
+			func(id int32) bool {
+				return slices.ContainsFunc(resp.NodeEndpoints, func(n kmsg.ShareAcknowledgeResponseNodeEndpoint) bool { return n.NodeID == id })
+			},
+			func(id int32, l controller.Listener, rack *string) {
+				resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: id, Host: l.Host, Port: l.Port, Rack: rack})
+			})
+		t.Partitions = append(t.Partitions, out)
+	}
+	return resp
+}

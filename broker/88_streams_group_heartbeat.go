@@ -1,0 +1,206 @@
+package broker
+
+// StreamsGroupHeartbeat (key 88): a member of a streams group says what it is and runs, and is told what it is to run (KIP-1071)
+//
+// Versions: 0-1. A status for missing client tags, and the acceptable lag as 64 bits, from 1 on.
+//
+// Behaviour:
+//   - It joins with epoch 0 and its topology, and leaves with -1; a static member that will be back leaves with -2.
+//   - Null fields are as they were.
+//   - Internal topics that are missing are created after the answer (streams_topics.go). The status MISSING_INTERNAL_TOPICS says what went wrong before.
+//   - Where the cluster has streams.version 0, or group.coordinator.rebalance.protocols lacks "streams", the answer is UNSUPPORTED_VERSION.
+//
+// Not done: topics by regular expression, another topology for the same group, and warm-up tasks, all of which Kafka 4.4 lacks, too.
+
+import (
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+func handleStreamsGroupHeartbeat(s *Server, r *request) {
+	req := r.req.(*kmsg.StreamsGroupHeartbeatRequest)
+	if !servesStreamsGroups(s) {
+		r.fail(kafkaproto.ErrUnsupportedVersion)
+		return
+	}
+	in := streamsHeartbeat(r, req)
+	err := r.authorize(readGroup, req.Group)
+	if err == nil && in.Topology != nil {
+		err = r.checkTopology(in.Topology)
+	}
+	if err != nil {
+		r.replyToStreams(nil, err)
+		return
+	}
+	s.askGroup(req.Group, in, func(value any, err error) {
+		answer, err := answerOf[*streams.HeartbeatAnswer](value, err)
+		r.replyToStreams(answer, err)
+	})
+}
+
+// servesStreamsGroups tells whether there may be streams groups.
+func servesStreamsGroups(s *Server) bool {
+	return servesProtocol(s, controller.StreamsVersion, "streams")
+}
+
+// checkTopology refuses topics that an application may not use.
+func (r *request) checkTopology(t *streams.Topology) error {
+	var internal, invalid []string
+	names := t.Topics()
+	for _, name := range names {
+		if kafkaproto.InternalTopic(name) {
+			internal = append(internal, name)
+		} else if controller.ValidateTopicName(name) != nil {
+			invalid = append(invalid, name)
+		}
+	}
+	switch {
+	case len(internal) > 0:
+		return kafkaproto.ErrStreamsInvalidTopology.With("Use of Kafka internal topics %s in a Kafka Streams topology is prohibited.", strings.Join(internal, ","))
+	case len(invalid) > 0:
+		return kafkaproto.ErrStreamsInvalidTopology.With("Topic names %s are not valid topic names.", strings.Join(invalid, ","))
+	}
+	for _, name := range names {
+		if err := r.authorize(describeTopic, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// streamsHeartbeat makes the coordinator's input.
+func streamsHeartbeat(r *request, req *kmsg.StreamsGroupHeartbeatRequest) streams.Heartbeat {
+	in := streams.Heartbeat{
+		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
+		ClientID: textOf(r.header.ClientID), ClientHost: memberHost(r.conn.ip), RebalanceTimeout: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+		Process: req.ProcessID, Topology: topologyOf(req.Topology), Active: tasksOf(req.ActiveTasks), Standby: tasksOf(req.StandbyTasks),
+		Warmup: tasksOf(req.WarmupTasks), Offsets: offsetsOf(req.TaskOffsets), Ends: offsetsOf(req.TaskEndOffsets),
+		EndpointEpoch: req.EndpointInformationEpoch, ShutDown: req.ShutdownApplication, KnowsTags: req.Version >= 1,
+	}
+	if e := req.UserEndpoint; e != nil {
+		in.Endpoint = &streams.Endpoint{Host: e.Host, Port: e.Port}
+	}
+	if req.ClientTags != nil {
+		in.Tags = make([]streams.Pair, len(req.ClientTags))
+		for i, tag := range req.ClientTags {
+			in.Tags[i] = streams.Pair{Key: tag.Key, Value: tag.Value}
+		}
+	}
+	return in
+}
+
+func topologyOf(from *kmsg.StreamsGroupHeartbeatRequestTopology) *streams.Topology {
+	if from == nil {
+		return nil
+	}
+	t := &streams.Topology{Epoch: from.Epoch, Subtopologies: make([]streams.Subtopology, len(from.Subtopologies))}
+	for i := range from.Subtopologies {
+		s := &from.Subtopologies[i]
+		to := &t.Subtopologies[i]
+		*to = streams.Subtopology{
+			ID: s.SubtopologyID, Sources: s.SourceTopics, SourcePatterns: s.SourceTopicRegex, Changelogs: internalTopics(s.StateChangelogTopics),
+			RepartitionSinks: s.RepartitionSinkTopics, RepartitionSources: internalTopics(s.RepartitionSourceTopics),
+		}
+		for _, g := range s.CopartitionGroups {
+			to.Copartitioned = append(to.Copartitioned, streams.Copartitioned{
+				Sources: g.SourceTopics, SourcePatterns: g.SourceTopicRegex, RepartitionSources: g.RepartitionSourceTopics,
+			})
+		}
+	}
+	return t
+}
+
+func internalTopics(from []kmsg.TopicInfo) []streams.InternalTopic {
+	out := make([]streams.InternalTopic, len(from))
+	for i, t := range from {
+		out[i] = streams.InternalTopic{Name: t.Topic, Partitions: t.NumPartitions, Replicas: t.ReplicationFactor}
+		for _, c := range t.Configs {
+			out[i].Configs = append(out[i].Configs, streams.Pair{Key: c.Key, Value: c.Value})
+		}
+	}
+	return out
+}
+
+// tasksOf reads a list of tasks; nil for null.
+func tasksOf(from []kmsg.TaskIDs) *assign.Tasks {
+	if from == nil {
+		return nil
+	}
+	var ts []assign.Task
+	for _, t := range from {
+		for _, p := range t.Partitions {
+			ts = append(ts, assign.Task{Subtopology: t.SubtopologyID, Partition: p})
+		}
+	}
+	tasks := assign.NewTasks(ts)
+	return &tasks
+}
+
+func offsetsOf(from []kmsg.TaskOffset) []assign.TaskOffset {
+	if from == nil {
+		return nil
+	}
+	out := make([]assign.TaskOffset, len(from))
+	for i, o := range from {
+		out[i] = assign.TaskOffset{Task: assign.Task{Subtopology: o.SubtopologyID, Partition: o.Partition}, Offset: o.Offset}
+	}
+	return out
+}
+
+// replyToStreams sends the coordinator's answer, and creates the topics that it names.
+func (r *request) replyToStreams(answer *streams.HeartbeatAnswer, err error) {
+	if err != nil {
+		r.fail(err)
+		return
+	}
+	resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
+	resp.MemberID, resp.MemberEpoch, resp.EndpointInformationEpoch = answer.MemberID, answer.Epoch, answer.EndpointEpoch
+	resp.HeartbeatIntervalMillis, resp.TaskOffsetIntervalMillis = int32(answer.Interval.Milliseconds()), int32(answer.OffsetInterval.Milliseconds())
+	if resp.AcceptableRecoveryLag = answer.RecoveryLag; answer.Epoch < 0 {
+		resp.AcceptableRecoveryLag = -1 // the member has left
+	}
+	resp.Status = make([]kmsg.StreamsGroupHeartbeatResponseStatus, len(answer.Statuses))
+	for i, status := range answer.Statuses {
+		resp.Status[i] = kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(status.Code), StatusDetail: status.Text}
+		if status.Code == streams.MissingInternalTopics {
+			resp.Status[i].StatusDetail += r.createInternal(answer.MissingTopics, 2*answer.Interval)
+		}
+	}
+	if answer.IsAssigned {
+		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(answer.Active), taskIDs(answer.Standby), taskIDs(answer.Warmup)
+	}
+	if answer.TellsEndpoints {
+		resp.PartitionsByUserEndpoint = make([]kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint, len(answer.Endpoints))
+		for i, e := range answer.Endpoints {
+			to := &resp.PartitionsByUserEndpoint[i]
+			to.UserEndpoint = kmsg.Endpoint{Host: e.Endpoint.Host, Port: e.Endpoint.Port}
+			for _, t := range e.Active {
+				to.ActivePartitions = append(to.ActivePartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: t.Topic, Partitions: t.Partitions})
+			}
+			for _, t := range e.Standby {
+				to.StandbyPartitions = append(to.StandbyPartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: t.Topic, Partitions: t.Partitions})
+			}
+		}
+	}
+	r.reply(resp)
+}
+
+// taskIDs lists tasks by subtopology, never nil.
+func taskIDs(ts assign.Tasks) []kmsg.TaskIDs {
+	out := []kmsg.TaskIDs{}
+	for _, t := range ts {
+		if n := len(out); n == 0 || out[n-1].SubtopologyID != t.Subtopology {
+			out = append(out, kmsg.TaskIDs{SubtopologyID: t.Subtopology})
+		}
+		last := &out[len(out)-1]
+		last.Partitions = append(last.Partitions, t.Partition)
+	}
+	return out
+}

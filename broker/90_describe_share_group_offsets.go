@@ -1,0 +1,135 @@
+package broker
+
+// DescribeShareGroupOffsets (key 90): where share groups stand, and how many records they have not finished (KIP-932)
+//
+// Versions: 0-1. The lag (KIP-1226) from 1 on.
+//
+// Behaviour:
+//   - Without topics, all partitions are described that the group has begun, but for topics that the client may not describe.
+//   - What is not known is -1, and no error.
+
+import (
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares"
+)
+
+func handleDescribeShareGroupOffsets(server *Server, r *request) {
+	s := &server.sharing
+	req := r.req.(*kmsg.DescribeShareGroupOffsetsRequest)
+	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
+	for i := range req.Groups {
+		g := &req.Groups[i]
+		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
+		err := r.authorize(describeGroup, g.GroupID)
+		if !s.servesShareGroups() {
+			err = kafkaproto.ErrUnsupportedVersion
+		}
+		if err == nil {
+			out.Topics, err = s.shareOffsets(r, g)
+		}
+		out.ErrorCode, out.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
+		resp.Groups = append(resp.Groups, out)
+	}
+	r.reply(resp)
+}
+
+// shareOffsets describes the partitions that a request names, or those that the group has begun.
+func (s *sharing) shareOffsets(r *request, g *kmsg.DescribeShareGroupOffsetsRequestGroup) (out []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, err error) {
+	image := s.quorum.Image()
+	var wanted []share.NamedPartitions
+	if g.Topics == nil {
+		answer := make(chan error, 1)
+		s.askGroup(g.GroupID, share.ListPartitions{Group: g.GroupID}, func(value any, err error) {
+			wanted, err = answerOf[[]share.NamedPartitions](value, err)
+			answer <- err
+		})
+		if err := <-answer; err != nil {
+			return nil, err
+		}
+	}
+	var refused []kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	for _, t := range g.Topics {
+		if err := r.authorize(describeTopic, t.Topic); err != nil {
+			refused = append(refused, unknownOffsets(t.Topic, t.Partitions, err))
+		} else if topic, ok := image.Topic(t.Topic); ok {
+			wanted = append(wanted, share.NamedPartitions{Name: t.Topic, TopicPartitions: assign.TopicPartitions{Topic: topic.ID, Partitions: t.Partitions}})
+		} else {
+			refused = append(refused, unknownOffsets(t.Topic, t.Partitions, nil))
+		}
+	}
+	for _, t := range wanted {
+		if g.Topics == nil && r.authorize(describeTopic, t.Name) != nil {
+			continue
+		}
+		topic := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: t.Name, TopicID: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p})
+		}
+		out = append(out, topic)
+	}
+	s.fillShareOffsets(g.GroupID, out)
+	return append(out, refused...), nil
+}
+
+func unknownOffsets(topic string, partitions []int32, err error) kmsg.DescribeShareGroupOffsetsResponseGroupTopic {
+	out := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: topic}
+	for _, p := range partitions {
+		row := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p, StartOffset: -1, Lag: -1, ErrorCode: kafkaproto.Code(err), ErrorMessage: coordinatorMessage(withText(err))}
+		out.Partitions = append(out.Partitions, row)
+	}
+	return out
+}
+
+// fillShareOffsets asks share coordinators where a group stands, and the partitions' leaders where the records end.
+func (s *sharing) fillShareOffsets(group string, topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	done := map[machine.Place]int32{} // how many records behind the start are done
+	var places []machine.Place
+	for i := range topics {
+		t := &topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			key := shares.Key{Group: group, Topic: t.TopicID, Partition: p.Partition}
+			all.Add(1)
+			s.state.Ask(key, shares.Summarize{Key: key}, func(value any, err error) {
+				defer all.Done()
+				p.StartOffset, p.Lag = -1, -1
+				summary, ok := value.(shares.Summary)
+				if err != nil || !ok {
+					return
+				}
+				p.StartOffset, p.LeaderEpoch = int64(summary.Start), summary.LeaderEpoch
+				if summary.Start >= 0 && summary.CompleteCount >= 0 {
+					at := machine.Place{Topic: t.Topic, Partition: p.Partition}
+					mu.Lock()
+					done[at], places = summary.CompleteCount, append(places, at)
+					mu.Unlock()
+				}
+			})
+		}
+	}
+	all.Wait()
+	ends := s.state.Ends(places)
+	for i := range topics {
+		t := &topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			end, ok := ends[machine.Place{Topic: t.Topic, Partition: p.Partition}]
+			switch {
+			case !ok:
+			case end.Err != nil:
+				*p = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: p.Partition, ErrorCode: kafkaproto.Code(end.Err), ErrorMessage: coordinatorMessage(withText(end.Err))}
+			default:
+				p.Lag = int64(end.Offset) - p.StartOffset - int64(done[machine.Place{Topic: t.Topic, Partition: p.Partition}])
+			}
+		}
+	}
+}

@@ -1,0 +1,271 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/balance"
+)
+
+// DrainOptions say how to drain a broker.
+type DrainOptions struct {
+	MoveOptions
+	Node       int32
+	ForRestart bool // only leaderships go; replicas stay
+}
+
+// Drained is what draining a broker has moved, or would.
+type Drained struct {
+	Node       int32    `json:"node"`
+	DryRun     bool     `json:"dryRun,omitempty"`
+	ForRestart bool     `json:"forRestart,omitempty"`
+	Moves      MoveList `json:"moves"`
+	Leads      []string `json:"leads"` // partitions that it goes on to lead, because nobody else can
+}
+
+// WriteTable prints the moves and a sentence.
+func (d *Drained) WriteTable(w io.Writer) error {
+	if len(d.Moves) > 0 {
+		if err := d.Moves.WriteTable(w); err != nil {
+			return err
+		}
+	}
+	text := fmt.Sprintf("node %d has no replicas, and gets none until: streambus cluster undrain %d", d.Node, d.Node)
+	switch {
+	case d.DryRun && d.ForRestart:
+		text = fmt.Sprintf("node %d would lose its leaderships", d.Node)
+	case d.DryRun:
+		text = fmt.Sprintf("node %d would lose %d replicas", d.Node, len(d.Moves))
+	case d.ForRestart:
+		text = fmt.Sprintf("node %d can be restarted. After it: streambus cluster undrain %d", d.Node, d.Node)
+	}
+	if len(d.Leads) > 0 {
+		text += "\nno other broker can lead " + some(d.Leads)
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}
+
+// some names the first of many things.
+func some(names []string) string {
+	if len(names) <= mostNamed {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNamed], ", "), len(names)-mostNamed)
+}
+
+// Drain moves all replicas, or only the leaderships, away from a broker, and waits for that. The broker stays drained until Undrain: the cluster
+// remembers it. If one of its partitions would find no other broker, nothing changes, and the error names them. Given again, it goes on where
+// it was interrupted.
+func Drain(ctx context.Context, t Target, o DrainOptions) (*Drained, error) {
+	admin, client, done, err := t.adminClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	d := &drainer{Drained: Drained{Node: o.Node, DryRun: o.DryRun, ForRestart: o.ForRestart}, o: o, admin: admin, client: client, timeout: t.timeout()}
+	plan, err := d.plan(ctx)
+	if err != nil {
+		return nil, prefixed(fmt.Sprintf("drain node %d", o.Node), err)
+	}
+	if d.Moves = moveList(plan); o.DryRun {
+		return &d.Drained, nil
+	}
+	key := drainKey
+	if o.ForRestart {
+		key = drainLeadersKey
+	}
+	if err := d.mark(ctx, kadm.AppendConfig, key); err != nil {
+		return nil, err
+	}
+	if !o.ForRestart {
+		err = d.move(ctx, plan)
+	}
+	if err == nil {
+		err = d.awaitLeaders(ctx)
+	}
+	if err != nil {
+		err = prefixed(fmt.Sprintf("drain node %d", o.Node), err)
+	}
+	return &d.Drained, err
+}
+
+type drainer struct {
+	Drained
+	o       DrainOptions
+	admin   *kadm.Client
+	client  *kgo.Client
+	timeout time.Duration
+}
+
+// plan returns what has to move, or an error with the partitions that can't.
+func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
+	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
+	defer cancel()
+	c, err := placement(ctx, d.admin, d.client)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(c.Brokers, func(b balance.Broker) bool { return b.ID == d.Node })
+	if i < 0 {
+		return nil, fmt.Errorf("the cluster has no broker %d", d.Node)
+	}
+	if d.ForRestart {
+		return nil, nil
+	}
+	c.Brokers[i].Drained = true
+	plan, stuck := balance.Plan(c, balance.Drained)
+	// What other drained brokers still have is for the commands that drain them.
+	plan = slices.DeleteFunc(plan, func(m balance.Move) bool { return !slices.Contains(m.From, d.Node) || slices.Contains(m.To, d.Node) })
+	var names, topics []string
+	for _, s := range stuck {
+		if s.Broker == d.Node {
+			names = append(names, fmt.Sprintf("%s:%d (%s)", s.Topic, s.Partition, s.Reason))
+			topics = append(topics, s.Topic)
+		}
+	}
+	if len(names) > 0 {
+		slices.Sort(topics)
+		return nil, fmt.Errorf("nothing was moved, because replicas of topics %s have no other place: %s", some(slices.Compact(topics)), some(names))
+	}
+	return plan, nil
+}
+
+// mark adds the broker to a list of drained ones, or takes it off.
+func (d *drainer) mark(ctx context.Context, op kadm.IncrementalOp, keys ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	id := strconv.Itoa(int(d.Node))
+	var changes []kadm.AlterConfig
+	for _, key := range keys {
+		changes = append(changes, kadm.AlterConfig{Op: op, Name: key, Value: &id})
+	}
+	answers, err := d.admin.AlterBrokerConfigs(ctx, changes)
+	for _, a := range answers {
+		if err = errors.Join(err, a.Err); a.Err != nil && a.ErrMessage != "" {
+			err = fmt.Errorf("%w: %s", err, a.ErrMessage)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("change the list of drained brokers: %w", err)
+	}
+	return nil
+}
+
+// move carries out plans until the broker has no replica: partitions that were moving before, or are new, come with the next plan.
+func (d *drainer) move(ctx context.Context, plan []balance.Move) error {
+	d.Moves = nil
+	idle := time.Now()
+	for {
+		if len(plan) > 0 {
+			idle = time.Now()
+		}
+		run := mover{o: d.o.MoveOptions, admin: d.admin, client: d.client, timeout: d.timeout, list: moveList(plan)}
+		err := run.run(ctx)
+		d.Moves = append(d.Moves, run.list...)
+		if err != nil {
+			return err
+		}
+		left, err := d.holds(ctx)
+		if err != nil || len(left) == 0 {
+			return err
+		}
+		if len(plan) == 0 && time.Since(idle) > moveHangs && d.o.Say != nil {
+			idle = time.Now()
+			d.o.Say("waiting for moves that somebody else has begun: " + some(left))
+		}
+		select {
+		case <-ctx.Done():
+			return errors.New("interrupted")
+		case <-time.After(movePoll):
+		}
+		if plan, err = d.plan(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// holds returns the partitions that the broker has a replica of.
+func (d *drainer) holds(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
+	defer cancel()
+	topics, err := d.admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	var names []string
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		if slices.Contains(p.Replicas, d.Node) {
+			names = append(names, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
+		}
+	})
+	slices.Sort(names)
+	return names, nil
+}
+
+// awaitLeaders waits until the broker leads nothing that another one could lead.
+func (d *drainer) awaitLeaders(ctx context.Context) error {
+	for {
+		short, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
+		topics, err := d.admin.ListTopicsWithInternal(short)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("list topics: %w", err)
+		}
+		d.Leads = []string{}
+		waits := 0
+		for _, t := range topics.Sorted() {
+			for _, p := range t.Partitions.Sorted() {
+				if p.Leader != d.Node {
+					continue
+				}
+				d.Leads = append(d.Leads, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
+				if len(p.ISR) > 1 {
+					waits++
+				}
+			}
+		}
+		if waits == 0 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("interrupted while it leads %s", some(d.Leads))
+		case <-time.After(movePoll):
+		}
+	}
+}
+
+// Undrained says that a broker is not drained any more.
+type Undrained struct {
+	Node int32 `json:"node"`
+}
+
+// WriteTable prints a sentence.
+func (u *Undrained) WriteTable(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "node %d gets replicas of new topics and leaderships again. To give it its share of the others: streambus cluster balance\n", u.Node)
+	return err
+}
+
+// Undrain lets a broker have replicas and leaderships again. What it should lead it leads at once.
+func Undrain(ctx context.Context, t Target, node int32) (*Undrained, error) {
+	admin, client, done, err := t.adminClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	d := drainer{Drained: Drained{Node: node}, admin: admin, client: client, timeout: t.timeout()}
+	if err := d.mark(ctx, kadm.SubtractConfig, drainKey, drainLeadersKey); err != nil {
+		return nil, prefixed(fmt.Sprintf("undrain node %d", node), err)
+	}
+	return &Undrained{node}, nil
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// NodeChange is what became of a node.
+type NodeChange struct {
+	Node      int32  `json:"node"`
+	Directory string `json:"directoryId,omitempty"` // with which it is, or was, in the metadata quorum
+	Result    string `json:"result"`                // one of NodeResults
+}
+
+// NodeResults are the results of changes of nodes.
+var NodeResults = []string{nodeVotes, nodeFollows, nodeRemoved}
+
+const (
+	nodeVotes   = "voter"
+	nodeFollows = "observer"
+	nodeRemoved = "removed"
+)
+
+// WriteTable prints the node on a line.
+func (c *NodeChange) WriteTable(w io.Writer) error {
+	t := NewTableWriter(w, "NODE", "RESULT", "DIRECTORY")
+	t.Row(strconv.Itoa(int(c.Node)), c.Result, orDash(c.Directory))
+	return t.Flush()
+}
+
+// AddVoter gives a node a vote in the metadata quorum (AddRaftVoter, key 80).
+func AddVoter(ctx context.Context, t Target, node int32) (*NodeChange, error) {
+	return t.changeNode(ctx, "add voter", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
+		m := q.member(node)
+		if m == nil {
+			return nil, fmt.Errorf("node %d has not joined the cluster: start it first", node)
+		}
+		req := kmsg.NewPtrAddRaftVoterRequest()
+		req.TimeoutMillis, req.VoterID, req.VoterDirectoryID = int32(t.timeout().Milliseconds()), node, m.directory
+		l := kmsg.NewAddRaftVoterRequestListener()
+		l.Name = q.listener // its address is that at which the node joined
+		req.Listeners = append(req.Listeners, l)
+		resp, err := req.RequestWith(ctx, client)
+		if err == nil {
+			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
+		}
+		return &NodeChange{node, m.Directory, nodeVotes}, err
+	})
+}
+
+// RemoveVoter takes a node's vote in the metadata quorum (RemoveRaftVoter, key 81).
+func RemoveVoter(ctx context.Context, t Target, node int32) (*NodeChange, error) {
+	return t.changeNode(ctx, "remove voter", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
+		m := q.member(node)
+		if m == nil {
+			return nil, &brokerError{kerr.VoterNotFound, fmt.Sprintf("node %d is not in the cluster", node)}
+		}
+		return &NodeChange{node, m.Directory, nodeFollows}, removeVoter(ctx, client, m)
+	})
+}
+
+func removeVoter(ctx context.Context, client *kgo.Client, m *QuorumMember) error {
+	req := kmsg.NewPtrRemoveRaftVoterRequest()
+	req.VoterID, req.VoterDirectoryID = m.Node, m.directory
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return kafkaError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// changeNode describes the quorum and then changes it. The result is nil if there is an error.
+func (t Target) changeNode(ctx context.Context, what string, change func(context.Context, *kgo.Client, *QuorumDescription) (*NodeChange, error)) (*NodeChange, error) {
+	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", what, err)
+	}
+	var ids []int32
+	for _, b := range meta.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	q, err := describeQuorum(ctx, client, ids)
+	if err == nil && q == nil {
+		err = kerr.BrokerNotAvailable
+	}
+	var changed *NodeChange
+	if err == nil {
+		changed, err = change(ctx, client, q)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", what, err)
+	}
+	return changed, nil
+}
+
+// RemoveNode removes a node that has ended and has no replicas: its vote, its registration as a broker, and what the quorum knows of it.
+func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) {
+	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
+	if err == nil && d.Quorum == nil {
+		err = fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerNotAvailable, "no broker tells of the metadata quorum"})
+	}
+	if d == nil || d.Quorum == nil {
+		return nil, err
+	}
+	i := d.node(node)
+	if i < 0 {
+		return nil, fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerIDNotRegistered, fmt.Sprintf("node %d is not in the cluster", node)})
+	}
+	switch n := d.Nodes[i]; {
+	case n.State == nodeUp || n.State == nodeSilent || d.Quorum.hears(node):
+		return nil, fmt.Errorf("remove node: node %d is alive: stop it first, and wait %v", node, aliveFor)
+	case n.Replicas > 0:
+		return nil, fmt.Errorf("remove node: node %d still has replicas (%d): move them to other nodes first", node, n.Replicas)
+	}
+	broker := slices.Contains(d.Nodes[i].Roles, "broker")
+	return t.changeNode(ctx, "remove node", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
+		change := &NodeChange{Node: node, Result: nodeRemoved}
+		if m := q.member(node); m != nil {
+			change.Directory = m.Directory
+			if m.Voter {
+				if err := removeVoter(ctx, client, m); err != nil {
+					return nil, err
+				}
+			}
+		}
+		return change, unregister(ctx, client, node, broker)
+	})
+}
+
+// unregister has the cluster forget a broker (UnregisterBroker, key 64) or a node that was only a controller (UnregisterController, key 94).
+func unregister(ctx context.Context, client *kgo.Client, node int32, broker bool) error {
+	if broker {
+		req := kmsg.NewPtrUnregisterBrokerRequest()
+		req.BrokerID = node
+		resp, err := req.RequestWith(ctx, client)
+		if err != nil {
+			return err
+		}
+		return kafkaError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	req := kmsg.NewPtrUnregisterControllerRequest()
+	req.ControllerID = node
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return kafkaError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// aliveFor is how long a member counts as alive after it last answered the leader.
+const aliveFor = 3 * time.Second
+
+// hears returns true if a member has just answered the leader. Both times are the leader's.
+func (q *QuorumDescription) hears(node int32) bool {
+	m, leader := q.member(node), q.member(q.Leader)
+	return m != nil && leader != nil && m.LastFetch != nil && leader.LastFetch != nil && leader.LastFetch.Sub(*m.LastFetch) < aliveFor
+}
+
+// member finds a member of the quorum, nil if there is none.
+func (q *QuorumDescription) member(node int32) *QuorumMember {
+	i := slices.IndexFunc(q.Members, func(m QuorumMember) bool { return m.Node == node })
+	if i < 0 {
+		return nil
+	}
+	return &q.Members[i]
+}

@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// ConsumeShare prints records to out as a member of a share group. See ReadAsSharer.
+func ConsumeShare(ctx context.Context, t Target, o ConsumeGroupOptions, out io.Writer) (ConsumeSummary, error) {
+	o.ConsumeOptions.topicColumn = len(o.Topics) > 1
+	printer, err := newRecordPrinter(o.ConsumeOptions, out)
+	if err != nil {
+		return ConsumeSummary{}, err
+	}
+	return ReadAsSharer(ctx, t, o, printer)
+}
+
+// ReadAsSharer gives records to a sink as a member of a share group (KIP-932) until Count is reached, or until ctx ends, which is no error. It accepts the records
+// that the sink has taken. Where a new group begins is a property of the group.
+func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to RecordSink) (ConsumeSummary, error) {
+	o.UntilEnd = false
+	s := &sharer{o: o, to: to}
+	if err := (&membership{o: o}).look(ctx, t); err != nil {
+		return s.summary, err
+	}
+	for !s.finished() {
+		if err := s.join(ctx, t); err != nil || ctx.Err() != nil {
+			return s.summary, err
+		}
+	}
+	return s.summary, nil
+}
+
+// join is a member until all is read, or until it would be given more records than are still wanted. Those would go back to the group, which gives a record up
+// after some deliveries, whether anybody has looked at it or not.
+func (s *sharer) join(ctx context.Context, t Target) error {
+	opts := []kgo.Opt{kgo.ShareGroup(s.o.Group), kgo.ConsumeTopics(s.o.Topics...), kgo.FetchMaxWait(500 * time.Millisecond), kgo.ShareAckCallback(s.acknowledged)}
+	if s.most = mostShared; s.o.Count > 0 {
+		s.most = min(s.most, s.o.Count-s.summary.Records)
+		opts = append(opts, kgo.ShareMaxRecords(int32(s.most)), kgo.ShareMaxRecordsStrict())
+	}
+	client, err := t.connect(ctx, opts...)
+	if err != nil {
+		return err
+	}
+	s.client = client
+	err = s.run(ctx)
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		err = nil
+	}
+	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.timeout())
+	defer cancel()
+	err = errors.Join(err, s.client.FlushAcks(end))
+	client.Close()
+	return errors.Join(err, s.refused)
+}
+
+func (s *sharer) finished() bool { return s.o.Count > 0 && s.summary.Records >= s.o.Count }
+
+type sharer struct {
+	o       ConsumeGroupOptions
+	client  *kgo.Client
+	to      RecordSink
+	summary ConsumeSummary
+	most    int64 // records that the broker gives at once
+	refused error // why the broker has not taken an acknowledgement; kgo sets it until FlushAcks has returned
+}
+
+func (s *sharer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
+	for _, r := range results {
+		if r.Err != nil && s.refused == nil {
+			s.refused = fmt.Errorf("acknowledge records of %s, partition %d, which others may get again: %w", r.Topic, r.Partition, r.Err)
+		}
+	}
+}
+
+// mostShared is how many records are printed before they are acknowledged.
+const mostShared int64 = 500
+
+func (s *sharer) run(ctx context.Context) error {
+	for s.o.Count == 0 || s.o.Count-s.summary.Records >= s.most && !s.finished() {
+		fetches := s.client.PollRecords(ctx, int(s.most))
+		if ctx.Err() != nil {
+			s.client.MarkAcks(kgo.AckRelease)
+			return ctx.Err()
+		}
+		for _, e := range fetches.Errors() {
+			if err := fatalInGroup(e); err != nil {
+				return fmt.Errorf("consume as member of share group %s: %w", s.o.Group, err)
+			}
+		}
+		if err := s.take(fetches); err != nil {
+			s.client.MarkAcks(kgo.AckRelease)
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sharer) take(fetches kgo.Fetches) error {
+	for it := fetches.RecordIter(); !it.Done(); {
+		r := it.Next()
+		if err := s.to.Record(r); err != nil {
+			return err
+		}
+		s.summary.Records++
+		s.summary.Bytes += int64(len(r.Key) + len(r.Value))
+	}
+	if err := s.to.Flush(); err != nil {
+		return err
+	}
+	s.client.MarkAcks(kgo.AckAccept)
+	return nil
+}

@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+)
+
+// From inside of a cluster, what a listener wants of its clients is no problem. What keeps all of them away is one.
+func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
+	ca, cert := authority(t, "ours", "127.0.0.1")
+	_, elsewhere := authority(t, "ours", "kafka.test")
+	plain := cluster(t).ListenAddrs()[0]
+	for name, c := range map[string]struct {
+		at, protocol string
+		severity     Severity // the worst one
+		words        string
+	}{
+		"plain text":                {plain, "PLAINTEXT", OK, "connected to"},
+		"a private authority":       {cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()[0], "SSL", OK, "its certificate is good until"},
+		"certificates of clients":   {cluster(t, kfake.TLS(trusting(t, server(t, cert), ca))).ListenAddrs()[0], "SSL", OK, "wants a certificate of each client\nits certificate is good until"},
+		"a login":                   {listen(t, loginFirst), "SASL_PLAINTEXT", OK, "connected to"},
+		"a certificate of another":  {cluster(t, kfake.TLS(server(t, elsewhere))).ListenAddrs()[0], "SSL", Problem, "its certificate is for kafka.test"},
+		"another listener's port":   {plain, "SSL", Problem, "the broker has SSL there, but what answers speaks plain text"},
+		"nothing":                   {dead(t), "PLAINTEXT", Problem, "refused"},
+		"a broker that is away":     {"away", "PLAINTEXT", Warning, "fenced"},
+		"all interfaces of nowhere": {"0.0.0.0:1", "PLAINTEXT", Problem, "no address to connect to"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host, port := split(c.at)
+			checked, err := CheckListeners(t.Context(), world{}.options(), "", []Listener{{Name: "OURS", Protocol: c.protocol, Host: host, Port: int32(port), Fenced: c.at == "away"}})
+			if err != nil || len(checked) != 1 {
+				t.Fatal(checked, err)
+			}
+			worst, said := OK, ""
+			for _, f := range checked[0].Findings {
+				said += f.What + "\n"
+				if f.Severity != OK {
+					worst = f.Severity
+				}
+			}
+			if worst != c.severity || !strings.Contains(said, c.words) {
+				t.Errorf("%s: %s", worst, said)
+			}
+		})
+	}
+}

@@ -1,0 +1,298 @@
+package kafkatools
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/cli"
+)
+
+func consumerTool() *tool {
+	return &tool{
+		name: "kafka-console-consumer", class: "org.apache.kafka.tools.consumer.ConsoleConsumer", short: "print the records of topics",
+		example: "--bootstrap-server 127.0.0.1:9092 --topic orders --from-beginning",
+		about:   "This tool helps to read data from Kafka topics and outputs it to standard output.",
+		options: []option{
+			bootstrapOption, commandConfig,
+			{name: "consumer.config", value: "file", text: "The old name of --command-config."},
+			{name: "command-property", value: "key=value", text: "A setting of the client: auto.offset.reset, group.id, or one that --command-config can have. May be repeated."},
+			{name: "consumer-property", value: "key=value", text: "The old name of --command-property."},
+			{name: "topic", value: "name", text: "The topic."},
+			{name: "include", value: "regex", text: "Instead of --topic: all topics whose whole names match."},
+			{name: "group", value: "id", text: "The group to be a member of. Without one, nothing is committed."},
+			{name: "from-beginning", text: "Begin with the oldest record where the group has committed nothing, and not with the next that comes."},
+			{name: "partition", value: "number", text: "Only this partition, without a group."},
+			{name: "offset", value: "offset", text: "Where to begin in --partition: earliest, latest or an offset; without it latest."},
+			{name: "max-messages", value: "n", text: "End after so many records."},
+			{name: "timeout-ms", value: "ms", text: "End when no record has come for so long."},
+			{name: "isolation-level", value: "level", text: "read_committed leaves out what is not committed; read_uncommitted is the default."},
+			{name: "formatter", value: "class", text: "Kafka's DefaultMessageFormatter or NoOpMessageFormatter."},
+			{name: "formatter-property", value: "key=value", text: "How records are printed: print.key, print.value, print.headers, print.timestamp, print.partition, print.offset=true, " +
+				"key.separator, line.separator, headers.separator, null.literal, and key.deserializer, value.deserializer with a class of Kafka's. May be repeated."},
+			{name: "property", value: "key=value", text: "The old name of --formatter-property."},
+			{name: "formatter-config", value: "file", text: "A file with such properties."},
+			{name: "key-deserializer", value: "class", text: "The same as --formatter-property key.deserializer=CLASS."},
+			{name: "value-deserializer", value: "class", text: "The same as --formatter-property value.deserializer=CLASS."},
+			{name: "skip-message-on-error", text: "Go on after a record that can't be printed."},
+			{name: "enable-systest-events", refused: "it is for Kafka's own tests"},
+		},
+		run: runConsumer,
+		fail: func(c *call, err error) int {
+			c.logError(asJava(err))
+			return 1
+		},
+	}
+}
+
+func runConsumer(c *call) error {
+	if c.count("topic", "include") != 1 {
+		return usagef("Exactly one of the following arguments is required: [topic], [include]")
+	}
+	switch {
+	case c.has("partition") && !c.has("topic"):
+		return usagef("The topic is required when partition is specified.")
+	case c.has("partition") && c.has("from-beginning") && c.has("offset"):
+		return usagef("Options from-beginning and offset cannot be specified together.")
+	case !c.has("partition") && c.has("offset"):
+		return usagef("The partition is required when offset is specified.")
+	}
+	if err := c.require("bootstrap-server"); err != nil {
+		return err
+	}
+	for _, name := range [][2]string{{"consumer-property", "command-property"}, {"consumer.config", "command-config"}, {"property", "formatter-property"}} {
+		if c.has(name[0]) && c.has(name[1]) {
+			return usagef("Options --%s and --%s cannot be specified together.", name[0], name[1])
+		}
+		if c.has(name[0]) {
+			fmt.Fprintf(c.Out, "Option --%s is deprecated and will be removed in a future version. Use --%s instead.\n", name[0], name[1])
+		}
+	}
+	p, err := c.merged([]string{"consumer.config", "command-config"}, []string{"consumer-property", "command-property"})
+	if err != nil {
+		return err
+	}
+	printer, err := newRecordPrinter(c)
+	if err != nil {
+		return err
+	}
+	o, err := consumeOptions(c, p)
+	if err != nil {
+		return err
+	}
+	bootstrap, err := c.one("bootstrap-server", "")
+	if err != nil {
+		return err
+	}
+	t, err := c.target(p, bootstrap)
+	if err != nil {
+		return err
+	}
+	if t.ClientID == "" {
+		t.ClientID = "console-consumer"
+	}
+	patience, err := c.number("timeout-ms", -1)
+	if err != nil {
+		return err
+	}
+	defer func() { fmt.Fprintf(c.Err, "Processed a total of %d messages\n", printer.count) }()
+	return c.consume(t, o, printer, time.Duration(patience)*time.Millisecond)
+}
+
+var errNoRecords = errors.New("no record has come in time")
+
+// consume reads until the end that the options say, or until no record has come for a time, if that isn't negative.
+func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, patience time.Duration) error {
+	ctx, stop := context.WithCancelCause(c.ctx)
+	defer stop(nil)
+	if patience >= 0 {
+		idle := time.AfterFunc(patience, func() { stop(errNoRecords) })
+		defer idle.Stop()
+		to.printed = func() { idle.Reset(patience) }
+	}
+	err := c.read(ctx, t, o, to)
+	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool ends with 0, too
+		c.logError(javaError{"org.apache.kafka.common.errors.TimeoutException", "Error processing message, terminating consumer process"})
+		return nil
+	}
+	if c.ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// read waits for a topic that is not there yet, as Kafka's consumer does.
+func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter) error {
+	for told := false; ; told = true {
+		err := c.readOnce(ctx, t, o, to)
+		if !is(err, kerr.UnknownTopicOrPartition) || ctx.Err() != nil {
+			return err
+		}
+		if !told {
+			c.warn(networkClient, cli.Explain(err))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+}
+
+func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter) error {
+	if err := c.reach(t, "metadata"); err != nil {
+		return err
+	}
+	if c.has("partition") {
+		_, err := cli.ReadRecords(ctx, t, o.ConsumeOptions, to)
+		return err
+	}
+	if c.has("include") {
+		var err error
+		if o.Topics, err = c.included(ctx, t); err != nil {
+			return err
+		}
+	}
+	_, err := cli.ReadAsMember(ctx, t, o, to)
+	return err
+}
+
+// included are the topics whose names match --include.
+func (c *call) included(ctx context.Context, t cli.Target) ([]string, error) {
+	text, err := c.one("include", "")
+	if err != nil {
+		return nil, err
+	}
+	pattern, err := regexp.Compile("^(?:" + text + ")$")
+	if err != nil {
+		return nil, javaError{"java.util.regex.PatternSyntaxException", err.Error()}
+	}
+	all, err := cli.ListTopics(ctx, t, cli.ListTopicsOptions{})
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, topic := range all {
+		if pattern.MatchString(topic.Name) {
+			names = append(names, topic.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("no topic matches %s: %w", text, kerr.UnknownTopicOrPartition)
+	}
+	return names, nil
+}
+
+// consumeOptions reads which records are wanted. Without a group's name the member is of a group that nobody else has, and commits nothing.
+func consumeOptions(c *call, p properties) (o cli.ConsumeGroupOptions, err error) {
+	topic, err := c.one("topic", "")
+	if err != nil {
+		return o, err
+	}
+	o.ConsumeOptions = cli.NewConsumeOptions(topic)
+	o.Topics = []string{topic}
+	if o.Count, err = c.number("max-messages", 0); err != nil {
+		return o, err
+	}
+	if o.Group, err = c.one("group", p["group.id"]); err != nil {
+		return o, err
+	}
+	if other := p["group.id"]; other != "" && other != o.Group {
+		return o, usagef("The group ids provided in different places (directly using '--group', via '--consumer-property', or via '--consumer.config') do not match. "+
+			"Detected group ids: '%s', '%s'", o.Group, other)
+	}
+	if o.Group != "" && c.has("partition") {
+		return o, usagef("Options group and partition cannot be specified together.")
+	}
+	o.NoCommit = strings.EqualFold(p["enable.auto.commit"], "false") || o.Group == "" && p["enable.auto.commit"] == ""
+	if o.Group == "" {
+		o.Group = fmt.Sprintf("console-consumer-%d", rand.IntN(100_000))
+	}
+	o.InstanceID, o.Assignor = p["group.instance.id"], "range"
+	level, err := c.one("isolation-level", p["isolation.level"])
+	if err != nil {
+		return o, err
+	}
+	switch strings.ToLower(level) {
+	case "", "read_uncommitted":
+	case "read_committed":
+		o.ReadCommitted = true
+	default:
+		return o, configError("isolation.level", level, "it must be one of read_uncommitted, read_committed")
+	}
+	return o, c.begin(&o, p["auto.offset.reset"])
+}
+
+// begin reads where to begin.
+func (c *call) begin(o *cli.ConsumeGroupOptions, reset string) (err error) {
+	switch {
+	case reset == "" && c.has("from-beginning"):
+		reset = "earliest"
+	case reset == "":
+		reset = "latest"
+	case c.has("from-beginning") && reset != "earliest":
+		fmt.Fprintf(c.Err, "Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please remove one option\n", cli.EscapeControl(reset))
+		return exit(1)
+	case reset != "earliest" && reset != "latest":
+		return configError("auto.offset.reset", reset, "only earliest and latest can be used here")
+	}
+	if c.has("partition") {
+		partition, err := c.number("partition", 0)
+		if err != nil {
+			return err
+		}
+		o.Partitions = []int32{int32(partition)}
+		if reset = "latest"; c.has("from-beginning") {
+			reset = "earliest"
+		}
+		if reset, err = c.one("offset", reset); err != nil {
+			return err
+		}
+		if reset = strings.ToLower(reset); reset != "earliest" && reset != "latest" {
+			if n, err := strconv.ParseInt(reset, 10, 64); err != nil || n < 0 {
+				return usagef("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", reset)
+			}
+		}
+	}
+	o.Start, err = cli.ParseStart(reset)
+	return err
+}
+
+// recordPrinter is a cli.RecordSink.
+type recordPrinter struct {
+	c         *call
+	format    recordFormat
+	line      []byte
+	count     int
+	printed   func()
+	skipWrong bool
+}
+
+// Record implements cli.RecordSink.
+func (p *recordPrinter) Record(r *kgo.Record) error {
+	if p.printed != nil {
+		p.printed()
+	}
+	p.count++
+	var err error
+	if p.line, err = p.format.append(p.line[:0], r); err != nil {
+		if p.skipWrong {
+			p.c.logError(asJava(err))
+			return nil
+		}
+		return err
+	}
+	_, err = p.c.Out.Write(p.line)
+	return err
+}
+
+// Flush implements cli.RecordSink.
+func (p *recordPrinter) Flush() error { return nil }

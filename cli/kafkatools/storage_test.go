@@ -1,0 +1,46 @@
+package kafkatools
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
+	run := func(args ...string) (int, string) {
+		var out bytes.Buffer
+		code := Run(t.Context(), Command{Tool: "kafka-storage", Args: args, Out: &out, Err: &out})
+		return code, out.String()
+	}
+	code, id := run("random-uuid")
+	if id = strings.TrimSpace(id); code != 0 || len(id) != 22 {
+		t.Fatalf("%d %q", code, id)
+	}
+	dir := t.TempDir()
+	file := filepath.Join(dir, "server.properties")
+	if err := os.WriteFile(file, []byte("node.id=7\nlog.dirs="+dir+"/a,"+dir+"/b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		args string
+		code int
+		says string
+	}{
+		{"format -t " + id + " -c " + file, 0, "Formatting " + dir + "/a with cluster.id " + id},
+		{"format --cluster-id " + id + " --config " + file, 1, "is already formatted. Use --ignore-formatted"},
+		{"format -t " + id + " -c " + file + " -g", 0, "All of the log directories are already formatted."},
+		{"format -c " + file, 1, "argument --cluster-id/-t is required"},
+		{"format -t " + id + " -c " + file + " --add-scram x", 1, "streambus serve --add-scram"},
+		{"info", 1, "invalid choice: 'info'"},
+	} {
+		if code, said := run(strings.Fields(step.args)...); code != step.code || !strings.Contains(said, step.says) {
+			t.Errorf("%s: %d %s", step.args, code, said)
+		}
+	}
+	meta, err := os.ReadFile(filepath.Join(dir, "b", "meta.properties"))
+	if err != nil || string(meta) != "version=1\nnode.id=7\ncluster.id="+id+"\n" {
+		t.Errorf("%v %s", err, meta)
+	}
+}

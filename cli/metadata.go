@@ -1,0 +1,92 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Topics are all topics that a user may describe, sorted by name, with their partitions, sorted by number. What it yields is valid until it yields
+// the next topic, but for names, replicas and in-sync replicas, which last. Nothing of it may be changed.
+type Topics = iter.Seq[*kmsg.MetadataResponseTopic]
+
+// allTopics returns the topics that the target knows, or asks for them (Metadata, key 3).
+func (t Target) allTopics(ctx context.Context, client *kgo.Client) (Topics, error) {
+	if known := t.known(ctx); known != nil {
+		return known, nil
+	}
+	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
+	if err != nil { // perhaps brokers are about to start: this one tries again
+		meta, err = kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return sortedTopics(meta.Topics), nil
+}
+
+// metadata asks for the brokers, and for all topics if the target doesn't know them.
+func (t Target) metadata(ctx context.Context, client *kgo.Client) (*kmsg.MetadataResponse, Topics, error) {
+	req, known := kmsg.NewPtrMetadataRequest(), t.known(ctx)
+	if known != nil {
+		req.Topics = []kmsg.MetadataRequestTopic{} // none
+	}
+	meta, err := firstMetadata(ctx, client, req)
+	if err != nil || known != nil {
+		return meta, known, err
+	}
+	return meta, sortedTopics(meta.Topics), nil
+}
+
+func (t Target) known(ctx context.Context) Topics {
+	if t.Topics == nil {
+		return nil
+	}
+	return t.Topics(ctx)
+}
+
+func sortedTopics(list []kmsg.MetadataResponseTopic) Topics {
+	slices.SortFunc(list, func(a, b kmsg.MetadataResponseTopic) int { return cmp.Compare(value(a.Topic), value(b.Topic)) })
+	for i := range list {
+		slices.SortFunc(list[i].Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+	}
+	return func(yield func(*kmsg.MetadataResponseTopic) bool) {
+		for i := range list {
+			if !yield(&list[i]) {
+				return
+			}
+		}
+	}
+}
+
+// firstMetadata asks all bootstrap addresses at once and returns the first answer. A kgo client would choose one address and wait for it, even if that
+// broker is dead.
+func firstMetadata(ctx context.Context, client *kgo.Client, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
+	type told struct {
+		answer kmsg.Response
+		err    error
+	}
+	seeds := client.SeedBrokers()
+	answers := make(chan told, len(seeds))
+	for _, seed := range seeds {
+		own := *req // a client sets the version
+		go func() {
+			answer, err := seed.Request(ctx, &own)
+			answers <- told{answer, err}
+		}()
+	}
+	var errs []error
+	for range seeds {
+		a := <-answers
+		if a.err == nil {
+			return a.answer.(*kmsg.MetadataResponse), nil
+		}
+		errs = append(errs, a.err)
+	}
+	return nil, errors.Join(errs...)
+}

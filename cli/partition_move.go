@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/streambus/streambus/balance"
+)
+
+// MovePartitionsOptions say which partitions go where.
+type MovePartitionsOptions struct {
+	MoveOptions
+	Partitions []PartitionSelection
+	// To are the brokers that are to have the replicas. The first leads the first of the partitions, the second the next one, and so on.
+	To     []int32
+	Cancel bool // stop the moves that go on; excludes To
+}
+
+// MovePartitions gives partitions other replicas and waits until they are in sync (AlterPartitionReassignments, key 45).
+func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (MoveList, error) {
+	if o.Cancel == (len(o.To) > 0) {
+		return nil, usagef("say which brokers get the replicas by --to, or give --cancel")
+	}
+	admin, client, done, err := t.adminClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	short, cancel := context.WithTimeout(Fresh(ctx), t.timeout())
+	defer cancel()
+	partitions, err := partitionsOf(short, admin, o.Partitions)
+	if err != nil {
+		return nil, prefixed("move partitions", err)
+	}
+	c, err := placement(short, admin, client)
+	if err != nil {
+		return nil, err
+	}
+	now := map[topicPartition]balance.Partition{}
+	for _, p := range c.Partitions {
+		now[topicPartition{p.Topic, p.Number}] = p
+	}
+	var list MoveList
+	for i, id := range partitions {
+		p := now[id]
+		m := PartitionMove{Topic: id.topic, Partition: id.partition, From: p.Replicas, Result: movePlanned}
+		if o.Cancel {
+			if p.Moving {
+				list = append(list, m)
+			}
+			continue
+		}
+		first := i % len(o.To)
+		m.To = slices.Concat(o.To[first:], o.To[:first])
+		for _, b := range m.To {
+			if !slices.Contains(m.From, b) {
+				m.Bytes += p.Bytes
+			}
+		}
+		if !slices.Equal(m.From, m.To) {
+			list = append(list, m)
+		}
+	}
+	switch {
+	case o.DryRun:
+		return list, nil
+	case o.Cancel:
+		return cancelMoves(short, admin, list)
+	}
+	run := mover{o: o.MoveOptions, admin: admin, client: client, timeout: t.timeout(), list: list}
+	return list, run.run(ctx)
+}
+
+// cancelMoves takes away the replicas that moves were adding.
+func cancelMoves(ctx context.Context, admin *kadm.Client, list MoveList) (MoveList, error) {
+	var req kadm.AlterPartitionAssignmentsReq
+	for _, m := range list {
+		req.CancelAssign(m.Topic, m.Partition)
+	}
+	answers, err := admin.AlterPartitionAssignments(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("cancel moves: %w", err)
+	}
+	var errs []error
+	for i := range list {
+		list[i].Result = "cancelled"
+		if a := answers[list[i].Topic][list[i].Partition]; a.Err != nil {
+			list[i].Result = oneLine(a.Err.Error() + ": " + a.ErrMessage)
+			errs = append(errs, fmt.Errorf("cancel the move of %s:%d: %s", a.Topic, a.Partition, list[i].Result))
+		}
+	}
+	return list, errors.Join(errs...)
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/objstore"
+)
+
+func newBackup(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "backup",
+		Short: "Show a cluster's backup, and restore from it",
+		Long: `A cluster with backup.enable keeps a backup in the object store that remote.log.storage.url names. These commands read it
+there, with or without the cluster.`,
+		Example: `  streambus backup list 's3://bucket/prefix?region=eu-west-1'
+  streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties`,
+	}
+	c.AddCommand(newBackupList(a), newBackupRestore(a), newBackupVerify(a), newBackupCopy(a))
+	group(c)
+	return c
+}
+
+// backupSource are the flags that say which backup is meant.
+type backupSource struct{ cluster, key string }
+
+func (s *backupSource) add(c *cobra.Command) {
+	c.Flags().StringVar(&s.cluster, "cluster", "", "the cluster's id, if the store has backups of several")
+	c.Flags().StringVar(&s.key, "key-file", "", "the file that backup.key.file named")
+}
+
+func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, error) {
+	store, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4, MaxInFlight: 64})
+	if err != nil {
+		return nil, err
+	}
+	key, err := backup.ReadKey(s.key)
+	if err != nil {
+		return nil, err
+	}
+	return backup.Open(ctx, store, s.cluster, key)
+}
+
+func newBackupList(a *app) *cobra.Command {
+	var src backupSource
+	c := &cobra.Command{
+		Use:     "list URL",
+		Short:   "Show between which times a cluster can be restored",
+		Example: "  streambus backup list 's3://bucket/prefix?region=eu-west-1'",
+		Args:    takes(1, 1),
+	}
+	src.add(c)
+	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
+		catalog, err := src.open(ctx, args[0])
+		if err != nil {
+			return nil, err
+		}
+		s, err := catalog.Summary(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return &listedBackup{s}, nil
+	})
+}
+
+type listedBackup struct{ backup.Summary }
+
+// WriteTable prints a line for each thing.
+func (l *listedBackup) WriteTable(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "cluster    %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, beside what tiered topics have in the store\n",
+		l.Cluster, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), time.Since(l.Newest).Round(time.Second), l.Moments, l.Brokers, l.Topics, l.Partitions,
+		cli.FormatBytes(l.Bytes))
+	return err
+}
+
+func newBackupVerify(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:     "verify URL",
+		Short:   "Look whether all objects of backups and of tiered topics are there",
+		Long:    `Looks whether all objects are there, and as long as they should be. With --deep it reads and checks them, too. The cluster may go on.`,
+		Example: "  streambus backup verify 's3://bucket/prefix?region=eu-west-1' --deep",
+		Args:    takes(1, 1),
+	}
+	deep := c.Flags().Bool("deep", false, "read all objects")
+	keyFile := c.Flags().String("key-file", "", "the file that backup.key.file named")
+	format := a.read(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		f, err := format()
+		if err != nil {
+			return err
+		}
+		key, err := backup.ReadKey(*keyFile)
+		if err != nil {
+			return err
+		}
+		return a.verifyStore(c.Context(), args[0], key, *deep, f)
+	}
+	return c
+}
+
+func newBackupCopy(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "copy FROM TO",
+		Short: "Bring what is new in a store to another one",
+		Long: `Copies tiered topics and backups to another bucket, in another region or at another provider. Run it again and again: only what is
+new is copied. The copy can be restored from at any time, also while it is being made. What the cluster deletes stays in the copy;
+let the bucket's own rules delete it.`,
+		Example: "  streambus backup copy 's3://bucket/prefix?region=eu-west-1' gs://other-bucket/prefix",
+		Args:    takes(2, 2),
+	}
+	return a.show(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
+		var stores [2]*objstore.Store
+		for i, url := range args {
+			if stores[i], err = objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4}); err != nil {
+				return nil, err
+			}
+		}
+		bar := a.progress("B", 0)
+		found, err := backup.Copy(ctx, stores[0], stores[1], bar.Add)
+		bar.Done()
+		if err != nil {
+			return nil, fmt.Errorf("copy: %w", err)
+		}
+		return &copiedStore{stores[0].String(), stores[1].String(), found.Objects, found.Bytes, found.Present}, nil
+	})
+}
+
+type copiedStore struct {
+	From    string `json:"from"`
+	To      string `json:"to"`
+	Objects int    `json:"objects"`
+	Bytes   int64  `json:"bytes"`
+	Present int    `json:"present"` // that were there before
+}
+
+// WriteTable prints one line.
+func (c *copiedStore) WriteTable(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%d objects (%s) copied from %s to %s, which had %d already\n", c.Objects, cli.FormatBytes(c.Bytes), c.From, c.To, c.Present)
+	return err
+}

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/telemetry/catalog"
+)
+
+func newTelemetry(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "telemetry",
+		Short: "Print a dashboard for Grafana and alerts for Prometheus",
+		Example: `  streambus telemetry dashboard > dashboard.json
+  streambus telemetry alerts > /etc/prometheus/rules/streambus.yml`,
+	}
+	c.AddCommand(
+		a.printed("dashboard", "Print a dashboard for Grafana", "Prints a dashboard as JSON: in Grafana, choose Dashboards, New, Import.", catalog.Dashboard),
+		a.printed("alerts", "Print alerts for Prometheus",
+			"Prints a file of rules: name it under rule_files in prometheus.yml. The job that scrapes the nodes must be called streambus.",
+			func() ([]byte, error) { return catalog.Rules(), nil }),
+	)
+	group(c)
+	return c
+}
+
+// printed is a command that prints a text which is always the same.
+func (a *app) printed(name, short, long string, text func() ([]byte, error)) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: short, Long: long, Example: "  streambus telemetry " + name, Args: takes(0, 0), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(*cobra.Command, []string) error {
+			out, err := text()
+			if err == nil {
+				_, err = a.out.Write(out)
+			}
+			return err
+		},
+	}
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+// verifyStore checks what an object store has of tiered topics, and backups.
+func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep bool, f cli.Format) error {
+	s, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4})
+	if err != nil {
+		return err
+	}
+	bar := a.progress("B", 0)
+	found, err := carrier.Verify(ctx, s, deep, bar.Add)
+	var chunks backup.Verified
+	if err == nil {
+		chunks, err = backup.VerifyAll(ctx, s, key, deep, bar.Add)
+	}
+	bar.Done()
+	if err != nil {
+		return fmt.Errorf("verify %s: %w", s, err)
+	}
+	v := verifiedStore{
+		Store: s.String(), Logs: found.Logs, Objects: found.Objects, Bytes: found.Bytes, Unnamed: found.Unnamed,
+		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems),
+	}
+	if err := cli.Print(a.out, f, &v); err != nil {
+		return err
+	}
+	if len(v.Problems) > 0 {
+		return errSilent
+	}
+	return nil
+}
+
+type verifiedStore struct {
+	Store        string   `json:"store"`
+	Logs         int      `json:"logs"`
+	Objects      int      `json:"objects"`
+	Bytes        int64    `json:"bytes"`
+	Unnamed      int      `json:"unnamed"` // objects that belong to no log any more, and will be deleted
+	BackupChunks int      `json:"backupChunks"`
+	BackupBytes  int64    `json:"backupBytes"`
+	Problems     []string `json:"problems"`
+}
+
+// WriteTable prints one line for each problem, and then a summary.
+func (v *verifiedStore) WriteTable(w io.Writer) error {
+	for _, p := range v.Problems {
+		fmt.Fprintln(w, p)
+	}
+	found := "no problems"
+	if n := len(v.Problems); n > 0 {
+		found = fmt.Sprintf("%d problems", n)
+	}
+	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions, and in %d (%s) of backups; %d more belong to no partition any more, and will be deleted\n",
+		v.Store, found, v.Objects, cli.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, cli.FormatBytes(v.BackupBytes), v.Unnamed)
+	return err
+}

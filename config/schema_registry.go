@@ -1,0 +1,24 @@
+package config
+
+import (
+	"net/url"
+	"strings"
+)
+
+// checkSchemaRegistry refuses a password in an address, which would be printed with it.
+func checkSchemaRegistry(c *Config) error {
+	const addresses, login = "schema.registry.url", "schema.registry.basic.auth.user.info"
+	for _, text := range c.List(addresses) {
+		u, err := url.Parse(text)
+		if strings.Contains(text, "@") {
+			return &Error{Key: addresses, Value: hidden, Reason: "user and password belong into " + login, Source: c.get(addresses).source}
+		}
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			return c.bad(addresses, "expected addresses like http://host:port")
+		}
+	}
+	if given := c.Secret(login); given.IsSet() && !strings.Contains(given.Reveal(), ":") {
+		return &Error{Key: login, Value: hidden, Reason: "expected user:password", Source: c.get(login).source}
+	}
+	return nil
+}

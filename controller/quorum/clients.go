@@ -1,0 +1,71 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A node passes connections of its users on to the brokers of other nodes. They take the way of the cluster listener, because brokers believe
+// only nodes who somebody is. After the hellos the caller sends a text that says who it is, and from then on the connection speaks Kafka's
+// protocol. docs/format/hello.md has the bytes.
+
+// mostAboutClient limits the text about a client.
+const mostAboutClient = 4096
+
+// CallBroker connects to the broker of another node for a client of this node. Its Options.ServeClient gets the connection and the text.
+func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (net.Conn, error) {
+	if len(client) > mostAboutClient {
+		return nil, fmt.Errorf("the client's name is longer than %d bytes", mostAboutClient)
+	}
+	server, err := q.memberOf(node)
+	if err != nil {
+		return nil, err
+	}
+	c, _, err := q.stream.call(string(server.Address), string(server.ID), purposeClient, timeout)
+	if err != nil {
+		return nil, fmt.Errorf("node %d does not answer: %w", node, err)
+	}
+	_ = c.SetWriteDeadline(time.Now().Add(timeout))
+	if _, err := c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(client))), client...)); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	_ = c.SetWriteDeadline(time.Time{})
+	return c, nil
+}
+
+// memberOf returns how the quorum's configuration names a node.
+func (q *Quorum) memberOf(node int32) (raft.Server, error) {
+	members := q.raft.Load().GetConfiguration()
+	if err := members.Error(); err != nil {
+		return raft.Server{}, err
+	}
+	for _, s := range members.Configuration().Servers {
+		if id, ok := nodeOf(s.ID); ok && id == node {
+			return s, nil
+		}
+	}
+	return raft.Server{}, fmt.Errorf("node %d is not in the cluster", node)
+}
+
+// serveClient gives the connection of another node's client to this node's broker, which closes it.
+func (q *Quorum) serveClient(c net.Conn) {
+	_ = c.SetReadDeadline(time.Now().Add(helloTimeout))
+	var size [2]byte
+	_, err := io.ReadFull(c, size[:])
+	client := make([]byte, min(binary.BigEndian.Uint16(size[:]), mostAboutClient))
+	if err == nil {
+		_, err = io.ReadFull(c, client)
+	}
+	if err != nil || q.options.ServeClient == nil {
+		_ = c.Close()
+		return
+	}
+	_ = c.SetReadDeadline(time.Time{})
+	q.options.ServeClient(c, string(client))
+}

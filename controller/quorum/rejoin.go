@@ -1,0 +1,68 @@
+package quorum
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// rejoinPause is how long a node hears of no leader until it asks whether it is still a member.
+const rejoinPause = 3 * time.Second
+
+// stay sees to it that this node becomes a member, and is one again if the cluster removes it.
+func (m membership) stay() {
+	q := m.q
+	if via := q.others(); len(via) == 0 || q.join(via) {
+		m.rejoin()
+	}
+}
+
+// rejoin lets this node join again if the cluster has removed it, as it does with a broker that seemed to have ended (voters.go). The log can't
+// tell it so: nobody sends it any more. So it asks the others whenever it has not heard of a leader for a while.
+func (m membership) rejoin() {
+	q := m.q
+	for q.stream.pause(rejoinPause) {
+		r := q.raft.Load()
+		if r.State() == raft.Leader || time.Since(r.LastContact()) < rejoinPause {
+			continue
+		}
+		if address := m.whoRemovedThis(); address != "" {
+			q.options.Logger.Warn("this node was removed from the cluster, and asks to join again", "member", address)
+			if err := q.askToJoin(address); err != nil {
+				q.options.Logger.Warn("the cluster did not take this node back yet", "member", address, "error", err)
+			}
+		}
+	}
+}
+
+// whoRemovedThis returns the address of a member of the cluster in whose configuration this node is missing, or "". It asks until it finds
+// one: those that still have this node may have been removed themselves.
+func (m membership) whoRemovedThis() string {
+	q := m.q
+	for _, address := range m.knownAddresses() {
+		c, answer, err := q.stream.call(address, "", purposeProbe, dialTimeout)
+		if err != nil {
+			continue
+		}
+		_ = c.Close()
+		if !answer.Member && answer.ClusterID != "" {
+			return address
+		}
+	}
+	return ""
+}
+
+// knownAddresses returns where other members are, by this node's options and by its log.
+func (m membership) knownAddresses() []string {
+	q := m.q
+	addresses := q.others()
+	if members := q.raft.Load().GetConfiguration(); members.Error() == nil {
+		for _, s := range members.Configuration().Servers {
+			if s.ID != q.id && !slices.Contains(addresses, string(s.Address)) {
+				addresses = append(addresses, string(s.Address))
+			}
+		}
+	}
+	return addresses
+}

@@ -1,0 +1,222 @@
+package quorum
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Voters that come and go by request (KIP-853). A voter that is removed stays a member that follows the log, because its broker needs the
+// metadata. Raft's configuration remembers that it has no vote: see addMember.
+
+// controllersCanBeRemovedAt is the level of metadata.version that has Kafka's record for it.
+const controllersCanBeRemovedAt = 33
+
+const handOverPause = 50 * time.Millisecond
+
+// membership changes who is in the quorum.
+type membership struct{ q *Quorum }
+
+// alter carries out a change of the members, on the leader. One change, or one node that joins, goes on at a time. errRetry: this
+// node does not lead.
+func (m membership) alter(ctx context.Context, c controller.AlterQuorum) error {
+	q := m.q
+	r := q.raft.Load()
+	if !q.leads() || r.State() != raft.Leader {
+		return errRetry
+	}
+	select {
+	case q.joinSlot <- struct{}{}:
+		defer func() { <-q.joinSlot }()
+	default:
+		return kafkaproto.ErrRequestTimedOut.With("Request timed out waiting for leader to handle previous voter change request")
+	}
+	members := r.GetConfiguration()
+	if err := members.Error(); err != nil {
+		return notController(err)
+	}
+	servers := members.Configuration().Servers
+	switch c.Change {
+	case controller.AddVoter:
+		return m.addVoter(ctx, servers, c)
+	case controller.RemoveVoter:
+		return m.removeVoter(servers, c)
+	case controller.RemoveController:
+		return m.removeController(servers, c.ID)
+	}
+	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not know change %d of the quorum", c.Change)
+}
+
+// addVoter gives a vote to a member, once it has caught up. The member keeps the address that it gave itself when it joined: the leader
+// reaches it there.
+func (m membership) addVoter(ctx context.Context, servers []raft.Server, c controller.AlterQuorum) error {
+	q := m.q
+	id := raft.ServerID(serverID(c.ID, c.Directory))
+	voters := votersOf(servers)
+	if slices.ContainsFunc(voters, func(s raft.Server) bool { return sameNode(s.ID, id) }) {
+		return kafkaproto.ErrDuplicateVoter.With("The voter id for %s is already part of the set of voters %s.", replicaKey(id), replicaKeys(voters))
+	}
+	lags := func(why string) error {
+		return kafkaproto.ErrRequestTimedOut.With("Aborted add voter operation for %s since it is lagging behind: %s", replicaKey(id), why)
+	}
+	for _, s := range servers {
+		if s.ID != id && sameNode(s.ID, id) {
+			return lags("the node has joined with another directory, " + replicaKey(s.ID))
+		}
+		if s.ID != id {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+		defer cancel()
+		if q.awaitCaughtUp(ctx, id) != nil {
+			return lags("it does not have all that is committed")
+		}
+		q.options.Logger.Info("a node gets a vote in the metadata quorum by request", "node", id, "address", s.Address)
+		return notController(q.raft.Load().AddVoter(id, s.Address, 0, joinTimeout).Error())
+	}
+	return lags("it has not joined the cluster. Start it first")
+}
+
+// removeVoter takes a member's vote, unless the others could then decide nothing. A leader that takes its own steps down as soon as that is
+// committed, so another one has to stand for election.
+func (m membership) removeVoter(servers []raft.Server, c controller.AlterQuorum) error {
+	q := m.q
+	id := raft.ServerID(serverID(c.ID, c.Directory))
+	voters := votersOf(servers)
+	rest := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == id })
+	switch {
+	case len(rest) == len(voters):
+		return kafkaproto.ErrVoterNotFound.With("Cannot remove voter %s from the set of voters %s", replicaKey(id), replicaKeys(voters))
+	case len(rest) == 0:
+		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
+	}
+	if living, silent := m.livingOf(rest); living <= len(rest)/2 {
+		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d answer. Not heard: %s",
+			replicaKey(id), living, len(rest), replicaKeys(silent))
+	}
+	q.options.Logger.Info("a node loses its vote in the metadata quorum by request", "node", id)
+	if err := q.raft.Load().DemoteVoter(id, 0, joinTimeout).Error(); err != nil {
+		return notController(err)
+	}
+	if id == q.id {
+		q.spawn(func() { m.handOver(rest) })
+	}
+	return nil
+}
+
+// handOver lets the voter that has most of the log stand for election at once, instead of after the election timeout. It waits a moment,
+// because whoever waits for this node's answers gives up when there is another leader.
+func (m membership) handOver(voters []raft.Server) {
+	q := m.q
+	if !q.stream.pause(handOverPause) {
+		return
+	}
+	next := slices.MaxFunc(voters, func(a, b raft.Server) int { return cmp.Compare(q.progress.last(a.ID), q.progress.last(b.ID)) })
+	if err := q.transport.TimeoutNow(next.ID, next.Address, q.transport.timeoutNow(q.id), &raft.TimeoutNowResponse{}); err != nil {
+		q.options.Logger.Info("the leadership of the metadata quorum was not handed over", "to", next.ID, "error", err)
+	}
+}
+
+// removeController forgets a member that was a controller and has ended. A node that is registered as a broker stays a member as long as
+// it is.
+func (m membership) removeController(servers []raft.Server, id int32) error {
+	q := m.q
+	image := q.fsm.image.Load()
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { node, ok := nodeOf(s.ID); return ok && node == id })
+	switch _, broker := image.Broker(id); {
+	case id == q.options.NodeID:
+		return kafkaproto.ErrInvalidRequest.With("Controller cannot unregister itself while it is active.")
+	case image.Features()[controller.MetadataVersion] < controllersCanBeRemovedAt:
+		return kafkaproto.ErrUnsupportedVersion.With("The current MetadataVersion is too old to support controller unregistration.")
+	case i < 0:
+		return kafkaproto.ErrControllerIDNotRegistered.With("Controller ID %d is not currently registered.", id)
+	case servers[i].Suffrage == raft.Voter:
+		return kafkaproto.ErrInvalidRequest.With("Controller %d votes in the metadata quorum: remove the voter %s first.", id, replicaKey(servers[i].ID))
+	case broker:
+		return nil
+	case !m.hasEnded(servers[i]):
+		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, servers[i].Address)
+	}
+	return m.removeMember(servers[i])
+}
+
+// forgetBroker removes a member whose broker was unregistered, if it neither votes nor runs: the leader would send it the log for ever.
+func (m membership) forgetBroker(id int32) {
+	q := m.q
+	members := q.raft.Load().GetConfiguration()
+	if members.Error() != nil {
+		return
+	}
+	for _, s := range members.Configuration().Servers {
+		if node, ok := nodeOf(s.ID); !ok || node != id || s.Suffrage == raft.Voter || !m.hasEnded(s) {
+			continue
+		}
+		if err := m.removeMember(s); err != nil {
+			q.options.Logger.Warn("an unregistered broker is still a member of the metadata quorum", "node", s.ID, "error", err)
+		}
+	}
+}
+
+func (m membership) removeMember(s raft.Server) error {
+	q := m.q
+	q.options.Logger.Info("a node is no longer a member of the metadata quorum", "node", s.ID, "address", s.Address)
+	return notController(q.raft.Load().RemoveServer(s.ID, 0, joinTimeout).Error())
+}
+
+// hasEnded returns true if a member's process has certainly ended: no process listens at its address, or another node does. If the address
+// can't be reached, the member must have been silent for silentAfter.
+func (m membership) hasEnded(s raft.Server) bool {
+	q := m.q
+	c, _, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, dialTimeout)
+	if err == nil {
+		_ = c.Close()
+		return false
+	}
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errRefused) || q.isSilent(s.ID)
+}
+
+// livingOf asks members whether they run. It returns how many do, and the others.
+func (m membership) livingOf(servers []raft.Server) (living int, silent []raft.Server) {
+	q := m.q
+	var nodes []founder
+	for _, s := range servers {
+		id, _ := nodeOf(s.ID)
+		nodes = append(nodes, founder{id, string(s.Address)})
+	}
+	for i, a := range q.founding.probe(nodes) {
+		if a.err == nil && a.serverID() == string(servers[i].ID) {
+			living++
+		} else {
+			silent = append(silent, servers[i])
+		}
+	}
+	return living, silent
+}
+
+func votersOf(servers []raft.Server) []raft.Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+}
+
+// replicaKey writes a member as Kafka's messages do.
+func replicaKey(id raft.ServerID) string {
+	node, directory, _ := strings.Cut(string(id), ".")
+	return fmt.Sprintf("ReplicaKey(id=%s, directoryId=%s)", node, directory)
+}
+
+func replicaKeys(servers []raft.Server) string {
+	var keys []string
+	for _, s := range servers {
+		keys = append(keys, replicaKey(s.ID))
+	}
+	return "[" + strings.Join(keys, ", ") + "]"
+}

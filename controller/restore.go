@@ -1,0 +1,50 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// restoredEpochs is how much the leader epochs of a restored cluster are above those in its backup. What the lost cluster did after the backup had
+// lower ones, so clients that have seen it go on, and an object store tells its leaders from the new ones.
+const restoredEpochs = 1 << 16
+
+// RestoreOptions are what a restored cluster has of its own.
+type RestoreOptions struct {
+	// Directory returns the id that the first data directory of a restored node has. A node with another one has none of the data.
+	Directory func(node int32) [16]byte
+	// ProducerID is the first that is given out. It is above all that were ever given out: logs would take the first records of a producer whose id
+	// they know for repeated ones.
+	ProducerID int64
+}
+
+// Restored returns the image with which a cluster begins whose nodes were all restored from a backup of img. Each replica has all records, and nobody
+// leads until brokers register.
+func (img *Image) Restored(o RestoreOptions) (*Image, error) {
+	events := img.Events()
+	for i, e := range events {
+		switch e := e.(type) {
+		case *BrokerRegistered:
+			b := e.Broker
+			b.Fenced, b.ShuttingDown, b.Directories = true, false, [][16]byte{o.Directory(b.ID)}
+			events[i] = &BrokerRegistered{Broker: b}
+		case *PartitionChanged:
+			p := e.Partition
+			p.ISR, p.ELR, p.LastKnownELR, p.Adding, p.Removing = slices.Clone(p.Replicas), nil, nil, nil, nil
+			p.Leader, p.LeaderEpoch, p.PartitionEpoch = NoLeader, p.LeaderEpoch+kafkaproto.LeaderEpoch(restoredEpochs), p.PartitionEpoch+1
+			events[i] = &PartitionChanged{Topic: e.Topic, Partition: p}
+		case *ProducerIDsAllocated:
+			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next)}
+		}
+	}
+	out, _, err := NewImage().Replay(events)
+	return out, err
+}
+
+// Events returns the events that build the image from an empty one.
+func (img *Image) Events() []Event {
+	all := snapshotWriter{secrets: true}
+	img.addEvents(&all)
+	return all.events
+}

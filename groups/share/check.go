@@ -1,0 +1,32 @@
+package share
+
+import (
+	"fmt"
+	"maps"
+	"time"
+)
+
+// What is in this file is for tests that drive groups.
+
+// Check returns what is wrong in what the group knows, and tells each timer that it waits for.
+func (g *Group) Check(timer func(key string, at time.Time)) error {
+	timer(retryTimer+g.id, g.retryAt)
+	timer(patienceTimer+g.id, g.wakeAt)
+	want := map[string]int{}
+	for i, mb := range g.order {
+		timer(mb.session.Key, mb.session.TimerAt)
+		switch {
+		case g.members[mb.id] != mb || i > 0 && g.order[i-1].id >= mb.id:
+			return fmt.Errorf("member %s is not where it should be", mb.id)
+		case mb.session.TimerAt.IsZero():
+			return fmt.Errorf("member %s has no session", mb.id)
+		}
+		for _, name := range mb.topics {
+			want[name]++
+		}
+	}
+	if len(g.order) != len(g.members) || g.targetEpoch > g.epoch || !maps.Equal(want, g.subscribers) {
+		return fmt.Errorf("%d/%d members, epoch %d, target's %d, subscribers %v, counted %v", len(g.order), len(g.members), g.epoch, g.targetEpoch, want, g.subscribers)
+	}
+	return nil
+}

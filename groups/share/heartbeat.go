@@ -1,0 +1,291 @@
+package share
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
+	"github.com/streambus/streambus/groups/topics"
+	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// ShareHeartbeat takes note of what a member says, has partitions initialized that nobody has used yet, makes a target assignment if one is due, and tells
+// the member what it has. Kafka: GroupMetadataManager.shareGroupHeartbeat.
+func (g *Group) ShareHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat) {
+	if in.Epoch == epochs.Left {
+		answer, err := g.leave(s, in)
+		s.Answer(t, answer, err)
+		return
+	}
+	mb, err := g.validate(in)
+	if err != nil {
+		s.Answer(t, nil, err)
+		return
+	}
+	if mb != nil && in.saysNothing(mb) && g.isQuiet(mb) {
+		g.extendSession(s, mb)
+		s.Answer(t, mb.quiet, nil)
+		return
+	}
+	var old subscription
+	w := waitingMember{ticket: t, id: in.MemberID, wantsAll: in.Epoch == 0 || in.Topics != nil}
+	if mb != nil {
+		old, w.had = mb.subscription, mb.assigned
+	}
+	next := in.applyTo(&old)
+	if mb == nil || !next.equal(&old) {
+		mb = g.writeSubscription(s, in.MemberID, next)
+	}
+	g.raiseEpoch(s, !slices.Equal(old.topics, next.topics) || g.targetEpoch >= g.epoch && g.hasUnassigned())
+	g.extendSession(s, mb)
+	g.initialize(s)
+	if patience := g.patience(s, mb); in.Epoch == 0 && patience > 0 {
+		w.until = s.Now.Add(patience)
+		g.waiting = append(g.waiting, w)
+		g.setWakeTimer(s)
+		return
+	}
+	g.answer(s, mb, w)
+}
+
+// answer is the end of a heartbeat.
+func (g *Group) answer(s *machine.Step, mb *member, w waitingMember) {
+	g.updateTarget(s)
+	g.reconcile(s, mb)
+	s.AllowParts()
+	g.settled = !g.hasUnassigned() && len(g.toInitialize()) == 0
+	answer := &HeartbeatAnswer{MemberID: mb.id, Epoch: mb.epoch, Interval: g.times().HeartbeatInterval}
+	mb.quiet = answer
+	if w.wantsAll || !w.had.Equal(mb.assigned) {
+		with := *answer
+		with.Assigned, with.IsAssigned = mb.assigned, true
+		answer = &with
+	}
+	s.Answer(w.ticket, answer, nil)
+}
+
+// saysNothing tells whether the member says no more than that it is there.
+func (in *Heartbeat) saysNothing(mb *member) bool {
+	return in.Epoch == mb.epoch && in.Topics == nil && in.Rack == nil && in.ClientID == mb.clientID && in.ClientHost == mb.clientHost
+}
+
+// isQuiet tells whether a heartbeat of the member changes nothing.
+func (g *Group) isQuiet(mb *member) bool {
+	return mb.quiet != nil && mb.quiet.Interval == g.times().HeartbeatInterval && mb.epoch == g.targetEpoch && g.epoch <= g.targetEpoch &&
+		g.topicsSeen == g.cluster.Topics.Version() && g.settled
+}
+
+// applyTo returns the subscription that a member has after the request. It keeps nothing of the request's memory.
+func (in *Heartbeat) applyTo(old *subscription) *subscription {
+	next := *old
+	if in.Rack != nil {
+		rack := strings.Clone(*in.Rack)
+		next.rack = &rack
+	}
+	if in.Topics != nil {
+		next.topics = epochs.SortedNames(in.Topics)
+	}
+	next.clientID, next.clientHost = strings.Clone(in.ClientID), strings.Clone(in.ClientHost)
+	return &next
+}
+
+// raiseEpoch begins another epoch if the members are subscribed to other topics, or if the topics are not what they were.
+func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
+	version := g.cluster.Topics.Version()
+	if !changed && g.topicsSeen == version {
+		return
+	}
+	g.topicsSeen = version
+	if hash := g.topicsHash(); changed || hash != g.hash {
+		g.writeEpoch(s, g.epoch+1, hash)
+	}
+}
+
+// updateTarget makes a target assignment for the group's epoch, unless there is one. Between two there is a pause (KIP-1263). Kafka:
+// GroupMetadataManager.maybeUpdateTargetAssignment.
+func (g *Group) updateTarget(s *machine.Step) {
+	if g.targetEpoch >= g.epoch || g.assignmentPause(s.Now) > 0 {
+		return
+	}
+	all, members := g.assignorInput()
+	for i, target := range assign.Simple(all, members) {
+		if mb := g.order[i]; !mb.hasTarget || !target.Equal(mb.target) {
+			g.writeTarget(s, mb, target)
+		}
+	}
+	g.writeTargetEpoch(s, g.epoch, s.Now.UnixMilli())
+}
+
+// assignmentPause is how long it is until the next assignment may be made.
+func (g *Group) assignmentPause(now time.Time) time.Duration {
+	return epochs.Pause(now, g.targetAt, g.times().AssignmentInterval)
+}
+
+// assignorInput is what the assignor asks for: the topics that members are subscribed to, and the members in the order of g.order.
+func (g *Group) assignorInput() ([]assign.Topic, []assign.Member) {
+	var all []topics.Topic
+	for name := range g.subscribers {
+		if t, ok := g.cluster.Topics.Topic(name); ok {
+			all = append(all, t)
+		}
+	}
+	slices.SortFunc(all, func(a, b topics.Topic) int { return assign.Compare(a.ID, b.ID) })
+	out := make([]assign.Topic, len(all))
+	for i, t := range all {
+		out[i] = assign.Topic{ID: t.ID, Partitions: t.Partitions, Ready: g.states.ready.of(t.ID)}
+	}
+	members := make([]assign.Member, len(g.order))
+	for i, mb := range g.order {
+		members[i] = assign.Member{ID: mb.id, Has: mb.target}
+		for j, t := range all {
+			if _, ok := slices.BinarySearch(mb.topics, t.Name); ok {
+				members[i].Topics = append(members[i].Topics, int32(j))
+			}
+		}
+	}
+	return out, members
+}
+
+// reconcile gives a member its target, but for topics that it is not subscribed to. Kafka: ShareGroupAssignmentBuilder.
+func (g *Group) reconcile(s *machine.Step, mb *member) {
+	next := current{epoch: mb.epoch, previous: mb.previous}
+	if mb.epoch != g.targetEpoch {
+		next.epoch, next.previous = g.targetEpoch, mb.epoch
+	}
+	for _, t := range mb.target {
+		if topic, ok := g.cluster.Topics.TopicByID(t.Topic); ok {
+			if _, subscribed := slices.BinarySearch(mb.topics, topic.Name); subscribed {
+				next.assigned = append(next.assigned, t)
+			}
+		}
+	}
+	if next.epoch != mb.epoch || !next.assigned.Equal(mb.assigned) {
+		g.writeCurrent(s, mb, &next)
+	}
+}
+
+// validate finds the member that a heartbeat is from; nil if it is a new one.
+func (g *Group) validate(in *Heartbeat) (*member, error) {
+	mb := g.members[in.MemberID]
+	fenced := kafkaproto.ErrFencedMemberEpoch.With
+	switch {
+	case mb == nil && len(g.members) >= g.cluster.MaxSize:
+		return nil, kafkaproto.ErrGroupMaxSizeReached.With("The share group has reached its maximum capacity of %d members.", g.cluster.MaxSize)
+	case mb == nil && in.Epoch > 0:
+		return nil, g.unknown(in.MemberID)
+	case mb == nil, in.Epoch == 0:
+	case in.Epoch > mb.epoch:
+		return nil, fenced("The share group member has a greater member epoch (%d) than the one known by the group coordinator (%d). "+
+			"The member must abandon all its partitions and rejoin.", in.Epoch, mb.epoch)
+	case in.Epoch < mb.epoch && in.Epoch != mb.previous:
+		return nil, fenced("The share group member has a smaller member epoch (%d) than the one known by the group coordinator (%d), and it does not match the "+
+			"previous member epoch (%d). The member must abandon all its partitions and rejoin.", in.Epoch, mb.epoch, mb.previous)
+	}
+	return mb, nil
+}
+
+// MayJoin tells whether a group without members takes the one that asks.
+func (g *Group) MayJoin(in *Heartbeat) error {
+	_, err := g.validate(in)
+	return err
+}
+
+func (g *membership) unknown(memberID string) error { return epochs.UnknownMember(g.id, memberID) }
+
+// Check refuses a request that no group accepts. Kafka: GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid.
+func (in *Heartbeat) Check() error {
+	invalid := kafkaproto.ErrInvalidRequest.With
+	switch {
+	case epochs.IsBlank(&in.MemberID):
+		return invalid("MemberId can't be empty.")
+	case epochs.IsBlank(&in.Group):
+		return invalid("GroupId can't be empty.")
+	case epochs.IsBlank(in.Rack):
+		return invalid("RackId can't be empty.")
+	case in.Epoch == 0 && len(in.Topics) == 0:
+		return invalid("SubscribedTopicNames must be set in first request.")
+	case in.Epoch < epochs.Left:
+		return invalid("MemberEpoch is invalid.")
+	}
+	longest := max(len(in.Group), len(in.MemberID), len(in.ClientID), len(in.ClientHost))
+	if in.Rack != nil {
+		longest = max(longest, len(*in.Rack))
+	}
+	for _, name := range in.Topics {
+		longest = max(longest, len(name))
+	}
+	if longest > epochs.LongestString {
+		return invalid("a text is longer than %d bytes", epochs.LongestString)
+	}
+	return nil
+}
+
+// leave removes a member that says so. Kafka: GroupMetadataManager.shareGroupLeave.
+func (g *Group) leave(s *machine.Step, in *Heartbeat) (any, error) {
+	mb := g.members[in.MemberID]
+	if mb == nil {
+		return nil, g.unknown(in.MemberID)
+	}
+	g.remove(s, mb)
+	return &HeartbeatAnswer{MemberID: in.MemberID, Epoch: in.Epoch}, nil
+}
+
+// remove removes a member. The others get its partitions with the group's next epoch. Kafka: GroupMetadataManager.shareGroupFenceMember.
+func (g *Group) remove(s *machine.Step, mb *member) {
+	mb.session.Stop(s)
+	for _, version := range []int16{currentKey, targetMemberKey, subscriptionKey} {
+		s.Record(g.log.Tombstone(version, mb.id))
+	}
+	g.removeMember(mb.id)
+	g.writeEpoch(s, g.epoch+1, g.topicsHash())
+	if len(g.members) == 0 {
+		g.writeTargetEpoch(s, g.epoch, 0) // there is nothing to assign
+	}
+	g.wakeWaiting(s, false) // the member's first heartbeat may be among them
+}
+
+// Keys of timers: "share-session 5:group member", "share-retry group".
+const (
+	sessionTimer  = "share-session "  // a member must be heard of
+	retryTimer    = "share-retry "    // share coordinators that have refused are asked again
+	patienceTimer = "share-patience " // members that have joined wait no longer for their first partitions
+)
+
+// Timers are the kinds of a share group's timers.
+var Timers = machine.TimerKinds{OfGroup: []string{retryTimer, patienceTimer}, OfMember: []string{sessionTimer}}
+
+// extendSession begins the time in which the member must be heard of again.
+func (g *Group) extendSession(s *machine.Step, mb *member) {
+	if mb.session.Key == "" {
+		mb.session.Key = machine.MemberTimer(sessionTimer, g.id, mb.id)
+	}
+	mb.session.Extend(s, g.times().SessionTimeout)
+}
+
+// TimerFired handles a timer of this group.
+func (g *Group) TimerFired(s *machine.Step, key string) {
+	switch kind, _, id, _ := Timers.Parse(key); kind {
+	case retryTimer:
+		if !g.retryAt.IsZero() && !s.Now.Before(g.retryAt) {
+			g.retryAt = time.Time{}
+			g.initialize(s)
+		}
+	case patienceTimer:
+		g.wakeAt = time.Time{}
+		g.wakeWaiting(s, false)
+	default:
+		if mb := g.members[id]; mb != nil && mb.session.HasEnded(s) {
+			s.Note("removing a member from a share group", "group", g.id, "member", mb.id, "reason", "its session has ended")
+			g.remove(s, mb)
+		}
+	}
+}
+
+// topicsHash changes with the topics that members are subscribed to, their partitions and racks.
+func (g *Group) topicsHash() uint64 {
+	return topics.HashOf(g.cluster.Topics, slices.Sorted(maps.Keys(g.subscribers)))
+}

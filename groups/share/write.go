@@ -1,0 +1,64 @@
+package share
+
+import (
+	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
+	"github.com/streambus/streambus/internal/machine"
+)
+
+// Each of these functions writes a record and applies it at once.
+
+func (g *Group) writeSubscription(s *machine.Step, id string, x *subscription) *member {
+	g.log.Write(s, subscriptionKey, x.fields, id)
+	g.setSubscription(id, x)
+	return g.members[id]
+}
+
+func (g *Group) writeEpoch(s *machine.Step, epoch int32, hash uint64) {
+	g.epoch, g.hash = epoch, hash
+	x := groupEpoch{epoch, int64(hash)}
+	g.log.Write(s, GroupKey, x.fields)
+}
+
+func (g *Group) writeTarget(s *machine.Step, mb *member, target assign.Partitions) {
+	g.log.Write(s, targetMemberKey, epochs.PartitionFields(&target), mb.id)
+	g.setTarget(mb.id, target, true)
+}
+
+// writeTargetEpoch ends a new target assignment. at is when it was made, 0 for one that nobody has made.
+func (g *Group) writeTargetEpoch(s *machine.Step, epoch int32, at int64) {
+	g.targetEpoch, g.targetAt = epoch, at
+	x := epochs.Epoch{Epoch: epoch, Number: at}
+	g.log.Write(s, targetKey, x.Fields)
+}
+
+func (g *Group) writeCurrent(s *machine.Step, mb *member, x *current) {
+	g.log.Write(s, currentKey, x.fields, mb.id)
+	g.setCurrent(mb.id, x, true)
+}
+
+func (g *Group) writeStates(s *machine.Step, x states) {
+	g.log.Write(s, statesKey, x.fields)
+	g.states = x
+}
+
+// Records are all that the log has of the group after compaction, in the order in which Kafka writes them.
+func (g *membership) Records() []machine.Record {
+	var s machine.Step
+	for _, mb := range g.order {
+		g.log.Write(&s, subscriptionKey, mb.subscription.fields, mb.id)
+	}
+	epoch, target := groupEpoch{g.epoch, int64(g.hash)}, epochs.Epoch{Epoch: g.targetEpoch, Number: g.targetAt}
+	g.log.Write(&s, GroupKey, epoch.fields)
+	for _, mb := range g.order {
+		if mb.hasTarget {
+			g.log.Write(&s, targetMemberKey, epochs.PartitionFields(&mb.target), mb.id)
+		}
+	}
+	g.log.Write(&s, targetKey, target.Fields)
+	for _, mb := range g.order {
+		g.log.Write(&s, currentKey, mb.current.fields, mb.id)
+	}
+	g.log.Write(&s, statesKey, g.states.fields)
+	return s.End().Records
+}

@@ -1,0 +1,67 @@
+package streams
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/groups/assign"
+	"github.com/streambus/streambus/groups/epochs"
+)
+
+// What is in this file is for tests that drive groups.
+
+// Check returns what is wrong in what the group knows, and tells each timer that it waits for.
+func (g *Group) Check(timer func(key string, at time.Time)) error {
+	timer(beginTimer+g.id, g.beginAt)
+	static, owned := 0, 0
+	for i, mb := range g.order {
+		timer(mb.session.Key, mb.session.TimerAt)
+		timer(mb.rebalance.Key, mb.rebalance.TimerAt)
+		if mb.instance != nil {
+			static++
+		}
+		owned += len(mb.assigned.Active) + len(mb.revoking.Active)
+		switch {
+		case g.members[mb.id] != mb || i > 0 && g.order[i-1].id >= mb.id:
+			return fmt.Errorf("member %s is not where it should be", mb.id)
+		case mb.instance != nil && g.static[*mb.instance] != mb:
+			return fmt.Errorf("member %s is not found by instance id", mb.id)
+		case mb.session.TimerAt.IsZero():
+			return fmt.Errorf("member %s has no session", mb.id)
+		case (mb.state == unrevoked) == mb.revoking.isEmpty() && mb.epoch != epochs.Away:
+			return fmt.Errorf("member %s: state %d, to be given up: %v", mb.id, mb.state, mb.revoking)
+		}
+		for _, t := range slices.Concat(mb.assigned.Active, mb.revoking.Active) {
+			if _, ok := mb.since[t]; !ok || g.owners[t] != mb {
+				return fmt.Errorf("member %s: task %v is noted as that of %v", mb.id, t, g.owners[t])
+			}
+		}
+	}
+	if len(g.order) != len(g.members) || static != len(g.static) || owned != len(g.owners) || g.targetEpoch > g.epoch {
+		return fmt.Errorf("%d/%d members, %d/%d static ones, %d/%d tasks, epoch %d, target's %d", len(g.order), len(g.members), static, len(g.static),
+			owned, len(g.owners), g.epoch, g.targetEpoch)
+	}
+	return g.checkProcesses()
+}
+
+// checkProcesses looks for processes that have two copies of a task's state.
+func (g *Group) checkProcesses() error {
+	type copied struct {
+		process string
+		task    assign.Task
+	}
+	seen := map[copied]*member{}
+	for _, mb := range g.order {
+		for _, ts := range []Tasks{mb.assigned, mb.revoking} {
+			for _, t := range slices.Concat(ts.Active, ts.Standby, ts.Warmup) {
+				at := copied{mb.process, t}
+				if other := seen[at]; other != nil && other != mb {
+					return fmt.Errorf("process %s has task %v twice: members %s and %s", mb.process, t, other.id, mb.id)
+				}
+				seen[at] = mb
+			}
+		}
+	}
+	return nil
+}

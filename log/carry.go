@@ -1,0 +1,105 @@
+package log
+
+import (
+	"errors"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// What somebody needs who copies a log to an object store, and reads it there.
+
+// EpochStart is the offset at which a leader epoch begins (KIP-101).
+type EpochStart struct {
+	Epoch kafkaproto.LeaderEpoch
+	Start kafkaproto.Offset
+}
+
+// Epochs returns the leader epochs that the log has records of, and the current one.
+func (c Carried) Epochs() []EpochStart {
+	l := c.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.load() != nil {
+		return nil
+	}
+	var out []EpochStart
+	for _, e := range l.epochs() {
+		out = append(out, EpochStart{e.epoch, e.start})
+	}
+	return out
+}
+
+// SegmentEnd returns where the segment ends that has the offset from, as Kafka would have it, and the time of its newest record. It returns false if that is
+// the last segment, which still grows.
+func (c Carried) SegmentEnd(from kafkaproto.Offset) (end kafkaproto.Offset, newest kafkaproto.Timestamp, ok bool, err error) {
+	err = c.walk(func(w *segmentWalk) {
+		w.ended = func() bool {
+			end, newest, ok = w.next, kafkaproto.Timestamp(millis(w.segment.maxTime)), w.next > from && w.next < w.end
+			return w.next <= from
+		}
+	})
+	return end, newest, ok, err
+}
+
+// Complete returns how many segments that will not grow end behind an offset, and their bytes.
+func (c Carried) Complete(from kafkaproto.Offset) (segments int, bytes int64, err error) {
+	err = c.walk(func(w *segmentWalk) {
+		segments, bytes = 0, 0
+		w.ended = func() bool {
+			if w.next > from && w.next < w.end {
+				segments, bytes = segments+1, bytes+w.segment.bytes
+			}
+			return true
+		}
+	})
+	return segments, bytes, err
+}
+
+// walk visits the log's segments. begin prepares it, and is called again if compaction comes in between.
+func (c Carried) walk(begin func(*segmentWalk)) error {
+	l := c.l
+	for retries := 0; ; retries++ {
+		l.mu.Lock()
+		if err := l.usable(); err != nil {
+			l.mu.Unlock()
+			return err
+		}
+		w := newSegmentWalk(l)
+		l.mu.Unlock()
+		begin(w)
+		err := w.measure()
+		if err == nil {
+			err = w.run()
+		}
+		if retries == maxRetries || !errors.Is(err, errUnlinked) {
+			return err
+		}
+	}
+}
+
+// SizeFrom returns how many bytes of batches lie on this disk from an offset on. If it lies inside a run of the index, the whole run counts.
+func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
+	l := c.l
+	l.mu.Lock()
+	start, bound, entries := max(from, l.start), l.sealed, l.unsealed.entries
+	l.mu.Unlock()
+	n := payloadBytes(entries[search(entries, start):])
+	err := l.e.index.runs(l.id, start, bound, func(r *run) (bool, error) {
+		n += r.bytes
+		return true, nil
+	})
+	if err != nil {
+		l.e.trouble("size of "+l.id.String(), err)
+	}
+	return n
+}
+
+// ReadOf returns a Read of files that are not the log's. release is called once, by Read.Release.
+func ReadOf(spans []env.Span, next kafkaproto.Offset, release func()) *Read {
+	r := &Read{Spans: spans, Next: next, release: release}
+	for _, s := range spans {
+		r.Bytes += s.Len
+	}
+	return r
+}

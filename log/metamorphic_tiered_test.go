@@ -1,0 +1,61 @@
+package log
+
+import (
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// logStart is where the log begins, whether that part is on this disk or not.
+func (l *modelLog) logStart() offset {
+	if l.tiered != nil {
+		return l.tiered.Start
+	}
+	return l.start
+}
+
+// cutTiered is what a truncation leaves of the tiered end.
+func (l *modelLog) cutTiered() {
+	if l.tiered != nil && l.tiered.End > l.next {
+		l.tiered = &Tiered{l.tiered.Start, l.next}
+	}
+}
+
+func sameTiered(a, b *Tiered) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
+
+// tier notes how far an object store has a log, or that it has nothing more of it.
+func (s *simulation) tier() {
+	id, l := s.pick()
+	m := s.now[id]
+	if m.tiered != nil && s.rng.IntN(4) == 0 {
+		s.note("end the tiering of %s", id)
+		if err := Carry(l).Forget(); err != nil {
+			s.t.Fatal(err)
+		}
+		m.tiered = nil
+	} else {
+		end := m.logStart() + offset(s.rng.Int64N(int64(max(m.next-m.logStart(), 0))+1))
+		s.note("%s is tiered up to %d", id, end)
+		if err := Carry(l).SetEnd(end); err != nil {
+			s.t.Fatal(err)
+		}
+		m.tiered = &Tiered{m.logStart(), end}
+	}
+	s.now[id] = m
+	s.did()
+}
+
+// readTiered reads what is only in an object store.
+func (s *simulation) readTiered(id tp, l *Log) {
+	m := s.now[id]
+	if m.logStart() >= m.start {
+		return
+	}
+	at := m.logStart() + offset(s.rng.Int64N(int64(m.start-m.logStart())))
+	if _, err := l.Read(ReadRequest{From: at, UpTo: 1 << 60, MaxBytes: 1}); kafkaproto.ErrorForCode(kafkaproto.Code(err)) != kafkaproto.ErrOffsetMovedToTieredStorage {
+		s.t.Fatalf("read %s at %d, which is on this disk from %d on: %v", id, at, m.start, err)
+	}
+}

@@ -1,0 +1,69 @@
+package node
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/admin/api"
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/telemetry/history"
+)
+
+// newAdminAPI makes the calls of the admin API.
+func newAdminAPI(n *Node) *rpc.Server {
+	dialer := adminDialer{n}
+	o := rpc.Options{
+		Dial: dialer.dial, Address: dialer.address, Listeners: dialer.listeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
+		Nodes: dialer.activeBrokers, DialNode: dialer.dialNode, HistoryNames: n.metrics.History().Names,
+		History: func(metric, of string, from time.Time, distance time.Duration, points int) []float32 {
+			return n.metrics.History().Read(history.Key{Metric: metric, Of: of}, from, distance, points)
+		},
+		Diagnose:     diagnose(n),
+		Rights:       func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
+		Topics:       dialer.topics,
+		SlowRequests: func() []*v1.SlowRequest { return slowRequests(n) },
+	}
+	if log := n.entrances.audit; log != nil {
+		o.AuditLog = func(wanted func([]byte) bool, take func(*v1.AuditEvent) bool) error {
+			return log.Read(wanted, func(e audit.Entry) bool { return take(auditEvent(&e)) })
+		}
+	}
+	return rpc.New(o)
+}
+
+func slowRequests(n *Node) (list []*v1.SlowRequest) {
+	for _, r := range n.metrics.SlowRequests() {
+		slow := &v1.SlowRequest{
+			Time: api.Timestamp(r.Received), Api: kmsg.NameForKey(r.Key), TookMs: millis(r.Total), ClientId: r.Client(), Peer: r.Remote, Listener: r.Listener,
+			Topic: optional(r.Topic), BytesIn: int64(r.BytesIn), BytesOut: int64(r.BytesOut),
+		}
+		for _, s := range r.Stages {
+			slow.Stages = append(slow.Stages, &v1.Stage{Name: s.Name, TookMs: millis(s.Took)})
+		}
+		list = append(list, slow)
+	}
+	return list
+}
+
+func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+
+func auditEvent(e *audit.Entry) *v1.AuditEvent {
+	return &v1.AuditEvent{
+		Time: api.Timestamp(e.Time), Event: string(e.Event.Event), Principal: optional(e.Principal), Host: optional(e.Host), Listener: optional(e.Listener),
+		Client: optional(e.Client), Api: optional(e.API), Operation: optional(e.Operation), Resource: optional(e.Resource), Code: optional(e.Code),
+		Reason: optional(e.Reason), Count: optional(int32(e.Count)), Lost: optional(int32(e.Lost)), Position: e.Position,
+	}
+}
+
+// optional is for fields that are left out where they say nothing.
+func optional[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
+}

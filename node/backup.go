@@ -1,0 +1,42 @@
+package node
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/backup"
+)
+
+// checkBackup refuses a configuration of backups that can't work, and returns the key.
+func checkBackup(n *Node) (*backup.Key, error) {
+	if !n.o.Config.Bool("backup.enable") {
+		return nil, nil
+	}
+	key, err := backup.ReadKey(n.o.Config.String("backup.key.file"))
+	if err == nil && key == nil {
+		n.log.Warn("backup.key.file is not set: passwords and tokens of users are not in the backup")
+	}
+	return key, err
+}
+
+// backUp puts what is new into the object store until the node ends.
+func backUp(n *Node) {
+	c := n.o.Config
+	if n.objects.store == nil || !c.Bool("backup.enable") {
+		return
+	}
+	backup.NewWriter(backup.Options{
+		Env: n.o.Env, Store: n.objects.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
+		Leads:    func() bool { return isActiveController(n) },
+		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.objects.key,
+		Events: n.metrics.BackupEvents(),
+	}).Run(n.ending)
+}
+
+// deleteDelay is how long an object stays that its log has lost: a restore may need it.
+func deleteDelay(n *Node) time.Duration {
+	d := n.o.Config.Duration("remote.log.delete.delay.ms")
+	if n.o.Config.Bool("backup.enable") {
+		d = max(d, n.o.Config.Duration("backup.retention.ms"))
+	}
+	return d
+}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+)
+
+// createOn makes a topic with partitions on the given brokers.
+func createOn(t *testing.T, c *kgo.Client, topic string, partitions int, brokers ...int32) {
+	t.Helper()
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.TimeoutMillis = 10_000
+	rt := kmsg.NewCreateTopicsRequestTopic()
+	rt.Topic, rt.NumPartitions, rt.ReplicationFactor = topic, -1, -1
+	for p := range partitions {
+		rt.ReplicaAssignment = append(rt.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: brokers})
+	}
+	req.Topics = append(req.Topics, rt)
+	resp, err := req.RequestWith(t.Context(), c)
+	if err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatalf("%v, %+v", err, resp)
+	}
+}
+
+func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
+	nodes, _, _ := startThree(t, "balancer.mode=on", "balancer.dead.broker.ms=3000")
+	c := client(t, nodes[1])
+	createOn(t, c, "orders", 1, 3, 2)
+	createOn(t, c, "alone", 1, 3)
+	for i := range 100 {
+		if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: fmt.Append(nil, i)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	began := time.Now()
+	stopNode(t, nodes[3])
+	await(t, "orders has a replica on broker 1 instead of 3", nodes[1:3], func(img *controller.Image) bool {
+		p := partitionOf(img, "orders")
+		return p != nil && slices.Equal(p.Replicas, []int32{1, 2}) && len(p.ISR) == 2
+	})
+	if took := time.Since(began); took < 3*time.Second {
+		t.Errorf("it took only %v: the broker might have come back", took)
+	}
+	if p := partitionOf(nodes[1].quorum.Image(), "alone"); !slices.Equal(p.Replicas, []int32{3}) {
+		t.Errorf("the only replica was on the dead broker, and now there is an empty one: %v", p.Replicas)
+	}
+	if _, err := nodes[1].quorum.Submit(t.Context(), controller.ElectLeaders{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := whole(t, nodes[1], 100); got[99] != "99" {
+		t.Errorf("the new replica has %d records", len(got))
+	}
+}
+
+func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
+	nodes, _, _ := startThree(t, "balancer.mode=off")
+	c := client(t, nodes[1])
+	createOn(t, c, "led", 6, 1, 2, 3)
+	leads := func(img *controller.Image) map[int32]int {
+		count := map[int32]int{}
+		if topic, ok := img.Topic("led"); ok {
+			for _, p := range topic.Partitions {
+				count[p.Replicas[0]]++
+			}
+		}
+		return count
+	}
+	set := func(mode string) {
+		t.Helper()
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "balancer.mode", Value: &mode}}}}
+		if resp, err := req.RequestWith(t.Context(), c); err != nil || resp.Resources[0].ErrorCode != 0 {
+			t.Fatalf("%v, %+v", err, resp)
+		}
+	}
+	// By hand, all are to be led by broker 2.
+	move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
+	topic.Topic = "led"
+	for p := range int32(3) {
+		topic.Partitions = append(topic.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p, Replicas: []int32{2, 1, 3}})
+	}
+	move.Topics = append(move.Topics, topic)
+	if resp, err := move.RequestWith(t.Context(), c); err != nil || resp.ErrorCode != 0 {
+		t.Fatalf("%v, %+v", err, resp)
+	}
+	await(t, "three are moved by hand", nodes[1:], func(img *controller.Image) bool { return leads(img)[2] == 3 })
+	set("leaders")
+	await(t, "broker 3 leads some of the others", nodes[1:], func(img *controller.Image) bool { return leads(img)[3] > 0 })
+	time.Sleep(2 * balancerTick)
+	topicNow, _ := nodes[1].quorum.Image().Topic("led")
+	for _, p := range topicNow.Partitions[:3] {
+		if !slices.Equal(p.Replicas, []int32{2, 1, 3}) {
+			t.Errorf("partition %d was moved by hand, and has %v now", p.ID, p.Replicas)
+		}
+	}
+}
+
+// An active controller that is no broker can't ask how large replicas are.
+func TestTheBalancerCopiesOneAtATimeWithoutSizes(t *testing.T) {
+	c := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, c)
+	var brokers []*Node
+	for id := 1; id <= 3; id++ {
+		brokers = append(brokers, startNode(t, env.NewMem(), fmt.Sprintf("node.id=%d", id), "process.roles=broker", join))
+	}
+	createOn(t, client(t, brokers[0]), "orders", 4, 1, 2)
+	settled := func(p *controller.Partition) bool {
+		return !p.Moving() && p.Leader != controller.NoLeader && len(p.ISR) == 2
+	}
+	count := func(of func(*controller.Partition) bool) (n int) {
+		if topic, ok := c.quorum.Image().Topic("orders"); ok {
+			for _, p := range topic.Partitions {
+				if of(p) {
+					n++
+				}
+			}
+		}
+		return n
+	}
+	await(t, "the topic", []*Node{c}, func(*controller.Image) bool { return count(settled) == 4 })
+	b := &balancer{n: c}
+	b.step(balanceAll)
+	await(t, "each broker leads its share", []*Node{c}, func(*controller.Image) bool {
+		return count(settled) == 4 && count(func(p *controller.Partition) bool { return p.Replicas[0] == 2 }) == 2
+	})
+	b.down, b.nextPlan = map[int32]time.Time{1: {}}, time.Time{} // as if broker 1 had been dead for long
+	b.step(balanceAll)
+	if len(b.plan) != 3 {
+		t.Errorf("%d partitions wait for the first one, not 3", len(b.plan))
+	}
+	await(t, "one moves", []*Node{c}, func(*controller.Image) bool {
+		return count(func(p *controller.Partition) bool { return slices.Contains(p.Targets(), 3) }) == 1
+	})
+}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"runtime/pprof"
+	"time"
+
+	"github.com/streambus/streambus/telemetry/recent"
+)
+
+// diagnose is rpc.Options.Diagnose: files about this process, by name. A processor is not profiled if somebody else does so already.
+func diagnose(n *Node) func(ctx context.Context, profile time.Duration) map[string][]byte {
+	return func(ctx context.Context, profile time.Duration) map[string][]byte {
+		files := map[string][]byte{}
+		if h, ok := n.log.Handler().(*recent.Handler); ok {
+			files["log.txt"] = h.Lines()
+		}
+		for name, debug := range map[string]int{"goroutine": 1, "heap": 0, "mutex": 0, "block": 0} {
+			var b bytes.Buffer
+			suffix := ".pprof"
+			if debug > 0 {
+				suffix = ".txt"
+			}
+			if pprof.Lookup(name).WriteTo(&b, debug) == nil {
+				files[name+suffix] = b.Bytes()
+			}
+		}
+		var cpu bytes.Buffer
+		if profile > 0 && pprof.StartCPUProfile(&cpu) == nil {
+			timer := n.o.Env.Clock.NewTimer(profile)
+			select {
+			case <-timer.C():
+			case <-ctx.Done():
+				timer.Stop()
+			}
+			pprof.StopCPUProfile()
+			files["cpu.pprof"] = cpu.Bytes()
+		}
+		return files
+	}
+}

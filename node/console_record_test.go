@@ -1,0 +1,10 @@
+package node
+
+import "testing"
+
+func TestThePageOfARecordHasTheCommandThatReadsIt(t *testing.T) {
+	n, u := startAPI(t)
+	u.must("POST /v1/topics", `{"topic":"orders"}`)
+	u.must("POST /v1/records?topic=orders", `{"value":"1"}`)
+	u.expect("GET /topics/orders/records/0/0", "", 200, "kcat -b "+n.Addr()+" -C -t orders -p 0 -o 0 -c 1")
+}

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/netip"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/security"
+)
+
+// Responds returns when the node has answered a request as it answers a client's, and when nobody holds the lock of a log for long. It is for
+// watchdogs: on a node that hangs it does not return. An error says that no client can be served any more.
+//
+// It waits for no other node and writes nothing, because a restart mends neither the network nor a disk.
+func (n *Node) Responds() error {
+	if n.server != nil {
+		if err := askItself(n); err != nil {
+			return fmt.Errorf("asking the own broker: %w", err)
+		}
+	}
+	n.stats() // locks each log
+	return n.alive()
+}
+
+// askItself sends a request for the metadata of no topic over a connection of its own.
+func askItself(n *Node) error {
+	conn, err := adminDialer{n}.call(n.settings.nodeID, security.Client{Principal: security.Anonymous, Address: netip.AddrFrom4([4]byte{127, 0, 0, 1})})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version, req.Topics = 1, []kmsg.MetadataRequestTopic{}
+	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("watchdog")).AppendRequest(nil, req, 1)); err != nil {
+		return err
+	}
+	var size [4]byte
+	if _, err := io.ReadFull(conn, size[:]); err != nil {
+		return err
+	}
+	_, err = io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(size[:])))
+	return err
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// heldClock lets nobody know the time while somebody holds it, so a request hangs on the way through the broker.
+type heldClock struct {
+	env.Clock
+	held sync.RWMutex
+}
+
+func (c *heldClock) Now() time.Time {
+	c.held.RLock()
+	defer c.held.RUnlock()
+	return c.Clock.Now()
+}
+
+func TestANodeThatHangsDoesNotRespond(t *testing.T) {
+	e := env.System()
+	e.FS = env.NewMem()
+	clock := &heldClock{Clock: e.Clock}
+	e.Clock = clock
+	n, err := tryNodeIn(t, e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { stopNode(t, n) })
+	if err := n.Responds(); err != nil {
+		t.Fatal(err)
+	}
+	clock.held.Lock()
+	answered := make(chan error, 1)
+	go func() { answered <- n.Responds() }()
+	select {
+	case err := <-answered:
+		clock.held.Unlock()
+		t.Fatalf("it responds: %v", err)
+	case <-time.After(100 * time.Millisecond): // there is nothing to await: that nothing happens is the outcome
+	}
+	clock.held.Unlock()
+	if err := <-answered; err != nil {
+		t.Errorf("it goes on: %v", err)
+	}
+}
+
+func TestAStoppedNodeDoesNotRespond(t *testing.T) {
+	n, err := tryNode(t, env.NewMem())
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopNode(t, n)
+	if n.Responds() == nil {
+		t.Error("it responds")
+	}
+}
+
+func TestAControllerResponds(t *testing.T) {
+	n := startNode(t, env.NewMem(), "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	if err := n.Responds(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shard"
+	"github.com/streambus/streambus/shares"
+	shareleader "github.com/streambus/streambus/shares/leader"
+	"github.com/streambus/streambus/shares/letters"
+	"github.com/streambus/streambus/shares/persister"
+)
+
+// groupParts are the coordinators of groups, with what share groups need beside them.
+type groupParts struct {
+	*shard.Host
+	shares     *shard.Host // the share coordinators
+	state      *persister.Persister
+	deliveries *shareleader.Leader
+}
+
+// newShareParts makes all but the coordinators of groups. It starts each share coordinator when the metadata makes this node its leader.
+func newShareParts(n *Node) (g groupParts) {
+	c, image := n.o.Config, n.quorum.Image
+	g.state = &persister.Persister{Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Image: image, Peers: n.peers, Partitions: n.manager}
+	g.deliveries = &shareleader.Leader{Clock: n.o.Env.Clock, State: g.state, Options: func(group string) shareleader.Options {
+		return shareleader.OptionsOf(c, image(), group)
+	}}
+	g.deliveries.Send = (&letters.Sender{
+		Clock: n.o.Env.Clock, NodeID: n.settings.nodeID, Config: c, Image: image, Peers: n.peers, Partitions: n.manager, Submit: n.quorum.Submit, Ending: n.ending,
+		Logger: n.log, Written: n.metrics.DeadLetters,
+	}).Send
+	g.shares = shard.NewHost(shard.Options{
+		Env: n.o.Env, NodeID: n.settings.nodeID, Topic: kafkaproto.ShareGroupsTopic, Partitions: n.manager,
+		New: func(partition int32, _ kafkaproto.LeaderEpoch) shard.Machine {
+			return shares.New(partition, persister.Metadata(c, image()))
+		},
+		Timer: func(key string) any { return shares.TimerFired{Key: key} }, Writes: shares.Writes, Courier: g.state,
+		Codec:         kafkaproto.Codec(c.Int("share.coordinator.state.topic.compression.codec")),
+		CommitTimeout: c.Duration("share.coordinator.write.timeout.ms"), LoadBytes: c.Int("share.coordinator.load.buffer.size"),
+		Lease: n.quorum.Lease, Logger: n.log, Events: n.metrics.ShareEvents(),
+	})
+	g.state.Shares = g.shares
+	return g
+}
+
+// applyToShares brings new metadata to share coordinators, and to the deliveries of this node.
+func (g *groupParts) applyToShares(config *config.Config, next *controller.Image, c controller.Changes) {
+	if c.All || len(c.Topics) > 0 || c.ConfigsOf(controller.BrokerConfig) {
+		g.shares.Publish(persister.Metadata(config, next))
+	}
+	g.shares.Apply(next, c)
+	if c.All || len(c.Topics) > 0 {
+		g.deliveries.Apply()
+	}
+}
+
+// close ends all coordinators.
+func (g *groupParts) close() {
+	if g.Host != nil {
+		g.Host.Close()
+		g.deliveries.Close()
+		g.shares.Close()
+	}
+}

@@ -1,0 +1,141 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+const (
+	// probeTime is how long a start waits for the object store. One that can't be reached does not keep the node from serving what is on its disks.
+	probeTime = 5 * time.Second
+	// storeProbePause is how long the node waits before it looks at such a store again.
+	storeProbePause = 30 * time.Second
+	// mostColdBytes bounds what is kept of the store on this disk, unless remote.log.storage.cache.bytes says else.
+	mostColdBytes = 10 << 30
+	// evenRate is how many bytes a second two processors read for uploads at most. That takes a third of one.
+	evenRate = 400 << 20
+)
+
+// objects are what a node has of its object store.
+type objects struct {
+	store   *objstore.Store  // nil: there is none
+	carrier *carrier.Carrier // nil without tiers
+	key     *backup.Key      // of backups; nil: they are not sealed
+}
+
+// openStore opens the object store, if tiers or backups need one.
+func openStore(ctx context.Context, n *Node) error {
+	c := n.o.Config
+	url, tiers := c.String("remote.log.storage.url"), c.Bool("remote.log.storage.system.enable")
+	switch backsUp := c.Bool("backup.enable"); {
+	case !tiers && !backsUp:
+		return nil
+	case url == "" && backsUp:
+		return errors.New("backup.enable is set, and remote.log.storage.url does not say where the backup goes")
+	case url == "":
+		n.log.Warn("remote.log.storage.system.enable is set and remote.log.storage.url is not: tiered topics stay on the disks")
+		return nil
+	}
+	var err error
+	if n.objects.key, err = checkBackup(n); err != nil {
+		return err
+	}
+	store, err := objstore.Open(url, objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
+	if err != nil {
+		return fmt.Errorf("remote.log.storage.url: %w", err)
+	}
+	probe, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	if err := store.Probe(probe); errors.Is(err, objstore.ErrIgnoresConditions) {
+		return fmt.Errorf("remote.log.storage.url: %w", err)
+	} else if err != nil {
+		n.log.Warn("the object store can't be used yet", "store", store.String(), "error", err)
+		n.running.Go(func() { probeAgain(n, store) })
+	}
+	n.objects.store = store
+	return nil
+}
+
+// openCarrier connects tiered topics with the object store, if there is one.
+func openCarrier(ctx context.Context, n *Node) error {
+	if err := openStore(ctx, n); err != nil {
+		return err
+	}
+	c, store := n.o.Config, n.objects.store
+	if store == nil || !c.Bool("remote.log.storage.system.enable") {
+		return nil
+	}
+	dir := filepath.Join(n.dirs[0].path, "cold")
+	cache := c.Int64("remote.log.storage.cache.bytes")
+	if cache < 0 {
+		_, total, err := n.o.Env.FS.Usage(n.dirs[0].path)
+		if cache = mostColdBytes; err == nil {
+			cache = min(cache, int64(total/20))
+		}
+	}
+	var err error
+	n.objects.carrier, err = carrier.New(carrier.Options{
+		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache,
+		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
+		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
+		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
+		Events: n.metrics.TierEvents(),
+	})
+	if err == nil {
+		n.running.Go(func() { sweepStore(n) })
+	}
+	return err
+}
+
+// sweepInterval is how often the active controller looks for what topics have left in the store.
+const sweepInterval = 24 * time.Hour
+
+func sweepStore(n *Node) {
+	for n.liveness.pause(n.ending, sweepInterval) {
+		if !isActiveController(n) {
+			continue
+		}
+		err := n.objects.carrier.Sweep(n.ending, func(id kafkaproto.TopicID) bool {
+			_, ok := n.quorum.Image().TopicByID(id)
+			return ok
+		})
+		if err != nil && n.ending.Err() == nil {
+			n.log.Warn("what topics have left in the object store is not deleted; it is tried again in a day", "error", err)
+		}
+	}
+}
+
+// probeAgain looks at the store until it answers. If it then turns out that the store must not be used, the node ends: nothing else would keep two
+// leaders from overwriting each other's work.
+func probeAgain(n *Node, store *objstore.Store) {
+	for n.liveness.pause(n.ending, storeProbePause) {
+		err := store.Probe(n.ending)
+		if errors.Is(err, objstore.ErrIgnoresConditions) {
+			n.fail(fmt.Errorf("remote.log.storage.url: %w", err))
+			return
+		}
+		if err == nil {
+			n.log.Info("the object store answers", "store", store.String())
+			return
+		}
+	}
+}
+
+// storeLimits are those that are configured now.
+func storeLimits(c *config.Config) carrier.Limits {
+	return carrier.Limits{
+		Copiers: c.Int("remote.log.manager.copier.thread.pool.size"), Readers: c.Int("remote.log.reader.threads"),
+		Clerks:   c.Int("remote.log.manager.expiration.thread.pool.size"),
+		CopyRate: c.Int64("remote.log.manager.copy.max.bytes.per.second"), ReadRate: c.Int64("remote.log.manager.fetch.max.bytes.per.second"),
+	}
+}

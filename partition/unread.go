@@ -1,0 +1,92 @@
+package partition
+
+import (
+	"sync"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+// Unread is what lies before a reader: a group that has committed an offset.
+type Unread struct {
+	Records int64                // up to the high watermark. Markers of transactions count only where the reader is far behind
+	Since   kafkaproto.Timestamp // of the first record, -1 if there is none
+}
+
+// Near the reader, markers are told from records by reading the headers of batches: unreadWindow bytes at a time, until there is a record, but
+// at most unreadWindows times.
+const (
+	unreadWindow  = 16 << 10
+	unreadWindows = 8
+)
+
+var unreadBuffers = sync.Pool{New: func() any { return new([unreadWindow]byte) }}
+
+// FindUnread looks at what a reader has not read of a partition between an offset and the high watermark, which ListOffset has told.
+func FindUnread(p *Partition, from, high kafkaproto.Offset) (Unread, error) {
+	u := Unread{Records: max(int64(high-from), 0), Since: kafkaproto.NoTimestamp}
+	ends := p.log().Ends()
+	next := max(from, ends.Start)
+	if next < ends.Local && next < high {
+		if t := p.tiering.Load(); t != nil {
+			u.Since = t.lead.About(next)
+		}
+		return u, nil
+	}
+	buf := unreadBuffers.Get().(*[unreadWindow]byte)
+	defer unreadBuffers.Put(buf)
+	for window := 0; next < high && u.Since == kafkaproto.NoTimestamp && window < unreadWindows; window++ {
+		read, err := p.readLog(log.ReadRequest{From: next, UpTo: high, MaxBytes: unreadWindow, MinOneBatch: true})
+		if err != nil {
+			return u, p.readError(err)
+		}
+		err = u.look(read, next, buf)
+		end := read.Next
+		read.Release()
+		if err != nil {
+			return u, storageError(err)
+		}
+		if end == next {
+			break
+		}
+		next = end
+	}
+	if u.Since == kafkaproto.NoTimestamp && next >= high {
+		u.Records = 0
+	}
+	return u, nil
+}
+
+// look goes through the batches of a read.
+func (u *Unread) look(read *log.Read, from kafkaproto.Offset, buf *[unreadWindow]byte) error {
+	for _, span := range read.Spans {
+		bytes := buf[:min(span.Len, unreadWindow)] // a larger one is a single batch, of which the header is enough
+		if _, err := span.File.ReadAt(bytes, span.Pos); err != nil {
+			return err
+		}
+		for len(bytes) >= kafkaproto.BatchHeaderLen {
+			b := kafkaproto.Batch(bytes)
+			switch {
+			case b.IsControl():
+				u.Records--
+			case u.Since == kafkaproto.NoTimestamp && b.NumRecords() > 0:
+				u.Since = timeAt(b, from)
+			}
+			bytes = bytes[min(12+int(b.Length()), len(bytes)):]
+		}
+	}
+	return nil
+}
+
+// timeAt returns about the time of the record at an offset, or of the next one. In the middle of a batch it goes by the times of the first and the
+// last record, so that nothing has to be decompressed.
+func timeAt(b kafkaproto.Batch, o kafkaproto.Offset) kafkaproto.Timestamp {
+	first, last := b.BaseTimestamp(), b.MaxTimestamp()
+	switch {
+	case b.TimestampType() == kafkaproto.LogAppendTime:
+		return last
+	case o <= b.BaseOffset() || b.LastOffsetDelta() <= 0:
+		return first
+	}
+	return first + (last-first)*kafkaproto.Timestamp(min(o, b.LastOffset())-b.BaseOffset())/kafkaproto.Timestamp(b.LastOffsetDelta())
+}

@@ -1,0 +1,25 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/shares/delivery"
+)
+
+// OptionsOf returns the options that a group has under a configuration.
+func OptionsOf(c *config.Config, image *controller.Image, group string) (o Options) {
+	set := image.Config(controller.GroupConfig, group)
+	number := func(name string) int { return int(config.GroupInt(c, set, name)) }
+	o.Options = delivery.Options{
+		MaxDeliveries: number("share.delivery.count.limit"),
+		MaxInFlight:   number("share.partition.max.record.locks"),
+		LockFor:       time.Duration(number("share.record.lock.duration.ms")) * time.Millisecond,
+		Renew:         config.GroupText(set, "share.renew.acknowledge.enable") != "false",
+	}
+	o.Letters = image.Features()[controller.ShareVersion] >= 2 && config.GroupText(set, "errors.deadletterqueue.topic.name") != ""
+	o.ReadCommitted = config.GroupText(set, "share.isolation.level") == "read_committed"
+	o.Begin.Earliest, o.Begin.Ago = config.ParseReset(config.GroupText(set, "share.auto.offset.reset"))
+	return o
+}

@@ -1,0 +1,102 @@
+package leader
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/shares/delivery"
+)
+
+// found is what a read has found: its batches, of which only the headers were looked at.
+type found struct {
+	*log.Read
+	start   kafkaproto.Offset // of the log
+	aborted []log.AbortedTxn
+	batches []batchAt
+	err     error
+}
+
+type batchAt struct {
+	delivery.LogBatch
+	begin, end int // in the bytes of the read
+}
+
+// Release releases the read, if there is one.
+func (f *found) Release() {
+	if f.Read != nil {
+		f.Read.Release()
+	}
+}
+
+// headerBytes are read at once. Small batches lie close together.
+const headerBytes = 4 << 10
+
+// scan finds the batches up to an offset.
+func (f *found) scan(upTo kafkaproto.Offset) error {
+	var buf [headerBytes]byte
+	at := 0
+	for _, span := range f.Spans {
+		have, from := 0, 0 // buf has so many bytes of the span, from there on
+		for pos := 0; pos < span.Len; {
+			if pos+kafkaproto.BatchHeaderLen > from+have {
+				from, have = pos, min(len(buf), span.Len-pos)
+				if n, err := span.File.ReadAt(buf[:have], span.Pos+int64(pos)); n < have {
+					return kafkaproto.ErrKafkaStorageError.With("cannot read %s: %w", span.File.Name(), err)
+				}
+			}
+			if from+have-pos < kafkaproto.BatchHeaderLen {
+				return kafkaproto.ErrCorruptMessage.With("a batch is cut short")
+			}
+			b := kafkaproto.Batch(buf[pos-from : pos-from+kafkaproto.BatchHeaderLen])
+			size := int(binary.BigEndian.Uint32(b[8:])) + 12
+			if size < kafkaproto.BatchHeaderLen || size > span.Len-pos {
+				return kafkaproto.ErrCorruptMessage.With("a batch of %d bytes", size)
+			}
+			f.batches = append(f.batches, batchAt{
+				LogBatch: delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || f.isAborted(b)}, begin: at + pos, end: at + pos + size,
+			})
+			if pos += size; b.LastOffset() >= upTo {
+				return nil
+			}
+		}
+		at += span.Len
+	}
+	return nil
+}
+
+func (f *found) isAborted(b kafkaproto.Batch) bool {
+	return b.IsTransactional() && slices.ContainsFunc(f.aborted, func(a log.AbortedTxn) bool {
+		return a.Producer == b.ProducerID() && a.First <= b.BaseOffset() && b.BaseOffset() <= a.Last
+	})
+}
+
+func (f *found) of() []delivery.LogBatch {
+	out := make([]delivery.LogBatch, len(f.batches))
+	for i := range f.batches {
+		out[i] = f.batches[i].LogBatch
+	}
+	return out
+}
+
+// cut leaves the batches from the first to the last that a member has records of.
+func (f *found) cut(taken []delivery.Taken) Got {
+	first := slices.IndexFunc(f.batches, func(b batchAt) bool { return b.Last >= taken[0].First })
+	last := first
+	for last+1 < len(f.batches) && f.batches[last+1].First <= taken[len(taken)-1].Last {
+		last++
+	}
+	begin, end := f.batches[first].begin, f.batches[last].end
+	got := Got{Read: f.Read, Bytes: end - begin, Taken: taken}
+	at := 0
+	for _, s := range f.Spans {
+		from, to := max(begin, at), min(end, at+s.Len)
+		if from < to {
+			got.Spans = append(got.Spans, env.Span{File: s.File, Pos: s.Pos + int64(from-at), Len: to - from})
+		}
+		at += s.Len
+	}
+	return got
+}

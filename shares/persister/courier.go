@@ -1,0 +1,49 @@
+package persister
+
+import (
+	"github.com/streambus/streambus/groups/share"
+	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/shares"
+)
+
+// Deliver implements shard.Courier. Group coordinators send share.StateChange, share coordinators shares.Prune.
+func (p *Persister) Deliver(sends []machine.Send, inline bool, done func(i int, answer any, err error)) {
+	deliver := func() {
+		for i, send := range sends {
+			switch m := send.Message.(type) {
+			case share.StateChange:
+				key := shares.Key{Group: m.Group, Topic: m.Topic, Partition: m.Partition}
+				var input any = shares.Initialize{Key: key, StateEpoch: m.StateEpoch, Start: m.Start}
+				if m.Delete {
+					input = shares.Delete{Key: key}
+				}
+				p.Ask(key, input, func(_ any, err error) { done(i, nil, err) })
+			case shares.Prune:
+				done(i, nil, p.prune(send.To, m))
+			}
+		}
+	}
+	if inline {
+		deliver()
+	} else {
+		go deliver()
+	}
+}
+
+// Precedes implements shard.Courier. What is sent leaves when it is committed.
+func (p *Persister) Precedes(*partition.Partition, machine.Place) bool { return false }
+
+// prune deletes records that a share coordinator on this node does not need.
+func (p *Persister) prune(at machine.Place, m shares.Prune) error {
+	topic, ok := p.Image().Topic(at.Topic)
+	if !ok {
+		return kafkaproto.ErrUnknownTopicOrPartition
+	}
+	part, err := p.Partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(at.Partition)})
+	if err == nil {
+		_, err = part.DeleteRecords(m.Before)
+	}
+	return err
+}

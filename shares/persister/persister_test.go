@@ -1,0 +1,151 @@
+package persister
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/shares"
+)
+
+// stateTopic is metadata with one partition of __share_group_state, which a node leads.
+func stateTopic(t *testing.T, leader int32) *controller.Image {
+	t.Helper()
+	id := kafkaproto.TopicID{1}
+	image, _, err := controller.NewImage().Replay([]controller.Event{
+		&controller.TopicCreated{ID: id, Name: kafkaproto.ShareGroupsTopic},
+		&controller.PartitionChanged{Topic: id, Partition: controller.Partition{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: leader}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+// coordinators note what they are asked, and answer as they are told.
+type coordinators struct {
+	asked  []any
+	answer func(input any) (any, error)
+}
+
+func (c *coordinators) Submit(_ int32, input any, done func(any, error)) {
+	c.asked = append(c.asked, input)
+	done(c.answer(input))
+}
+
+// wire takes requests to another node's Persister, through their bytes.
+type wire struct{ to *Persister }
+
+func (w wire) Do(_ context.Context, _ int32, _ int, req kmsg.Request) (kmsg.Response, error) {
+	req.SetVersion(req.MaxVersion())
+	copied := kmsg.RequestForKey(req.Key())
+	copied.SetVersion(req.GetVersion())
+	if err := copied.ReadFrom(req.AppendTo(nil)); err != nil {
+		return nil, err
+	}
+	answer := make(chan kmsg.Response, 1)
+	w.to.Serve(copied, func(resp kmsg.Response) { answer <- resp })
+	resp := <-answer
+	resp.SetVersion(req.GetVersion())
+	read := copied.ResponseKind()
+	read.SetVersion(req.GetVersion())
+	return read, read.ReadFrom(resp.AppendTo(nil))
+}
+
+func TestQuestionsAndAnswersAreTheSameOnAnotherNode(t *testing.T) {
+	image := stateTopic(t, 2)
+	there := &coordinators{}
+	clock := env.NewFakeClock(time.Unix(0, 0))
+	second := &Persister{Clock: clock, NodeID: 2, Image: func() *controller.Image { return image }, Shares: there}
+	first := &Persister{Clock: clock, NodeID: 1, Image: second.Image, Peers: wire{second}}
+	k := shares.Key{Group: "g", Topic: kafkaproto.TopicID{7}, Partition: 3}
+	batches := []shares.Batch{{First: 10, Last: 12, State: shares.Acknowledged, Count: 2}, {First: 13, Last: 1 << 33, State: shares.Archived, Count: 1}}
+	refused := kafkaproto.ErrFencedStateEpoch.With("no")
+	for _, test := range []struct {
+		input, value any
+		err          error
+	}{
+		{shares.Initialize{Key: k, StateEpoch: 4, Start: -1}, nil, nil},
+		{shares.Read{Key: k, LeaderEpoch: 5}, shares.State{StateEpoch: 4, Start: 9, Batches: batches}, nil},
+		{shares.Write{Key: k, StateEpoch: 4, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: 6, Batches: batches}}, nil, nil},
+		{shares.Write{Key: k, StateEpoch: 3, LeaderEpoch: 5, Change: shares.Change{Start: 10, CompleteCount: -1}}, nil, refused},
+		{shares.Summarize{Key: k}, shares.Summary{StateEpoch: 4, LeaderEpoch: 5, Start: 10, CompleteCount: 6}, nil},
+		{shares.Delete{Key: k}, nil, nil},
+	} {
+		there.asked, there.answer = nil, func(any) (any, error) { return test.value, test.err }
+		answered := make(chan error, 1)
+		var value any
+		first.Ask(k, test.input, func(v any, err error) {
+			value = v
+			answered <- err
+		})
+		err := <-answered
+		if len(there.asked) != 1 || !reflect.DeepEqual(there.asked[0], test.input) {
+			t.Errorf("asked %+v, got there as %+v", test.input, there.asked)
+		}
+		if kafkaproto.Code(err) != kafkaproto.Code(test.err) || test.err == nil && !reflect.DeepEqual(value, test.value) {
+			t.Errorf("%T: answered %+v %v, got %+v %v", test.input, test.value, test.err, value, err)
+		}
+	}
+}
+
+func TestAQuestionIsRepeatedUntilThereIsACoordinator(t *testing.T) {
+	clock := env.NewFakeClock(time.Unix(0, 0))
+	var leader atomic.Pointer[controller.Image]
+	leader.Store(controller.NewImage())
+	here := &coordinators{answer: func(any) (any, error) { return nil, kafkaproto.ErrCoordinatorLoadInProgress }}
+	p := &Persister{Clock: clock, NodeID: 1, Image: leader.Load, Shares: here}
+	k := shares.Key{Group: "g"}
+	answered := make(chan error, 1)
+	ask := func() { p.Ask(k, shares.Delete{Key: k}, func(_ any, err error) { answered <- err }) }
+	wait := func() error {
+		for range 10_000 {
+			select {
+			case err := <-answered:
+				return err
+			case <-time.After(time.Millisecond):
+				clock.Advance(100 * time.Millisecond)
+			}
+		}
+		return errors.New("never answered")
+	}
+	ask()
+	if err := wait(); !errors.Is(err, kafkaproto.ErrCoordinatorNotAvailable) {
+		t.Errorf("without a topic: %v", err)
+	}
+	leader.Store(stateTopic(t, 1))
+	n := 0
+	here.answer = func(any) (any, error) {
+		if n++; n < 4 {
+			return nil, kafkaproto.ErrCoordinatorLoadInProgress
+		}
+		return nil, nil
+	}
+	ask()
+	if err := wait(); err != nil || n != 4 {
+		t.Errorf("after %d questions: %v", n, err)
+	}
+}
+
+func TestARequestWithoutPartitionsIsAnsweredWithNothing(t *testing.T) {
+	p := &Persister{Image: func() *controller.Image { return stateTopic(t, 1) }, NodeID: 1}
+	for _, req := range []kmsg.Request{
+		&kmsg.ReadShareGroupStateRequest{GroupID: "g"},
+		&kmsg.ReadShareGroupStateRequest{GroupID: "g", Topics: make([]kmsg.ReadShareGroupStateRequestTopic, 1)},
+		&kmsg.DeleteShareGroupStateRequest{Topics: []kmsg.DeleteShareGroupStateRequestTopic{{Partitions: make([]kmsg.DeleteShareGroupStateRequestTopicPartition, 1)}}},
+	} {
+		p.Serve(req, func(resp kmsg.Response) {
+			if !reflect.DeepEqual(resp, req.ResponseKind()) {
+				t.Errorf("%+v", resp)
+			}
+		})
+	}
+}

@@ -1,0 +1,138 @@
+package shares
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"github.com/streambus/streambus/groups/format"
+	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Versions of the records' keys, which tell what a record is.
+const (
+	snapshotKey = 0 // all that is known of a partition; its tombstone deletes the state
+	updateKey   = 1 // what has changed since
+)
+
+func recordKey(version int16, k *Key) []byte {
+	b := kbin.AppendString(kbin.AppendInt16(make([]byte, 0, 24+len(k.Group)), version), k.Group)
+	return kbin.AppendInt32(kbin.AppendUuid(b, k.Topic), k.Partition)
+}
+
+// readKey reads a record's key, whose group points into it.
+func readKey(key []byte) (version int16, k Key, err error) {
+	b := kbin.Reader{Src: key}
+	version = b.Int16()
+	k = Key{Group: b.UnsafeString(), Topic: b.Uuid(), Partition: b.Int32()}
+	return version, k, b.Complete()
+}
+
+// snapshot is all that is stored of a partition.
+type snapshot struct {
+	epoch       int32 // rises with each snapshot
+	stateEpoch  int32
+	leaderEpoch int32
+	Change
+	createdAt int64 // in milliseconds
+	writtenAt int64
+}
+
+func (x *snapshot) fields(c *format.Coder) {
+	c.Int32(&x.epoch)
+	c.Int32(&x.stateEpoch)
+	c.Int32(&x.leaderEpoch)
+	c.Int64((*int64)(&x.Start))
+	c.Int64(&x.createdAt)
+	c.Int64(&x.writtenAt)
+	x.changeFields(c)
+}
+
+// update is what a leader has stored since the snapshot.
+type update struct {
+	epoch       int32 // of the snapshot
+	leaderEpoch int32
+	Change
+}
+
+func (x *update) fields(c *format.Coder) {
+	c.Int32(&x.epoch)
+	c.Int32(&x.leaderEpoch)
+	c.Int64((*int64)(&x.Start))
+	x.changeFields(c)
+}
+
+func (x *Change) changeFields(c *format.Coder) {
+	format.Array(c, &x.Batches, func(c *format.Coder, b *Batch) {
+		c.Int64((*int64)(&b.First))
+		c.Int64((*int64)(&b.Last))
+		c.Int8((*int8)(&b.State))
+		c.Int16(&b.Count)
+		c.Tags()
+	})
+	c.Tags(format.Tag{Number: 0, Set: x.CompleteCount != -1, Fields: func(c *format.Coder) { c.Int32(&x.CompleteCount) }})
+}
+
+// write writes a record and applies it at once.
+func (m *Machine) write(p *partition, version int16, fields func(*format.Coder)) {
+	m.step.Record(machine.Record{Key: recordKey(version, &p.key), Value: format.Value(fields)})
+	m.written = true
+}
+
+// Replay takes in a record that the log holds, before Loaded. What Step has written was applied by it, but for the record's offset.
+func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) error {
+	m.end = kafkaproto.Offset(offset) + 1
+	if len(r.Key) < 2 {
+		return fmt.Errorf("shares: record %d has a key of %d bytes", offset, len(r.Key))
+	}
+	if binary.BigEndian.Uint16(r.Key) > updateKey {
+		return nil // as in Kafka: of a later release that was tried here
+	}
+	version, key, err := readKey(r.Key)
+	if err != nil {
+		return fmt.Errorf("shares: key of record %d: %w", offset, err)
+	}
+	p := m.all[key]
+	if !m.live {
+		if p, err = m.apply(p, version, key, r.Value); err != nil {
+			return fmt.Errorf("shares: value of record %d: %w", offset, err)
+		}
+	}
+	if p != nil && version == snapshotKey {
+		p.at = kafkaproto.Offset(offset)
+	}
+	return nil
+}
+
+// apply applies a record of the log. An update without a snapshot is no error: the log may begin behind that.
+func (m *Machine) apply(p *partition, version int16, key Key, value []byte) (*partition, error) {
+	if value == nil {
+		delete(m.all, key)
+		return nil, nil
+	}
+	if p == nil {
+		key.Group = strings.Clone(key.Group)
+		p = &partition{key: key, snapshot: snapshot{Change: Change{Start: kafkaproto.NoOffset, CompleteCount: -1}}}
+	}
+	if version == snapshotKey {
+		x := snapshot{Change: Change{CompleteCount: -1}}
+		if err := format.ReadValue(value, x.fields); err != nil {
+			return nil, err
+		}
+		p.snapshot, p.updates = x, 0
+	} else {
+		x := update{Change: Change{CompleteCount: -1}}
+		if err := format.ReadValue(value, x.fields); err != nil {
+			return nil, err
+		}
+		p.take(&x)
+	}
+	m.all[p.key] = p
+	return p, nil
+}
+
+// ReplayMarker is for logs that are part of transactions. This one never is.
+func (m *Machine) ReplayMarker(int64, machine.Producer, bool) {}

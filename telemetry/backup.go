@@ -1,0 +1,41 @@
+package telemetry
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/streambus/streambus/backup"
+)
+
+type backupMetrics struct {
+	bytes, failures prometheus.Counter
+	last            *atomic.Int64 // Unix time of the last whole round in seconds, 0: none
+}
+
+func newBackupMetrics(r *prometheus.Registry) backupMetrics {
+	m := backupMetrics{
+		bytes:    counter(r, "streambus_backup_bytes_total", "Bytes that this node has put into the backup."),
+		failures: counter(r, "streambus_backup_failures_total", "Rounds of the backup that are not whole in the store. The next one has what they lack."),
+		last:     new(atomic.Int64),
+	}
+	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "streambus_backup_last_timestamp_seconds", Help: "Up to when the store has everything of this node, as Unix time; 0 without a backup.",
+	}, func() float64 { return float64(m.last.Load()) }))
+	return m
+}
+
+// BackupEvents returns the handlers of the backup's events.
+func (m *Metrics) BackupEvents() backup.Events {
+	return backup.Events{
+		Done: func(at time.Time, bytes int64) {
+			m.backup.last.Store(at.Unix())
+			m.backup.bytes.Add(float64(bytes))
+		},
+		Failed: func(err error) {
+			m.backup.failures.Inc()
+			m.log.Warn("the backup lacks the last records; the next round has them", "error", err)
+		},
+	}
+}

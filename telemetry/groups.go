@@ -1,0 +1,177 @@
+package telemetry
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/streambus/streambus/telemetry/lag"
+)
+
+// groupLag serves the groups that this node coordinates: by topic under names of our own, by partition under those of kafka_exporter.
+type groupLag struct {
+	sample func() *lag.Sample
+	now    func() time.Time
+	most   int // groups that have series of their own; those that are least behind share one
+}
+
+// otherGroups stands for groups without series of their own.
+const otherGroups = "(other)"
+
+var (
+	groupMembers = family{name: "streambus_group_members", kind: "gauge", help: "Members of a group.", labels: []string{"group"}}
+	groupRecords = family{name: "streambus_group_lag_records", kind: "gauge", labels: []string{"group", "topic"},
+		help: "Records of a topic that a group has not read yet. Markers of transactions do not count."}
+	groupSeconds = family{name: "streambus_group_lag_seconds", kind: "gauge", labels: []string{"group", "topic"},
+		help: "Age of the oldest record of a topic that a group has not read yet."}
+
+	exporterMembers = family{name: "kafka_consumergroup_members", kind: "gauge", help: "Members of a group.", labels: []string{"consumergroup"}}
+	exporterOffset  = family{name: "kafka_consumergroup_current_offset", kind: "gauge", help: "Committed offset of a group in a partition.",
+		labels: []string{"consumergroup", "topic", "partition"}}
+	exporterLag = family{name: "kafka_consumergroup_lag", kind: "gauge", help: "Records of a partition that a group has not read yet.",
+		labels: []string{"consumergroup", "topic", "partition"}}
+	exporterOffsetSum = family{name: "kafka_consumergroup_current_offset_sum", kind: "gauge", help: "Sum of a group's committed offsets in a topic.",
+		labels: []string{"consumergroup", "topic"}}
+	exporterLagSum = family{name: "kafka_consumergroup_lag_sum", kind: "gauge", help: "Records of a topic that a group has not read yet.",
+		labels: []string{"consumergroup", "topic"}}
+)
+
+func (*groupLag) families() []*family {
+	return []*family{
+		&groupMembers, &groupRecords, &groupSeconds,
+		&exporterMembers, &exporterOffset, &exporterLag, &exporterOffsetSum, &exporterLagSum,
+	}
+}
+
+func (g *groupLag) read() reading {
+	r := &lagReading{}
+	s, now := g.sample(), g.now()
+	for i := range s.Groups {
+		from := &s.Groups[i]
+		of := groupRow{name: from.Name, members: from.Members, topics: make([]topicLag, len(from.Topics))}
+		for j := range from.Topics {
+			t := &from.Topics[j]
+			row := topicLag{topic: t.Name, partitions: t.Partitions}
+			row.records, row.behind, row.committed, row.known = t.Sum(now)
+			of.topics[j], of.behind, of.records = row, max(of.behind, row.behind), of.records+row.records
+		}
+		r.groups = append(r.groups, of)
+	}
+	if len(r.groups) > g.most {
+		r.sumOthers(g.most)
+	}
+	return r
+}
+
+// lagReading has the groups of one scrape.
+type lagReading struct{ groups []groupRow }
+
+type groupRow struct {
+	name    string
+	members int
+	topics  []topicLag
+	behind  time.Duration
+	records int64
+}
+
+// topicLag is how far a group is behind in a topic.
+type topicLag struct {
+	topic              string
+	partitions         []lag.Partition // nil in a sum
+	records, committed int64
+	behind             time.Duration
+	known              bool // a leader has told the end of a partition
+}
+
+func (t *topicLag) add(o *topicLag) {
+	t.records, t.committed, t.behind, t.known = t.records+o.records, t.committed+o.committed, max(t.behind, o.behind), t.known || o.known
+}
+
+// sumOthers puts those groups into one that are least behind.
+func (r *lagReading) sumOthers(most int) {
+	slices.SortStableFunc(r.groups, func(a, b groupRow) int {
+		return cmp.Or(cmp.Compare(b.behind, a.behind), cmp.Compare(b.records, a.records))
+	})
+	others, sum := groupRow{name: otherGroups}, topicLag{topic: otherTopics}
+	for _, g := range r.groups[most:] {
+		others.members += g.members
+		for i := range g.topics {
+			sum.add(&g.topics[i])
+		}
+	}
+	others.topics, others.records, others.behind = []topicLag{sum}, sum.records, sum.behind
+	r.groups = append(r.groups[:most:most], others)
+}
+
+func (r *lagReading) weigh(add func(string, int)) {
+	for i := range r.groups {
+		add("", 2+4) // and the sum of topics without series of their own
+		for j := range r.groups[i].topics {
+			t := &r.groups[i].topics[j]
+			add(t.topic, 4+2*len(t.partitions))
+		}
+	}
+}
+
+func (r *lagReading) write(dst []byte, own *selection) []byte {
+	if len(r.groups) == 0 {
+		return dst
+	}
+	members, exported := rows{}, rows{}
+	for i := range r.groups {
+		members.add(groupMembers.labels, r.groups[i].name)
+		exported.add(exporterMembers.labels, r.groups[i].name)
+	}
+	count := func(i int) (float64, bool) { return float64(r.groups[i].members), true }
+	dst = exported.write(members.write(dst, &groupMembers, count), &exporterMembers, count)
+	return r.writePartitions(r.writeTopics(dst, own), own)
+}
+
+func (r *lagReading) writeTopics(dst []byte, own *selection) []byte {
+	var of []topicLag
+	labels, exported := rows{}, rows{}
+	add := func(group string, t *topicLag) {
+		of = append(of, *t)
+		labels.add(groupRecords.labels, group, t.topic)
+		exported.add(exporterLagSum.labels, group, t.topic)
+	}
+	for i := range r.groups {
+		g, others, summed := &r.groups[i], topicLag{topic: otherTopics}, false
+		for j := range g.topics {
+			if t := &g.topics[j]; own.has(t.topic) {
+				add(g.name, t)
+			} else {
+				others.add(t)
+				summed = true
+			}
+		}
+		if summed {
+			add(g.name, &others)
+		}
+	}
+	records := func(i int) (float64, bool) { return float64(of[i].records), of[i].known }
+	dst = labels.write(dst, &groupRecords, records)
+	dst = labels.write(dst, &groupSeconds, func(i int) (float64, bool) { return of[i].behind.Seconds(), of[i].known })
+	dst = exported.write(dst, &exporterLagSum, records)
+	return exported.write(dst, &exporterOffsetSum, func(i int) (float64, bool) { return float64(of[i].committed), true })
+}
+
+func (r *lagReading) writePartitions(dst []byte, own *selection) []byte {
+	var of []*lag.Partition
+	var labels rows
+	for i := range r.groups {
+		for j := range r.groups[i].topics {
+			t := &r.groups[i].topics[j]
+			if !own.has(t.topic) {
+				continue
+			}
+			for k := range t.partitions {
+				of = append(of, &t.partitions[k])
+				labels.add(exporterLag.labels, r.groups[i].name, t.topic, strconv.Itoa(int(t.partitions[k].ID)))
+			}
+		}
+	}
+	dst = labels.write(dst, &exporterOffset, func(i int) (float64, bool) { return float64(of[i].Committed), true })
+	return labels.write(dst, &exporterLag, func(i int) (float64, bool) { return float64(of[i].Records), of[i].Known() })
+}

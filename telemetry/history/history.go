@@ -1,0 +1,192 @@
+// Package history keeps figures of a node in memory, for charts that work without Prometheus: an hour in steps of 5 s, and a day in minutes. It has
+// room for MostSeries series, which take 16 MiB when all are there. What is kept for longer belongs into Prometheus.
+//
+// Package telemetry adds a sample every Step. The console and the API read: Store.Names tells what there is, Store.Read returns points.
+package history
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// Step is the time between two samples.
+	Step = 5 * time.Second
+	// MostSeries is how many series there can be.
+	MostSeries = 1900
+
+	finePoints   = 720 // an hour of Steps
+	coarsePoints = 1440
+	perMinute    = int64(time.Minute / Step)
+	// idleTime is for how long a series has not changed when another one may take its place.
+	idleTime = int64(10 * time.Minute / Step)
+)
+
+// Fold says how the samples of a minute become one point.
+type Fold int8
+
+const (
+	// Mean is for rates.
+	Mean Fold = iota
+	// Last is for sizes and offsets.
+	Last
+	// Max is for lag.
+	Max
+)
+
+// Key names a series: what is measured, and of which topic, group or directory; Of is empty for the whole node.
+type Key struct{ Metric, Of string }
+
+// series has points in rings. A point belongs to the step or minute that its place stands for, NaN if there was no sample.
+type series struct {
+	fold    Fold
+	fine    [finePoints]float32
+	coarse  [coarsePoints]float32
+	last    int64 // step of the last sample
+	changed int64 // step in which the value last changed
+}
+
+// Store keeps series. It is safe for concurrent use.
+type Store struct {
+	mu     sync.RWMutex
+	step   int64 // of the last sample, since 1970
+	series map[Key]*series
+	full   bool // no series was idle in this step
+	spare  []series
+}
+
+// New makes an empty Store.
+func New() *Store { return &Store{series: map[Key]*series{}} }
+
+// Sample adds what fill tells for a moment. While the store is full, a new series takes the place of one that is idle, or is left out.
+func (s *Store) Sample(now time.Time, fill func(add func(Key, Fold, float64))) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.step, s.full = now.UnixNano()/int64(Step), false
+	fill(s.add)
+}
+
+func (s *Store) add(key Key, fold Fold, value float64) {
+	of := s.series[key]
+	if of == nil {
+		if of = s.place(); of == nil {
+			return
+		}
+		*of = series{fold: fold, last: s.step - coarsePoints*perMinute, changed: s.step}
+		s.series[key] = of
+	}
+	of.add(s.step, float32(value))
+}
+
+// place returns memory for a new series; nil if there is none.
+func (s *Store) place() *series {
+	if len(s.series) < MostSeries {
+		if len(s.spare) == 0 {
+			s.spare = make([]series, MostSeries/20) // one by one they would take a tenth more
+		}
+		of := &s.spare[0]
+		s.spare = s.spare[1:]
+		return of
+	}
+	if s.full {
+		return nil
+	}
+	var oldest Key
+	changed := s.step - idleTime
+	for key, of := range s.series {
+		if of.changed < changed {
+			oldest, changed = key, of.changed
+		}
+	}
+	of := s.series[oldest]
+	s.full = of == nil
+	delete(s.series, oldest)
+	return of
+}
+
+var unknown = float32(math.NaN())
+
+func (x *series) add(step int64, value float32) {
+	if step <= x.last {
+		return // the clock was set back
+	}
+	before := x.fine[x.last%finePoints]
+	for missing := max(x.last+1, step-finePoints); missing < step; missing++ {
+		x.fine[missing%finePoints] = unknown
+	}
+	if x.last == step-2 {
+		x.fine[(step-1)%finePoints] = value // samples that come a little late leave out a step now and then
+	}
+	minute, lastMinute := step/perMinute, x.last/perMinute
+	for missing := max(lastMinute+1, minute-coarsePoints); missing <= minute; missing++ {
+		x.coarse[missing%coarsePoints] = unknown
+	}
+	if value != before {
+		x.changed = step
+	}
+	x.last, x.fine[step%finePoints] = step, value
+	x.coarse[minute%coarsePoints] = x.fold.point(x.fine[:], step, step-step%perMinute, step)
+}
+
+// point makes one point of those from first to last. newest is the last one that the ring has.
+func (f Fold) point(ring []float32, newest, first, last int64) float32 {
+	size := int64(len(ring))
+	sum, n, most, latest := float32(0), 0, unknown, unknown
+	for i := max(first, newest-size+1); i <= min(last, newest); i++ {
+		v := ring[i%size]
+		if v != v { // unknown
+			continue
+		}
+		sum, n, latest = sum+v, n+1, v
+		if !(v <= most) {
+			most = v
+		}
+	}
+	switch {
+	case n == 0:
+		return unknown
+	case f == Max:
+		return most
+	case f == Last:
+		return latest
+	}
+	return sum / float32(n)
+}
+
+// Names returns what a metric is kept of, sorted.
+func (s *Store) Names(metric string) []string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var names []string
+	for key := range s.series {
+		if key.Metric == metric {
+			names = append(names, key.Of)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Read returns some points of a series, at equal distances from a time on. A point is NaN where there was no sample. Distances below a minute are
+// multiples of Step, and there are such points for an hour; others are whole minutes. It returns nil if there is no such series.
+func (s *Store) Read(key Key, from time.Time, distance time.Duration, points int) []float32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	x := s.series[key]
+	if x == nil {
+		return nil
+	}
+	ring, newest, unit := x.fine[:], x.last, Step
+	if distance >= time.Minute {
+		ring, newest, unit = x.coarse[:], x.last/perMinute, time.Minute
+	}
+	first, each := from.UnixNano()/int64(unit), int64(distance/unit)
+	values := make([]float32, points)
+	for i := range values {
+		values[i] = x.fold.point(ring, newest, first, first+each-1)
+		first += each
+	}
+	return values
+}

@@ -1,0 +1,95 @@
+// Package lag finds out how far the groups that this node coordinates are behind: in records, and in time, which is the age of the first record
+// that a group has not read. Whenever a sample is taken, which is every 5 s, the Sampler asks the node's group coordinators for committed offsets, and the leaders of these
+// partitions for their ends: the node's own partitions directly, others by one ListOffsets request to each node, with a tagged field for
+// the unread records (kafkaproto.TagUnreadFrom). It keeps nothing but the last Sample, which package telemetry turns into metrics.
+//
+// Read sampler.go first; ask.go has the question to the leaders.
+package lag
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Sample is what was found at one moment. It never changes.
+type Sample struct {
+	At     time.Time
+	Groups []Group // by name
+}
+
+// Group is a group with its members and what it has committed.
+type Group struct {
+	Name, Type, State string
+	Members           int
+	Topics            []Topic // by name; without topics that do not exist any more
+}
+
+// Topic has the partitions of a topic for which a group has committed offsets.
+type Topic struct {
+	Name       string
+	Partitions []Partition // by number
+}
+
+// Partition is how far a group has read a partition.
+type Partition struct {
+	ID        kafkaproto.PartitionID
+	Committed kafkaproto.Offset
+	End       kafkaproto.Offset    // the high watermark; -1 if its leader did not tell, and then the next two mean nothing
+	Records   int64                // that are unread; markers of transactions do not count
+	Since     kafkaproto.Timestamp // of the first unread record, -1 if there is none
+}
+
+// Known says whether the leader has told the partition's end.
+func (p *Partition) Known() bool { return p.End >= 0 }
+
+// Behind is the age of the first unread record. A record from a clock that is ahead has no age.
+func (p *Partition) Behind(now time.Time) time.Duration {
+	if p.Since < 0 {
+		return 0
+	}
+	return max(now.Sub(time.UnixMilli(int64(p.Since))), 0)
+}
+
+// Sum returns the lag of a topic: all unread records, the largest age of one, and the sum of the committed offsets. known is false if no leader
+// has told an end.
+func (t *Topic) Sum(now time.Time) (records int64, behind time.Duration, committed int64, known bool) {
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		committed += int64(p.Committed)
+		if p.Known() {
+			records, behind, known = records+p.Records, max(behind, p.Behind(now)), true
+		}
+	}
+	return records, behind, committed, known
+}
+
+// Group finds a group.
+func (s *Sample) Group(name string) *Group {
+	if i, ok := slices.BinarySearchFunc(s.Groups, name, func(g Group, name string) int { return cmp.Compare(g.Name, name) }); ok {
+		return &s.Groups[i]
+	}
+	return nil
+}
+
+func (g *Group) topic(name string) *Topic {
+	if g == nil {
+		return nil
+	}
+	if i, ok := slices.BinarySearchFunc(g.Topics, name, func(t Topic, name string) int { return cmp.Compare(t.Name, name) }); ok {
+		return &g.Topics[i]
+	}
+	return nil
+}
+
+func (t *Topic) partition(id kafkaproto.PartitionID) *Partition {
+	if t == nil {
+		return nil
+	}
+	if i, ok := slices.BinarySearchFunc(t.Partitions, id, func(p Partition, id kafkaproto.PartitionID) int { return cmp.Compare(p.ID, id) }); ok {
+		return &t.Partitions[i]
+	}
+	return nil
+}

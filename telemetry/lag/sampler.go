@@ -1,0 +1,127 @@
+package lag
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// timeout limits how long a sample waits for coordinators, and then for other nodes.
+const timeout = 2 * time.Second
+
+// Options are the parts of a Sampler. All are required.
+type Options struct {
+	Clock  env.Clock
+	NodeID int32
+	Image  func() *controller.Image
+	// Groups gives an input to all group coordinators of this node (shard.Host.Each).
+	Groups func(input any, done func(answers []any, err error))
+	// Partition finds a partition of this node (partition.Manager.Partition).
+	Partition func(kafkaproto.TopicPartition) (*partition.Partition, error)
+	// Ask sends a request to another node.
+	Ask func(ctx context.Context, node int32, req kmsg.Request) (kmsg.Response, error)
+}
+
+// Sampler takes samples.
+type Sampler struct {
+	o    Options
+	last atomic.Pointer[Sample]
+}
+
+// New makes a Sampler with an empty sample.
+func New(o Options) *Sampler {
+	s := &Sampler{o: o}
+	s.last.Store(&Sample{})
+	return s
+}
+
+// Last returns the newest sample.
+func (s *Sampler) Last() *Sample { return s.last.Load() }
+
+// Take takes a sample. While coordinators are being loaded, or if they do not answer in time, the last one stays.
+func (s *Sampler) Take(ctx context.Context) {
+	answers, ok := s.askCoordinators(ctx)
+	if !ok {
+		return
+	}
+	next, before := &Sample{At: s.o.Clock.Now()}, s.Last()
+	image := s.o.Image()
+	q := questions{byLeader: map[int32][]question{}}
+	for _, answer := range answers {
+		overview, _ := answer.([]groups.GroupOverview)
+		for i := range overview {
+			next.Groups = append(next.Groups, groupOf(image, &overview[i]))
+		}
+	}
+	slices.SortFunc(next.Groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
+	for i := range next.Groups {
+		g := &next.Groups[i]
+		q.add(image, g, before.Group(g.Name))
+	}
+	s.askLeaders(ctx, &q)
+	s.last.Store(next)
+}
+
+// askCoordinators returns the answers of this node's group coordinators; not ok if one of them can't tell.
+func (s *Sampler) askCoordinators(ctx context.Context) ([]any, bool) {
+	type told struct {
+		answers []any
+		err     error
+	}
+	done := make(chan told, 1)
+	s.o.Groups(groups.Overview{}, func(answers []any, err error) { done <- told{answers, err} })
+	timer := s.o.Clock.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case t := <-done:
+		return t.answers, t.err == nil
+	case <-timer.C():
+	case <-ctx.Done():
+	}
+	return nil, false
+}
+
+// groupOf takes over what a coordinator tells, but for topics that are gone.
+func groupOf(image *controller.Image, from *groups.GroupOverview) Group {
+	g := Group{Name: from.Group, Type: from.Type, State: from.State, Members: from.Members, Topics: make([]Topic, 0, len(from.Topics))}
+	for i := range from.Topics {
+		t := &from.Topics[i]
+		existing, ok := image.Topic(t.Topic)
+		if !ok || t.TopicID != (kafkaproto.TopicID{}) && t.TopicID != existing.ID {
+			continue
+		}
+		topic := Topic{Name: t.Topic, Partitions: make([]Partition, 0, len(t.Partitions))}
+		for _, p := range t.Partitions {
+			if int(p.Partition) < len(existing.Partitions) {
+				topic.Partitions = append(topic.Partitions, Partition{ID: p.Partition, Committed: p.Offset, End: kafkaproto.NoOffset, Since: kafkaproto.NoTimestamp})
+			}
+		}
+		g.Topics = append(g.Topics, topic)
+	}
+	return g
+}
+
+// askLeaders asks all nodes at the same time.
+func (s *Sampler) askLeaders(ctx context.Context, q *questions) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	for node, of := range q.byLeader {
+		if node != s.o.NodeID && node != controller.NoLeader {
+			asking.Go(func() { s.askNode(ctx, node, of) })
+		}
+	}
+	s.askOwn(q.byLeader[s.o.NodeID])
+	asking.Wait()
+}

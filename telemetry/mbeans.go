@@ -1,0 +1,328 @@
+package telemetry
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/streambus/streambus/partition"
+)
+
+// This file serves Kafka's MBeans for dashboards that were made for it, at /metrics?names=strimzi and ?names=confluent. Apache Kafka has its
+// metrics in JMX, and Prometheus' exporter names them by rules that an operator chooses. Strimzi's and Confluent's are the most used. What the
+// rules make of each MBean stands in the table of mbeans_table.go. Where StreamBus has no such part (pools of threads, queues), the nearest figure with the
+// same meaning for an operator is served, or nothing.
+
+// spelling is one of the two projects.
+type spelling int
+
+const (
+	strimzi spelling = iota
+	confluent
+)
+
+var spellings = map[string]spelling{"strimzi": strimzi, "confluent": confluent}
+
+// mbean is an attribute of an MBean.
+type mbean struct {
+	names  [2]string // by spelling; empty where the project's rules leave it out
+	kind   string
+	labels []string
+	// read adds a value for each series, with its labels. A series without labels has none of them.
+	read func(v *mbeanView, add func(value float64, labels ...string))
+}
+
+// mbeanView has the figures of one scrape.
+type mbeanView struct {
+	m       *Metrics
+	source  *Source
+	own     *selection
+	summary partition.Summary
+	traffic []partition.TopicTraffic // by topic, with the sum of the others
+	whole   partition.TopicTraffic   // the sum of all, which never falls
+	stored  []partition.TopicTraffic // of topics that are tiered
+	led     []ledPartition
+	sizes   []sizedLog
+	cluster clusterCounts
+	rates   rates
+	active  bool                  // this node is the active controller, which alone tells of the cluster
+	groups  func() map[string]int // counts them by state; the first call asks the coordinators, which may take a while
+}
+
+// spelled writes all MBeans under the names of a project.
+func (m *Metrics) spelled(as spelling) []byte {
+	v := m.view()
+	var text []byte
+	for i := range mbeans {
+		b := &mbeans[i]
+		name := b.names[as]
+		if name == "" {
+			continue
+		}
+		f, labels := family{name: name, kind: b.kind, help: "As Apache Kafka has it."}, b.labels
+		if as == confluent {
+			labels = confluentLabels(labels)
+		}
+		var r rows
+		var values []float64
+		b.read(v, func(value float64, of ...string) {
+			values = append(values, value)
+			r.add(labels, of...)
+		})
+		if len(values) > 0 {
+			text = r.write(text, &f, func(i int) (float64, bool) { return values[i], true })
+		}
+	}
+	return text
+}
+
+// confluentLabels are the labels under the names that Confluent's rules give them.
+func confluentLabels(labels []string) []string {
+	out := slices.Clone(labels)
+	if i := slices.Index(out, "networkProcessor"); i >= 0 {
+		out[i] = "network_processor"
+	}
+	return out
+}
+
+// view takes the figures for a scrape. Topics with the least traffic are summed up as on the usual page.
+func (m *Metrics) view() *mbeanView {
+	v := &mbeanView{m: m, source: &m.source, active: m.cluster.active(), cluster: m.cluster.count(), groups: sync.OnceValue(m.source.Groups)}
+	if r := m.rates.Load(); r != nil {
+		v.rates = *r
+	}
+	r := m.recorder
+	if r == nil {
+		v.own = &selection{}
+		return v
+	}
+	v.summary = m.source.Replicas.Summary()
+	v.led = r.bounds.read().(*exporterReading).led
+	v.sizes, _ = r.sizes.measure()
+	m.wholeMu.Lock()
+	defer m.wholeMu.Unlock()
+	traffic, weights := m.traffic(), map[string]int{"": fixedSeries}
+	m.whole.add(traffic, func(string) bool { return true })
+	v.whole = m.whole.traffic("")
+	for i := range traffic {
+		weights[traffic[i].Topic] += 8
+		if s := traffic[i].Store; s != nil {
+			weights[traffic[i].Topic] += 12
+			v.stored = append(v.stored, traffic[i])
+			all := &v.whole.Store.Stock
+			all.Objects, all.Bytes = all.Objects+s.Objects, all.Bytes+s.Bytes
+			all.WaitingSegments, all.WaitingBytes = all.WaitingSegments+s.WaitingSegments, all.WaitingBytes+s.WaitingBytes
+		}
+	}
+	for i := range v.led {
+		weights[v.led[i].topic] += 5
+	}
+	for i := range v.sizes {
+		weights[v.sizes[i].TopicName()]++
+	}
+	v.own = selectTopics(weights, func() []partition.TopicTraffic { return traffic }, m.mostSeries)
+	v.traffic = m.otherTopics.sumOthers(traffic, v.own)
+	return v
+}
+
+// serveSpelled answers a scrape that names a project.
+func (m *Metrics) serveSpelled(w http.ResponseWriter, r *http.Request, processes http.Handler) {
+	as, ok := spellings[r.URL.Query().Get("names")]
+	if !ok {
+		http.Error(w, "names is strimzi or confluent", http.StatusBadRequest)
+		return
+	}
+	processes.ServeHTTP(w, r)     // process_* have the same names everywhere
+	_, _ = w.Write(m.spelled(as)) // an error means that the client has gone
+}
+
+// ofTopics reads a counter of each topic, and of all, which has no label, as in Kafka.
+func ofTopics(of func(*partition.TopicTraffic) uint64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		for i := range v.traffic {
+			add(float64(of(&v.traffic[i])), v.traffic[i].Topic)
+		}
+		if v.source.Replicas != nil {
+			add(float64(of(&v.whole)))
+		}
+	}
+}
+
+// ofStore reads a figure of each tiered topic, and of all.
+func ofStore(of func(*partition.StoreTraffic) uint64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		for i := range v.stored {
+			if v.own.has(v.stored[i].Topic) {
+				add(float64(of(v.stored[i].Store)), v.stored[i].Topic)
+			}
+		}
+		if len(v.stored) > 0 {
+			add(float64(of(v.whole.Store)))
+		}
+	}
+}
+
+// ofAllTopics reads a counter of all topics together.
+func ofAllTopics(of func(*partition.TopicTraffic) uint64) func(*mbeanView, func(float64, ...string)) {
+	return ofBroker(func(v *mbeanView) float64 { return float64(of(&v.whole)) })
+}
+
+// ofLed reads a figure of each partition led here. Those of topics without series of their own are summed up.
+func ofLed(of func(*ledPartition) int64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		others := int64(0)
+		for i := range v.led {
+			if p := &v.led[i]; v.own.has(p.topic) {
+				add(float64(of(p)), p.topic, strconv.Itoa(int(p.of.ID)))
+			} else {
+				others += of(p)
+			}
+		}
+		if len(v.own.summed) > 0 {
+			add(float64(others), otherTopics, "")
+		}
+	}
+}
+
+func ofSizes(v *mbeanView, add func(float64, ...string)) {
+	others := int64(0)
+	for i := range v.sizes {
+		if l := &v.sizes[i]; v.own.has(l.TopicName()) {
+			add(float64(l.bytes), l.TopicName(), strconv.Itoa(int(l.ID().Partition)))
+		} else {
+			others += l.bytes
+		}
+	}
+	if len(v.own.summed) > 0 {
+		add(float64(others), otherTopics, "")
+	}
+}
+
+// ofBroker reads a figure that only brokers have.
+func ofBroker(of func(*mbeanView) float64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		if v.source.Replicas != nil {
+			add(of(v))
+		}
+	}
+}
+
+// ofCluster reads a figure that the active controller tells.
+func ofCluster(of func(*clusterCounts) int) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		if v.active {
+			add(float64(of(&v.cluster)))
+		}
+	}
+}
+
+// ofNode reads a figure that every node has.
+func ofNode(of func(*mbeanView) float64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) { add(of(v)) }
+}
+
+// none is the figure of a part that StreamBus does not have, and that therefore is never full, busy or waited for.
+func none(*mbeanView) float64 { return 0 }
+
+// ofRuntime reads one of Go's own metrics, under the one label that Java's has.
+func ofRuntime(name, label string) func(*mbeanView, func(float64, ...string)) {
+	return func(_ *mbeanView, add func(float64, ...string)) { add(runtimeValue(name), label) }
+}
+
+// ofProc reads what Linux tells of this process.
+func ofProc(file, name string) func(*mbeanView, func(float64, ...string)) {
+	return func(_ *mbeanView, add func(float64, ...string)) {
+		if n, ok := procValue(file, name); ok {
+			add(n)
+		}
+	}
+}
+
+// quorumLeader is the node that leads the metadata quorum, -1 if this node knows of none.
+func (v *mbeanView) quorumLeader() float64 {
+	if id, _, ok := v.source.Controller(); ok {
+		return float64(id)
+	}
+	return -1
+}
+
+// ofState tells this node's part in the metadata quorum as a label.
+func ofState(v *mbeanView, add func(float64, ...string)) {
+	state := "follower"
+	if v.active {
+		state = "leader"
+	}
+	add(1, state)
+}
+
+// ofGroups counts groups in a state, or all of them.
+func ofGroups(state string) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		counts := v.groups()
+		if counts == nil {
+			return
+		}
+		n := counts[state]
+		if state == "" {
+			for _, in := range counts {
+				n += in
+			}
+		}
+		add(float64(n))
+	}
+}
+
+// eachRequest visits the requests that were seen, as Kafka's RequestMetrics have them: fetches count twice.
+func (v *mbeanView) eachRequest(visit func(name string, of *apiLatency)) {
+	for key := range v.m.latencies.byAPI {
+		if of := v.m.latencies.byAPI[key].Load(); of != nil {
+			visit(requestName(key), of)
+		}
+	}
+}
+
+// quantiles are those that dashboards ask for.
+var quantiles = []float64{0.50, 0.75, 0.95, 0.98, 0.99, 0.999}
+
+// ofStage reads percentiles in milliseconds; ofQueue those of queues that do not exist.
+func ofStage(s stage) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		v.eachRequest(func(name string, of *apiLatency) {
+			for _, q := range quantiles {
+				add(of.percentile(s, q).Seconds()*1000, name, strconv.FormatFloat(q, 'g', -1, 64))
+			}
+		})
+	}
+}
+
+func ofQueue(v *mbeanView, add func(float64, ...string)) {
+	v.eachRequest(func(name string, _ *apiLatency) {
+		for _, q := range quantiles {
+			add(0, name, strconv.FormatFloat(q, 'g', -1, 64))
+		}
+	})
+}
+
+func ofRequests(v *mbeanView, add func(float64, ...string)) {
+	v.eachRequest(func(name string, of *apiLatency) { add(float64(of.requests.Load()), name) })
+}
+
+func ofErrors(v *mbeanView, add func(float64, ...string)) {
+	v.m.broker.errorCounts.Range(func(key, count any) bool {
+		k := key.(apiError)
+		add(float64(count.(*atomic.Uint64).Load()), k.api, k.error)
+		return true
+	})
+}
+
+// ofListeners reads a figure of each listener.
+func ofListeners(of func(*listenerCounts) float64) func(*mbeanView, func(float64, ...string)) {
+	return func(v *mbeanView, add func(float64, ...string)) {
+		v.m.broker.listeners.Range(func(name, counts any) bool {
+			add(of(counts.(*listenerCounts)), name.(string), "0")
+			return true
+		})
+	}
+}

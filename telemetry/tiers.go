@@ -1,0 +1,81 @@
+package telemetry
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+type storeMetrics struct {
+	requests, bytes    *prometheus.CounterVec
+	seconds            prometheus.Histogram
+	uploaded, troubles prometheus.Counter
+}
+
+func newStoreMetrics(r *prometheus.Registry) storeMetrics {
+	return storeMetrics{
+		requests: counters(r, "streambus_store_requests_total", "Requests to the object store, by call and result.", "call", "result"),
+		bytes:    counters(r, "streambus_store_bytes_total", "Bytes of objects sent to the store (put) and received from it (get).", "call"),
+		seconds:  histogram(r, "streambus_store_request_seconds", "Time of each request to the object store.", seconds),
+		uploaded: counter(r, "streambus_tier_uploaded_bytes_total", "Bytes of logs that the object store has got."),
+		troubles: counter(r, "streambus_tier_troubles_total", "Work on tiered logs that failed and is tried again."),
+	}
+}
+
+var waitingBytes = family{
+	name: "streambus_tier_waiting_bytes", kind: "gauge", help: "Bytes of complete segments of tiered logs led here that the object store has not got yet.",
+}
+
+// waitingForStore is how many bytes are to be uploaded.
+func waitingForStore(traffic []partition.TopicTraffic) (sum int64) {
+	for i := range traffic {
+		if s := traffic[i].Store; s != nil {
+			sum += int64(s.WaitingBytes)
+		}
+	}
+	return sum
+}
+
+// StoreRequest observes the requests to the object store.
+func (m *Metrics) StoreRequest(r objstore.Request) {
+	result := "ok"
+	switch {
+	case errors.Is(r.Err, objstore.ErrConflict), errors.Is(r.Err, objstore.ErrNotFound):
+		result = "refused" // an answer like others: somebody else was first, or there is nothing yet
+	case r.Err != nil:
+		result = "failed"
+	}
+	m.store.requests.WithLabelValues(r.Call, result).Inc()
+	m.store.bytes.WithLabelValues(r.Call).Add(float64(r.Bytes))
+	m.store.seconds.Observe(r.Took.Seconds())
+}
+
+// TierEvents returns the handlers of the carrier's events. A store that is down makes one line of the log in ten seconds.
+func (m *Metrics) TierEvents() carrier.Events {
+	var mu sync.Mutex
+	var last time.Time
+	return carrier.Events{
+		Failed: func(id kafkaproto.TopicPartition, what string, err error) {
+			m.store.troubles.Inc()
+			mu.Lock()
+			defer mu.Unlock()
+			if now := time.Now(); now.Sub(last) >= storeTroublePause {
+				last = now
+				m.log.Warn("the object store has not done something, which is tried again", "log", id.String(), "what", what, "error", err)
+			}
+		},
+		Stopped: func(id kafkaproto.TopicPartition, err error) {
+			m.log.Error("a log is not uploaded any more", "log", id.String(), "error", err)
+		},
+		Uploaded: func(_ kafkaproto.TopicPartition, bytes int64) { m.store.uploaded.Add(float64(bytes)) },
+	}
+}
+
+const storeTroublePause = 10 * time.Second

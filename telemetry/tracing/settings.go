@@ -1,0 +1,116 @@
+package tracing
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Settings say where spans go.
+type Settings struct {
+	Endpoint string // the whole URL
+	Headers  map[string]string
+	Timeout  time.Duration
+	Gzip     bool
+	TLS      *tls.Config
+	Resource []Attribute // who sends
+}
+
+// defaultEndpoint is where OpenTelemetry's collector listens on the same machine.
+const defaultEndpoint = "http://localhost:4318"
+
+// ReadSettings reads OpenTelemetry's variables of the environment. For each OTEL_EXPORTER_OTLP_* there is one that is for traces alone,
+// OTEL_EXPORTER_OTLP_TRACES_*, and goes before it.
+func ReadSettings(getenv func(string) string, node int32) (*Settings, error) {
+	get := func(name string) string {
+		return strings.TrimSpace(cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name)))
+	}
+	s := &Settings{
+		Endpoint: strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")), Timeout: 10 * time.Second, Gzip: get("COMPRESSION") == "gzip",
+	}
+	if s.Endpoint == "" {
+		s.Endpoint = strings.TrimSuffix(cmp.Or(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_ENDPOINT")), defaultEndpoint), "/") + "/v1/traces"
+	}
+	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_ENDPOINT is no address of http or https: %q", s.Endpoint)
+	}
+	if protocol := get("PROTOCOL"); protocol != "" && protocol != "http/protobuf" {
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s; traces are sent by http/protobuf alone, which collectors take on port 4318", protocol)
+	}
+	var err error
+	if s.Headers, err = pairs(get("HEADERS")); err != nil {
+		return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is no list of name=value") // a value may be a secret
+	}
+	if text := get("TIMEOUT"); text != "" {
+		ms, err := strconv.Atoi(text)
+		if err != nil || ms <= 0 {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT is no number of milliseconds: %q", text)
+		}
+		s.Timeout = time.Duration(ms) * time.Millisecond
+	}
+	if s.TLS, err = readTLS(get("CERTIFICATE"), get("CLIENT_CERTIFICATE"), get("CLIENT_KEY")); err != nil {
+		return nil, err
+	}
+	return s, s.readResource(getenv, node)
+}
+
+func (s *Settings) readResource(getenv func(string) string, node int32) error {
+	more, err := pairs(getenv("OTEL_RESOURCE_ATTRIBUTES"))
+	if err != nil {
+		return errors.New("OTEL_RESOURCE_ATTRIBUTES is no list of name=value")
+	}
+	name := cmp.Or(getenv("OTEL_SERVICE_NAME"), more["service.name"], "streambus")
+	s.Resource = []Attribute{{"service.name", name}, {"service.instance.id", strconv.Itoa(int(node))}}
+	for name, value := range more {
+		if name != "service.name" && name != "service.instance.id" {
+			s.Resource = append(s.Resource, Attribute{name, value})
+		}
+	}
+	return nil
+}
+
+// pairs reads name=value,name=value, where values are escaped as in URLs.
+func pairs(text string) (map[string]string, error) {
+	out := map[string]string{}
+	for part := range strings.SplitSeq(text, ",") {
+		if strings.TrimSpace(part) == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(part, "=")
+		value, err := url.PathUnescape(strings.TrimSpace(value))
+		if name = strings.TrimSpace(name); !ok || err != nil || name == "" {
+			return nil, errors.New("not a pair")
+		}
+		out[name] = value
+	}
+	return out, nil
+}
+
+// readTLS reads the certificates that are trusted, and those of this client.
+func readTLS(trusted, certificate, key string) (*tls.Config, error) {
+	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	if trusted != "" {
+		pem, err := os.ReadFile(trusted)
+		if err != nil {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %w", err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %s has no certificate in PEM", trusted)
+		}
+	}
+	if certificate != "" {
+		pair, err := tls.LoadX509KeyPair(certificate, key)
+		if err != nil {
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE: %w", err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}

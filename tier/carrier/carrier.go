@@ -1,0 +1,190 @@
+package carrier
+
+import (
+	"context"
+	"encoding/base64"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
+)
+
+// Options of a Carrier. Env, Store, ClusterID and Dir are required.
+type Options struct {
+	Env       env.Env
+	Store     *objstore.Store
+	ClusterID string
+	// Dir is the folder for what was read, and CacheBytes how much it holds. It is emptied at the start.
+	Dir        string
+	CacheBytes int64
+	Limits
+	// EvenRate is how many bytes a second are read for uploads at any moment, 0: no limit. Each byte is read twice. Many segments are complete at the same
+	// time, and a node that sent them as fast as it can would have no processor left for its clients for a while.
+	EvenRate int64
+	// RetryPause is the pause after the first failure of an upload; it doubles up to LongestPause.
+	RetryPause, LongestPause time.Duration
+	// DeleteDelay is how long an object stays that the log has no more.
+	DeleteDelay time.Duration
+	// RetentionInterval is how often retention looks at what the store has.
+	RetentionInterval time.Duration
+	Events            Events
+}
+
+// Events are called when something happens that an operator may want to know. Each may be nil; none may block.
+type Events struct {
+	// Failed: a request for this log has failed, and is tried again.
+	Failed func(id kafkaproto.TopicPartition, what string, err error)
+	// Stopped: nothing more of this log is uploaded until another leader epoch begins.
+	Stopped func(id kafkaproto.TopicPartition, err error)
+	// Uploaded: an object with that many bytes is in the store.
+	Uploaded func(id kafkaproto.TopicPartition, bytes int64)
+}
+
+// tendInterval is how often a Lead looks whether there is something to upload.
+const tendInterval = time.Second
+
+// Carrier is the connection of a node to its object store.
+type Carrier struct {
+	o                        Options
+	incarnation              tier.Incarnation
+	copiers, readers, clerks pool
+	copyPace, readPace       pace
+	evenPace                 pace
+	cache                    *cache
+	footers                  memory[*tier.Footer]
+	pages                    memory[*tier.Page]
+	ctx                      context.Context
+	end                      context.CancelFunc
+
+	mu      sync.Mutex
+	leads   map[*Lead]bool                        // nil after Close
+	forgets map[kafkaproto.TopicPartition][]*Lead // logs that are being deleted, with who waits for that
+	timer   env.Timer
+	tending sync.Mutex // held by tend
+}
+
+// New returns a Carrier without logs. It makes no request.
+func New(o Options) (*Carrier, error) {
+	c := &Carrier{o: o, incarnation: incarnationOf(o.ClusterID), leads: map[*Lead]bool{}, forgets: map[kafkaproto.TopicPartition][]*Lead{}}
+	c.copyPace.clock, c.readPace.clock = o.Env.Clock, o.Env.Clock
+	c.copyPace.burst, c.readPace.burst = time.Second, time.Second
+	c.SetLimits(o.Limits)
+	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
+	c.footers.most, c.pages.most = memoryBytes, memoryBytes/4
+	var err error
+	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
+		return nil, err
+	}
+	c.ctx, c.end = context.WithCancel(context.Background())
+	c.timer = o.Env.Clock.AfterFunc(tendInterval, c.tend)
+	return c, nil
+}
+
+// incarnationOf makes 16 bytes of a cluster's id, which is mostly 16 bytes in base64url.
+func incarnationOf(clusterID string) (i tier.Incarnation) {
+	if b, err := base64.RawURLEncoding.DecodeString(clusterID); err == nil && len(b) == len(i) {
+		copy(i[:], b)
+		return i
+	}
+	for n, b := range []byte(clusterID) {
+		i[n%len(i)] = i[n%len(i)]*31 + b
+	}
+	return i
+}
+
+// Close ends all requests. What was not uploaded is uploaded by the next leader.
+func (c *Carrier) Close() {
+	c.end()
+	c.mu.Lock()
+	c.timer.Stop()
+	leads := c.leads
+	c.leads = nil
+	c.mu.Unlock()
+	for l := range leads {
+		l.stop()
+	}
+	c.tending.Lock() // no tend after this
+	defer c.tending.Unlock()
+	for _, p := range []*pool{&c.copiers, &c.readers, &c.clerks} {
+		p.close()
+	}
+	c.cache.close()
+}
+
+func (c *Carrier) now() kafkaproto.Timestamp {
+	return kafkaproto.Timestamp(c.o.Env.Clock.Now().UnixMilli())
+}
+
+// tend is called by the timer.
+func (c *Carrier) tend() {
+	c.tending.Lock()
+	defer c.tending.Unlock()
+	c.mu.Lock()
+	leads := make([]*Lead, 0, len(c.leads))
+	for l := range c.leads {
+		leads = append(leads, l)
+	}
+	c.mu.Unlock()
+	for _, l := range leads {
+		l.tend()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.leads != nil {
+		c.timer.Reset(tendInterval)
+	}
+}
+
+// path is where an object of a log lies in the store.
+func (c *Carrier) path(id kafkaproto.TopicPartition, name string) string {
+	return c.o.ClusterID + "/" + tier.LogPrefix(id) + name
+}
+
+// pool runs functions, so many at once. It has no goroutine while there is nothing to do.
+type pool struct {
+	mu      sync.Mutex
+	most    int
+	queue   []func()
+	running int
+	closed  bool
+	all     sync.WaitGroup
+}
+
+func (p *pool) run(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return
+	}
+	p.queue = append(p.queue, f)
+	if p.running < p.most {
+		p.running++
+		p.all.Go(p.work)
+	}
+}
+
+func (p *pool) work() {
+	for {
+		p.mu.Lock()
+		if len(p.queue) == 0 || p.closed {
+			p.running--
+			p.mu.Unlock()
+			return
+		}
+		f := p.queue[0]
+		p.queue = p.queue[1:]
+		p.mu.Unlock()
+		f()
+	}
+}
+
+// close waits for what runs, and drops what waits.
+func (p *pool) close() {
+	p.mu.Lock()
+	p.closed, p.queue = true, nil
+	p.mu.Unlock()
+	p.all.Wait()
+}

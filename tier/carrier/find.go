@@ -1,0 +1,110 @@
+package carrier
+
+import (
+	"bytes"
+	"context"
+	"io"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier"
+)
+
+// FindTime returns the first record below an offset that has this time or a later one, and false if the store has none. It waits for the store.
+func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
+	view := l.view.Load()
+	if view == nil {
+		return found, false, kafkaproto.ErrOffsetNotAvailable.With("the manifest of log %s has not been read yet", l.id)
+	}
+	for from := max(view.Start, l.src.Log().Ends().Start); ; {
+		o, ref := view.FindTime(t, from)
+		if ref != nil {
+			page, err := l.c.page(ctx, l.id, ref)
+			if err != nil {
+				return found, false, err
+			}
+			if o = tier.FindObjectByTime(page.Objects, t, from); o == nil {
+				from = ref.Next
+				continue
+			}
+		}
+		if o == nil || o.First >= below {
+			return found, false, nil
+		}
+		if found, ok, err = l.findTimeIn(ctx, o, t, from, min(below, o.Next)); ok || err != nil {
+			return found, ok, err
+		}
+		from = o.Next
+	}
+}
+
+// findTimeIn looks for the record in an object, between two offsets.
+func (l *Lead) findTimeIn(ctx context.Context, o *tier.Object, t kafkaproto.Timestamp, from, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
+	f, err := l.c.footer(ctx, l.id, o)
+	if err != nil {
+		return found, false, err
+	}
+	for at, end := range f.PartsOfTime(t, from, below) {
+		var data bytes.Buffer
+		if _, err := l.c.o.Store.Get(ctx, l.path(o.Name.String()), int64(at), int64(end-at), &data); err != nil {
+			return found, false, err
+		}
+		if found, ok, err = firstSince(data.Bytes(), t, from, below); ok || err != nil {
+			return found, ok, err
+		}
+	}
+	return found, false, nil
+}
+
+// firstSince looks for the record in whole batches.
+func firstSince(data []byte, t kafkaproto.Timestamp, from, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
+	for len(data) > 0 {
+		b, rest, err := kafkaproto.NextBatch(data)
+		if err == nil {
+			err = b.CheckCRC()
+		}
+		if err != nil {
+			return found, false, err
+		}
+		if data = rest; b.MaxTimestamp() < t || b.LastOffset() < from {
+			continue
+		}
+		err = kafkaproto.Records(b, func(r kafkaproto.Record) error {
+			at := r.Timestamp
+			if b.TimestampType() == kafkaproto.LogAppendTime {
+				at = b.MaxTimestamp()
+			}
+			if at < t || r.Offset < from || r.Offset >= below {
+				return nil
+			}
+			found, ok = log.TimestampOffset{Timestamp: at, Offset: r.Offset, LeaderEpoch: b.PartitionLeaderEpoch()}, true
+			return io.EOF
+		})
+		if err == io.EOF || err != nil {
+			if ok {
+				err = nil
+			}
+			return found, ok, err
+		}
+	}
+	return found, false, nil
+}
+
+// About returns about the time of the record at an offset, without asking the store; -1 if that is not known. It is earlier by an object's length at most.
+func (l *Lead) About(at kafkaproto.Offset) kafkaproto.Timestamp {
+	view := l.view.Load()
+	if view == nil {
+		return kafkaproto.NoTimestamp
+	}
+	o, page := view.Find(at)
+	if page != nil {
+		return page.Oldest
+	}
+	if o == nil {
+		return kafkaproto.NoTimestamp
+	}
+	if before, _ := view.Find(o.First - 1); before != nil && before.Next <= o.First {
+		return before.Latest
+	}
+	return o.Latest
+}

@@ -1,0 +1,73 @@
+package carrier
+
+import (
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier"
+)
+
+// Forget deletes what the store has of a log that does not exist any more, or is not tiered any more since a leader epoch. It goes on in the background
+// until that is done. What later leaders have uploaded stays.
+func (c *Carrier) Forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) {
+	c.mu.Lock()
+	_, busy := c.forgets[id]
+	if !busy {
+		c.forgets[id] = nil
+	}
+	c.mu.Unlock()
+	if !busy {
+		c.forget(id, since, c.o.RetryPause)
+	}
+}
+
+func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch, pause time.Duration) {
+	c.clerks.run(func() {
+		err := c.deleteLog(id, since)
+		if c.ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			if f := c.o.Events.Failed; f != nil {
+				f(id, "delete the log", err)
+			}
+			c.o.Env.Clock.AfterFunc(pause, func() { c.forget(id, since, min(2*pause, c.o.LongestPause)) })
+			return
+		}
+		c.mu.Lock()
+		waiting := c.forgets[id]
+		delete(c.forgets, id)
+		c.mu.Unlock()
+		for _, l := range waiting {
+			l.begin()
+		}
+	})
+}
+
+// deleteLog deletes the manifest first, so that nothing is named that is not there.
+func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
+	data, _, err := c.get(c.ctx, id, tier.ManifestName)
+	if err != nil {
+		return err
+	}
+	if m, err := tier.DecodeManifest(data); err == nil && m.Epoch > since {
+		return nil
+	}
+	if err := c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName)); err != nil {
+		return err
+	}
+	prefix := c.path(id, "")
+	for o, err := range c.o.Store.List(c.ctx, prefix) {
+		if err != nil {
+			return err
+		}
+		if name, ok := tier.ParseName(strings.TrimPrefix(o.Name, prefix)); !ok || name.Epoch > since {
+			continue
+		}
+		if err := c.o.Store.Delete(c.ctx, o.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

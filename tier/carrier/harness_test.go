@@ -1,0 +1,178 @@
+package carrier
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
+)
+
+// world is a node with one log, on a disk in memory, and a store in memory.
+type world struct {
+	t       testing.TB
+	clock   *env.FakeClock
+	mem     *env.MemFS
+	engine  *log.Engine
+	log     *log.Log
+	bucket  *objstore.Mem
+	traffic Traffic
+	c       *Carrier
+	lead    *Lead
+	epoch   kafkaproto.LeaderEpoch
+	all     []byte // of all batches, as they are in the log
+	events  chan struct{}
+
+	mu     sync.Mutex
+	errors []string
+}
+
+var (
+	began = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	logID = kafkaproto.TopicPartition{Topic: kafkaproto.TopicID{1, 2, 3}, Partition: 4}
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// segmentBytes is the size of the segments, and so of the objects.
+const segmentBytes = 3 << 20
+
+func newWorld(t testing.TB) *world {
+	w := &world{t: t, clock: env.NewFakeClock(began), mem: env.NewMem(), events: make(chan struct{}, 1), epoch: 1}
+	w.bucket = objstore.NewMem(w.clock)
+	dir, err := log.OpenDirectory(w.env(), "/data", 1)
+	must(t, err)
+	w.engine, err = log.Open(log.Options{Directory: dir, Env: w.env(), ReserveBytes: -1, FlushPolicy: log.FlushNever})
+	must(t, err)
+	w.log, err = w.engine.CreateLog(logID, log.LogConfig{SegmentBytes: segmentBytes, Delete: true, RetentionTime: -1, RetentionBytes: 0, Tiered: true})
+	must(t, err)
+	t.Cleanup(func() {
+		if w.c != nil {
+			w.c.Close()
+		}
+		_ = w.engine.Close()
+		_ = dir.Close()
+	})
+	w.begin()
+	return w
+}
+
+func (w *world) env() env.Env {
+	return env.Env{Clock: w.clock, Rand: env.System().Rand, FS: w.mem}
+}
+
+// begin starts the node's carrier, in place of the one before.
+func (w *world) begin() {
+	w.t.Helper()
+	if w.c != nil {
+		w.c.Close()
+	}
+	c, err := New(Options{
+		Env: w.env(), Store: w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1}), ClusterID: "abcdefghijklmnopqrstuv", Dir: "/data/cold", CacheBytes: 8 << 20,
+		Limits: Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Minute, RetentionInterval: time.Minute,
+		Events: Events{
+			Failed:  func(_ kafkaproto.TopicPartition, what string, err error) { w.note(what + ": " + err.Error()) },
+			Stopped: func(_ kafkaproto.TopicPartition, err error) { w.note("stopped: " + err.Error()) },
+		},
+	})
+	must(w.t, err)
+	w.c = c
+	w.lead = c.Lead(source{w}, w.epoch, Settings{Copy: true, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1})
+}
+
+func (w *world) note(text string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.errors = append(w.errors, text)
+}
+
+// source is the log as a partition would give it.
+type source struct{ w *world }
+
+func (s source) Log() *log.Log                        { return s.w.log }
+func (s source) Stable() kafkaproto.Offset            { return s.w.log.Ends().Written }
+func (s source) MoveStart(to kafkaproto.Offset) error { return s.w.log.AdvanceStart(to) }
+func (s source) Tiered(end kafkaproto.Offset) error   { return log.Carry(s.w.log).SetEnd(end) }
+func (s source) Adopt(state State) error {
+	return log.Carry(s.w.log).Adopt(state.Tiered, state.Epochs, state.Producers)
+}
+
+func (s source) Traffic() *Traffic { return &s.w.traffic }
+
+func (s source) Arrived() {
+	select {
+	case s.w.events <- struct{}{}:
+	default:
+	}
+}
+
+// fill appends batches of some 50 KB until the log is so long.
+func (w *world) fill(bytes int) {
+	w.t.Helper()
+	for len(w.all) < bytes {
+		b := kafkaproto.NewBuilder()
+		for i := range 5 {
+			value := make([]byte, 10_000)
+			copy(value, fmt.Sprintf("%d of %d", i, len(w.all)))
+			b.Append(kafkaproto.Record{Timestamp: kafkaproto.Timestamp(w.clock.Now().UnixMilli()), Value: value})
+		}
+		batch, err := b.Batch()
+		must(w.t, err)
+		done := make(chan error, 1)
+		_, err = w.log.Append(log.Append{Data: batch, Epoch: w.epoch, Done: func(err error) { done <- err }})
+		must(w.t, err)
+		must(w.t, <-done)
+		w.all = append(w.all, batch...)
+		w.clock.Advance(time.Millisecond)
+	}
+	w.log.NoteHighWatermark(w.log.Ends().Next)
+}
+
+// eventually lets time pass until the condition holds.
+func (w *world) eventually(what string, ok func() bool) {
+	w.t.Helper()
+	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(100 * time.Microsecond) {
+		w.clock.Advance(50 * time.Millisecond)
+		if time.Now().After(deadline) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.t.Fatalf("it never came about that %s: %v, %+v", what, w.errors, w.log.Ends())
+		}
+	}
+}
+
+// read reads from an offset to the end of what is in the store.
+func (w *world) read(from kafkaproto.Offset, most int) (all []byte, next kafkaproto.Offset) {
+	w.t.Helper()
+	end := w.lead.view.Load().Next()
+	for from < end {
+		r, _, err := w.lead.Read(ReadRequest{Offset: from, MaxBytes: most, MinOneBatch: true})
+		must(w.t, err)
+		if r == nil {
+			select {
+			case <-w.events:
+			case <-time.After(10 * time.Second):
+				w.t.Fatalf("nothing comes from offset %d on", from)
+			}
+			continue
+		}
+		if r.Next <= from {
+			w.t.Fatalf("a read at %d goes on at %d", from, r.Next)
+		}
+		all, err = r.Append(all)
+		must(w.t, err)
+		from = r.Next
+		r.Release()
+	}
+	return all, from
+}

@@ -1,0 +1,89 @@
+package carrier
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/objstore"
+)
+
+// Limits bound the work of a node. They may change while it runs.
+type Limits struct {
+	// Copiers, Readers and Clerks are how many uploads, reads, and requests for manifests and deletions may be under way at once.
+	Copiers, Readers, Clerks int
+	// CopyRate and ReadRate are bytes a second to and from the store (KIP-956).
+	CopyRate, ReadRate int64
+}
+
+// SetLimits changes the limits.
+func (c *Carrier) SetLimits(l Limits) {
+	for p, most := range map[*pool]int{&c.copiers: l.Copiers, &c.readers: l.Readers, &c.clerks: l.Clerks} {
+		p.mu.Lock()
+		p.most = max(most, 1)
+		p.mu.Unlock()
+	}
+	c.copyPace.set(l.CopyRate)
+	c.readPace.set(l.ReadRate)
+}
+
+// pace spreads bytes over time.
+type pace struct {
+	clock env.Clock
+	burst time.Duration // what may go at once, as time
+
+	mu   sync.Mutex
+	rate int64
+	free time.Time // when what was taken is paid
+}
+
+func (p *pace) set(rate int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rate = rate
+}
+
+// take waits until so many bytes may go.
+func (p *pace) take(ctx context.Context, bytes int64) error {
+	p.mu.Lock()
+	if p.rate <= 0 || p.rate == math.MaxInt64 {
+		p.mu.Unlock()
+		return nil
+	}
+	now := p.clock.Now()
+	if earliest := now.Add(-p.burst); p.free.Before(earliest) {
+		p.free = earliest
+	}
+	p.free = p.free.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))
+	wait := p.free.Sub(now)
+	p.mu.Unlock()
+	if wait <= 0 {
+		return nil
+	}
+	t := p.clock.NewTimer(wait)
+	defer t.Stop()
+	select {
+	case <-t.C():
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// evenBurst is how far uploads may get ahead of Options.EvenRate.
+const evenBurst = 5 * time.Millisecond
+
+// even is the content of an upload that is read at Options.EvenRate, together with all others.
+type even struct {
+	objstore.Content
+	l *Lead
+}
+
+func (e even) ReadAt(p []byte, off int64) (int, error) {
+	if err := e.l.c.evenPace.take(e.l.ctx, int64(len(p))); err != nil {
+		return 0, err
+	}
+	return e.Content.ReadAt(p, off)
+}

@@ -1,0 +1,139 @@
+package carrier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
+)
+
+// State is what a replica needs to go on behind records that only the store has.
+type State struct {
+	log.Tiered
+	Behind    kafkaproto.Offset // of Source.Adopt: where the log ended when it was held against the store
+	Epochs    []log.EpochStart
+	Producers []log.ProducerState
+}
+
+// StateAt returns the state of a log at an offset where one of its objects ends, or else at the end of them all. It waits for the store. If the store
+// has nothing of the log, the error is OFFSET_OUT_OF_RANGE.
+func (c *Carrier) StateAt(ctx context.Context, id kafkaproto.TopicPartition, at kafkaproto.Offset) (State, error) {
+	data, _, err := c.get(ctx, id, tier.ManifestName)
+	if err != nil {
+		return State{}, err
+	}
+	if data == nil {
+		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the store has nothing of log %s", id)
+	}
+	m, err := tier.DecodeManifest(data)
+	if err != nil {
+		return State{}, err
+	}
+	return c.stateAt(ctx, id, m, at)
+}
+
+func (c *Carrier) stateAt(ctx context.Context, id kafkaproto.TopicPartition, m *tier.Manifest, at kafkaproto.Offset) (State, error) {
+	o, err := c.object(ctx, id, m, at-1)
+	if err == nil && (o == nil || o.Next != at) {
+		at = m.Next()
+		o, err = c.object(ctx, id, m, at-1)
+	}
+	if err != nil {
+		return State{}, err
+	}
+	if o == nil {
+		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the store has nothing of log %s", id)
+	}
+	f, err := c.footer(ctx, id, o)
+	if err != nil {
+		return State{}, err
+	}
+	s := State{Tiered: log.Tiered{Start: m.Start, End: at}}
+	for _, e := range f.Epochs {
+		if e.Start < at {
+			s.Epochs = append(s.Epochs, log.EpochStart(e))
+		}
+	}
+	for _, p := range f.Producers {
+		if p.LastOffset < at {
+			s.Producers = append(s.Producers, log.ProducerState{
+				ID: p.ID, Epoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch, LastSequence: p.LastSequence, LastOffset: p.LastOffset,
+				OffsetDelta: p.OffsetDelta, LastTimestamp: p.LastTimestamp, TxnStart: p.TxnStart,
+			})
+		}
+	}
+	return s, nil
+}
+
+// takeBack makes the log go on behind what the store has of it.
+func (l *Lead) takeBack(a tier.TakeBack) error {
+	s, err := l.c.stateAt(l.ctx, l.id, a.From, a.Next)
+	if err != nil {
+		return err
+	}
+	s.Behind = kafkaproto.Offset(l.end.Load())
+	return l.src.Adopt(s)
+}
+
+// get reads a manifest or a page; nil if there is none.
+func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name string) ([]byte, objstore.Version, error) {
+	var data bytes.Buffer
+	o, err := c.o.Store.Get(ctx, c.path(id, name), 0, tier.LongestManifest+1, &data)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, objstore.Absent, nil
+	}
+	return data.Bytes(), o.Version, err
+}
+
+// object finds the object of a log that has an offset, or the next one; nil if there is none.
+func (c *Carrier) object(ctx context.Context, id kafkaproto.TopicPartition, m *tier.Manifest, at kafkaproto.Offset) (*tier.Object, error) {
+	o, ref := m.Find(at)
+	if ref == nil {
+		return o, nil
+	}
+	page, err := c.page(ctx, id, ref)
+	if err != nil {
+		return nil, err
+	}
+	return tier.FindObject(page.Objects, at), nil
+}
+
+// page returns a page of a manifest.
+func (c *Carrier) page(ctx context.Context, id kafkaproto.TopicPartition, ref *tier.PageRef) (*tier.Page, error) {
+	key := c.path(id, ref.Name.String())
+	if p, ok := c.pages.get(key); ok {
+		return p, nil
+	}
+	data, _, err := c.get(ctx, id, ref.Name.String())
+	if err != nil {
+		return nil, err
+	}
+	p, err := tier.DecodePage(data, ref)
+	if err != nil {
+		return nil, err
+	}
+	c.pages.put(key, p, int64(len(data)))
+	return p, nil
+}
+
+// footer returns the footer of an object.
+func (c *Carrier) footer(ctx context.Context, id kafkaproto.TopicPartition, o *tier.Object) (*tier.Footer, error) {
+	key := c.path(id, o.Name.String())
+	if f, ok := c.footers.get(key); ok {
+		return f, nil
+	}
+	var data bytes.Buffer
+	if _, err := c.o.Store.Get(ctx, key, int64(o.Size-o.Footer), int64(o.Footer), &data); err != nil {
+		return nil, err
+	}
+	f, err := tier.DecodeFooter(data.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	c.footers.put(key, f, int64(data.Len()))
+	return f, nil
+}

@@ -1,0 +1,251 @@
+package carrier
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
+)
+
+func (l *Lead) path(name string) string { return l.c.path(l.id, name) }
+
+func (l *Lead) readManifest() (tier.Input, error) {
+	data, version, err := l.c.get(l.ctx, l.id, tier.ManifestName)
+	if err != nil {
+		return nil, err
+	}
+	local := l.local()
+	l.end.Store(int64(local.End))
+	return tier.ManifestRead{Data: data, Version: string(version), Local: local}, nil
+}
+
+// local describes the log as it is now.
+func (l *Lead) local() tier.Local {
+	lg := l.src.Log()
+	ends := lg.Ends()
+	return tier.Local{Start: ends.Start, End: ends.Next, Epochs: epochsOf(lg, ends.Next)}
+}
+
+// epochsOf returns the leader epochs of the records below an offset.
+func epochsOf(lg *log.Log, below kafkaproto.Offset) []tier.EpochStart {
+	var out []tier.EpochStart
+	for _, e := range log.Carry(lg).Epochs() {
+		if e.Start < below {
+			out = append(out, tier.EpochStart(e))
+		}
+	}
+	return out
+}
+
+func (l *Lead) readPage(a tier.ReadPage) (tier.Input, error) {
+	data, _, err := l.c.get(l.ctx, l.id, a.Name.String())
+	return tier.PageRead{Name: a.Name, Data: data}, err
+}
+
+func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
+	_, err := l.c.o.Store.Put(l.ctx, l.path(a.Name.String()), bytes.NewReader(a.Data), objstore.Absent)
+	if errors.Is(err, objstore.ErrConflict) {
+		err = nil // an earlier try has made it
+	}
+	return tier.PagePut{Name: a.Name}, err
+}
+
+func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
+	version, err := l.c.o.Store.Put(l.ctx, l.path(tier.ManifestName), bytes.NewReader(a.Data), objstore.Version(a.Replaces))
+	if errors.Is(err, objstore.ErrConflict) || errors.Is(err, objstore.ErrUncertain) {
+		return tier.ManifestRefused{}, nil
+	}
+	return tier.ManifestWritten{Version: string(version)}, err
+}
+
+func (l *Lead) deleteObjects(a tier.Delete) (tier.Input, error) {
+	for _, n := range a.Names {
+		err := l.c.o.Store.Delete(l.ctx, l.path(n.String()))
+		if try(&l.src.Traffic().Deletes, &l.src.Traffic().FailedDeletes, err) != nil {
+			return nil, err
+		}
+	}
+	return tier.Deleted(a), nil
+}
+
+// orphanAge is how old an object has to be before it may count as one that nobody will name any more.
+const orphanAge = 24 * time.Hour
+
+// list tells the machine what lies below the log's prefix. Ages are by the store's clock: the manifest was written a moment ago.
+func (l *Lead) list() (tier.Input, error) {
+	var found []objstore.Object
+	var now time.Time
+	prefix := l.path("")
+	for o, err := range l.c.o.Store.List(l.ctx, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		if o.Name = strings.TrimPrefix(o.Name, prefix); o.Name == tier.ManifestName {
+			now = o.Modified
+			continue
+		}
+		found = append(found, o)
+	}
+	in := tier.Listed{}
+	for _, o := range found {
+		if name, ok := tier.ParseName(o.Name); ok && now.Sub(o.Modified) >= orphanAge {
+			in.Names = append(in.Names, name)
+		}
+	}
+	view := l.view.Load()
+	if view == nil {
+		return in, nil // another machine has begun, and nobody hears this
+	}
+	in.View = view
+	for i := range view.Pages {
+		p, err := l.c.page(l.ctx, l.id, &view.Pages[i])
+		if err != nil {
+			return nil, err
+		}
+		in.Pages = append(in.Pages, p)
+	}
+	return in, nil
+}
+
+// upload puts a range of the log into the store as one object. Its batches go from the log's files to the socket.
+func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
+	lg := l.src.Log()
+	ends := lg.Ends()
+	from := max(a.Name.First, ends.Local)
+	if from >= a.Next || ends.Written < a.Next {
+		return nil, ErrMoved // its records were deleted, or cut off
+	}
+	reads, err := readRange(lg, from, a.Next)
+	defer func() {
+		for _, r := range reads {
+			r.Release()
+		}
+	}()
+	if err != nil {
+		return nil, err
+	}
+	b := tier.NewBuilder(tier.Header{Log: l.id, First: a.Name.First, Next: a.Next, Incarnation: l.c.incarnation, Epoch: l.epoch})
+	parts := []objstore.Content{nil} // the header takes the first place
+	for _, r := range reads {
+		for _, s := range r.Spans {
+			if err := l.c.evenPace.take(l.ctx, int64(s.Len)); err != nil {
+				return nil, err
+			}
+			if err := eachBatch(s, b.Add); err != nil {
+				return nil, err
+			}
+			parts = append(parts, io.NewSectionReader(s.File, s.Pos, int64(s.Len)))
+		}
+	}
+	aborted, err := lg.Aborted(a.Name.First, a.Next)
+	if err != nil {
+		return nil, err
+	}
+	epochs := epochsOf(lg, a.Next)
+	header, footer, o, err := b.Finish(epochs, abortedOf(aborted), producersOf(lg, a.Next))
+	if err != nil {
+		return nil, err
+	}
+	parts[0] = bytes.NewReader(header)
+	o.Name = a.Name
+	if err := l.c.copyPace.take(l.ctx, int64(o.Size)); err != nil {
+		return nil, err
+	}
+	_, err = l.c.o.Store.Put(l.ctx, l.path(a.Name.String()), even{objstore.Join(append(parts, bytes.NewReader(footer))...), l}, objstore.Absent)
+	if errors.Is(err, objstore.ErrConflict) {
+		o, err = l.describe(a.Name)
+	}
+	if planted.Is(planted.NamedTooEarly) {
+		err = nil
+	}
+	if err == nil {
+		l.src.Traffic().CopiedBytes.Add(uint64(o.Size))
+		if l.c.o.Events.Uploaded != nil {
+			l.c.o.Events.Uploaded(l.id, int64(o.Size))
+		}
+	}
+	return tier.ObjectPut{Object: o, Epochs: epochs}, err
+}
+
+// describe returns the manifest's entry for an object that is there: an earlier try has made it, and got no answer. That one may have another footer, as
+// producers have gone on meanwhile.
+func (l *Lead) describe(name tier.Name) (tier.Object, error) {
+	path := l.path(name.String())
+	get := func(from, length int64) ([]byte, int64, error) {
+		var data bytes.Buffer
+		o, err := l.c.o.Store.Get(l.ctx, path, from, length, &data)
+		return data.Bytes(), o.Size, err
+	}
+	_, size, err := get(0, tier.HeaderSize)
+	if err != nil {
+		return tier.Object{}, err
+	}
+	last, _, err := get(size-tier.FooterEnd, tier.FooterEnd)
+	if err != nil {
+		return tier.Object{}, err
+	}
+	length, err := tier.FooterSize(last)
+	if err != nil {
+		return tier.Object{}, err
+	}
+	data, _, err := get(size-int64(length), int64(length))
+	if err != nil {
+		return tier.Object{}, err
+	}
+	f, err := tier.DecodeFooter(data)
+	if err != nil {
+		return tier.Object{}, err
+	}
+	o := tier.Object{Name: name, Next: f.Next, Size: uint32(size), Footer: uint32(length), Latest: kafkaproto.NoTimestamp}
+	for _, e := range f.Index {
+		o.Latest = max(o.Latest, e.Latest)
+	}
+	return o, nil
+}
+
+// readRange finds the batches between two offsets. The caller releases the reads, after an error too.
+func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err error) {
+	for from < to {
+		r, err := lg.Read(log.ReadRequest{From: from, UpTo: to, MaxBytes: tier.LongestObject, MinOneBatch: true})
+		if err != nil {
+			return reads, err
+		}
+		reads = append(reads, r)
+		if r.Next <= from {
+			break // what follows are offsets without records
+		}
+		from = r.Next
+	}
+	return reads, nil
+}
+
+func abortedOf(txns []log.AbortedTxn) []tier.Aborted {
+	out := make([]tier.Aborted, len(txns))
+	for i, t := range txns {
+		out[i] = tier.Aborted(t)
+	}
+	return out
+}
+
+// producersOf returns the producers as they were at an offset, without those that have written since: a replica that begins there learns of them from
+// the records behind it.
+func producersOf(lg *log.Log, at kafkaproto.Offset) []tier.Producer {
+	var out []tier.Producer
+	for _, p := range lg.Producers() {
+		if p.LastOffset >= 0 && p.LastOffset < at {
+			out = append(out, tier.Producer{
+				ID: p.ID, Epoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch, LastSequence: p.LastSequence, LastOffset: p.LastOffset,
+				OffsetDelta: p.OffsetDelta, LastTimestamp: p.LastTimestamp, TxnStart: kafkaproto.NoOffset,
+			})
+		}
+	}
+	return slices.Clip(out)
+}
