@@ -15,6 +15,8 @@ ARGS     ?=
 SEED     ?= 0
 N        ?= 50
 SIMARGS  ?=
+ARCH     ?= $(shell go env GOARCH)
+VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h)
 
 .PHONY: help
 help: ## List the targets
@@ -24,6 +26,18 @@ help: ## List the targets
 .PHONY: run
 run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C ends it)
 	@exec $(BIN) serve $(ARGS)
+
+.PHONY: image
+image: ## Build the image streambus/streambus, which takes the place of Kafka's (needs Docker and a Debian)
+	@docker/rootfs.sh
+	@docker build -t streambus/streambus docker
+
+.PHONY: deb
+deb: build ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
+	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w -X main.version=$(VERSION)' -o bin/deb/streambus ./cmd/streambus
+	@$(BIN) completion bash >bin/deb/completion
+	@go run ./deploy/deb -version='$(VERSION)' -arch='$(ARCH)' -maintainer="$$(git log -1 --format='%an <%ae>')" -time="$$(git log -1 --format=%ct)" \
+	  -binary=bin/deb/streambus -completion=bin/deb/completion
 
 .PHONY: cluster
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C ends them)
@@ -41,19 +55,26 @@ setup: ## Install what the tests need beside Go (apt as root: kcat, Java, Maven,
 test: build setup ## Run all tests, the stock clients' too
 	go test ./...
 	cd compat-tests && STREAMBUS_BIN=$(BIN) go test -count=1 -timeout=40m ./...
+	cd compat-tests/helm && STREAMBUS_BIN=$(BIN) go test -count=1 ./...
 
 .PHONY: check
-check: ## Format, vet (linux and darwin), staticcheck, import layers
+check: ## Format, vet (linux and darwin), staticcheck, import layers, generated code
 	@files="$$(gofmt -l .)"; if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 	go vet ./...
 	GOOS=darwin go vet ./...
 	go tool staticcheck ./...
 	go vet -tags=clockstep ./internal/env
 	go test -tags=clockstep ./internal/env
+	go run ./admin/api/generate -check
 	go test ./internal/arch/... ./docs/...
 	cd compat-tests && go vet ./... && GOOS=darwin go vet ./...
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./... && GOOS=darwin go vet ./...
+	cd compat-tests/drivers/containers/go && go vet ./...
 	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" ./...
+
+.PHONY: proto
+proto: ## Make the Go code of the admin API out of its .proto files
+	go run ./admin/api/generate
 
 .PHONY: race
 race: ## Run the product's tests under the race detector, invariants on
@@ -74,7 +95,7 @@ sim: ## Run N seeds of the simulated cluster from SEED on (a random one), see do
 
 .PHONY: sim-bugs
 sim-bugs: ## Plant known bugs one after the other and see that the simulated cluster finds each
-	go test -tags=plantedbugs ./sim -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$'
+	go test -tags=plantedbugs ./sim ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$'
 
 .PHONY: bench
 bench: build ## Measure the figures to be reached beside a ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
@@ -88,6 +109,10 @@ bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)
 .PHONY: compat
 compat: build setup ## Run the stock clients' tests alone, with every line of their output (RUN=regexp)
 	cd compat-tests && STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
+
+.PHONY: shots
+shots: build setup ## Write pictures of the console's pages, light and dark, into bin/shots
+	cd compat-tests && SHOTS='$(CURDIR)/bin/shots' STREAMBUS_BIN=$(BIN) go test -count=1 -run='^TestTheConsoleIsForEverybody$$' .
 
 .PHONY: compat-full
 compat-full: build setup ## Run the stock clients' tests at the sizes of the goals, franz-go's own suite with all its records

@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Lays out the files of the image below docker/rootfs: StreamBus, Debian's static busybox and bash, and what is in docker/files. Needs Go and a Debian.
+# rootfs.sh [FOLDER] [BINARY]: another folder, and a binary that is there already.
+set -euo pipefail
+here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
+root="${1:-$here/rootfs}"
+binary="${2:-}"
+
+rm -rf "$root"
+mkdir -p "$root"/{bin,tmp,usr/bin,usr/local/bin,opt/kafka/bin,opt/bitnami/kafka,home/appuser} "$root"/{etc/kafka/secrets,var/lib/kafka/data,mnt/shared/config}
+chmod 1777 "$root/tmp"
+cp -r "$here/files/." "$root"
+chmod -R a+rX "$root/etc"
+chmod a+x "$root/bin/"* "$root"/etc/{kafka,confluent}/docker/* "$root/usr/local/bin/"*
+echo 'root:x:0:0:root:/root:/bin/bash
+appuser:x:1000:1000:appuser:/home/appuser:/bin/bash' >"$root/etc/passwd"
+echo 'root:x:0:
+appuser:x:1000:' >"$root/etc/group"
+
+if [ -n "$binary" ]; then
+  cp "$binary" "$root/usr/local/bin/streambus"
+else
+  (cd "$here/.." && CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o "$root/usr/local/bin/streambus" ./cmd/streambus)
+fi
+
+packages="$(mktemp -d)"
+trap 'rm -rf "$packages"' EXIT
+chmod a+rwx "$packages" # apt downloads as a user of its own
+(cd "$packages" && apt-get download -qq busybox-static bash-static >/dev/null && for p in *.deb; do dpkg -x "$p" .; done)
+cp "$packages/bin/busybox" "$root/bin/busybox"
+cp "$packages/bin/bash-static" "$root/bin/bash"
+for name in $("$root/bin/busybox" --list); do
+  [ "$name" = busybox ] || [ -e "$root/bin/$name" ] || ln -s busybox "$root/bin/$name"
+done
+ln -s /bin/env "$root/usr/bin/env"
+
+# Kafka's tools by all the names and paths by which images have them.
+for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage; do
+  ln -s /usr/local/bin/streambus "$root/opt/kafka/bin/kafka-$tool.sh"
+  ln -s /usr/local/bin/streambus "$root/usr/bin/kafka-$tool"
+done
+ln -s /opt/kafka/bin "$root/opt/bitnami/kafka/bin"
