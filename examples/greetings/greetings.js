@@ -1,0 +1,20 @@
+// Writes two records to a topic by gRPC, and reads the topic to its end as a member of a group.
+const grpc = require('@grpc/grpc-js')
+const loader = require('@grpc/proto-loader')
+
+const [address = 'localhost:8080', protos = 'admin/api'] = process.argv.slice(2)
+const { streambus } = grpc.loadPackageDefinition(loader.loadSync('streambus/v1/records.proto', { includeDirs: [protos], defaults: true }))
+const records = new streambus.v1.RecordService(address, grpc.credentials.createInsecure())
+
+const greetings = ['hello from JavaScript', 'goodbye from JavaScript']
+const request = { topic: 'greetings', records: greetings.map((text) => ({ key: Buffer.from('js'), value: Buffer.from(text) })) }
+records.produce(request, (error, written) => {
+  if (error) throw error
+  for (const r of written.records) console.log(`written to partition ${r.partition} at offset ${r.offset}`)
+
+  const read = records.consume()
+  read.on('data', (answer) => console.log('read', answer.record.value.toString()))
+  read.on('end', () => records.close())
+  read.write({ group: 'js-readers', topics: ['greetings'], untilEnd: true })
+  read.end()
+})
