@@ -8,16 +8,28 @@ import (
 	"testing"
 )
 
-// assignmentsOf is a file of groups that groups/assign/kafka_test.go wrote. It gets what Kafka's assignors give to their members.
-var assignmentsOf = flag.String("assignments", "", "file of groups, which gets the answers of Kafka's assignors")
+// Files of groups that the tests of groups/assign wrote. They get what Kafka's assignors give to the members.
+var (
+	assignmentsOf = flag.String("assignments", "", "file of groups, which gets the answers of Kafka's assignors")
+	tasksOf       = flag.String("tasks", "", "file of streams groups, which gets the answers of Kafka's assignor")
+)
 
 // TestKafkasAssignorsStillAnswerTheSame holds the answers with which the product's own tests compare it against Kafka's classes.
 func TestKafkasAssignorsStillAnswerTheSame(t *testing.T) {
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the program as it starts it
-	file := "../groups/assign/testdata/kafka.tsv"
-	if *assignmentsOf != "" {
-		file = *assignmentsOf
+	t.Run("partitions", func(t *testing.T) {
+		askAssignors(t, "java/Assignments.java", "../groups/assign/testdata/kafka.tsv", *assignmentsOf)
+	})
+	t.Run("tasks", func(t *testing.T) {
+		askAssignors(t, "java/TaskAssignments.java", "../groups/assign/testdata/kafka_tasks.tsv", *tasksOf)
+	})
+}
+
+// askAssignors compares the answers in a file with Kafka's. If there is a file to be filled in, it does that.
+func askAssignors(t *testing.T, program, file, fillIn string) {
+	if fillIn != "" {
+		file = fillIn
 	}
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -33,15 +45,15 @@ func TestKafkasAssignorsStillAnswerTheSame(t *testing.T) {
 	if err := os.WriteFile(input, []byte(strings.Join(asked, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	program, err := filepath.Abs("java/Assignments.java")
+	source, err := filepath.Abs(program)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := strings.Split(strings.TrimSuffix(string(runClient(t, input, javaArgs(t, "512m", program)...)), "\n"), "\n")
+	answers := strings.Split(strings.TrimSuffix(string(runClient(t, input, javaArgs(t, "512m", source)...)), "\n"), "\n")
 	if len(answers) != len(asked) {
 		t.Fatalf("%d answers to %d questions", len(answers), len(asked))
 	}
-	if *assignmentsOf != "" {
+	if fillIn != "" {
 		for i := range lines {
 			lines[i] = asked[i] + "\t" + answers[i]
 		}

@@ -183,6 +183,11 @@ func (b *broker) ready() error {
 	if b.admin == "" {
 		return nil
 	}
+	return b.saysReady()
+}
+
+// saysReady asks the readiness page alone, for brokers whose clients need a login.
+func (b *broker) saysReady() error {
 	client := http.Client{Timeout: 5 * time.Second}
 	page, err := client.Get("http://" + b.admin + "/readyz")
 	if err != nil {

@@ -107,8 +107,13 @@ func (r *runs) keep(t *testing.T) {
 	if err := os.WriteFile(resultsFile, append(text, '\n'), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	before, _, after := cutClientsPage(t)
-	if err := os.WriteFile(clientsPage, []byte(before+tableBegin+clientTable(t, kept)+tableEnd+after), 0o644); err != nil {
+	replaceOnClientsPage(t, tableBegin, tableEnd, clientTable(t, kept))
+}
+
+func replaceOnClientsPage(t *testing.T, begin, end, table string) {
+	t.Helper()
+	before, _, after := cutClientsPage(t, begin, end)
+	if err := os.WriteFile(clientsPage, []byte(before+begin+table+end+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -143,6 +148,7 @@ var tableColumns = []struct {
 	{"commit, resume", []string{"commit and resume"}},
 	{"static members", []string{"static members"}},
 	{"cooperative", []string{"cooperative"}},
+	{"broker assigns", []string{"the broker assigns"}},
 	{"list, describe groups", []string{"list and describe groups"}},
 	{"read committed", []string{"read committed"}},
 	{"transactions", []string{"transactional producer"}},
@@ -164,7 +170,7 @@ func TestReadmesClientTableIsOfARun(t *testing.T) {
 	}
 	kept := readRuns(t)
 	table := clientTable(t, kept)
-	_, old, _ := cutClientsPage(t)
+	_, old, _ := cutClientsPage(t, tableBegin, tableEnd)
 	if old != table {
 		t.Errorf("the table of docs/clients.md is not the one of %s; -update makes it:\n%s", resultsFile, table)
 	}
@@ -177,17 +183,17 @@ func TestReadmesClientTableIsOfARun(t *testing.T) {
 	}
 }
 
-// cutClientsPage gives the page's parts around and between the table's marks.
-func cutClientsPage(t *testing.T) (before, table, after string) {
+// cutClientsPage gives the page's parts around and between the marks of a table.
+func cutClientsPage(t *testing.T, begin, end string) (before, table, after string) {
 	t.Helper()
 	page, err := os.ReadFile(clientsPage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, ok := strings.Cut(string(page), tableBegin)
-	table, after, ok2 := strings.Cut(rest, tableEnd)
+	before, rest, ok := strings.Cut(string(page), begin)
+	table, after, ok2 := strings.Cut(rest, end)
 	if !ok || !ok2 {
-		t.Fatalf("docs/clients.md has no %q ... %q", tableBegin, tableEnd)
+		t.Fatalf("docs/clients.md has no %q ... %q", begin, end)
 	}
 	return before, table, after
 }
@@ -210,7 +216,8 @@ func clientTable(t *testing.T, kept map[string]*clientRun) string {
 		for _, column := range tableColumns {
 			fmt.Fprintf(&out, " %s |", cell(run, column.steps))
 		}
-		fmt.Fprintf(&out, " %s |\n", strings.Join(slices.Sorted(maps.Keys(c.Lacks)), ", "))
+		lacks := slices.DeleteFunc(slices.Sorted(maps.Keys(c.Lacks)), func(part string) bool { return strings.HasPrefix(part, lacksLogin) }) // which have a table
+		fmt.Fprintf(&out, " %s |\n", strings.Join(lacks, ", "))
 		for step := range run.Steps {
 			if !hasColumn(step) {
 				t.Errorf("%s: no column for %q", c.Name, step)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -256,12 +257,19 @@ func metadataOf(addr string, topics ...string) (*kmsg.MetadataResponse, error) {
 // endOffsets are the high watermarks of a topic's partitions.
 func endOffsets(t testing.TB, sys system, topic string, partitions int) []int64 {
 	t.Helper()
-	listed, err := kadm.NewClient(openClient(t, sys)).ListEndOffsets(t.Context(), topic)
-	if err == nil {
-		err = listed.Error()
-	}
-	if err != nil {
-		t.Fatalf("end offsets of %s: %v", topic, err)
+	admin := kadm.NewClient(openClient(t, sys))
+	var listed kadm.ListedOffsets
+	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		var err error
+		if listed, err = admin.ListEndOffsets(t.Context(), topic); err == nil {
+			err = listed.Error()
+		}
+		if err == nil {
+			break
+		}
+		if !kerr.IsRetriable(err) || time.Now().After(deadline) { // a new leader may not know the high watermark yet
+			t.Fatalf("end offsets of %s: %v", topic, err)
+		}
 	}
 	ends := make([]int64, partitions)
 	for p := range ends {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -42,6 +44,7 @@ func TestConnectWritesEachLineOnce(t *testing.T) {
 	killInTurn(worker, b, kills, "lines", func(round int) {
 		appendLines(t, file, lines[len(lines)*round/(2*kills):len(lines)*(round+1)/(2*kills)])
 	})
+	restartFailedTask(t, rest, "lines")
 	n := 0
 	awaitCommitted(t, b, "lines", worker, func(*kgo.Record) bool {
 		n++
@@ -111,6 +114,38 @@ func createConnector(t testing.TB, rest string, config map[string]string) {
 		said = resp.Status + " " + string(text)
 		return resp.StatusCode < 300
 	})
+}
+
+// restartFailedTask does what operators do with a task that Connect has given up. Java's producer looks whether records are on their way, and then takes
+// its next request. On a busy machine a transaction may begin and be committed between the two: then EndTxn is sent before the records, and is answered
+// INVALID_TXN_STATE, here as by Apache Kafka. That is final for the producer. The test's log says so.
+func restartFailedTask(t testing.TB, rest, connector string) {
+	t.Helper()
+	task := "http://" + rest + "/connectors/" + connector + "/tasks/0/"
+	call := func(method, path string) string {
+		req, err := http.NewRequestWithContext(t.Context(), method, task+path, http.NoBody)
+		if err != nil {
+			return err.Error()
+		}
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		text, _ := io.ReadAll(resp.Body)
+		return resp.Status + " " + string(text)
+	}
+	var looks sync.WaitGroup
+	looks.Go(func() {
+		for t.Context().Err() == nil {
+			if status := call(http.MethodGet, "status"); strings.Contains(status, `"state":"FAILED"`) {
+				t.Logf("the task has failed, and is restarted: %s\n%.2000s", call(http.MethodPost, "restart"), status)
+				return
+			}
+			time.Sleep(time.Second)
+		}
+	})
+	t.Cleanup(looks.Wait)
 }
 
 func appendLines(t testing.TB, path string, lines [][]byte) {

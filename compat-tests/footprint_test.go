@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -69,7 +70,14 @@ func produceFirst(t *testing.T, w *wire) bool {
 // TestIdleMemory: 40 MB resident while nothing happens.
 func TestIdleMemory(t *testing.T) {
 	notKafka(t)
-	b := startBroker(t)
+	b := newBroker(t)
+	// What the linker has just written lies in the page cache in large pieces, and the kernel maps more of them than is touched. An installed file has none.
+	installed := filepath.Join(t.TempDir(), "streambus")
+	if out, err := exec.Command("cp", b.program, installed).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	b.program = installed
+	b.start()
 	time.Sleep(2 * time.Second)
 	rss := memory(t, b.pid(), "VmRSS")
 	t.Logf("%.1f MB resident", float64(rss)/(1<<20))

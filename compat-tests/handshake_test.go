@@ -156,6 +156,17 @@ func TestAdvertisedRanges(t *testing.T) {
 			}
 		}
 	})
+	t.Run("all that Kafka 4.4.0 has", func(t *testing.T) {
+		var missing []int16
+		for key := range kafkaRanges {
+			if _, ok := served[key]; !ok {
+				missing = append(missing, key)
+			}
+		}
+		if slices.Sort(missing); len(missing) > 0 {
+			t.Errorf("keys %d are missing", missing)
+		}
+	})
 	t.Run("Produce from 0", func(t *testing.T) {
 		if k := served[0]; k.MinVersion != 0 {
 			t.Errorf("Produce from %d: librdkafka stops compressing", k.MinVersion)

@@ -41,8 +41,13 @@ var loadClientNames = []string{"franz-go", "kafka-clients-4.4.0", "confluent-kaf
 // startLoad has a client send rate records a second to the partitions of a topic. A timeout of 0 is the library's own.
 func startLoad(t testing.TB, c *cluster, client, name, topic string, partitions, rate int, timeout time.Duration) *load {
 	t.Helper()
-	l := &load{t: t, name: name, path: fmt.Sprintf("%s/%s.acks", t.TempDir(), name)}
-	l.driver = startDriver(t, &broker{addr: c.bootstrap()}, clientNamed(t, client))
+	return loadOf(t, startDriver(t, &broker{addr: c.bootstrap()}, clientNamed(t, client)), name, topic, partitions, rate, timeout)
+}
+
+// loadOf is startLoad with a driver that runs already.
+func loadOf(t testing.TB, d *driver, name, topic string, partitions, rate int, timeout time.Duration) *load {
+	t.Helper()
+	l := &load{t: t, name: name, driver: d, path: fmt.Sprintf("%s/%s.acks", t.TempDir(), name)}
 	req := fields{"name": name, "topic": topic, "partitions": partitions, "rate": rate, "path": l.path}
 	if timeout > 0 {
 		req["request_timeout_ms"] = timeout.Milliseconds()

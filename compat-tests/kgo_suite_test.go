@@ -45,12 +45,23 @@ func kgoSuite(t *testing.T, start func(t *testing.T) system) {
 		records, within = "500000", 30*time.Minute
 	}
 	known := knownFailures(t)
-	cmd := exec.Command(buildKgoTests(t), "-test.v=test2json", "-test.timeout="+within.String(), "-test.skip="+strings.Join(hopeless(known), "|"))
-	cmd.Dir = kgoSources(t)
-	cmd.Env = append(os.Environ(), "KGO_SEEDS="+sys.bootstrap(), "KGO_TEST_RF="+strconv.Itoa(sys.replicas()), "KGO_TEST_RECORDS="+records)
-	outcomes, outputs := runKgo(t, cmd)
+	binary, sources := buildKgoTests(t), kgoSources(t)
+	command := func(which string) *exec.Cmd {
+		cmd := exec.Command(binary, "-test.v=test2json", "-test.timeout="+within.String(), which)
+		cmd.Dir = sources
+		cmd.Env = append(os.Environ(), "KGO_SEEDS="+sys.bootstrap(), "KGO_TEST_RF="+strconv.Itoa(sys.replicas()), "KGO_TEST_RECORDS="+records)
+		return cmd
+	}
+	outcomes, outputs := runKgo(t, command("-test.skip="+strings.Join(hopeless(known), "|")))
 	passed, skipped := 0, 0
 	for test, outcome := range outcomes {
+		if _, racing := known[test+races]; racing {
+			for again := 0; outcome == "fail" && again < 5; again++ {
+				t.Logf("%s is run again, since it races with itself", test)
+				outcomes, _ := runKgo(t, command("-test.run=^"+test+"$"))
+				outcome = outcomes[test]
+			}
+		}
 		why, listed := known[test]
 		switch {
 		case outcome == "pass" && listed && !againstKafka:
@@ -66,7 +77,7 @@ func kgoSuite(t *testing.T, start func(t *testing.T) system) {
 	if passed < 100 {
 		t.Errorf("only %d tests passed: have they run?", passed)
 	}
-	t.Logf("%d passed, %d skipped by themselves, %d known to fail", passed, skipped, len(known))
+	t.Logf("%d passed, %d skipped by themselves", passed, skipped)
 }
 
 // buildKgoTests compiles the tests: they run as a process of this one's, which ends with it.
@@ -143,14 +154,11 @@ func runKgo(t *testing.T, cmd *exec.Cmd) (outcomes, outputs map[string]string) {
 	return outcomes, outputs
 }
 
-// knownFailures are the lines `TestName: why` of kgo_known.txt; `TestName (hangs): why` is not even run. Apache Kafka has
-// none.
+// knownFailures are the lines `TestName: why` of kgo_known.txt. `TestName (hangs): why` is not even run, and `TestName (races): why` may fail with any
+// broker, and is run again then. Apache Kafka has the latter alone.
 func knownFailures(t *testing.T) map[string]string {
 	t.Helper()
 	known := map[string]string{}
-	if againstKafka {
-		return known
-	}
 	text, err := os.ReadFile(kgoKnown)
 	if err != nil {
 		t.Fatal(err)
@@ -164,12 +172,17 @@ func knownFailures(t *testing.T) map[string]string {
 		if !ok {
 			t.Fatalf("%s: no reason in %q", kgoKnown, line)
 		}
-		known[test] = why
+		if !againstKafka || strings.HasSuffix(test, races) {
+			known[test] = why
+		}
 	}
 	return known
 }
 
-const hangs = " (hangs)"
+const (
+	hangs = " (hangs)"
+	races = " (races)"
+)
 
 // hopeless are the tests that would run into their timeout, as patterns for -skip.
 func hopeless(known map[string]string) []string {

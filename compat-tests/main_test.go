@@ -52,6 +52,7 @@ func run(m *testing.M) int {
 	}
 	code := m.Run()
 	removeCorpus()
+	removeStores()
 	removeDrivers()
 	return code
 }

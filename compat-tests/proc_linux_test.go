@@ -13,6 +13,11 @@ func dieWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }
 
+// stopWithParent is dieWithParent for a child that has children to end.
+func stopWithParent() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+}
+
 func mountTmpfs(dir, options string) error {
 	return syscall.Mount("tmpfs", dir, "tmpfs", 0, options)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -23,7 +24,7 @@ const (
 // groups takes a client through the life of consumer groups.
 func (s *scenario) groups() {
 	if s.client.lacks("join") {
-		for _, step := range []string{"group", "members leave and die", "commit and resume", "static members", "cooperative", "list and describe groups"} {
+		for _, step := range []string{"group", "members leave and die", "commit and resume", "static members", "cooperative", "the broker assigns", "list and describe groups"} {
 			s.run.note(step, lacking+s.client.Lacks["join"])
 		}
 		s.probe("join", fields{"group": "g", "topics": []string{"t"}, "session_timeout_ms": 6000, "instance_id": nil, "assignor": nil})
@@ -62,6 +63,17 @@ func (s *scenario) groups() {
 		c.oneLeaves()
 		c.end()
 	}, "join:cooperative-sticky")
+	s.step("the broker assigns", func(t *testing.T) {
+		fresh := []*driver{startDriver(t, s.sys, s.client), startDriver(t, s.sys, s.client), startDriver(t, s.sys, s.client)}
+		c := newGroupTest(s, s.topic("assigned"), fresh)
+		c.in(t)
+		assignor := "broker"
+		c.threeMembers(&assignor)
+		mustBeOfType(t, s.admin, c.topic, "consumer")
+		c.oneLeaves()
+		c.oneDies()
+		c.end()
+	}, "join:broker")
 	s.step("static members", func(t *testing.T) {
 		fresh := []*driver{startDriver(t, s.sys, s.client), startDriver(t, s.sys, s.client)}
 		c := newGroupTest(s, s.topic("static"), fresh)
@@ -69,6 +81,15 @@ func (s *scenario) groups() {
 		c.static()
 		c.end()
 	}, "join:static")
+}
+
+// mustBeOfType checks that a group exists and has the type.
+func mustBeOfType(t *testing.T, admin *kadm.Client, group, groupType string) {
+	t.Helper()
+	groups, err := admin.ListGroupsByType(t.Context(), []string{groupType})
+	if _, ok := groups[group]; !ok || err != nil {
+		t.Errorf("%s is not among the groups of type %s: %v, %v", group, groupType, groups, err)
+	}
 }
 
 func (s *scenario) listAndDescribe(t *testing.T, group string) {

@@ -14,7 +14,9 @@ import (
 )
 
 // scenarioFlags make groups of tests fast: members that die are missed after a few seconds, and new groups start at once.
-var scenarioFlags = []string{"--set", "group.min.session.timeout.ms=1000", "--set", "group.initial.rebalance.delay.ms=100"}
+var scenarioFlags = []string{"--set", "group.min.session.timeout.ms=1000", "--set", "group.initial.rebalance.delay.ms=100",
+	"--set", "group.consumer.min.session.timeout.ms=1000", "--set", "group.consumer.session.timeout.ms=6000",
+	"--set", "group.consumer.min.heartbeat.interval.ms=500", "--set", "group.consumer.heartbeat.interval.ms=1000"}
 
 // TestEveryClientDoesItsEverydayWork runs the same scenario with every client of the table.
 func TestEveryClientDoesItsEverydayWork(t *testing.T) {

@@ -1,20 +1,26 @@
 #!/usr/bin/env bash
-# Installs what the tests need beside Go: kcat, a JDK, Maven, strace, Python and Node.js with Debian's packages, and apt's
+# Installs what the tests need beside Go: kcat, a JDK, Maven, strace, systemd, Prometheus, Docker, Chromium, Python and Node.js with Debian's packages, and apt's
 # package lists (their descriptions are the tests' real input), as root on a Debian; then the client libraries of the
 # drivers, at the versions that drivers/ pins, into the user's cache directory. What is there already costs no time. What
 # can't be had is named, and the tests leave it out; with CI=true that is a failure.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
-source drivers/cache.sh
+source drivers/containers/folders.sh
 
 missing_tools() {
   command -v kcat >/dev/null || echo kcat
+  command -v curl >/dev/null || echo curl
   command -v javac >/dev/null || echo default-jdk-headless
   command -v mvn >/dev/null || echo maven
   command -v strace >/dev/null || echo strace
   command -v python3 >/dev/null || echo python3
   can_make_venv || echo python3-venv
   command -v npm >/dev/null || echo npm
+  command -v chromium >/dev/null || echo chromium
+  command -v systemd-analyze >/dev/null || echo systemd
+  command -v promtool >/dev/null || echo prometheus
+  command -v dockerd >/dev/null || echo docker.io
+  command -v docker-compose >/dev/null || echo docker-compose
 }
 
 # Python's own module is there without ensurepip where Debian's python3-venv is not installed. An environment that was made
@@ -83,6 +89,13 @@ node_install() {
     touch "$1/complete"
 }
 
+# axe-core looks for what keeps people out of a page.
+browser_works() { [ -f "$(browser_folder)/complete" ]; }
+
+browser_install() {
+  cp drivers/browser/package.json "$1" && npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel=error && touch "$1/complete"
+}
+
 java_works() { [ -f "$(java_folder "$1")/complete" ]; }
 
 java_install() {
@@ -103,6 +116,41 @@ java_archive() {
   printf '%s\n' '{"id":1,"op":"join","group":"g","topics":["t"],"session_timeout_ms":6000}' '{"id":2,"op":"quit"}' |
     timeout 60 java "${java_flags[@]}" -XX:ArchiveClassesAtExit="$folder/driver.jsa" -cp "$(java_classpath "$folder")" \
       Driver --bootstrap 127.0.0.1:1 --client "kafka-clients-$1" >/dev/null 2>&1 || true
+}
+
+# Testcontainers, by which other languages start the image.
+containers_work() { [ -f "$(containers_folder "$1")/complete" ]; }
+
+containers_java() {
+  mvn -q -B -f drivers/containers/java/pom.xml dependency:copy-dependencies "-DoutputDirectory=$1/jars" &&
+    javac -nowarn -d "$1/classes" -cp "$1/jars/*" drivers/containers/java/Containers.java &&
+    jar cf "$1/jars/containers.jar" -C "$1/classes" . && rm -r "$1/classes" &&
+    touch "$1/complete"
+}
+
+containers_python() {
+  python3 -m venv "$1" &&
+    "$1/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r drivers/containers/python/requirements.txt &&
+    touch "$1/complete"
+}
+
+containers_node() {
+  cp drivers/containers/node/package.json drivers/containers/node/package-lock.json "$1" &&
+    npm ci --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel=error &&
+    touch "$1/complete"
+}
+
+# What the examples in other languages need.
+greetings_work() { [ -f "$(greetings_folder "$1")/complete" ]; }
+
+greetings_install() {
+  local language="$1" folder="$2"
+  case "$language" in
+    python) python3 -m venv "$folder" && "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: -r "$greetings/requirements.txt" ;;
+    node) cp "$greetings/package.json" "$folder" && npm install --prefix "$folder" --ignore-scripts --no-audit --no-fund --loglevel=error ;;
+    java) cp "$greetings/pom.xml" "$greetings/Greetings.java" "$folder" &&
+      mvn -q -B -f "$folder/pom.xml" "-Dprotos=$(realpath "$protos")" compile dependency:copy-dependencies "-DoutputDirectory=$folder/jars" ;;
+  esac && touch "$folder/complete"
 }
 
 left_out=()
@@ -131,10 +179,17 @@ fi
 mapfile -t left_out < <(missing_tools)
 
 have "the Python clients" python_works -- into "$(python_folder)" python_install
+have "axe-core" browser_works -- into "$(browser_folder)" browser_install
 have "the JavaScript clients" node_works -- into "$(node_folder)" node_install
 for version in $java_versions; do
   have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
   java_archive "$version"
+done
+for language in java python node; do
+  have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
+done
+for language in python node java; do
+  have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
 done
 
 if [ ${#left_out[@]} -gt 0 ]; then

@@ -227,7 +227,7 @@ func (m *soakModel) startsAt(number int32, start int64, asked time.Time) {
 		return
 	}
 	if start > p.start {
-		limits := m.limitsBetween(p.looked, now)
+		limits, newest := m.limitsBetween(p.looked, now), m.newestOf(p)
 		kept := p.flying
 		for offset, e := range p.entries {
 			if offset >= start {
@@ -235,10 +235,14 @@ func (m *soakModel) startsAt(number int32, start int64, asked time.Time) {
 			}
 		}
 		for offset, e := range p.entries {
-			if offset < start {
-				m.judgeRemoved(p, offset, e, limits, kept, now)
-				delete(p.entries, offset)
+			if offset >= start {
+				continue
 			}
+			// A record that compaction has removed before does not keep its segment.
+			if !m.compact || !m.superseded(offset, e, number, newest) {
+				m.judgeRemoved(p, offset, e, limits, kept, now)
+			}
+			delete(p.entries, offset)
 		}
 		p.start = start
 	}
@@ -329,13 +333,7 @@ func (m *soakModel) missing(number int32, read *soakRead) (lost []string) {
 			}
 		}
 	}
-	newest := map[string]int64{} // offset of each key's last record
-	if m.compact {
-		for offset, e := range p.entries {
-			key, _, _ := m.shape(number, e.soakID)
-			newest[string(key)] = max(newest[string(key)], offset)
-		}
-	}
+	newest := m.newestOf(p)
 	for offset, e := range p.entries {
 		if offset < max(read.from, p.start) || offset >= read.end || read.seen[offset] || e.gone {
 			continue
@@ -348,6 +346,18 @@ func (m *soakModel) missing(number int32, read *soakRead) (lost []string) {
 		lost = append(lost, fmt.Sprintf("offset %d is missing: %d of producer %d, acknowledged %v", offset, e.n, e.producer, e.acked))
 	}
 	return lost
+}
+
+// newestOf returns the offset of each key's last record, where that matters. The lock is held.
+func (m *soakModel) newestOf(p *soakPartition) map[string]int64 {
+	newest := map[string]int64{}
+	if m.compact {
+		for offset, e := range p.entries {
+			key, _, _ := m.shape(p.number, e.soakID)
+			newest[string(key)] = max(newest[string(key)], offset)
+		}
+	}
+	return newest
 }
 
 // superseded tells whether compaction may have removed a record: there is a later one of its key, or it is a tombstone whose time is

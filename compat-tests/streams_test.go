@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -13,16 +14,33 @@ import (
 // application and the broker are killed by turns. In the end the counts are those of a plain count.
 func TestStreamsCountsEachWordOnce(t *testing.T) {
 	t.Parallel()
+	countWithStreams(t, "classic")
+}
+
+// TestStreamsCountsEachWordOnceWithTasksOfTheBroker is the same with the protocol of KIP-1071.
+func TestStreamsCountsEachWordOnceWithTasksOfTheBroker(t *testing.T) {
+	t.Parallel()
+	countWithStreams(t, "streams", soonGivenUp...)
+}
+
+// soonGivenUp lets members of streams groups be given up after 2 s.
+var soonGivenUp = []string{
+	"--set", "group.streams.min.session.timeout.ms=1000", "--set", "group.streams.session.timeout.ms=2000",
+	"--set", "group.streams.min.heartbeat.interval.ms=100", "--set", "group.streams.heartbeat.interval.ms=500",
+}
+
+func countWithStreams(t *testing.T, protocol string, flags ...string) {
 	const partitions = 2
 	needJava(t)
 	kills, lines := killsAndInput(t, 800)
 	want, total := countWords(lines)
-	b := startBroker(t, transactionFlags...)
+	b := startBroker(t, append(flags, transactionFlags...)...)
 	createTopic(t, b, "lines", partitions)
 	createTopic(t, b, "counts", partitions)
-	app := newJVM(t, "the word count", withSource(t, "WordCount.java", javaArgs(t, "512m", "WordCount", b.addr, t.TempDir())))
+	app := newJVM(t, "the word count", withSource(t, "WordCount.java", javaArgs(t, "512m", "WordCount", b.addr, t.TempDir(), protocol)))
 	killInTurn(app, b, kills, "counts", newFeed(t, b, "lines", lines, 2*kills))
 	awaitCounts(t, b, app, total)
+	mustBeOfType(t, kadm.NewClient(openClient(t, b)), "word-count", protocol)
 	app.end(jvmWithin)
 
 	got := map[string]int64{}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,19 +23,41 @@ type stores struct{ dir, ca string }
 
 func makeStores(t testing.TB) stores {
 	t.Helper()
-	needJava(t)
 	needTool(t, "keytool")
 	needTool(t, "openssl")
-	s := stores{dir: t.TempDir()}
-	s.ca = filepath.Join(s.dir, "ca.pem")
-	run := func(command string) {
-		t.Helper()
-		cmd := exec.Command("sh", "-ec", command)
-		cmd.Dir = s.dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", command, err, out)
-		}
+	dir, err := madeStores()
+	if err != nil {
+		t.Fatal(err)
 	}
+	return stores{dir: dir, ca: filepath.Join(dir, "ca.pem")}
+}
+
+var (
+	storesDir  string // "" before they are made
+	madeStores = sync.OnceValues(func() (string, error) {
+		var err error
+		if storesDir, err = os.MkdirTemp("", "streambus-stores"); err != nil {
+			return "", err
+		}
+		for _, command := range storeCommands() {
+			cmd := exec.Command("sh", "-ec", command)
+			cmd.Dir = storesDir
+			if out, err := cmd.CombinedOutput(); err != nil {
+				return "", fmt.Errorf("%s: %w\n%s", command, err, out)
+			}
+		}
+		return storesDir, nil
+	})
+)
+
+func removeStores() {
+	if storesDir != "" {
+		os.RemoveAll(storesDir)
+	}
+}
+
+func storeCommands() (all []string) {
+	run := func(command string) { all = append(all, command) }
 	run(`openssl req -new -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 30 -subj "/CN=Authority"`)
 	for _, who := range []string{"broker", "client"} {
 		run(fmt.Sprintf(`
@@ -48,7 +71,14 @@ $k -import -alias own -file %[1]s.pem`, who))
 	}
 	run(`keytool -noprompt -storepass storepass -keystore trust.jks -storetype JKS -import -alias CARoot -file ca.pem`)
 	run(`openssl pkcs12 -in client.p12 -passin pass:storepass -nodes -nocerts -out client.key`)
-	return s
+	run(`openssl pkcs12 -in broker.p12 -passin pass:storepass -nodes -nocerts -out broker.key`)
+	for _, who := range []string{"broker", "client"} { // Java 17 reads no newer encryption of keys
+		run(fmt.Sprintf(`
+keytool -noprompt -importkeystore -srckeystore %[1]s.p12 -srcstorepass storepass -destkeystore %[1]s.jks -deststoretype JKS -deststorepass storepass
+openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES -in %[1]s.key -passout pass:keypass -out %[1]s-encrypted.pem
+cat %[1]s.pem ca.pem >> %[1]s-encrypted.pem`, who))
+	}
+	return all
 }
 
 func (s stores) path(name string) string { return filepath.Join(s.dir, name) }
@@ -56,7 +86,7 @@ func (s stores) path(name string) string { return filepath.Join(s.dir, name) }
 // javaProperties writes a file for Java's clients.
 func (s stores) javaProperties(t testing.TB, name string, more ...string) string {
 	t.Helper()
-	path := s.path(name + ".properties")
+	path := filepath.Join(t.TempDir(), name+".properties")
 	text := strings.Join(append(more, "ssl.truststore.location="+s.path("trust.jks"), "ssl.truststore.password=storepass",
 		"ssl.keystore.location="+s.path("client.p12"), "ssl.keystore.password=storepass"), "\n")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -108,7 +138,7 @@ func TestSecureListeners(t *testing.T) {
 	}
 	byKcat := func(addr string, properties ...string) func(line string) {
 		return func(line string) {
-			in := s.path("line")
+			in := filepath.Join(t.TempDir(), "line")
 			if err := os.WriteFile(in, []byte(line+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -90,6 +90,7 @@ func toolsOfThreeBrokers(t *testing.T, x *toolbox, c *cluster) {
 	}
 	x.run(t, tool("ClusterTool list-endpoints"), endpoints...)
 	x.run(t, tool("BrokerApiVersionsCommand"), brokers...)
+	x.run(t, tool("ClusterTool api-versions"), brokers...)
 	out := x.run(t, tool("MetadataQuorumCommand describe --status"), "ClusterId: "+id, "LeaderId: ...", "LeaderEpoch: ...",
 		"HighWatermark: ...", "MaxFollowerLag: ...", "MaxFollowerLagTimeMs: ...", "CurrentObservers: []")
 	for _, b := range c.nodes {

@@ -62,13 +62,13 @@ func toolsOfGroupConfigs(t *testing.T, x *toolbox) {
 	describe := tool(configCommand + "--describe --group configured")
 	x.run(t, tool(alter+"--add-config consumer.session.timeout.ms=50000"), "Completed updating config for group configured.")
 	x.soon(t, describe, "Dynamic configs for group configured are:", "consumer.session.timeout.ms=50000 sensitive=false "+
-		"synonyms={DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=50000, DEFAULT_CONFIG:group.consumer.session.timeout.ms=45000}")
+		"synonyms={DYNAMIC_GROUP_CONFIG:consumer.session.timeout.ms=50000, STATIC_BROKER_CONFIG:group.consumer.session.timeout.ms=6000, DEFAULT_CONFIG:group.consumer.session.timeout.ms=45000}")
 	x.run(t, append(describe, "--all"), "All configs for group configured are:",
-		"consumer.heartbeat.interval.ms=5000 sensitive=false synonyms={DEFAULT_CONFIG:group.consumer.heartbeat.interval.ms=5000}",
+		"share.heartbeat.interval.ms=5000 sensitive=false synonyms={DEFAULT_CONFIG:group.share.heartbeat.interval.ms=5000}",
 		"consumer.session.timeout.ms=50000 ...")
 	x.refused(t, tool(alter+"--add-config consumer.session.timeout.ms=1"), "consumer.session.timeout.ms")
 	x.run(t, tool(alter+"--delete-config consumer.session.timeout.ms"))
-	x.soon(t, append(describe, "--all"), "consumer.session.timeout.ms=45000 ...")
+	x.soon(t, append(describe, "--all"), "consumer.session.timeout.ms=6000 ...") // what the broker's file says
 }
 
 func toolsOfClientMetrics(t *testing.T, x *toolbox) {

@@ -31,7 +31,8 @@ type toolSaid struct {
 	out, err string
 }
 
-func startTools(t testing.TB, sys system) *toolbox {
+// startTools starts the JVM, with more flags for it.
+func startTools(t testing.TB, sys system, flags ...string) *toolbox {
 	t.Helper()
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the runner as it starts it
@@ -40,7 +41,7 @@ func startTools(t testing.TB, sys system) *toolbox {
 		t.Fatal(err)
 	}
 	args := javaArgs(t, "512m", source)
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := exec.Command(args[0], append(flags, args[1:]...)...)
 	cmd.SysProcAttr = dieWithParent()
 	b, _ := sys.(*broker)
 	x := &toolbox{sys: sys, b: b, answers: make(chan string), errs: &lastText{}}
@@ -77,14 +78,20 @@ func startTools(t testing.TB, sys system) *toolbox {
 // call runs a tool with --bootstrap-server and these arguments. A name without dots is a class of the tools' package.
 func (x *toolbox) call(t testing.TB, stdin, tool string, args ...string) toolSaid {
 	t.Helper()
-	class := tool
-	if !strings.Contains(tool, ".") {
-		class = "org.apache.kafka.tools." + tool
-	}
 	if tool == "ClusterTool" { // its command comes first
 		args = append(slices.Clone(args), "--bootstrap-server", x.sys.bootstrap())
 	} else {
 		args = append([]string{"--bootstrap-server", x.sys.bootstrap()}, args...)
+	}
+	return x.callExactly(t, stdin, tool, args...)
+}
+
+// callExactly runs a tool with these arguments alone.
+func (x *toolbox) callExactly(t testing.TB, stdin, tool string, args ...string) toolSaid {
+	t.Helper()
+	class := tool
+	if !strings.Contains(tool, ".") {
+		class = "org.apache.kafka.tools." + tool
 	}
 	line := strings.Join(append([]string{class, stdin}, args...), "\x00")
 	if _, err := io.WriteString(x.stdin, base64.StdEncoding.EncodeToString([]byte(line))+"\n"); err != nil {

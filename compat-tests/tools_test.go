@@ -28,6 +28,8 @@ func TestKafkaTools(t *testing.T) {
 		{"console", toolsOfTheConsole},
 		{"groups", toolsOfGroups},
 		{"reset offsets", toolsResetOffsets},
+		{"streams groups", toolsOfStreamsGroups},
+		{"share groups", toolsOfShareGroups},
 		{"topic configs", toolsOfTopicConfigs},
 		{"broker configs", toolsOfBrokerConfigs},
 		{"group configs", toolsOfGroupConfigs},

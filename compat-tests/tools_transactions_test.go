@@ -47,7 +47,7 @@ func TestKafkasToolForTransactions(t *testing.T) {
 	if found := rows(find, hanging); len(found) != 0 {
 		t.Errorf("nothing hangs, but found %q", found)
 	}
-	offset := hang(t, b, "orders")
+	offset := hang(t, b, "orders", 0)
 	if found := rows(find, hanging); len(found) != 1 || !strings.HasPrefix(found[0], "orders 0 ") || !strings.Contains(found[0], fmt.Sprintf(" -1 %d ", offset)) {
 		t.Errorf("found %q", found)
 	}

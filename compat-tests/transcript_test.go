@@ -44,17 +44,23 @@ func runScenario(t *testing.T, b *broker, ids map[[16]byte]string, folder, name 
 	g := newTranscript(t, b, ids, name)
 	run(g)
 	path := filepath.Join("testdata", folder, name+".txt")
+	compareRecorded(t, path, g.out.String(), compareTranscripts)
+}
+
+// compareRecorded compares a text with what Apache Kafka has made of it, which is in a file, or records it there.
+func compareRecorded(t *testing.T, file, text string, compare func(t *testing.T, want, got string)) {
+	t.Helper()
 	if *recordTranscripts {
-		if err := os.WriteFile(path, []byte(g.out.String()), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	want, err := os.ReadFile(path)
+	want, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	compareTranscripts(t, string(want), g.out.String())
+	compare(t, string(want), text)
 }
 
 // compareTranscripts names the first lines that differ, with what was asked before.
@@ -91,6 +97,13 @@ var deliberateDifferences = []struct {
 	kafka, here string // what the answers contain
 }{
 	{regexp.MustCompile(`> EndTxn v5 .* Commit:true}$`), "{ErrorCode:48 ", "{ErrorCode:90 "}, // a commit after the coordinator has aborted
+	// Beside an error that has nothing to do with leaders there is none.
+	{regexp.MustCompile(`> ShareAcknowledge v`), "}]}] NodeEndpoints:[]", " CurrentLeader:{LeaderID:-1 LeaderEpoch:-1}}]}] NodeEndpoints:[]"},
+	// A thread that has not yet given up a task, or never heard that it has to.
+	{
+		regexp.MustCompile(`> StreamsGroupHeartbeat v1 {Group:"streams-join-a" MemberID:"m1" MemberEpoch:2 .*Partitions:\[0 1\]`),
+		" ActiveTasks:[] ", ` ActiveTasks:[{SubtopologyID:"0" Partitions:[0]}] `,
+	},
 }
 
 func isDeliberate(asked, kafka, here string) bool {
@@ -325,7 +338,7 @@ func (g *transcript) special(name string, v reflect.Value) string {
 			return "host"
 		}
 	case "Port":
-		if v.Int() > 0 {
+		if v.CanInt() && v.Int() > 0 { // else it is that of an application
 			return "port"
 		}
 	case "Timestamp", "StartTimestamp", "LastTimestamp", "FirstTimestamp", "MaxTimestamp", "LogAppendTime":

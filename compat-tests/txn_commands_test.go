@@ -59,14 +59,14 @@ func (c commands) rows(t testing.TB, line string) []map[string]any {
 	return rows
 }
 
-// hang writes a transactional batch that no coordinator knows of, and gives its offset. The broker takes it only if it does not verify
-// transactions.
-func hang(t testing.TB, sys *broker, topic string) int64 {
+// hang writes a transactional batch of some age that no coordinator knows of, and gives its offset. The broker takes it only if it does not
+// verify transactions.
+func hang(t testing.TB, sys *broker, topic string, age time.Duration) int64 {
 	t.Helper()
 	w := openWire(t, sys.addr)
 	b := plainBatch([]byte("hangs"))
 	b.producerID, b.epoch = initProducer(t, w)
-	b.sequence, b.codec = 0, transactional
+	b.sequence, b.codec, b.first = 0, transactional, b.first-age.Milliseconds()
 	req := produceRequest(topic, 0, b.bytes())
 	req.TransactionID = kmsg.StringPtr("nobody's")
 	p := w.must(t, req).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
@@ -118,7 +118,7 @@ func TestHangingTransactionsAreFoundAndAborted(t *testing.T) {
 	if found := c.rows(t, find); len(found) != 0 {
 		t.Errorf("nothing hangs, but found %v", found)
 	}
-	offset := hang(t, b, "orders")
+	offset := hang(t, b, "orders", 0)
 	found := c.rows(t, find)
 	if len(found) != 1 || found[0]["transactionStart"] != float64(offset) || found[0]["topic"] != "orders" {
 		t.Fatalf("found %v", found)

@@ -141,6 +141,11 @@ func TestDataDirectoriesOpenInBothReleases(t *testing.T) {
 				t.Errorf("turn %d, %s: committed %+v, want %d (%v)", turn, p.name, o, want, err)
 			}
 		}
+		if p.path == program { // the release before has to read over what it does not know
+			if out, err := streambus(t, b, "cluster", "drain", "1", "--for-restart"); err != nil {
+				t.Errorf("turn %d: %v: %s", turn, err, out)
+			}
+		}
 		producer := openClient(t, b, kgo.DefaultProduceTopic("kept"))
 		for i := range 500 {
 			producer.Produce(t.Context(), &kgo.Record{Value: fmt.Appendf(nil, "%d", want+i)}, func(_ *kgo.Record, err error) {

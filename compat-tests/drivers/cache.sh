@@ -15,7 +15,19 @@ cached() {
 
 python_folder() { cached python "$drivers/python/requirements.txt"; }
 node_folder() { cached node "$drivers/node/package-lock.json"; }
+browser_folder() { cached browser "$drivers/browser/package.json"; }
 java_folder() { cached "java-$1" "$drivers/cache.sh" "$drivers/java/kafka-clients-$1.xml" "$drivers"/java/src/*.java "$drivers/java/src-$(java_api "$1")"/*.java; }
+
+# What the examples of gRPC run with, and the classes that are made of the .proto files for Java.
+greetings="$drivers/../../examples/greetings"
+protos="$drivers/../../admin/api"
+greetings_folder() {
+  case "$1" in
+    python) cached greetings-python "$greetings/requirements.txt" ;;
+    node) cached greetings-node "$greetings/package.json" ;;
+    java) cached greetings-java "$greetings/pom.xml" "$greetings/Greetings.java" "$protos"/streambus/v1/*.proto ;;
+  esac
+}
 
 # The versions of kafka-clients that are driven, and the sources that know the calls of each.
 java_versions="4.4.0 3.9.1 2.8.2 1.1.1"

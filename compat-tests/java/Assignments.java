@@ -12,11 +12,14 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.coordinator.group.api.assignor.PartitionAssignor;
 import org.apache.kafka.coordinator.group.api.assignor.SubscribedTopicDescriber;
 import org.apache.kafka.coordinator.group.api.assignor.SubscriptionType;
 import org.apache.kafka.coordinator.group.assignor.RangeAssignor;
+import org.apache.kafka.coordinator.group.assignor.SimpleAssignor;
 import org.apache.kafka.coordinator.group.assignor.UniformAssignor;
 import org.apache.kafka.coordinator.group.modern.Assignment;
 import org.apache.kafka.coordinator.group.modern.GroupSpecImpl;
@@ -41,12 +44,28 @@ public final class Assignments {
         return new Uuid(0, index + 1);
     }
 
-    /** Fields are the assignor, how many partitions each topic has, and for each member "instance;topics;topic/partition,...". */
+    private static PartitionAssignor assignor(String name) {
+        return switch (name) {
+            case "range" -> new RangeAssignor();
+            case "simple" -> new SimpleAssignor();
+            default -> new UniformAssignor();
+        };
+    }
+
+    /**
+     * Fields are the assignor, how many partitions each topic has (and how many of them are ready, as in "6:4"), and for each member
+     * "instance;topics;topic/partition,...".
+     */
     private static String answer(String[] fields) {
-        PartitionAssignor assignor = fields[0].equals("range") ? new RangeAssignor() : new UniformAssignor();
+        PartitionAssignor assignor = assignor(fields[0]);
         Map<Uuid, Integer> sizes = new HashMap<>();
+        Map<Uuid, Set<Integer>> ready = new HashMap<>();
         for (String size : fields[1].split(" ")) {
-            sizes.put(topic(sizes.size()), Integer.parseInt(size));
+            String[] parts = size.split(":");
+            if (parts.length > 1) {
+                ready.put(topic(sizes.size()), IntStream.range(0, Integer.parseInt(parts[1])).boxed().collect(Collectors.toSet()));
+            }
+            sizes.put(topic(sizes.size()), Integer.parseInt(parts[0]));
         }
         Map<String, MemberSubscriptionAndAssignmentImpl> members = new LinkedHashMap<>();
         Map<Uuid, Map<Integer, String>> owners = new HashMap<>();
@@ -70,7 +89,8 @@ public final class Assignments {
                 parts[0].isEmpty() ? Optional.empty() : Optional.of(parts[0]), subscribed, new Assignment(Collections.unmodifiableMap(has))));
         }
         var type = subscriptions.size() <= 1 ? SubscriptionType.HOMOGENEOUS : SubscriptionType.HETEROGENEOUS;
-        var given = assignor.assign(new GroupSpecImpl(Collections.unmodifiableMap(members), type, owners), new SubscribedTopicDescriber() {
+        var given = assignor.assign(new GroupSpecImpl(Collections.unmodifiableMap(members), type, owners,
+            ready.isEmpty() ? Optional.empty() : Optional.of(ready)), new SubscribedTopicDescriber() {
             public int numPartitions(Uuid topicId) {
                 return sizes.getOrDefault(topicId, -1);
             }

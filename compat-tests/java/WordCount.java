@@ -8,7 +8,10 @@ import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.kstream.Produced;
 
-/** Counts words of ASCII letters with Kafka Streams, exactly once: BOOTSTRAP STATE_DIR, from the topic "lines" to the topic "counts". */
+/**
+ * Counts words of ASCII letters with Kafka Streams, exactly once: BOOTSTRAP STATE_DIR PROTOCOL, from the topic "lines" to the topic "counts". The protocol is
+ * classic, or streams (KIP-1071): then the broker assigns the tasks.
+ */
 public final class WordCount {
     private static final Pattern BETWEEN_WORDS = Pattern.compile("[^A-Za-z]+");
 
@@ -20,9 +23,12 @@ public final class WordCount {
         p.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
         p.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         p.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
-        // A member that was killed is given up soon, and its partitions go to the one that was started after it.
-        p.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 2000);
-        p.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 500);
+        p.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[2]);
+        if (args[2].equals("classic")) {
+            // A member that was killed is given up soon, and its partitions go to the one that was started after it.
+            p.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 2000);
+            p.put(StreamsConfig.consumerPrefix("heartbeat.interval.ms"), 500);
+        }
         p.put(StreamsConfig.producerPrefix("linger.ms"), 0); // 100 would be most of a transaction's time
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream("lines")

@@ -19,6 +19,7 @@ type franz struct {
 	bootstrap []string
 	admin     *kadm.Client // nil until it is needed
 	producers map[producerKind]*kgo.Client
+	access    []kgo.Opt // what it needs to log in
 }
 
 // producerKind tells apart the clients that producing needs.
@@ -33,7 +34,7 @@ func newFranz(bootstrap []string) *franz {
 }
 
 func (f *franz) open(opts ...kgo.Opt) (*kgo.Client, error) {
-	opts = append([]kgo.Opt{kgo.SeedBrokers(f.bootstrap...), kgo.ClientID("franz-go"), kgo.MetadataMinAge(100 * time.Millisecond)}, opts...)
+	opts = append([]kgo.Opt{kgo.SeedBrokers(f.bootstrap...), kgo.ClientID("franz-go"), kgo.MetadataMinAge(100 * time.Millisecond)}, append(f.access, opts...)...)
 	return kgo.NewClient(opts...)
 }
 
@@ -231,7 +232,9 @@ func (f *franz) join(_ context.Context, j joining) (member, error) {
 	if j.clientID != "" {
 		opts = append(opts, kgo.ClientID(j.clientID))
 	}
-	if j.assignor != "" {
+	if j.assignor == brokerAssigns {
+		opts = append(opts, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())) // which stands for the broker's uniform one
+	} else if j.assignor != "" {
 		balancer, ok := map[string]kgo.GroupBalancer{
 			"range": kgo.RangeBalancer(), "roundrobin": kgo.RoundRobinBalancer(), "sticky": kgo.StickyBalancer(),
 			"cooperative-sticky": kgo.CooperativeStickyBalancer(),

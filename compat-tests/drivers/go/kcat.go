@@ -17,7 +17,10 @@ import (
 )
 
 // kcat drives kcat, librdkafka's command line: each call is a process of its own.
-type kcat struct{ bootstrap string }
+type kcat struct {
+	bootstrap string
+	access    []string // options with which it logs in
+}
 
 func newKcat(bootstrap string) (library, string, error) {
 	if _, err := exec.LookPath("kcat"); err != nil {
@@ -31,13 +34,13 @@ func newKcat(bootstrap string) (library, string, error) {
 	if found == nil {
 		return nil, "", fmt.Errorf("no version in %q", out)
 	}
-	return &kcat{bootstrap}, fmt.Sprintf("%s (librdkafka %s)", found[1], found[2]), nil
+	return &kcat{bootstrap: bootstrap}, fmt.Sprintf("%s (librdkafka %s)", found[1], found[2]), nil
 }
 
 func (k *kcat) close() error { return nil }
 
 func (k *kcat) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "kcat", append([]string{"-b", k.bootstrap}, args...)...)
+	cmd := exec.CommandContext(ctx, "kcat", slices.Concat([]string{"-b", k.bootstrap}, k.access, args)...)
 	cmd.SysProcAttr = dieWithParent()
 	return cmd
 }

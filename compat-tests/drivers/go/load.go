@@ -57,10 +57,10 @@ func doLoad(ctx context.Context, lib library, req *request) (fields, error) {
 }
 
 func startLoad(f *franz, req *request, partitions int) (*load, error) {
-	opts := []kgo.Opt{
+	opts := append([]kgo.Opt{
 		kgo.SeedBrokers(f.bootstrap...), kgo.ClientID(req.Name), kgo.DefaultProduceTopic(req.Topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
-	}
+	}, f.access...)
 	if req.RequestTimeout > 0 {
 		limit := time.Duration(req.RequestTimeout) * time.Millisecond
 		opts = append(opts, kgo.ProduceRequestTimeout(limit/2), kgo.RequestTimeoutOverhead(limit/2))

@@ -19,9 +19,9 @@ import (
 // mover reads transfer orders as a member of a group and writes the two movements of each, with the offset of the order, in one
 // transaction. It writes down how each ended. ../README.md says what orders and movements look like.
 type mover struct {
-	bootstrap  []string
-	name       string // of this run
-	id         string // the transactional id
+	access     []kgo.Opt // where it connects, and how it logs in
+	name       string    // of this run
+	id         string    // the transactional id
 	group      string
 	input      string
 	topic      string
@@ -59,7 +59,7 @@ func doMove(_ context.Context, lib library, req *request) (fields, error) {
 
 func startMover(f *franz, req *request) (*mover, error) {
 	m := &mover{
-		bootstrap: f.bootstrap, name: req.Name, id: req.TransactionalID, group: req.Group, input: req.Input, topic: req.Topic,
+		access: append([]kgo.Opt{kgo.SeedBrokers(f.bootstrap...)}, f.access...), name: req.Name, id: req.TransactionalID, group: req.Group, input: req.Input, topic: req.Topic,
 		timeout: time.Duration(req.TimeoutMillis) * time.Millisecond, expires: time.Duration(req.SessionTimeout) * time.Millisecond,
 	}
 	if err := json.Unmarshal(req.Partitions, &m.partitions); err != nil {
@@ -97,13 +97,13 @@ func (m *mover) note(format string, args ...any) {
 }
 
 func (m *mover) session(ctx context.Context) error {
-	s, err := kgo.NewGroupTransactSession(
-		kgo.SeedBrokers(m.bootstrap...), kgo.ClientID(m.name), kgo.MetadataMinAge(100*time.Millisecond),
+	s, err := kgo.NewGroupTransactSession(append([]kgo.Opt{
+		kgo.ClientID(m.name), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.TransactionalID(m.id), kgo.TransactionTimeout(m.timeout), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumerGroup(m.group), kgo.ConsumeTopics(m.input), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.Balancers(kgo.RangeBalancer()), kgo.SessionTimeout(m.expires), kgo.HeartbeatInterval(m.expires/3),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(250*time.Millisecond),
-	)
+		kgo.Balancers(kgo.RangeBalancer()), kgo.SessionTimeout(m.expires), kgo.HeartbeatInterval(m.expires / 3),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(250 * time.Millisecond),
+	}, m.access...)...)
 	if err != nil {
 		return err
 	}

@@ -8,11 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 )
 
 // requestTime bounds one request.
 const requestTime = 60 * time.Second
+
+// brokerAssigns is the assignor of groups whose protocol is consumer.
+const brokerAssigns = "broker"
 
 var (
 	errUnsupported  = errors.New("the library has no such call")
@@ -56,6 +60,9 @@ type request struct {
 	Producer        int               `json:"producer"`
 	GroupOffsets    []committedOffset `json:"group_offsets"`
 	Input           string            `json:"input"`
+
+	Bootstrap  string `json:"bootstrap"`
+	Properties login  `json:"properties"`
 }
 
 type record struct {
@@ -124,7 +131,7 @@ type joining struct {
 	topics   []string
 	instance string // "" for a dynamic member
 	session  time.Duration
-	assignor string // "" for the default
+	assignor string // "" for the default, or brokerAssigns
 	clientID string
 }
 
@@ -185,6 +192,12 @@ func do(ctx context.Context, lib library, req *request) (fields, error) {
 	switch req.Op {
 	case "quit":
 		return nil, nil
+	case "log_in":
+		lib, ok := lib.(secure)
+		if !ok {
+			return nil, errUnsupported
+		}
+		return nil, lib.logIn(strings.Split(req.Bootstrap, ","), req.Properties)
 	case "create_topic":
 		var n int32
 		if err := json.Unmarshal(req.Partitions, &n); err != nil {

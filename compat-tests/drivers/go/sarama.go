@@ -18,6 +18,7 @@ type shopify struct {
 	client    sarama.Client // nil until it is needed, as is admin
 	admin     sarama.ClusterAdmin
 	producers map[producerKind]sarama.SyncProducer
+	access    func(*sarama.Config) // sets what it needs to log in; nil if it doesn't
 }
 
 func newSarama(bootstrap []string, name string) *shopify {
@@ -35,6 +36,9 @@ func (s *shopify) config() *sarama.Config {
 	c.Producer.Return.Successes = true
 	c.Producer.RequiredAcks = sarama.WaitForAll
 	c.Producer.Retry.Max = 300 // its own three tries end 0.3 s after a leader went, which no broker can promise to be enough
+	if s.access != nil {
+		s.access(c)
+	}
 	return c
 }
 

@@ -90,16 +90,33 @@ class Reader {
 }
 
 class Member {
-  constructor (consumer, topics) {
+  constructor (consumer, topics, brokerAssigns = false) {
     this.consumer = consumer
     this.inbox = new Inbox()
-    consumer.on('consumer:group:join', () => this.inbox.assign(this.assignments()))
+    if (brokerAssigns) {
+      this.watchAssignments()
+    } else {
+      consumer.on('consumer:group:join', () => this.inbox.assign(this.assignments()))
+    }
     consumer.on('consumer:heartbeat:error', ({ error }) => this.inbox.failed(error))
+    consumer.on('error', e => console.error(e)) // a join that ended with its connection while the member leaves; without a listener Node ends the process
     this.started = this.start(topics).catch(e => this.inbox.failed(e))
   }
 
   assignments () {
     return (this.consumer.assignments ?? []).flatMap(({ topic, partitions }) => partitions.map(p => [topic, p]))
+  }
+
+  // Where the broker assigns, the library tells of no change after the first.
+  watchAssignments () {
+    let now = this.consumer.assignments
+    Object.defineProperty(this.consumer, 'assignments', {
+      get: () => now,
+      set: next => {
+        now = next
+        this.inbox.assign(this.assignments())
+      }
+    })
   }
 
   async start (topics) {
@@ -288,6 +305,9 @@ class Driver extends Base {
   }
 
   openMember ({ group, topics, instance_id: instance, session_timeout_ms: session, assignor, client_id: clientId }) {
+    if (assignor === 'broker') {
+      return new Member(this.consumer({ clientId, groupId: group, groupProtocol: 'consumer', ...(instance ? { groupInstanceId: instance } : {}) }), topics, true)
+    }
     if (assignor && assignor !== 'roundrobin' && assignor !== 'cooperative-sticky') {
       throw new Unsupported('@platformatic/kafka has roundrobin and cooperative-sticky')
     }

@@ -139,13 +139,19 @@ class Load:
 class Driver(base.Driver):
     load = None
     mover = None
+    access = {}  # the properties with which it logs in
 
     def __init__(self, bootstrap, name):
         super().__init__(bootstrap, name)
         self.admin = admin.AdminClient(self.config())
 
+    def op_log_in(self, bootstrap, properties):
+        if "tokenauth" in properties:
+            raise base.Unsupported("librdkafka has no delegation tokens")
+        self.bootstrap, self.access = bootstrap, properties
+
     def config(self, **more):
-        config = {"bootstrap.servers": self.bootstrap, "client.id": self.name}
+        config = {"bootstrap.servers": self.bootstrap, "client.id": self.name, **self.access}
         config.update({k.replace("_", "."): v for k, v in more.items() if v is not None})
         return config
 
@@ -242,11 +248,15 @@ class Driver(base.Driver):
     def new_membership(self, group, topics, instance_id, session_timeout_ms, assignor, client_id):
         if assignor == "sticky":
             raise base.Unsupported("librdkafka has range, roundrobin and cooperative-sticky")
-        heartbeat = base.heartbeat_ms(session_timeout_ms) if session_timeout_ms else None
+        if assignor == "broker":
+            how = {"group_protocol": "consumer"}  # the broker has the timeouts, too
+        else:
+            heartbeat = base.heartbeat_ms(session_timeout_ms) if session_timeout_ms else None
+            how = {"session_timeout_ms": session_timeout_ms, "heartbeat_interval_ms": heartbeat,
+                   "partition_assignment_strategy": assignor}
         return Membership(self.config(
-            client_id=client_id, group_id=group, group_instance_id=instance_id, session_timeout_ms=session_timeout_ms,
-            heartbeat_interval_ms=heartbeat, partition_assignment_strategy=assignor, auto_offset_reset="earliest",
-            enable_auto_commit=False, fetch_wait_max_ms=100), topics)
+            client_id=client_id, group_id=group, group_instance_id=instance_id, auto_offset_reset="earliest",
+            enable_auto_commit=False, fetch_wait_max_ms=100, **how), topics)
 
     def op_committed(self, group, topic, partitions):
         wanted = ck.ConsumerGroupTopicPartitions(group, [ck.TopicPartition(topic, p) for p in partitions])

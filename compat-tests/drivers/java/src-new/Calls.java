@@ -12,6 +12,7 @@ import org.apache.kafka.clients.admin.ConsumerGroupDescription;
 import org.apache.kafka.clients.admin.ConsumerGroupListing;
 import org.apache.kafka.clients.admin.MemberDescription;
 import org.apache.kafka.clients.consumer.Consumer;
+import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -36,6 +37,12 @@ final class Calls {
     }
 
     static void needStaticMembers() {
+    }
+
+    static void needBrokersThatAssign() {
+        if (!ConsumerConfig.configNames().contains("group.protocol")) {
+            throw new Unsupported("groups whose partitions the broker assigns came with kafka-clients 3.7");
+        }
     }
 
     static String cooperativeSticky() {

@@ -38,6 +38,10 @@ final class Calls {
         throw new Unsupported("static members came with kafka-clients 2.3");
     }
 
+    static void needBrokersThatAssign() {
+        throw new Unsupported("groups whose partitions the broker assigns came with kafka-clients 3.7");
+    }
+
     static String cooperativeSticky() {
         throw new Unsupported("the cooperative assignor came with kafka-clients 2.4");
     }

@@ -34,7 +34,8 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
  * the protocol. Calls has what is not the same in all versions of the library.
  */
 public final class Driver {
-    private final String bootstrap;
+    private String bootstrap;
+    private Map<String, String> access = Collections.emptyMap(); // the properties with which it logs in
     private final String name;
     private final Map<Long, Reader> readers = new HashMap<>();
     private long lastReader;
@@ -128,6 +129,8 @@ public final class Driver {
 
     private Map<String, Object> run(Request r) throws Exception {
         switch (r.text("op")) {
+            case "log_in":
+                return logIn(r);
             case "create_topic":
                 return createTopic(r);
             case "delete_topic":
@@ -210,7 +213,18 @@ public final class Driver {
         Properties p = new Properties();
         p.put("bootstrap.servers", bootstrap);
         p.put("client.id", name);
+        p.putAll(access);
         return p;
+    }
+
+    private Map<String, Object> logIn(Request r) throws Exception {
+        access = Login.properties(r.texts("properties"));
+        bootstrap = r.text("bootstrap");
+        if (admin != null) {
+            admin.close();
+            admin = null;
+        }
+        return none();
     }
 
     private AdminClient admin() {
@@ -270,11 +284,15 @@ public final class Driver {
             Calls.needStaticMembers();
             more.put("group.instance.id", r.text("instance_id"));
         }
-        if (r.get("session_timeout_ms") != null) {
+        boolean brokerAssigns = "broker".equals(r.get("assignor") == null ? null : r.text("assignor"));
+        if (brokerAssigns) {
+            Calls.needBrokersThatAssign();
+            more.put("group.protocol", "consumer"); // the broker has the timeouts, too
+        } else if (r.get("session_timeout_ms") != null) {
             more.put("session.timeout.ms", "" + r.number("session_timeout_ms"));
             more.put("heartbeat.interval.ms", "" + Math.min(r.number("session_timeout_ms") / 3, 3000));
         }
-        if (r.get("assignor") != null) {
+        if (r.get("assignor") != null && !brokerAssigns) {
             more.put("partition.assignment.strategy", assignor(r.text("assignor")));
         }
         List<String> topics = new ArrayList<>();

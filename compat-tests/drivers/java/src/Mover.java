@@ -72,6 +72,8 @@ final class Mover {
     private void session() {
         Properties p = driver.properties();
         p.put("client.id", name);
+        // A producer that is fenced while it adds partitions never ends the request for offsets that waits behind it. Its group waits as long.
+        p.put("max.block.ms", "15000");
         KafkaProducer<byte[], byte[]> producer = Transactions.open(p, transactionalId, timeoutMs);
         Map<String, String> more = new HashMap<>();
         more.put("client.id", name);

@@ -1,0 +1,264 @@
+package compat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+// markup would run as a script on a page that takes it for a part of itself.
+const markup = `"><img src=x onerror=window.ran=%[1]d><script>window.ran=%[1]d</script>{{.}}</textarea><svg onload=window.ran=%[1]d>`
+
+// startConsole starts a broker whose topics, groups and records are full of markup, and a browser.
+func startConsole(t *testing.T) (b *broker, browser context.Context) {
+	notKafka(t)
+	needTool(t, "chromium")
+	b = startBroker(t, "--set", "audit.file="+filepath.Join(t.TempDir(), "audit.log"))
+	for _, topic := range []string{"orders", "payments", "empty"} {
+		b.call("POST", "/v1/topics", fmt.Sprintf(`{"topic":%q,"partitions":2}`, topic))
+	}
+	var lines strings.Builder
+	for i := range 50 {
+		evil, _ := json.Marshal(fmt.Sprintf(markup, i))
+		value, _ := json.Marshal(fmt.Sprintf(`{"id":%d,"note":%s}`, i, evil))
+		fmt.Fprintf(&lines, `{"topic":"orders","key":%s,"value":%s,"headers":[{"key":%s,"value":%s}]}`+"\n", evil, value, evil, evil)
+	}
+	b.call("POST", "/v1/records", lines.String())
+	for i := range 50 {
+		name := fmt.Sprintf(markup, i)
+		b.call("POST", "/v1/groups/"+url.PathEscape(name)+"/offsets:reset", `{"topics":["orders"],"to":"earliest"}`)
+		user, _ := json.Marshal(name)
+		b.call("PATCH", "/v1/quotas", fmt.Sprintf(`{"user":%s,"set":{"producer_byte_rate":1e6}}`, user))
+	}
+	return b, startBrowser(t)
+}
+
+func startBrowser(t *testing.T) context.Context {
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(t.TempDir()),
+		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900))
+	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
+	t.Cleanup(cancel)
+	ctx, cancel = chromedp.NewContext(ctx)
+	t.Cleanup(cancel)
+	if err := chromedp.Run(ctx); err != nil {
+		t.Fatalf("starting chromium: %v", err)
+	}
+	return ctx
+}
+
+// call makes a request of the admin API.
+func (b *broker) call(method, path, body string) string {
+	b.t.Helper()
+	req, err := http.NewRequest(method, "http://"+b.admin+path, strings.NewReader(body))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		b.t.Fatalf("%s %s: %s %s %v", method, path, resp.Status, answer, err)
+	}
+	return string(answer)
+}
+
+// axe returns the script that looks for what keeps people out of a page.
+func axe(t *testing.T) string {
+	folder, err := exec.Command("bash", "-c", "source drivers/cache.sh; browser_folder").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	script, err := os.ReadFile(filepath.Join(strings.TrimSpace(string(folder)), "node_modules", "axe-core", "axe.min.js"))
+	if err != nil {
+		leaveOut(t, "axe-core is not installed: run compat-tests/setup.sh")
+	}
+	return string(script)
+}
+
+// axe-core finds nothing on any page, light or dark, and no name or record runs as a script. With SHOTS each page is written there as a picture.
+func TestTheConsoleIsForEverybody(t *testing.T) {
+	script := axe(t)
+	b, browser := startConsole(t)
+	group := "/group?name=" + url.QueryEscape(fmt.Sprintf(markup, 1))
+	pages := map[string]string{
+		"overview": "/", "topics": "/topics", "records": "/topics/orders", "record": "/topics/orders/records/0/0", "empty": "/topics/empty",
+		"partitions": "/topics/orders/partitions", "producers": "/topics/orders/producers", "topic-groups": "/topics/orders/groups", "topic-configs": "/topics/orders/configs",
+		"replay": "/topics/orders/replay?into=payments", "groups": "/groups", "group": group, "brokers": "/brokers", "configs": "/configs",
+		"access": "/access", "users": "/access/users", "quotas": "/access/quotas", "transactions": "/transactions", "hanging": "/transactions/hanging",
+		"audit": "/audit", "slow": "/diagnostics", "metrics": "/diagnostics/metrics", "listeners": "/diagnostics/listeners", "log": "/diagnostics/log",
+		"bundle": "/diagnostics/bundle", "login": "/login", "error": "/nope",
+	}
+	for _, scheme := range []string{"light", "dark"} {
+		for name, path := range pages {
+			var found []string
+			var ran bool
+			var picture []byte
+			rules := `{}`
+			if scheme == "dark" { // all else is as in the light
+				rules = `{runOnly: ["color-contrast"]}`
+			}
+			ctx, cancel := context.WithTimeout(browser, time.Minute)
+			err := chromedp.Run(ctx,
+				emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}),
+				chromedp.Navigate("http://"+b.admin+path), chromedp.WaitReady("main"),
+				chromedp.Evaluate(script, nil),
+				chromedp.Evaluate(`axe.run(`+rules+`).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join(" | ")))`, &found,
+					func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }),
+				chromedp.Evaluate(`window.ran !== undefined`, &ran),
+			)
+			if err == nil && os.Getenv("SHOTS") != "" {
+				err = chromedp.Run(ctx, chromedp.FullScreenshot(&picture, 100))
+			}
+			cancel()
+			if err != nil {
+				t.Fatalf("%s: %v", path, err)
+			}
+			if len(found) > 0 || ran {
+				t.Errorf("%s, %s: a script ran: %v; axe-core finds %s", path, scheme, ran, strings.Join(found, "\n"))
+			}
+			if folder := os.Getenv("SHOTS"); folder != "" {
+				if err := os.MkdirAll(folder, 0o755); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(filepath.Join(folder, name+"-"+scheme+".png"), picture, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+}
+
+// shows waits until a page has a text. Meanwhile the browser may go to another page, which is why errors are no reason to end.
+func shows(text string) chromedp.Action {
+	quoted, _ := json.Marshal(text)
+	return chromedp.ActionFunc(func(ctx context.Context) error {
+		for {
+			there := false
+			err := chromedp.Evaluate(fmt.Sprintf("document.querySelector('main')?.innerText.includes(%s) === true", quoted), &there).Do(ctx)
+			if err == nil && there {
+				return nil
+			}
+			select {
+			case <-ctx.Done():
+				return fmt.Errorf("the page does not show %q: %w", text, ctx.Err())
+			case <-time.After(20 * time.Millisecond):
+			}
+		}
+	})
+}
+
+func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
+	b, browser := startConsole(t)
+	b.call("POST", "/v1/topics/payments/records?key=k1&partition=0", `{"paid":"in full"}`)
+	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"latest"}`)
+	ctx, cancel := context.WithTimeout(browser, 2*time.Minute)
+	defer cancel()
+	step := func(what string, actions ...chromedp.Action) {
+		t.Helper()
+		if err := chromedp.Run(ctx, actions...); err != nil {
+			var page string
+			_ = chromedp.Run(browser, chromedp.Evaluate(`location.href + document.body.innerText.slice(0, 1000)`, &page))
+			t.Fatalf("%s: %v on %s", what, err, page)
+		}
+	}
+	palette := func(text, link string) chromedp.Tasks {
+		return chromedp.Tasks{
+			chromedp.WaitVisible("[data-jump]"), // the script has run
+			chromedp.KeyEvent("k", chromedp.KeyModifiers(2)), chromedp.WaitVisible("dialog input"), chromedp.KeyEvent(text),
+			chromedp.WaitVisible(`dialog a[href="` + link + `"]`), chromedp.KeyEvent(kb.Enter),
+		}
+	}
+	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments", "/topics/payments"), shows("k1"))
+	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
+	step("to the group", palette("billing", "/group?name=billing"), shows("Reset offsets"))
+	step("to the plan of a reset", chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("reads 1 again"))
+	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("lag 1"))
+}
+
+// Who follows a topic sees what is written, and after a stop what was written meanwhile.
+func TestTheConsoleFollowsATopic(t *testing.T) {
+	b, browser := startConsole(t)
+	ctx, cancel := context.WithTimeout(browser, time.Minute)
+	defer cancel()
+	run := func(actions ...chromedp.Action) {
+		t.Helper()
+		if err := chromedp.Run(ctx, actions...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(value string) { b.call("POST", "/v1/topics/payments/records", value) }
+	run(chromedp.Navigate("http://"+b.admin+"/topics/payments"), chromedp.WaitVisible("[data-follow]"))
+	write("before it follows")
+	run(chromedp.Click("[data-follow]"), shows("before it follows"))
+	write("while it follows")
+	run(shows("while it follows"), chromedp.Click("[data-follow]"), shows("Follow on"))
+	write("while it has stopped")
+	var rows int
+	run(chromedp.Click("[data-follow]"), shows("while it has stopped"), chromedp.Evaluate(`document.querySelectorAll("tbody tr").length`, &rows))
+	if rows != 3 {
+		t.Errorf("%d rows, want each record once", rows)
+	}
+	run(chromedp.Navigate("http://"+b.admin+"/topics"), chromedp.WaitVisible("[data-live]"), chromedp.SendKeys("[data-live]", "pay"),
+		chromedp.WaitNotPresent(`a[href="/topics/orders"]`), shows("payments"))
+}
+
+// Who looks at a group sees its lag as it changes (kafbat/kafka-ui#233, #1374).
+func TestTheConsoleShowsTheLagAsItIs(t *testing.T) {
+	b, browser := startConsole(t)
+	ctx, cancel := context.WithTimeout(browser, time.Minute)
+	defer cancel()
+	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"earliest"}`)
+	lag := 0
+	for path, want := range map[string]string{"/group?name=billing": "lag %d", "/groups?filter=billing": "\t%d\t"} {
+		if err := chromedp.Run(ctx, chromedp.Navigate("http://"+b.admin+path), chromedp.WaitVisible("[data-jump]")); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			b.call("POST", "/v1/topics/payments/records", "one more")
+			lag++
+			// The page looks every 5 s, and when it comes to the front.
+			again := chromedp.Evaluate(`document.dispatchEvent(new Event("visibilitychange"))`, nil)
+			if err := chromedp.Run(ctx, again, shows(fmt.Sprintf(want, lag))); err != nil {
+				t.Error(path, err)
+			}
+		}
+	}
+}
+
+func TestTheConsoleWorksWithoutScripts(t *testing.T) {
+	b, browser := startConsole(t)
+	ctx, cancel := context.WithTimeout(browser, time.Minute)
+	defer cancel()
+	at := func(path, selector string) chromedp.Tasks {
+		return chromedp.Tasks{chromedp.Navigate("http://" + b.admin + path), chromedp.WaitVisible(selector)}
+	}
+	err := chromedp.Run(ctx, emulation.SetScriptExecutionDisabled(true),
+		at("/topics/orders?filter=note", `a[href="/topics/orders/records/0/0"]`), chromedp.Click(`a[href="/topics/orders/records/0/0"]`), chromedp.WaitVisible(".record .tree"),
+		at("/topics", `input[name=filter]`), chromedp.SendKeys(`input[name=filter]`, "pay\r"), chromedp.WaitNotPresent(`a[href="/topics/orders"]`),
+		at("/topics/payments", "details.folded summary"), chromedp.Click("details.folded summary"), chromedp.SendKeys("textarea[name=value]", "by hand"),
+		chromedp.Click(`//button[text()="Write"]`), chromedp.WaitVisible(".record"),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := b.call("GET", "/v1/topics/payments/records", ""); !strings.Contains(got, "by hand") {
+		t.Errorf("payments has %s", got)
+	}
+}

@@ -1,0 +1,215 @@
+package compat
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// TestContainers has a container engine start the image as people start Kafka's: by the modules of testcontainers, by compose files, and by hand.
+func TestContainers(t *testing.T) {
+	if againstKafka {
+		t.Run("tools", func(t *testing.T) { commandsPrintWhatKafkasPrint(t, nil) })
+		return
+	}
+	if os.Getenv(engineFolder) == "" {
+		runWithEngine(t)
+		return
+	}
+	e := startEngine(t)
+	late := make([][]string, len(modules)) // modes
+	t.Run("all", func(t *testing.T) {      // returns when all have ended
+		for i, m := range modules {
+			t.Run(m.language, func(t *testing.T) {
+				t.Parallel()
+				late[i] = m.startTheImage(t, e.in(t), m.modes, true)
+			})
+		}
+		t.Run("compose", func(t *testing.T) {
+			t.Parallel()
+			composeFilesStartTheImage(t, e.in(t))
+		})
+		t.Run("tools", func(t *testing.T) {
+			t.Parallel()
+			commandsPrintWhatKafkasPrint(t, e.in(t))
+		})
+	})
+	for i, m := range modules { // alone, a broker starts as fast as the machine lets it
+		for try := 0; len(late[i]) > 0; try++ {
+			if try == 6 {
+				t.Errorf("%s: %s never started within %v", m.language, late[i], startsWithin)
+				break
+			}
+			late[i] = m.startTheImage(t, e, late[i], false)
+		}
+	}
+	if left := strings.TrimSpace(e.docker("ps", "--all", "--quiet")); left != "" {
+		t.Errorf("containers are left: %s", left)
+	}
+}
+
+// module is what testcontainers have for a language. drivers/containers has a program for each.
+type module struct {
+	language string
+	image    string
+	modes    []string
+	script   string // which the module puts into the container to start the broker
+	client   string // of the same language
+}
+
+var modules = []module{
+	{"java", imageName + ":" + imageTag, []string{"apache", "confluent", "old-kraft", "old-zookeeper"}, "/tmp/testcontainers_start.sh", "kafka-clients-4.4.0"},
+	{"go", imageName, []string{"kraft"}, "/usr/sbin/testcontainers_start.sh", "franz-go"},
+	{"python", imageName + ":" + imageTag, []string{"kraft", "zookeeper"}, "/tc-start.sh", "confluent-kafka"},
+	{"node", imageName + ":" + imageTag, []string{"kraft", "zookeeper"}, "/tmp/testcontainers_start.sh", "kafkajs"},
+}
+
+// startsWithin is what the image promises to programs that wait for it.
+const startsWithin = time.Second
+
+// startTheImage starts it in each of the modes, and may have a client use it. It returns the modes in which that took longer than startsWithin.
+func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool) (late []string) {
+	t.Helper()
+	command := exec.Command(m.program(t), slices.Concat([]string{m.language, m.image}, modes)...)
+	home, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	command.Env = append(os.Environ(), "XDG_CACHE_HOME="+home, "HOME="+t.TempDir(), // testcontainers keep settings there
+		"TESTCONTAINERS_CONNECTION_MODE=docker_host") // or Python's takes this process for a container
+	var errs lastText
+	command.Stderr, command.SysProcAttr, command.WaitDelay = &errs, dieWithParent(), 5*time.Second
+	stdin, err := command.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	stdout, err := command.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewScanner(stdout)
+	for _, mode := range modes {
+		if !lines.Scan() {
+			t.Errorf("%s: no line", mode)
+			break
+		}
+		said := strings.Fields(lines.Text())
+		if len(said) != 3 || said[0] != mode {
+			t.Errorf("%q, want %s", said, mode)
+			break
+		}
+		took := e.startedAfter(said[1], m.script)
+		t.Logf("%s: started after %v", mode, took.Round(time.Millisecond))
+		if took > startsWithin {
+			late = append(late, mode)
+		}
+		if use {
+			writesAndReads(t, published{said[2], 1}, m.client)
+		}
+	}
+	stdin.Close()
+	if err := command.Wait(); err != nil {
+		t.Fatalf("%v: %s", err, &errs)
+	}
+	return late
+}
+
+// program is what starts the language's program.
+func (m module) program(t *testing.T) string {
+	t.Helper()
+	if m.language != "go" {
+		return "drivers/containers/run"
+	}
+	path := filepath.Join(os.Getenv(engineFolder), "go-containers")
+	build := exec.Command("go", "build", "-o", path, ".")
+	build.Dir = "drivers/containers/go"
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return path
+}
+
+// writesAndReads has a client create a topic, write a record and read it.
+func writesAndReads(t *testing.T, sys system, name string) {
+	t.Helper()
+	d := startDriver(t, sys, clientNamed(t, name))
+	d.must("create_topic", fields{"topic": "hello", "partitions": 1, "replicas": sys.replicas(), "configs": fields{}}, nil)
+	d.must("produce", fields{"topic": "hello", "codec": "none", "idempotent": nil, "records": []sentRecord{{Partition: new(int32), Value: []byte("world")}}}, nil)
+	var reader struct{ Reader int }
+	d.must("open_reader", fields{"topic": "hello", "partition": 0, "from": "start"}, &reader)
+	var got struct{ Records []sentRecord }
+	d.must("read", fields{"reader": reader.Reader, "max": 1, "timeout_ms": 20_000}, &got)
+	if len(got.Records) != 1 || string(got.Records[0].Value) != "world" {
+		t.Errorf("%s has read %v", name, got.Records)
+	}
+	d.quit()
+}
+
+// composeFiles are those of docker/, and two with the settings of Apache Kafka's examples.
+var composeFiles = []struct {
+	file      string
+	addresses string
+	topics    []string // that are created at the start
+}{
+	{"../docker/compose.yml", "localhost:9092", nil},
+	{"../docker/compose.cluster.yml", "localhost:9092,localhost:9102,localhost:9112", nil},
+	{"testdata/compose/single.yml", "localhost:9092", nil},
+	{"testdata/compose/cluster.yml", "localhost:29092,localhost:39092,localhost:49092", nil},
+	{"testdata/compose/bitnami.yml", "localhost:9092", []string{"orders", "others"}},
+}
+
+func composeFilesStartTheImage(t *testing.T, e *engine) {
+	for _, c := range composeFiles {
+		t.Run(strings.TrimSuffix(filepath.Base(c.file), ".yml"), func(t *testing.T) {
+			compose := func(args ...string) {
+				if out, err := exec.Command("docker-compose", append([]string{"--file", c.file}, args...)...).CombinedOutput(); err != nil {
+					t.Errorf("docker-compose %s: %v\n%s", args, err, out)
+				}
+			}
+			began := time.Now()
+			compose("up", "--detach")
+			defer func() {
+				if t.Failed() {
+					out, _ := exec.Command("docker-compose", "--file", c.file, "logs").CombinedOutput()
+					t.Logf("%s", lastBytes(out, 20_000))
+				}
+				began := time.Now()
+				compose("down", "--volumes")
+				t.Logf("stopped in %v", time.Since(began).Round(time.Millisecond))
+			}()
+			sys := published{c.addresses, strings.Count(c.addresses, ",") + 1}
+			eventually(t, clusterWithin, "all brokers are there", func() bool {
+				m, err := metadataOf(seeds(sys)[0])
+				return err == nil && len(m.Brokers) == sys.nodes
+			})
+			t.Logf("all brokers are there after %v", time.Since(began).Round(time.Millisecond))
+			eventually(t, clusterWithin, "the topics are there", func() bool {
+				m, err := metadataOf(seeds(sys)[0])
+				return err == nil && !slices.ContainsFunc(c.topics, func(name string) bool {
+					return !slices.ContainsFunc(m.Topics, func(there kmsg.MetadataResponseTopic) bool { return *there.Topic == name })
+				})
+			})
+			createTopic(t, sys, "hello", 1)
+			client := openClient(t, sys, kgo.DefaultProduceTopic("hello"))
+			if err := client.ProduceSync(t.Context(), &kgo.Record{Value: []byte("world")}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			for r := range records(t, sys, "hello", []int64{1}) {
+				if string(r.Value) != "world" {
+					t.Errorf("read %q", r.Value)
+				}
+			}
+		})
+	}
+}

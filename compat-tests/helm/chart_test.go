@@ -1,0 +1,219 @@
+// Package helm tests the chart in deploy/helm: it renders it with Helm's own engine, and starts what comes of it. It is a module of its own,
+// because Helm brings many others.
+package helm
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"helm.sh/helm/v3/pkg/chart"
+	"helm.sh/helm/v3/pkg/chart/loader"
+	"helm.sh/helm/v3/pkg/chartutil"
+	"helm.sh/helm/v3/pkg/engine"
+	"sigs.k8s.io/yaml"
+)
+
+const folder = "../../deploy/helm/streambus"
+
+// object is one of Kubernetes. kinds finds it by its kind and name.
+type object = map[string]any
+
+func load(t *testing.T) *chart.Chart {
+	t.Helper()
+	c, err := loader.Load(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// render returns the objects of a release called streambus by KIND/NAME. values are YAML.
+func render(t *testing.T, values string) map[string]object {
+	t.Helper()
+	files, err := tryRender(t, values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects := map[string]object{}
+	for name, text := range files {
+		if strings.HasSuffix(name, ".tpl") {
+			continue
+		}
+		for part := range strings.SplitSeq("\n"+text, "\n---") {
+			var o object
+			if err := yaml.UnmarshalStrict([]byte(part), &o); err != nil {
+				t.Fatalf("%s: %v\n%s", name, err, part)
+			}
+			if len(o) > 0 {
+				objects[get[string](t, o, "kind")+"/"+get[string](t, o, "metadata", "name")] = o
+			}
+		}
+	}
+	return objects
+}
+
+func tryRender(t *testing.T, values string) (map[string]string, error) {
+	t.Helper()
+	given, err := chartutil.ReadValues([]byte(values))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := load(t)
+	release := chartutil.ReleaseOptions{Name: "streambus", Namespace: "prod", IsInstall: true}
+	all, err := chartutil.ToRenderValues(c, given, release, chartutil.DefaultCapabilities) // validates against the schema
+	if err != nil {
+		return nil, err
+	}
+	return engine.Render(c, all)
+}
+
+// get follows keys, and indexes of lists, down into an object.
+func get[T any](t *testing.T, from any, path ...any) T {
+	t.Helper()
+	at := from
+	for _, step := range path {
+		switch step := step.(type) {
+		case string:
+			m, _ := at.(object)
+			at = m[step]
+		case int:
+			list, _ := at.([]any)
+			if step >= len(list) {
+				t.Fatalf("%v: only %d entries", path, len(list))
+			}
+			at = list[step]
+		}
+	}
+	v, ok := at.(T)
+	if !ok {
+		t.Fatalf("%v is %T %v", path, at, at)
+	}
+	return v
+}
+
+// environment returns the container's variables as Kubernetes gives them to one node.
+func environment(t *testing.T, set object, node string) map[string]string {
+	t.Helper()
+	env := map[string]string{}
+	for _, v := range get[[]any](t, set, "spec", "template", "spec", "containers", 0, "env") {
+		name := get[string](t, v, "name")
+		if value, ok := v.(object)["value"]; ok {
+			env[name] = strings.ReplaceAll(value.(string), "$(POD_NAME)", env["POD_NAME"])
+			continue
+		}
+		switch path := get[string](t, v, "valueFrom", "fieldRef", "fieldPath"); path {
+		case "metadata.name":
+			env[name] = "streambus-" + node
+		case "metadata.labels['apps.kubernetes.io/pod-index']":
+			env[name] = node
+		default:
+			t.Fatalf("%s is of %s", name, path)
+		}
+	}
+	return env
+}
+
+func TestThreeNodesByDefault(t *testing.T) {
+	objects := render(t, "")
+	set := objects["StatefulSet/streambus"]
+	env := environment(t, set, "1")
+	for name, want := range map[string]string{
+		"KAFKA_NODE_ID":              "1",
+		"KAFKA_ADVERTISED_LISTENERS": "CLIENTS://streambus-1.streambus-nodes.prod.svc.cluster.local:9092",
+		"KAFKA_CONTROLLER_QUORUM_VOTERS": "0@streambus-0.streambus-nodes.prod.svc.cluster.local:9093," +
+			"1@streambus-1.streambus-nodes.prod.svc.cluster.local:9093,2@streambus-2.streambus-nodes.prod.svc.cluster.local:9093",
+		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT",
+	} {
+		if env[name] != want {
+			t.Errorf("%s=%s, want %s", name, env[name], want)
+		}
+	}
+	nodes := objects["Service/streambus-nodes"]
+	if get[string](t, set, "spec", "serviceName") != "streambus-nodes" || get[string](t, nodes, "spec", "clusterIP") != "None" ||
+		!get[bool](t, nodes, "spec", "publishNotReadyAddresses") || get[string](t, set, "spec", "podManagementPolicy") != "Parallel" {
+		t.Errorf("the nodes can't find each other before they serve: %v", nodes)
+	}
+	if get[float64](t, objects["PodDisruptionBudget/streambus"], "spec", "maxUnavailable") != 1 {
+		t.Error("more than one node may be down at a time")
+	}
+	for _, kind := range []string{"ServiceMonitor", "PrometheusRule"} {
+		if objects[kind+"/streambus"] != nil {
+			t.Errorf("a %s is there without the operator", kind)
+		}
+	}
+}
+
+func TestOneNode(t *testing.T) {
+	objects := render(t, "replicas: 1")
+	if objects["PodDisruptionBudget/streambus"] != nil {
+		t.Error("a single node can't be drained")
+	}
+	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	if strings.Contains(config, "replication.factor") {
+		t.Errorf("more replicas than nodes: %s", config)
+	}
+	if env := environment(t, objects["StatefulSet/streambus"], "0"); strings.Contains(env["KAFKA_CONTROLLER_QUORUM_VOTERS"], ",") {
+		t.Errorf("voters: %s", env["KAFKA_CONTROLLER_QUORUM_VOTERS"])
+	}
+}
+
+// Secrets are files of a volume: who may look at a pod sees its environment and its configuration.
+func TestSecretsAreFiles(t *testing.T) {
+	objects := render(t, secured)
+	set := objects["StatefulSet/streambus"]
+	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	for name, value := range environment(t, set, "0") {
+		if strings.Contains(strings.ToLower(name+value), "password") || strings.Contains(strings.ToLower(name), "secret") {
+			t.Errorf("in the environment: %s=%s", name, value)
+		}
+	}
+	if !strings.Contains(config, "cluster.scram.users=${directory:/etc/streambus/users:users}\n") || strings.Contains(config, "password") {
+		t.Errorf("the configuration is\n%s", config)
+	}
+	volumes := map[string]string{}
+	for _, v := range get[[]any](t, set, "spec", "template", "spec", "volumes") {
+		if secret, ok := v.(object)["secret"]; ok {
+			volumes[get[string](t, v, "name")] = get[string](t, secret, "secretName")
+		}
+	}
+	if volumes["tls"] != "certs" || volumes["users"] != "users" || volumes["cluster"] != "streambus-cluster" {
+		t.Errorf("volumes: %v", volumes)
+	}
+	if env := environment(t, set, "0"); !strings.HasPrefix(env["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"], "CLIENTS:SASL_SSL,") {
+		t.Errorf("protocols: %s", env["KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"])
+	}
+}
+
+func TestTheOperatorGetsTheAlerts(t *testing.T) {
+	objects := render(t, "{serviceMonitor: {enabled: true}, prometheusRule: {enabled: true, labels: {release: prometheus}}}")
+	if got := get[string](t, objects["ServiceMonitor/streambus"], "spec", "endpoints", 0, "path"); got != "/metrics" {
+		t.Errorf("scraped at %s", got)
+	}
+	if rules := get[[]any](t, objects["PrometheusRule/streambus"], "spec", "groups", 0, "rules"); len(rules) < 10 {
+		t.Errorf("%d alerts", len(rules))
+	}
+	printed, err := exec.Command(program, "telemetry", "alerts").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if file, err := os.ReadFile(folder + "/files/alerts.yaml"); err != nil || string(file) != string(printed) {
+		t.Errorf("%s/files/alerts.yaml is stale: write what `streambus telemetry alerts` prints (%v)", folder, err)
+	}
+}
+
+func TestTheSchemaRefusesMistakes(t *testing.T) {
+	for values, want := range map[string]string{
+		"replicas: 2":                     "replicas",
+		"storage: {size: much}":           "size",
+		"replica: 3":                      "replica",
+		"tls: {secret: x}":                "secret",
+		"service: {type: Ingress}":        "type",
+		"config: {num.partitions: [1,2]}": "num.partitions",
+	} {
+		if _, err := tryRender(t, values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", values, err)
+		}
+	}
+}

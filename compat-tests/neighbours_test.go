@@ -1,0 +1,129 @@
+package compat
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// benchResult is what `streambus bench` prints as JSON, as far as it is needed here.
+type benchResult struct {
+	Records, Errors int64
+	Latency         struct {
+		P99 int64 `json:"p99Micros"`
+	}
+}
+
+// neighbour is a producer of 5,000 records a second whose latency is measured while others keep the broker busy.
+type neighbour struct {
+	t      *testing.T
+	addr   string
+	lasts  time.Duration
+	rounds int
+}
+
+// compare measures the 99th percentile in turns, alone and beside others, and returns the median of how many times as long it is beside them.
+func (n *neighbour) compare(others func(over <-chan struct{})) float64 {
+	n.t.Helper()
+	var ratios []float64
+	for range n.rounds {
+		alone := n.p99()
+		over := make(chan struct{})
+		var busy sync.WaitGroup
+		busy.Go(func() { others(over) })
+		beside := n.p99()
+		close(over)
+		busy.Wait()
+		n.t.Logf("p99 %v alone, %v beside them", alone, beside)
+		ratios = append(ratios, float64(beside)/float64(alone))
+	}
+	slices.Sort(ratios)
+	return ratios[len(ratios)/2]
+}
+
+func (n *neighbour) p99() time.Duration {
+	n.t.Helper()
+	var r benchResult
+	out := runClient(n.t, "", program, "bench", "produce", "-b", n.addr, "--topic", "neighbour", "--rate", "5000", "--batch", "5", "--duration", n.lasts.String(), "-q", "-o", "json")
+	if err := json.Unmarshal(out, &r); err != nil || r.Latency.P99 == 0 || r.Errors > 0 {
+		n.t.Fatalf("%v: %s", err, out)
+	}
+	return time.Duration(r.Latency.P99) * time.Microsecond
+}
+
+// TestClientsThatReconnectTogetherLeaveAProducerAlone has clients connect and log in over TLS all at once, 5,000 in the full size. Their
+// mechanism is PLAIN, because SCRAM costs a client, and so this machine, much more than the broker.
+func TestClientsThatReconnectTogetherLeaveAProducerAlone(t *testing.T) {
+	clients, niceness, n := 20, "0", neighbour{t: t, lasts: time.Second, rounds: 1}
+	if full {
+		clients, n.lasts, n.rounds = 5000, 10*time.Second, 5
+		niceness = "19" // the clients are on machines of their own in truth: here they must not take the processors from the producer
+	}
+	g := startGate(t)
+	n.addr = g.nodes[0].addr
+	password := g.path("password")
+	if err := os.WriteFile(password, []byte(passwordOf("alice")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	logins := int64(0)
+	ratio := n.compare(func(over <-chan struct{}) {
+		cmd := exec.Command("nice", "-n", niceness, program, "bench", "logins", "-b", g.encrypted[0], "--tls-ca", g.path("ca.pem"), "--sasl-mechanism", "PLAIN",
+			"--sasl-user", "alice", "--sasl-password-file", password, "--connections", strconv.Itoa(clients), "--duration", n.lasts.String(), "-q", "-o", "json")
+		cmd.SysProcAttr = dieWithParent()
+		out, err := cmd.Output()
+		var r benchResult
+		if err == nil {
+			err = json.Unmarshal(out, &r)
+		}
+		if err != nil || r.Errors > 0 {
+			t.Errorf("%v: %s", err, out)
+		}
+		logins += r.Records
+	})
+	t.Logf("%d logins of %d clients at a time; the producer's p99 is %.2f times what it is alone", logins, clients, ratio)
+	if logins == 0 || full && logins < int64(clients*n.rounds) {
+		t.Errorf("%d logins: not every client is back", logins)
+	}
+	if full && ratio > 2 {
+		t.Errorf("the producer's p99 is %.2f times what it was", ratio)
+	}
+}
+
+// TestAThrottledClientLeavesOthersAlone has a client write far beyond its quota.
+func TestAThrottledClientLeavesOthersAlone(t *testing.T) {
+	n := neighbour{t: t, lasts: time.Second, rounds: 1}
+	if full {
+		n.lasts, n.rounds = 10*time.Second, 5
+	}
+	b := startBroker(t)
+	n.addr = b.addr
+	createTopic(t, b, "throttled", 1)
+	setQuotas(t, b, []string{"client-id=greedy 100000"})
+	sent := 0
+	ratio := n.compare(func(over <-chan struct{}) {
+		client := openClient(t, b, kgo.ClientID("greedy"), kgo.DefaultProduceTopic("throttled"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for {
+			select {
+			case <-over:
+				return
+			default:
+			}
+			if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 10_000)}).FirstErr(); err != nil {
+				t.Error(err)
+				return
+			}
+			sent++
+		}
+	})
+	t.Logf("%d records of 10 kB were sent beside it; the producer's p99 is %.2f times what it is alone", sent, ratio)
+	if full && ratio > 1.1 {
+		t.Errorf("the producer's p99 is %.2f times what it was", ratio)
+	}
+}
