@@ -18,7 +18,7 @@ import (
 
 // rowCounts fixes the rows of compatibility.md: every letter's rows are numbered from 1 without a gap, so that none is
 // lost in an edit. A new row raises its number here.
-var rowCounts = map[string]int{"H": 16, "M": 11, "P": 10, "F": 12, "O": 10, "G": 14, "T": 10, "A": 18}
+var rowCounts = map[string]int{"H": 16, "M": 11, "P": 10, "F": 12, "O": 10, "G": 16, "T": 10, "A": 19}
 
 // row is one requirement: "| id | requirement | evidence | status | tests |".
 type row struct {
