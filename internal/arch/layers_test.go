@@ -28,6 +28,7 @@ var lines = map[string]int{
 	"shares/letters":      5,
 	"controller/quorum":   5,
 	"partition":           4,
+	"takeover":            4,
 	"replication":         3,
 	"groups":              3,
 	"shares":              3,

@@ -10,7 +10,7 @@ import (
 
 // pure packages decide and never act, and so do the packages in their folders: what they are told is all they know. That is
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
-var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "internal/machine"}
+var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine"}
 
 // impure packages stand in the folder of a pure one and act all the same, with the reason.
 var impure = map[string]string{
@@ -24,6 +24,7 @@ var impure = map[string]string{
 	"security/nodes":    "it encrypts the connections between nodes",
 	"security/jwks":     "it fetches the keys of an issuer of tokens",
 	"tier/carrier":      "it carries logs to an object store and back",
+	"takeover/disk":     "it reads and writes the directories of Apache Kafka",
 	"controller/quorum": "it drives the controller's machine: it has raft, its stores and its connections",
 }
 

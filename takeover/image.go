@@ -1,0 +1,140 @@
+package takeover
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// KafkaDirectory is the only directory of each broker in an image that was taken over. A broker that has imported its logs names it in its
+// first registration. So the controller knows that any other broker has none of Kafka's records.
+var KafkaDirectory = [16]byte([]byte("Apache Kafka log"))
+
+// Image returns the image with which StreamBus goes on where Kafka has stopped. Leaders, ISR, ELR and epochs are Kafka's, so the start is
+// like a restart of all nodes: each registration raises the epochs of what that broker leads.
+//
+// Producer ids begin at a multiple of 2^40 that random chooses, so that Kafka, started again, gives none of them out twice.
+// leftOut names configs that have no meaning any more. Errors are ErrUnsupported or ErrDamaged.
+func (m *Metadata) Image(clusterID string, random uint32) (img *controller.Image, leftOut []string, err error) {
+	if m.migrating {
+		return nil, nil, unsupported("an unfinished migration from ZooKeeper", "finish it with Kafka 3.9")
+	}
+	features, featuresErr := m.featureEvents()
+	topics, topicsErr := m.topicEvents()
+	configs, leftOut, configsErr := m.configEvents()
+	security, securityErr := m.securityEvents()
+	if err := cmp.Or(featuresErr, topicsErr, configsErr, securityErr); err != nil {
+		return nil, nil, err
+	}
+	cluster := []controller.Event{
+		&controller.ClusterCreated{ClusterID: clusterID},
+		&controller.ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: (m.producers>>40 + 1 + int64(random>>11)) << 40},
+	}
+	img, _, err = controller.NewImage().Replay(slices.Concat(cluster, features, m.brokerEvents(), topics, configs, security))
+	if err != nil {
+		return nil, nil, damaged("%v", err)
+	}
+	return img, leftOut, nil
+}
+
+// featureEvents keeps Kafka's levels, so that coordinators write no records that it could not read on the way back.
+func (m *Metadata) featureEvents() (events []controller.Event, err error) {
+	const upgrade = "raise it in Kafka first: kafka-features upgrade"
+	if m.features[controller.MetadataVersion] == 0 {
+		return nil, unsupported("metadata without a metadata.version", "start Kafka 3.3 or newer on it once")
+	}
+	levels, supported := maps.Clone(m.features), map[string]controller.FeatureRange{}
+	for _, f := range controller.SupportedFeatures() {
+		if supported[f.Name] = f; f.Name == controller.StreambusVersion || f.Name == controller.KRaftVersion {
+			levels[f.Name] = f.Max
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(levels)) {
+		switch what := fmt.Sprintf("the feature %s=%d", name, levels[name]); {
+		case levels[name] < supported[name].Min:
+			return nil, unsupported(what, upgrade)
+		case levels[name] > supported[name].Max:
+			return nil, unsupported(what, "lower it in Kafka first, or "+useNewerRelease)
+		}
+		// Kafka's epoch of features is an offset of its log, and running clients ignore lower epochs than they have seen.
+		events = append(events, &controller.FeatureChanged{Name: name, Level: levels[name], Epoch: int64(m.End) + 1})
+	}
+	return events, nil
+}
+
+func (m *Metadata) brokerEvents() (events []controller.Event) {
+	for _, id := range slices.Sorted(maps.Keys(m.brokers)) {
+		b := *m.brokers[id]
+		b.Directories, b.Features = [][16]byte{KafkaDirectory}, controller.SupportedFeatures()
+		events = append(events, &controller.BrokerRegistered{Broker: b})
+	}
+	return events
+}
+
+func (m *Metadata) topicEvents() (events []controller.Event, err error) {
+	byName := func(a, b kafkaproto.TopicID) int { return cmp.Compare(m.topics[a].name, m.topics[b].name) }
+	for _, id := range slices.SortedFunc(maps.Keys(m.topics), byName) {
+		t := m.topics[id]
+		if err := controller.ValidateTopicName(t.name); err != nil {
+			return nil, damaged("%v", err)
+		}
+		events = append(events, &controller.TopicCreated{ID: id, Name: t.name})
+		for _, number := range slices.Sorted(maps.Keys(t.partitions)) {
+			p := *t.partitions[number]
+			if len(p.Replicas) == 0 {
+				return nil, damaged("%s-%d has no replicas", t.name, number)
+			}
+			events = append(events, &controller.PartitionChanged{Topic: id, Partition: p})
+		}
+	}
+	return events, nil
+}
+
+// removedTopicConfigs are those of Kafka 3 that Kafka 4 ignores, too.
+var removedTopicConfigs = []string{"message.format.version", "message.downconversion.enable", "message.timestamp.difference.max.ms"}
+
+// configEntities has the words of kafka-configs for the kinds of resources.
+var configEntities = map[controller.ConfigKind]string{
+	controller.TopicConfig: "topics", controller.BrokerConfig: "brokers", controller.GroupConfig: "groups", controller.ClientMetricsConfig: "client-metrics",
+}
+
+func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, err error) {
+	inOrder := func(a, b controller.ConfigResource) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	}
+	for _, r := range slices.SortedFunc(maps.Keys(m.configs), inOrder) {
+		for _, key := range slices.Sorted(maps.Keys(m.configs[r])) {
+			if r.Kind == controller.TopicConfig && slices.Contains(removedTopicConfigs, key) {
+				leftOut = append(leftOut, fmt.Sprintf("%s of topic %s is left out: Kafka 4 does not have it either", key, r.Name))
+				continue
+			}
+			value := m.configs[r][key]
+			if err := checkConfig(r, key, value); err != nil {
+				return nil, nil, err
+			}
+			events = append(events, &controller.ConfigChanged{Resource: r, Key: key, Value: &value})
+		}
+	}
+	return events, leftOut, nil
+}
+
+func checkConfig(r controller.ConfigResource, key, value string) error {
+	switch {
+	case configEntities[r.Kind] == "":
+		return unsupported(fmt.Sprintf("the config %s of a resource of type %d", key, r.Kind), useNewerRelease)
+	case r.Kind != controller.TopicConfig:
+		return nil
+	case key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true"):
+		return unsupported("the tiered topic "+r.Name, "disable its tiering in Kafka first (remote.storage.enable=false, KIP-950)")
+	}
+	if err := config.ValidateTopic(key, value); err != nil {
+		return unsupported(fmt.Sprintf("%s of topic %s (%v)", key, r.Name, err), "change or delete it in Kafka first")
+	}
+	return nil
+}
