@@ -35,10 +35,14 @@ type FS interface {
 	Remove(name string) error
 	RemoveAll(name string) error
 	Rename(oldName, newName string) error
+	// Link gives a file a second name (a hard link). Across file systems it fails with syscall.EXDEV.
+	Link(oldName, newName string) error
 	// SyncDir makes creations, renames and removals in dir durable.
 	SyncDir(dir string) error
 	// Lock locks the file name for this process. It fails at once if another process has locked it.
 	Lock(name string) (io.Closer, error)
+	// LockFcntl is Lock with the kind of lock that Java takes, which Lock does not see. If it is taken, the error wraps syscall.EAGAIN.
+	LockFcntl(name string) (io.Closer, error)
 	// Usage returns how many bytes this process may still write to the file system of dir, and the file system's size.
 	Usage(dir string) (free, total uint64, err error)
 }

@@ -26,7 +26,7 @@ type FaultHooks struct {
 	// WriteVAt is called before File.WriteVAt with the number of bytes to write. allow below that number shortens the
 	// write; then err (or io.ErrShortWrite) is returned.
 	WriteVAt func(name string, off int64, length int) (allow int, err error)
-	// Create is called before FS.Create and before a file of Pebble is created.
+	// Create is called before FS.Create and FS.Link, and before a file of Pebble is created.
 	Create func(name string) error
 	// Preallocate is called before File.Preallocate.
 	Preallocate func(name string) error
@@ -146,6 +146,17 @@ func (f *FaultFS) SyncDir(dir string) error {
 
 // Lock is as FS says.
 func (f *FaultFS) Lock(name string) (io.Closer, error) { return f.inner.Lock(name) }
+
+// LockFcntl is as FS says.
+func (f *FaultFS) LockFcntl(name string) (io.Closer, error) { return f.inner.LockFcntl(name) }
+
+// Link is as FS says.
+func (f *FaultFS) Link(oldName, newName string) error {
+	if err := f.hook(hookCreate, newName); err != nil {
+		return err
+	}
+	return f.inner.Link(oldName, newName)
+}
 
 // Usage is as FS says.
 func (f *FaultFS) Usage(dir string) (free, total uint64, err error) {

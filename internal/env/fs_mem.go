@@ -149,6 +149,12 @@ func (m *MemFS) SyncDir(dir string) error {
 // Lock is as FS says.
 func (m *MemFS) Lock(name string) (io.Closer, error) { return m.mem.Lock(name) }
 
+// LockFcntl is as FS says.
+func (m *MemFS) LockFcntl(name string) (io.Closer, error) { return m.Lock(name) }
+
+// Link is as FS says.
+func (m *MemFS) Link(oldName, newName string) error { return m.VFS().Link(oldName, newName) }
+
 // Usage is as FS says.
 func (m *MemFS) Usage(string) (free, total uint64, err error) {
 	m.mu.Lock()

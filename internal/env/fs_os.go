@@ -90,6 +90,7 @@ func (osFS) Size(name string) (int64, error) {
 func (osFS) Remove(name string) error             { return os.Remove(name) }
 func (osFS) RemoveAll(name string) error          { return os.RemoveAll(name) }
 func (osFS) Rename(oldName, newName string) error { return os.Rename(oldName, newName) }
+func (osFS) Link(oldName, newName string) error   { return os.Link(oldName, newName) }
 
 func (osFS) SyncDir(dir string) error {
 	f, err := os.Open(dir)

@@ -193,6 +193,10 @@ func diskUsage(dir string) (free, total uint64, err error) {
 	return st.Bavail * uint64(st.Frsize), st.Blocks * uint64(st.Frsize), nil
 }
 
+// setLock takes a lock of fcntl that belongs to the open file. One that belongs to the process would end when any descriptor of the file is
+// closed. Both kinds exclude each other.
+const setLock = unix.F_OFD_SETLK
+
 // lockFile uses flock. Unlike a lock of fcntl, it also excludes a second open in the same process, and it stays when another descriptor of the
 // file is closed.
 func lockFile(name string) (io.Closer, error) {

@@ -29,6 +29,8 @@ func diskUsage(dir string) (free, total uint64, err error) {
 	return u.AvailBytes, u.TotalBytes, err
 }
 
+const setLock = syscall.F_SETLK
+
 func lockFile(name string) (io.Closer, error) { return vfs.Default.Lock(name) }
 
 // ReleaseCode does nothing on this system.
