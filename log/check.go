@@ -24,13 +24,19 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 		if err != nil || !ok {
 			return err
 		}
-		if err := l.checkEntry(&e, truncations); errors.Is(err, errUnlinked) && retries < maxRetries {
+		checked := int(e.length)
+		if l.e.linked.has(e.file) {
+			checked, err = checkLinkedAt(l.e, e.file, next, maxBytes)
+		} else {
+			err = l.checkEntry(&e, truncations)
+		}
+		if errors.Is(err, errUnlinked) && retries < maxRetries {
 			retries++
 			continue
 		} else if err != nil {
 			return err
 		}
-		next, maxBytes = e.last+1, maxBytes-int(e.length)
+		next, maxBytes = e.last+1, maxBytes-checked
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	l.mu.Lock()
 	d.cfg, d.incarnation, d.start = *l.cfg, l.incarnation, l.start
 	usable := l.cfg.Compact && l.dead == nil && !l.deleting && l.created && l.quarantined == 0 && len(l.rare().holes) == 0
-	high, sealed := l.high, l.sealed
+	high, sealed, end := l.high, l.sealed, l.written
 	if usable && len(l.unsealed.entries) > 0 {
 		d.waiting = l.rolled(now)
 		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
@@ -140,6 +140,10 @@ func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		cleaned = cleaned && r.cleaned
 		if r.last >= limit || !cleaned && d.cfg.MinCompactionLag > 0 && millis(r.maxTime) > lag {
 			return false, nil
+		}
+		overdue := d.cfg.MaxCompactionLag > 0 && millis(r.maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
+		if c.e.linked.has(r.file) && r.last+1 == end && !overdue {
+			return false, nil // Kafka's active segment, as long as nothing follows it
 		}
 		if cleaned {
 			d.clean += r.bytes

@@ -123,14 +123,14 @@ func (c *compactor) round(paced bool) (more bool, err error) {
 type chosen struct{ moved, scattered map[uint32]bool }
 
 // choose finds the files that are worth the work: files with more dead than live bytes, and WAL files with short runs, as many as are
-// needed to give each log a run of CompactRunBytes.
+// needed to give each log a run of CompactRunBytes. Linked files stay until all of them is dead, as in Kafka.
 func (c *compactor) choose() (out chosen) {
 	out.moved, out.scattered = map[uint32]bool{}, map[uint32]bool{}
 	want := c.e.opts.CompactRunBytes
 	var scattered []fileInfo
 	backlog := int64(0)
 	defer func() { c.backlog.Store(backlog) }()
-	for _, f := range c.e.seal.sealedFiles() {
+	for _, f := range c.e.seal.sealedFiles(false) {
 		total := f.end
 		if f.kind == fileSorted {
 			total = f.total
@@ -351,6 +351,9 @@ func (c *compactor) batches(m *move, each func(b kafkaproto.Batch, from *frameHe
 // entry calls each with the batches of an entry. It checks the whole frame first. Otherwise damaged bytes would get a new, correct
 // checksum in the sorted file, and nobody could detect the damage any more.
 func (c *compactor) entry(m *move, of *entry, each func(kafkaproto.Batch, *frameHeader) error) error {
+	if c.e.linked.has(of.file) {
+		return c.linkedEntry(m, of, each)
+	}
 	f, err := c.e.files.acquire(of.file)
 	if errors.Is(err, errUnlinked) {
 		return nil // the file was unlinked since the lookup: its records are dead
@@ -366,6 +369,11 @@ func (c *compactor) entry(m *move, of *entry, each func(kafkaproto.Batch, *frame
 	if h.maxTime, err = c.e.files.timeIn(of.file, h.maxTime); err != nil {
 		h.maxTime = writtenAt(c.e.env.Clock.Now().UnixMilli()) // later than it was, so nothing goes too early
 	}
+	return c.eachBatch(m, of, payload, &h, each)
+}
+
+// eachBatch calls each with those batches of a checked payload that belong to the entry and to the run.
+func (c *compactor) eachBatch(m *move, of *entry, payload []byte, h *frameHeader, each func(kafkaproto.Batch, *frameHeader) error) error {
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil {
@@ -375,11 +383,11 @@ func (c *compactor) entry(m *move, of *entry, each func(kafkaproto.Batch, *frame
 		if b.BaseOffset() < max(of.base, m.first) || b.LastOffset() > of.last || b.BaseOffset() > m.last {
 			continue // truncated, or part of another run
 		}
-		if err := each(b, &h); err != nil {
+		if err := each(b, h); err != nil {
 			return err
 		}
 	}
-	return c.pace(int64(of.length))
+	return c.pace(int64(len(payload)))
 }
 
 // frame reads the whole frame that an entry points into. A truncated entry is shorter than its frame.
@@ -466,10 +474,7 @@ func (e *Engine) referenced(files []uint32) map[uint32]bool {
 	if len(files) == 0 {
 		return out
 	}
-	asked, newest := make(map[uint32]bool, len(files)), slices.Max(files)
-	for _, id := range files {
-		asked[id] = true
-	}
+	asked, newest := setOf(files), slices.Max(files)
 	for _, l := range e.all() {
 		l.mu.Lock()
 		for _, x := range l.unsealed.upTo(newest) {

@@ -163,7 +163,7 @@ func TestCompactionGivesDeadSpaceBack(t *testing.T) {
 	}
 	mustCompact(t, e)
 	total := int64(0)
-	for _, f := range e.seal.sealedFiles() {
+	for _, f := range e.seal.sealedFiles(true) {
 		total += f.end
 	}
 	if live := e.Stats().LiveBytes; total > 3*live {

@@ -34,6 +34,7 @@ type metaProperties struct {
 	node      int32
 	directory [16]byte
 	cluster   string
+	imported  bool     // the version is importedMetaVersion
 	extra     []string // lines this version does not know are kept
 }
 
@@ -42,6 +43,9 @@ const (
 	metaVersion = 1
 	walDir      = "wal"
 	indexDir    = "index"
+
+	// importedMetaVersion is that of a directory with linked files. Releases that don't know them would take its logs for empty.
+	importedMetaVersion = 2
 )
 
 // OpenDirectory locks a data directory. It creates the directory if it does not exist.
@@ -148,7 +152,7 @@ func newDirectoryID(r env.Rand) (id [16]byte) {
 // mustBeNew refuses a directory that has files but no meta.properties. With a new id all checksums in them would be wrong, and recovery
 // would remove the files.
 func (d *Directory) mustBeNew() error {
-	for _, sub := range []string{walDir, indexDir} {
+	for _, sub := range []string{walDir, indexDir, linkedDir} {
 		names, err := d.env.FS.List(filepath.Join(d.path, sub))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -198,6 +202,29 @@ func (d *Directory) SetClusterID(id string) error {
 	return d.store(m)
 }
 
+// Imported tells whether Import has filled the directory, or has begun to.
+func (d *Directory) Imported() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.meta.imported
+}
+
+func (d *Directory) markImported() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m := d.meta
+	m.imported = true
+	return d.store(m)
+}
+
+// indexVersion returns the version that the directory's index has.
+func (d *Directory) indexVersion() uint64 {
+	if d.Imported() {
+		return importedIndexVersion
+	}
+	return indexVersion
+}
+
 // Path returns the path of the directory.
 func (d *Directory) Path() string { return d.path }
 
@@ -206,7 +233,11 @@ func (d *Directory) Close() error { return d.lock.Close() }
 
 func (m *metaProperties) encode() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "version=%d\nnode.id=%d\ndirectory.id=%s\n", metaVersion, m.node, kafkaproto.TopicID(m.directory))
+	version := metaVersion
+	if m.imported {
+		version = importedMetaVersion
+	}
+	fmt.Fprintf(&b, "version=%d\nnode.id=%d\ndirectory.id=%s\n", version, m.node, kafkaproto.TopicID(m.directory))
 	if m.cluster != "" {
 		fmt.Fprintf(&b, "cluster.id=%s\n", escape(m.cluster))
 	}
@@ -288,7 +319,7 @@ func (m *metaProperties) decode(text string) error {
 			return fmt.Errorf("%w: line %q: %w", ErrCorrupt, line, err)
 		}
 	}
-	return checkMetaVersion(version)
+	return m.decodeVersion(version)
 }
 
 // checkMeta compares the checksum with the lines before it. A file without a checksum, as Kafka writes it, is accepted. If you edit the
@@ -301,14 +332,15 @@ func checkMeta(text, value string) error {
 	return nil
 }
 
-func checkMetaVersion(text string) error {
+func (m *metaProperties) decodeVersion(text string) error {
 	v, err := strconv.Atoi(text)
 	if err != nil {
 		return fmt.Errorf("%w: version %q", ErrCorrupt, text)
 	}
-	if v > metaVersion {
-		return fmt.Errorf("%w: version %d, this program knows %d", ErrNewerFormat, v, metaVersion)
+	if v > importedMetaVersion {
+		return fmt.Errorf("%w: version %d, this program knows %d", ErrNewerFormat, v, importedMetaVersion)
 	}
+	m.imported = v == importedMetaVersion
 	return nil
 }
 

@@ -11,5 +11,5 @@
 // it, and package node maps the configuration to Options.
 //
 // Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), recover.go (a start after a crash), compact.go and
-// clean.go (compaction). The formats on disk are described in docs/format.
+// clean.go (compaction), linked.go (segments taken over from Apache Kafka). The formats on disk are described in docs/format.
 package log

@@ -33,6 +33,7 @@ type Engine struct {
 	keep  maintenance
 
 	compact compactor
+	linked  linkedFiles
 
 	admin sync.Mutex // held while logs are created, deleted or quarantined
 	mu    sync.RWMutex
@@ -295,8 +296,9 @@ func (e *Engine) HasData() bool {
 
 // Stats returns the engine's counts and sizes.
 func (e *Engine) Stats() Stats {
-	s := Stats{Full: e.Full()}
+	s := Stats{Full: e.Full(), Linked: e.linked.stats()}
 	s.OpenFiles, s.WALFiles = e.files.counts()
+	s.WALFiles -= e.files.count(fileLinked)
 	e.mu.RLock()
 	logs := slices.Collect(maps.Values(e.logs)) // in any order: to sort them would take most of the time
 	e.mu.RUnlock()
@@ -320,7 +322,7 @@ func (e *Engine) Stats() Stats {
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
-	s.CompactionBacklog, s.SortedFiles = e.compact.backlog.Load(), e.files.sorted()
+	s.CompactionBacklog, s.SortedFiles = e.compact.backlog.Load(), e.files.count(fileSorted)
 	s.Syncs, s.Seals, s.Unlinks = c.syncs.Load(), c.seals.Load(), c.unlinks.Load()
 	return s
 }

@@ -90,7 +90,7 @@ func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 	}
 	gone, _ := e.seal.dead()
 	sorted := false
-	for _, f := range e.seal.sealedFiles() {
+	for _, f := range e.seal.sealedFiles(true) {
 		sorted = sorted || f.kind == fileSorted && f.live == 0
 	}
 	if len(gone) < 2 || !sorted {

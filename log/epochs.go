@@ -38,6 +38,12 @@ func (t epochTable) latest() (kafkaproto.LeaderEpoch, offset) {
 	return t[len(t)-1].epoch, t[len(t)-1].start
 }
 
+// at returns the epoch that an offset belongs to, -1 if it is below all.
+func (t epochTable) at(o offset) kafkaproto.LeaderEpoch {
+	epoch, _ := t[:sort.Search(len(t), func(i int) bool { return t[i].start > o })].latest()
+	return epoch
+}
+
 // end returns the largest epoch that is not above asked, and the offset where it ended.
 func (t epochTable) end(asked kafkaproto.LeaderEpoch, logEnd offset) (kafkaproto.LeaderEpoch, offset) {
 	if asked < 0 || len(t) == 0 {

@@ -24,6 +24,8 @@ var (
 	ErrOtherNode    = errors.New("the data directory belongs to another node")
 	ErrOtherCluster = errors.New("the data directory belongs to another cluster")
 	ErrNewerFormat  = errors.New("the data directory has a newer format")
+	// ErrImportUnfinished: Import has begun to fill the directory, and was stopped.
+	ErrImportUnfinished = errors.New("the import into the data directory was interrupted")
 	// ErrOffsetOrder: a follower's batch begins below the end of its log.
 	ErrOffsetOrder = errors.New("offsets do not follow the end of the log")
 )

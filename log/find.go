@@ -54,7 +54,11 @@ func (s *timeSearch) run(l *Log) (TimestampOffset, bool, error) {
 	ok := false
 	err := s.candidates(l, s.min, func(e *entry) (bool, error) {
 		var err error
-		found, ok, err = s.inEntry(l, e)
+		if l.e.linked.has(e.file) {
+			found, ok, err = s.inLinked(l, e)
+		} else {
+			found, ok, err = s.inEntry(l, e)
+		}
 		return !ok, err
 	})
 	if s.retry(l, err) {
@@ -186,11 +190,14 @@ func (s *timeSearch) largest(l *Log) (int64, error) {
 		if e.maxTime <= best {
 			return true, nil
 		}
-		if e.last < s.end && e.base >= s.from {
+		largestIn := s.largestIn
+		if l.e.linked.has(e.file) {
+			largestIn = s.largestInLinked
+		} else if e.last < s.end && e.base >= s.from {
 			best = e.maxTime
 			return true, nil
 		}
-		m, err := s.largestIn(l, e)
+		m, err := largestIn(l, e)
 		best = max(best, m)
 		return true, err
 	})

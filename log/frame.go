@@ -16,6 +16,8 @@ const (
 	frameMagic    = 0x5342_4652 // "SBFR"
 	formatVersion = 1           // of files and frames
 	indexVersion  = 3
+	// importedIndexVersion adds linked files. Only directories that were imported have it.
+	importedIndexVersion = 4
 
 	fileHeaderLen  = 64
 	frameHeaderLen = 96

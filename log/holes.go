@@ -15,11 +15,12 @@ type hole struct {
 	first, last offset
 	file        uint32
 	pos         int64
+	kind        fileKind // for the name in errors; it is not stored
 }
 
 func (h *hole) err(id tp) error {
 	return &CorruptionError{
-		File: fileName(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
+		File: h.kind.name(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
 		Detail: "these offsets were damaged and are lost",
 	}
 }

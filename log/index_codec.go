@@ -75,6 +75,7 @@ type fileKind uint8
 const (
 	fileWAL    fileKind = 0
 	fileSorted fileKind = 1 // written by compaction; see sorted.go
+	fileLinked fileKind = 2 // a segment of Apache Kafka; see linked.go
 )
 
 // entry tells where the batches with the offsets from base to last are: the payload of one frame, or the beginning of it if the log was
@@ -138,7 +139,7 @@ type run struct {
 
 // runOrigin tells how old the records of a run are.
 type runOrigin struct {
-	// place is the newest WAL file that the records were copied from; for a run in a WAL file, that file. The run has everything that
+	// place is the newest WAL file that the records were copied from; for a run in a WAL file, that file; in a linked file, 0. The run has everything that
 	// the log had at these offsets at the end of that file. So of two runs with the same offsets, the one with the larger place is
 	// right.
 	place   uint32
@@ -210,7 +211,7 @@ func decodeAborted(last offset, v []byte) (AbortedTxn, error) {
 	return a, nil
 }
 
-// fileInfo is what the index has about a sealed WAL file or a sorted file.
+// fileInfo is what the index has about a sealed WAL file, a sorted file or a linked file.
 type fileInfo struct {
 	id        uint32
 	kind      fileKind
@@ -259,7 +260,7 @@ func (f *fileInfo) decode(key, v []byte) error {
 	f.end, f.sequence, f.live, f.runs = int64(r.uint()), r.uint(), int64(r.uint()), int(r.uint())
 	f.deletions, f.place = r.byte() == 1, uint32(r.uint())
 	f.total = int64(r.uint())
-	if f.kind > fileSorted || r.bad || len(r.b) > 0 {
+	if f.kind > fileLinked || r.bad || len(r.b) > 0 {
 		return errIndex
 	}
 	return nil

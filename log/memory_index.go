@@ -31,6 +31,14 @@ func (u *unsealed) upTo(file uint32) []entry {
 	return u.entries[:n:n]
 }
 
+// indexedUpTo returns below which offset the index has the markers of aborted transactions. That includes those in a shortened entry.
+func (u *unsealed) indexedUpTo(sealed offset) offset {
+	if u.shortened {
+		return max(sealed, u.entries[0].last+1)
+	}
+	return sealed
+}
+
 // cut removes the entries with offsets at or above to. left is the part of the first of them that stays, nil if there is none. If left
 // begins below sealed, it comes from the index, and then it is the only entry. The result is appended to a slice without spare
 // capacity, so it does not overwrite entries that somebody may be reading.

@@ -38,6 +38,7 @@ type modelLog struct {
 	batches     []modelBatch // those below the start, too, as long as Kafka would have their segment
 	segments    []modelSegment
 	tiered      *Tiered // nil: no. It never changes
+	links       []modelLink
 }
 
 // modelSegment is a segment that Kafka would have, and where the next one begins.
@@ -90,6 +91,7 @@ func (l *modelLog) cut(to offset) {
 		l.next = max(l.next, l.batches[n-1].last+1)
 	}
 	l.cutTiered()
+	l.cutLinks()
 }
 
 // advance moves the start up. The batches below stay: they are still part of a segment.
@@ -98,10 +100,14 @@ func (l *modelLog) advance(to offset) {
 	if l.next < l.start {
 		l.next, l.batches = l.start, nil
 	}
+	l.dropLinks()
 }
 
 // firstSegment is how many batches the first segment has.
 func (l *modelLog) firstSegment(cfg *LogConfig) (n int, s modelSegment, newest int64) {
+	if k, ok := l.linkOf(l.batches[0]); ok {
+		return l.firstLinked(k)
+	}
 	for _, b := range l.batches {
 		if n > 0 && (s.bytes+b.bytes > cfg.SegmentBytes || b.time-l.batches[0].time > cfg.SegmentTime.Milliseconds()) {
 			return n, modelSegment{s.bytes, b.base}, newest
@@ -120,7 +126,7 @@ func (l *modelLog) retain(cfg *LogConfig, now int64, high offset) {
 	for first := true; len(l.batches) > 0; first = false {
 		n, s, newest := l.firstSegment(cfg)
 		rest -= s.bytes
-		if dead := l.batches[n-1].last < l.start; !dead {
+		if dead := l.segmentLast(n) < l.start; !dead {
 			if s.end > high || now-newest <= cfg.RetentionTime.Milliseconds() && rest < cfg.RetentionBytes {
 				return
 			}
@@ -136,7 +142,7 @@ func (l *modelLog) retain(cfg *LogConfig, now int64, high offset) {
 func (l *modelLog) dropSegments(cfg *LogConfig) {
 	for len(l.batches) > 0 {
 		n, _, _ := l.firstSegment(cfg)
-		if n == len(l.batches) || l.batches[n-1].last >= l.start {
+		if n == len(l.batches) || l.segmentLast(n) >= l.start {
 			return
 		}
 		l.batches = l.batches[n:len(l.batches):len(l.batches)]
@@ -148,7 +154,7 @@ func (l modelLog) withSegments(cfg *LogConfig) modelLog {
 	l.segments = nil
 	for rest := l; len(rest.batches) > 0; {
 		n, s, _ := rest.firstSegment(cfg)
-		dead := rest.batches[n-1].last < l.start
+		dead := rest.segmentLast(n) < l.start
 		rest.batches = rest.batches[n:]
 		if !dead || len(rest.batches) == 0 {
 			l.segments = append(l.segments, s)
@@ -201,6 +207,7 @@ func TestOperationsLeaveWhatThePlainModelHas(t *testing.T) {
 		},
 		"interval, tiny files": func(o *Options) { o.FlushPolicy, o.FileBytes = FlushInterval, 4<<10 },
 	}
+	optionSets["imported, always"], optionSets["imported, tiny files"] = optionSets["always"], optionSets["interval, tiny files"]
 	for _, name := range slices.Sorted(maps.Keys(optionSets)) {
 		for i := range uint64(*flagSeeds) {
 			seed := *flagSeed + i
@@ -208,6 +215,9 @@ func TestOperationsLeaveWhatThePlainModelHas(t *testing.T) {
 				t.Parallel()
 				s := &simulation{
 					t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
+				}
+				if strings.HasPrefix(name, "imported") {
+					s.importLogs()
 				}
 				s.run(*flagOps)
 			})
@@ -232,6 +242,7 @@ func (s *simulation) run(ops int) {
 	s.durable()
 	for range ops {
 		s.step()
+		s.checkLink()
 		if s.t.Failed() {
 			return
 		}
@@ -608,7 +619,8 @@ func (s *simulation) wholeWAL() bool {
 	dir := filepath.Join(testDir, walDir)
 	ids, err := listFiles(s.w.mem, dir, fileWAL)
 	sorted, err2 := listFiles(s.w.mem, dir, fileSorted)
-	return err == nil && err2 == nil && len(ids) > 0 && ids[0] == 1 && int(ids[len(ids)-1]) == len(ids)+len(sorted)
+	linked := len(s.e.linked.files)
+	return err == nil && err2 == nil && len(ids) > 0 && int(ids[0]) == linked+1 && int(ids[len(ids)-1]) == linked+len(ids)+len(sorted)
 }
 
 func exactAlways(key string) bool { return strings.ContainsRune("emht", rune(key[0])) }

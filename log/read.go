@@ -150,7 +150,7 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 
 func (c *collector) gather() error {
 	from := c.r.From
-	if u := c.r.Cursor; u != nil && u.valid && u.log == c.l && u.next == from && u.truncations == c.truncations && from > u.entry.base && from <= u.entry.last {
+	if u := c.r.Cursor; c.continues(u) {
 		c.following, c.followingAt = u.following, place{u.entry.file, u.pos}
 		if err := c.addEntry(&u.entry, u.pos); err != nil || c.full {
 			return err
@@ -166,7 +166,7 @@ func (c *collector) gather() error {
 			if err != nil || e == nil {
 				return false, err
 			}
-			err = c.addEntry(e, int64(e.pos))
+			err = c.addWhole(e)
 			return !c.full, err
 		})
 		if err != nil {
@@ -174,18 +174,25 @@ func (c *collector) gather() error {
 		}
 	}
 	for i := search(c.entries, from); i < len(c.entries) && !c.full && c.entries[i].base < c.upTo; i++ {
-		if err := c.addEntry(&c.entries[i], int64(c.entries[i].pos)); err != nil {
+		if err := c.addWhole(&c.entries[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// continues tells whether the read begins inside the entry in which the cursor's last one ended.
+func (c *collector) continues(u *Cursor) bool {
+	return u != nil && u.valid && u.log == c.l && u.next == c.r.From && u.truncations == c.truncations && len(c.holes) == 0 &&
+		u.next > u.entry.base && u.next <= u.entry.last && u.pos < int64(u.entry.pos)+int64(u.entry.length)
+}
+
 // addEntry adds the batches of an entry that the read asks for. pos is where to begin: at the start of the entry, or at a later batch
-// if everything before it is below From.
+// if everything before it is below From. The entry may repeat batches that the read has taken from the cursor's entry, if they were copied or
+// divided anew since.
 func (c *collector) addEntry(e *entry, pos int64) error {
 	end := int64(e.pos) + int64(e.length)
-	whole := e.base >= c.r.From || pos > int64(e.pos)
+	whole := e.base >= c.out.Next || pos > int64(e.pos)
 	if whole && e.last < c.upTo && end-pos <= int64(c.room) {
 		return c.add(e, pos, end, e.last+1)
 	}
@@ -217,7 +224,7 @@ type part struct {
 // want decides whether the batch at end is taken. It returns true if the next batch should be looked at, too.
 func (p *part) want(last offset, size int64) bool {
 	c := p.c
-	if !p.started && last < c.r.From {
+	if !p.started && last < c.out.Next {
 		p.begin += size
 		p.end = p.begin
 		return true

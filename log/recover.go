@@ -12,6 +12,13 @@ import (
 // recover opens the index, replays the files that are not sealed (replay.go), and begins a new WAL file that says where the WAL ended.
 func (e *Engine) recover() error {
 	began := e.env.Clock.Now()
+	var table *linkTable
+	if d := e.opts.Directory; d.Imported() {
+		var err error
+		if table, err = e.linked.load(e.fs, e.dir, d.ID()); err != nil {
+			return err
+		}
+	}
 	wal := filepath.Join(e.dir, walDir)
 	for _, dir := range []string{wal, filepath.Join(e.dir, indexDir)} {
 		if err := e.fs.MkdirAll(dir); err != nil {
@@ -33,7 +40,7 @@ func (e *Engine) recover() error {
 	if err != nil {
 		return err
 	}
-	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted}
+	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
 	e.seal.sealed, e.seal.newestNamed = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence
 	defer r.close()
@@ -114,14 +121,17 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 	if err := state.decode(v); err != nil {
 		return state, err
 	}
-	if state.version > indexVersion {
+	if state.version > e.opts.Directory.indexVersion() {
 		return state, fmt.Errorf("%w: index version %d", ErrNewerFormat, state.version)
 	}
-	if state.version < indexVersion {
+	if state.version < e.opts.Directory.indexVersion() {
 		return state, fmt.Errorf("%w: it has the older version %d", errIndexLost, state.version)
 	}
 	if state.directory != e.opts.Directory.ID() {
 		return state, errOtherDirectory
+	}
+	if state.sealed == 0 && e.opts.Directory.Imported() {
+		return state, errors.New("it was not built to its end") // replay.insertTable needs an empty one
 	}
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
@@ -175,7 +185,7 @@ func (e *Engine) loadFiles(ids, sorted []uint32) error {
 			return false, err
 		}
 		e.seal.infos[f.id] = &f
-		if !f.among(ids, sorted) {
+		if f.kind != fileLinked && !f.among(ids, sorted) {
 			e.seal.unlinked = append(e.seal.unlinked, f.id)
 		}
 		return true, nil
@@ -204,7 +214,7 @@ func (e *Engine) loadHoles() error {
 func (r *replay) begin(ids []uint32) error {
 	e, w := r.e, &r.e.write
 	w.stopped = make(chan struct{})
-	last := max(r.state.sealed, r.highestNamed)
+	last := max(r.state.sealed, r.highestNamed, uint32(len(e.linked.files)))
 	for _, all := range [][]uint32{ids, r.sortedIDs} {
 		if n := len(all); n > 0 {
 			last = max(last, all[n-1])

@@ -66,6 +66,10 @@ type replay struct {
 	sortedIDs []uint32   // the sorted files that exist
 	toInsert  []runGroup // runs that are not in the index yet, in the order in which they are inserted
 	inserted  []runGroup
+
+	// See replay_linked.go.
+	table        *linkTable // nil unless the directory was imported
+	missingLinks []linkPiece
 }
 
 // maxDamage bounds how many damaged places are reported.
@@ -89,6 +93,9 @@ func (r *replay) run(ids []uint32) error {
 		return err
 	}
 	if err := r.findIncarnations(); err != nil {
+		return err
+	}
+	if err := r.openLinked(); err != nil {
 		return err
 	}
 	for _, s := range r.chain {
@@ -116,7 +123,7 @@ func (r *replay) run(ids []uint32) error {
 	rec := &r.e.recovery
 	rec.Clean = len(r.chain)+len(r.torn) == 0
 	rec.CutFile, rec.CutPosition = r.end.file(), r.end.off()
-	return r.reportDamage()
+	return errors.Join(r.reportDamage(), r.checkMissingLinks())
 }
 
 // open opens the files that are not sealed, makes them durable, and chooses those that belong to the WAL.
@@ -598,7 +605,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		errs = append(errs, c)
 	}
 	for _, info := range r.e.seal.infos {
-		if info.live > 0 && !info.among(ids, r.sortedIDs) {
+		if info.live > 0 && info.kind != fileLinked && !info.among(ids, r.sortedIDs) {
 			missing(info)
 		}
 	}

@@ -70,6 +70,9 @@ func (m *maintenance) tick() {
 	if err := m.reclaim(); err != nil && m.e.Failed() == nil {
 		m.e.trouble("unlink files", err)
 	}
+	if err := (linkCheck{m.e, unpaced}).passHealed(); err != nil {
+		m.e.trouble("look at damaged linked files", err)
+	}
 }
 
 // checkDisk compares the free space with the reserve. While there is less, appends fail.
@@ -281,7 +284,7 @@ func (r *retention) end() offset {
 // whether a file can be unlinked.
 func (m *maintenance) noteRuns(id tp, from, to offset) {
 	// Records in full files that are not sealed yet can't be counted. Then the next reclaim seals the active file in any case.
-	if unsealed, _ := m.e.seal.stats(); unsealed > 1 {
+	if m.e.seal.behind() {
 		m.mu.Lock()
 		m.work, m.uncounted = true, true
 		m.mu.Unlock()
@@ -362,7 +365,11 @@ func (m *maintenance) unlinkDead() error {
 	if len(dead) == 0 {
 		return nil
 	}
-	if err := m.checkpoint(dead, deletions); err != nil {
+	if err := e.linked.markDead(dead); err != nil {
+		return err
+	}
+	// The table of an import names its logs for ever, so there must always be a roster that says which are gone.
+	if err := m.checkpoint(dead, deletions || e.opts.Directory.Imported()); err != nil {
 		return err
 	}
 	for _, id := range dead {
@@ -468,7 +475,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 		l.e.fail(err) // without the checkpoint, the log's state would be lost when the files are unlinked
 		return checkpoint{}, false
 	}
-	bound := l.sealed
+	bound := l.unsealed.indexedUpTo(l.sealed)
 	cp := checkpoint{meta: l.meta(), state: l.state.encode(), cut: l.rare().cutSegment, tiered: l.rare().tiered}
 	err := l.e.index.scan(offsetKey(nil, keyAborted, l.id, l.start), offsetKey(nil, keyAborted, l.id, bound), func(k, v []byte) (bool, error) {
 		_, last, err := decodeOffsetKey(k)
@@ -495,8 +502,9 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 func (s *sealer) dead() (ids []uint32, deletions bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	unlinked := setOf(s.unlinked)
 	for id, info := range s.infos {
-		if info.live == 0 && !slices.Contains(s.unlinked, id) {
+		if info.live == 0 && !unlinked[id] {
 			ids = append(ids, id)
 			deletions = deletions || info.deletions
 		}
@@ -510,11 +518,15 @@ func (s *sealer) dead() (ids []uint32, deletions bool) {
 // The exception: a sorted file in which compaction by key has left no record. Its table says that the records in older files are void,
 // and a rebuild of the index needs that as long as there is an older file. Such a file has only its table, so it takes little space.
 func (s *sealer) removable(dead []uint32) []uint32 {
+	if len(dead) == 0 {
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	going := setOf(slices.Concat(dead, s.unlinked))
 	oldest := uint32(math.MaxUint32) // of the files that stay
 	for id := range s.infos {
-		if !slices.Contains(dead, id) && !slices.Contains(s.unlinked, id) {
+		if !going[id] {
 			oldest = min(oldest, id)
 		}
 	}
@@ -528,4 +540,12 @@ func (s *sealer) noteUnlinked(id uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unlinked = append(s.unlinked, id)
+}
+
+func setOf(ids []uint32) map[uint32]bool {
+	set := make(map[uint32]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
 }

@@ -70,10 +70,14 @@ func (s *scrubber) wait(d time.Duration) bool {
 	}
 }
 
-// pass reads every sealed file once. It begins with a random file, so that all files are read in time even if the process never runs
+// pass reads every sealed file once. After the linked files that are unchecked it begins with a random file, so that all files are read in time even if the process never runs
 // long enough for a whole pass.
 func (s *scrubber) pass() bool {
-	infos := s.e.seal.sealedFiles()
+	read, more := s.firstChecks()
+	if !more {
+		return false
+	}
+	infos := slices.DeleteFunc(s.e.seal.sealedFiles(true), func(f fileInfo) bool { return read[f.id] })
 	if n := len(infos); n > 1 {
 		first := int(s.e.env.Rand.Uint64() % uint64(n))
 		infos = append(slices.Clone(infos[first:]), infos[:first]...)
@@ -92,6 +96,9 @@ func (s *scrubber) pass() bool {
 
 // file reads one file. more is false if the engine is closed or fails meanwhile.
 func (s *scrubber) file(info fileInfo) (more bool, err error) {
+	if info.kind == fileLinked {
+		return s.linkedFile(info.id)
+	}
 	f, err := s.e.files.acquire(info.id) // a reference, so that the file is not reused during the read
 	if errors.Is(err, errUnlinked) {
 		return true, nil

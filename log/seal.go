@@ -167,13 +167,22 @@ func (s *sealer) stats() (unsealed int, live int64) {
 	return len(s.full) + 1, live
 }
 
-// sealedFiles returns what the index has about each file, in the order of their numbers.
-func (s *sealer) sealedFiles() []fileInfo {
+// behind tells whether full files wait to be sealed.
+func (s *sealer) behind() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	files := make([]fileInfo, 0, len(s.infos))
+	return len(s.full) > 0
+}
+
+// sealedFiles returns what the index has about each file, in the order of their numbers. Linked files may be left out.
+func (s *sealer) sealedFiles(linked bool) []fileInfo {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var files []fileInfo
 	for _, f := range s.infos {
-		files = append(files, *f)
+		if linked || f.kind != fileLinked {
+			files = append(files, *f)
+		}
 	}
 	slices.SortFunc(files, func(a, b fileInfo) int { return cmp.Compare(a.id, b.id) })
 	return files
@@ -382,14 +391,25 @@ type indexChange struct {
 
 // newChange returns an empty change of the index.
 func (s *sealer) newChange() *indexChange {
-	b := &indexChange{s: s, infos: map[uint32]*fileInfo{}, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}}
+	b := &indexChange{s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, info := range s.infos {
-		c := *info
-		b.infos[id] = &c
-	}
+	b.infos = maps.Clone(s.infos)
 	return b
+}
+
+// addLive changes the live bytes and the runs of a file. It makes a copy, because the sealer's infos must stay as they are until the index
+// has the change.
+func (b *indexChange) addLive(id uint32, bytes int64, runs int) {
+	info := b.infos[id]
+	if info == nil {
+		return
+	}
+	if info == b.s.infos[id] {
+		own := *info
+		info, b.infos[id] = &own, &own
+	}
+	info.live, info.runs = info.live+bytes, info.runs+runs
 }
 
 // buildChange collects everything that the index must change to seal a file.
@@ -431,7 +451,7 @@ func (s *sealer) nameNewest(state engineState, newest uint32) error {
 }
 
 func (s *sealer) engineKey(state engineState) keyValue {
-	state.version, state.directory = indexVersion, s.e.opts.Directory.ID()
+	state.version, state.directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
 	return keyValue{[]byte{keyEngine}, state.encode()}
 }
 
@@ -509,18 +529,12 @@ func (b *indexChange) addRun(id tp, r *run) {
 		return
 	}
 	b.set(offsetKey(nil, keyRun, id, r.last), r.encode(nil))
-	if info := b.infos[r.file]; info != nil {
-		info.live += r.bytes
-		info.runs++
-	}
+	b.addLive(r.file, r.bytes, 1)
 }
 
 // dropRun subtracts a run of the index from the live bytes of its file. The caller removes the run's key.
 func (b *indexChange) dropRun(r *run) {
-	if info := b.infos[r.file]; info != nil {
-		info.live -= r.bytes
-		info.runs--
-	}
+	b.addLive(r.file, -r.bytes, -1)
 }
 
 // removeVoid removes what the file made void: everything of a deleted log, what is below a log's new start, and what was truncated.

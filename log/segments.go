@@ -78,6 +78,7 @@ type segmentWalk struct {
 	runs    []run
 
 	segment   segment
+	closed    bool   // no batch fits into segment any more: see addLinked
 	below     int64  // bytes of the segment that lie below the log's start
 	next      offset // everything below has been added, or is below the log's start
 	remaining int64  // bytes of batches from next on
@@ -149,7 +150,7 @@ func (w *segmentWalk) runEntries(r *run, fn func(*entry) error) error {
 }
 
 func (w *segmentWalk) addRun(r *run) error {
-	if r.base >= w.next && r.last < w.sealed {
+	if r.base >= w.next && r.last < w.sealed && !w.l.e.linked.has(r.file) {
 		t, err := w.l.e.files.timeIn(r.file, r.maxTime)
 		if err != nil {
 			return err
@@ -166,6 +167,9 @@ func (w *segmentWalk) addEntry(e *entry) error {
 	if e.last < w.next {
 		w.remaining -= left
 		return nil
+	}
+	if w.l.e.linked.has(e.file) {
+		return w.addLinked(e)
 	}
 	t, err := w.l.e.files.timeIn(e.file, e.maxTime)
 	if err != nil {
@@ -206,7 +210,7 @@ func (w *segmentWalk) addBatch(base, last offset, size, at int64) error {
 		return errStop
 	}
 	if w.segment.bytes == 0 {
-		w.segment = segment{base: base, first: at, maxTime: at}
+		w.segment, w.closed = segment{base: base, first: at, maxTime: at}, false
 	}
 	return w.add(last, size, at)
 }
@@ -218,7 +222,7 @@ func (w *segmentWalk) fits(last offset, bytes, maxTime int64) bool {
 
 func (w *segmentWalk) fitsSegment(last offset, bytes, maxTime int64) bool {
 	s := &w.segment
-	if w.cfg.SegmentBytes > 0 && s.bytes+bytes > w.cfg.SegmentBytes || last-s.base > math.MaxInt32 {
+	if w.closed || w.cfg.SegmentBytes > 0 && s.bytes+bytes > w.cfg.SegmentBytes || last-s.base > math.MaxInt32 {
 		return false
 	}
 	age := w.cfg.segmentTime()
@@ -283,7 +287,7 @@ func segmentBelow(l *Log, to offset) *segment {
 		if err == nil {
 			err = w.run()
 		}
-		if err == nil && w.segment.bytes > 0 {
+		if err == nil && w.segment.bytes > 0 && !w.closed {
 			return &w.segment
 		}
 		if !errors.Is(err, errUnlinked) {

@@ -18,7 +18,7 @@ import (
 // maxIdleFiles is how many files stay open while nobody reads them.
 const maxIdleFiles = 32
 
-// file is a WAL file or a sorted file. Its descriptor is open while there are references, and is closed some time later.
+// file is a WAL file, a sorted file or a linked file. Its descriptor is open while there are references, and is closed some time later.
 type file struct {
 	id    uint32
 	kind  fileKind
@@ -46,15 +46,15 @@ type file struct {
 	last      bool // no file follows, because the engine is closed
 }
 
-// fileTable has all files that exist, WAL files and sorted files. Both kinds share one sequence of numbers.
+// fileTable has all files that exist. All kinds share one sequence of numbers.
 type fileTable struct {
 	fs        env.FS
 	dir       string
 	directory [16]byte // the data directory's id, which is part of the frames' checksums
 	mu        sync.Mutex
 	byID      map[uint32]*file
-	open      int    // number of open descriptors
-	tick      uint64 // counts calls of acquire, for file.lastUsed
+	open      map[uint32]*file // those with a descriptor
+	tick      uint64           // counts calls of acquire, for file.lastUsed
 	spares    spares
 }
 
@@ -68,10 +68,7 @@ const maxRetries = 10
 func fileName(id uint32) string { return fileWAL.name(id) }
 
 func (k fileKind) suffix() string {
-	if k == fileSorted {
-		return ".sorted"
-	}
-	return ".wal"
+	return [...]string{fileWAL: ".wal", fileSorted: ".sorted", fileLinked: ".linked"}[k]
 }
 
 func (k fileKind) name(id uint32) string { return fmt.Sprintf("%010d%s", id, k.suffix()) }
@@ -87,14 +84,21 @@ func parseFileName(name string) (id uint32, kind fileKind, ok bool) {
 }
 
 func newFileTable(f env.FS, dir string, directory [16]byte) *fileTable {
-	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}}
+	return &fileTable{fs: f, dir: dir, directory: directory, byID: map[uint32]*file{}, open: map[uint32]*file{}}
+}
+
+func (t *fileTable) path(kind fileKind, id uint32) string {
+	if kind == fileLinked {
+		return filepath.Join(filepath.Dir(t.dir), linkedDir, kind.name(id))
+	}
+	return filepath.Join(t.dir, kind.name(id))
 }
 
 // add adds a file to the table.
 func (t *fileTable) add(id uint32, kind fileKind) *file {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := &file{table: t, id: id, kind: kind, path: filepath.Join(t.dir, kind.name(id)), listed: kind == fileWAL}
+	f := &file{table: t, id: id, kind: kind, path: t.path(kind, id), listed: kind == fileWAL}
 	t.byID[id] = f
 	return f
 }
@@ -133,7 +137,7 @@ func (t *fileTable) acquire(id uint32) (*file, error) {
 			return nil, err
 		}
 		f.handle = h
-		t.open++
+		t.open[id] = f
 	}
 	f.refs++
 	t.tick++
@@ -151,7 +155,7 @@ func (t *fileTable) release(f *file) {
 	}
 	if f.unlinked {
 		t.close(f)
-	} else if t.open > maxIdleFiles {
+	} else if len(t.open) > maxIdleFiles {
 		t.closeIdlest()
 	}
 }
@@ -160,14 +164,14 @@ func (t *fileTable) close(f *file) {
 	if f.handle != nil {
 		_ = f.handle.Close()
 		f.handle = nil
-		t.open--
+		delete(t.open, f.id)
 	}
 }
 
 func (t *fileTable) closeIdlest() {
 	var oldest *file
-	for _, f := range t.byID {
-		if f.handle != nil && f.refs == 0 && (oldest == nil || f.lastUsed < oldest.lastUsed) {
+	for _, f := range t.open {
+		if f.refs == 0 && (oldest == nil || f.lastUsed < oldest.lastUsed) {
 			oldest = f
 		}
 	}
@@ -190,6 +194,9 @@ func (t *fileTable) unlink(id uint32) error {
 		t.close(f)
 	}
 	t.mu.Unlock()
+	if f.kind == fileLinked {
+		return ignoreMissing(t.fs.Remove(f.path)) // a start registers missing ones, too
+	}
 	return t.fs.Remove(f.path)
 }
 
@@ -218,7 +225,7 @@ func (t *fileTable) ids() []uint32 {
 func (t *fileTable) ends(kind fileKind) []fileEnd {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]fileEnd, 0, len(t.byID))
+	var out []fileEnd
 	for id, f := range t.byID {
 		if f.kind == kind && f.listed {
 			out = append(out, fileEnd{id, uint32(f.end)})
@@ -242,14 +249,14 @@ func (t *fileTable) closeAll() {
 func (t *fileTable) counts() (open, files int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.open, len(t.byID)
+	return len(t.open), len(t.byID)
 }
 
-func (t *fileTable) sorted() (n int) {
+func (t *fileTable) count(kind fileKind) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
-		if f.kind == fileSorted {
+		if f.kind == kind {
 			n++
 		}
 	}
@@ -258,7 +265,7 @@ func (t *fileTable) sorted() (n int) {
 
 // filePath returns the path of a file.
 func (e *Engine) filePath(kind fileKind, id uint32) string {
-	return filepath.Join(e.files.dir, kind.name(id))
+	return e.files.path(kind, id)
 }
 
 // listFiles returns the numbers of the files of a kind in dir, in ascending order.

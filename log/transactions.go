@@ -88,7 +88,7 @@ func (l *Log) Aborted(from, to kafkaproto.Offset) ([]AbortedTxn, error) {
 		l.mu.Unlock()
 		return nil, err
 	}
-	bound, recent := l.sealed, l.state.producers().aborted
+	bound, recent := l.unsealed.indexedUpTo(l.sealed), l.state.producers().aborted
 	l.mu.Unlock()
 	out, stopped, err := l.sealedAborted(from, bound, to)
 	if err != nil {

@@ -157,7 +157,7 @@ func (l *Log) findTruncationEnd(to offset) (offset, error) {
 		if err != nil || !ok {
 			return 0, err
 		}
-		if e.last < limit {
+		if e.last < limit && !l.e.linked.has(e.file) { // the last offsets of a linked file may belong to no record
 			return e.last + 1, nil
 		}
 		k, err := l.e.shorten(&e, limit)
@@ -274,7 +274,7 @@ func (l *Log) applyTruncate(to offset) error {
 // not remembered, so they can't be reopened. This affects only the last stable offset, until their marker is written again.
 func (l *Log) reopened(to offset) ([]AbortedTxn, error) {
 	var out []AbortedTxn
-	bound := l.sealed
+	bound := l.unsealed.indexedUpTo(l.sealed)
 	if to >= bound {
 		bound = to
 	}
@@ -313,6 +313,9 @@ type kept struct {
 
 // shorten returns an entry with only those batches of an entry that end below to.
 func (e *Engine) shorten(of *entry, to offset) (kept, error) {
+	if e.linked.has(of.file) {
+		return shortenLinked(e, of, to)
+	}
 	k := kept{entry: *of}
 	k.length, k.maxTime, k.last = 0, -1, of.base-1
 	err := e.walk(of, func(b kafkaproto.Batch, _ int64) (bool, error) {

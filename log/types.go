@@ -257,6 +257,7 @@ type Stats struct {
 	Cleaned                                      int64 // bytes of batches that compaction by key read
 	CleanedAway                                  int64 // and how many of them it dropped
 	SortedFiles                                  int
+	Linked                                       LinkedStats
 	MemoryEntries                                int
 	Quarantined                                  []kafkaproto.TopicPartition
 	Full                                         bool
@@ -265,7 +266,7 @@ type Stats struct {
 // Add adds the counts and sizes of another engine.
 func (s *Stats) Add(o Stats) {
 	s.Logs, s.OpenFiles, s.WALFiles, s.UnsealedFiles = s.Logs+o.Logs, s.OpenFiles+o.OpenFiles, s.WALFiles+o.WALFiles, s.UnsealedFiles+o.UnsealedFiles
-	s.Size += o.Size
+	s.Size, s.Linked = s.Size+o.Size, s.Linked.plus(o.Linked)
 	s.UnsealedBytes, s.QueuedBytes, s.LiveBytes = s.UnsealedBytes+o.UnsealedBytes, s.QueuedBytes+o.QueuedBytes, s.LiveBytes+o.LiveBytes
 	s.Appends, s.AppendedBytes, s.Frames, s.WrittenBytes = s.Appends+o.Appends, s.AppendedBytes+o.AppendedBytes, s.Frames+o.Frames, s.WrittenBytes+o.WrittenBytes
 	s.Writes, s.Syncs, s.Seals, s.Unlinks = s.Writes+o.Writes, s.Syncs+o.Syncs, s.Seals+o.Seals, s.Unlinks+o.Unlinks

@@ -58,6 +58,7 @@ type verifier struct {
 	frames map[position]verified // data frames by where their payload begins
 	infos  map[uint32]fileInfo
 	state  engineState
+	linked linkedFiles
 	// directory is the directory's id, which is part of the frames' checksums.
 	directory [16]byte
 	// open is the file that was read last for the digests.
@@ -82,7 +83,11 @@ func (v *verifier) run() error {
 		if err := m.decode(string(data)); err != nil {
 			v.problem(fmt.Errorf("%s: %w", metaFile, err))
 		}
-		v.directory = m.directory
+		if v.directory = m.directory; m.imported {
+			if _, err := v.linked.load(v.fs, v.dir, v.directory); err != nil {
+				v.problem(err)
+			}
+		}
 	}
 	ids, err := listFiles(v.fs, filepath.Join(v.dir, walDir), fileWAL)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -297,7 +302,7 @@ func (v *verifier) entries(x *index) error {
 	return x.scan([]byte{0}, []byte{0xff}, func(k, val []byte) (bool, error) {
 		switch k[0] {
 		case keyEntry:
-			return true, v.entry(k, val)
+			return true, v.entry(x, k, val)
 		case keyMeta:
 			return true, v.meta(k, val)
 		case keyRun:
@@ -319,7 +324,7 @@ func (v *verifier) entries(x *index) error {
 	})
 }
 
-func (v *verifier) entry(k, val []byte) error {
+func (v *verifier) entry(x *index, k, val []byte) error {
 	id, last, err := decodeOffsetKey(k)
 	if err != nil {
 		return err
@@ -329,6 +334,16 @@ func (v *verifier) entry(k, val []byte) error {
 		return err
 	}
 	v.report.Entries++
+	if v.linked.has(e.file) {
+		start, err := x.logStart(id)
+		if err != nil {
+			return err
+		}
+		if err := v.linkedEntry(id, &e, start); err != nil {
+			v.problem(fmt.Errorf("%s: %w", v.linked.path(e.file), err))
+		}
+		return nil
+	}
 	f, ok := v.frames[at(e.file, int64(e.pos))]
 	if !ok || f.log != id || e.base < f.first || e.last > f.last || e.length > f.length {
 		v.problem(&CorruptionError{
@@ -338,6 +353,38 @@ func (v *verifier) entry(k, val []byte) error {
 		return nil
 	}
 	return v.digest(id, e)
+}
+
+// linkedEntry checks what a log has in a linked file: against its first check, or as that would.
+func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
+	k, f := &v.linked, v.linked.file(e.file)
+	pieces, err := k.storedPieces(f)
+	if err == nil && (pieces == nil || k.state(e.file) != linkChecked) {
+		pieces, err = k.scan(f, unpaced)
+	}
+	if err != nil {
+		return err
+	}
+	v.report.Files++
+	return k.readPieces(overlapping(pieces, start, e.last), func(p *linkPiece, batches []byte) error {
+		if !p.within(e) {
+			return nil
+		}
+		if v.report.Bytes += int64(p.length); p.flaw != flawNone {
+			v.problem(k.damage(p))
+			return nil
+		}
+		for batches = batches[:p.length]; len(batches) > 0; v.report.Batches++ {
+			b, rest, err := kafkaproto.NextBatch(batches)
+			if err != nil {
+				return err
+			}
+			if batches = rest; b.LastOffset() >= start {
+				v.addToDigest(id, b.BaseOffset(), b.LastOffset(), b)
+			}
+		}
+		return nil
+	})
 }
 
 // digest adds an entry's batches to the digest of its log. It is called in the order of logs and offsets.
@@ -354,14 +401,18 @@ func (v *verifier) digest(id tp, e entry) error {
 	if _, err := v.open.ReadAt(batches, int64(e.pos)); err != nil {
 		return err
 	}
+	v.addToDigest(id, e.base, e.last, batches)
+	return nil
+}
+
+func (v *verifier) addToDigest(id tp, first, last offset, batches []byte) {
 	n := len(v.report.Digests)
 	if n == 0 || v.report.Digests[n-1].Log != id {
-		v.report.Digests = append(v.report.Digests, Digest{Log: id, First: e.base})
+		v.report.Digests = append(v.report.Digests, Digest{Log: id, First: first})
 		n++
 	}
 	d := &v.report.Digests[n-1]
-	d.Last, d.Sum = e.last, crc32.Update(d.Sum, crc32.MakeTable(crc32.Castagnoli), batches)
-	return nil
+	d.Last, d.Sum = last, crc32.Update(d.Sum, crcTable, batches)
 }
 
 func (v *verifier) closeFile() {

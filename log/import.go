@@ -1,0 +1,278 @@
+package log
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// ImportedLog is a log as Apache Kafka has left it.
+type ImportedLog struct {
+	ID            kafkaproto.TopicPartition
+	Start, End    kafkaproto.Offset // log start offset and log end offset
+	HighWatermark kafkaproto.Offset
+	Cleaned       kafkaproto.Offset // below it the log is compacted by key
+	Segments      []ImportedSegment // in ascending order
+	Epochs        []EpochStart
+	// Producers are as of End. One that comes several times, its oldest batch first, is remembered with these batches.
+	Producers []ProducerState
+	Aborted   []AbortedTxn
+}
+
+// ImportedSegment is a file of whole record batches v2. Its offsets reach up to the next segment, or to the end of the log.
+type ImportedSegment struct {
+	Path string
+	// Index is the absolute path of the segment's .index, beside which its .timeindex lies. Both only make the first reads faster, and
+	// may be missing.
+	Index        string
+	Base         kafkaproto.Offset
+	Bytes        int64                // what lies behind them is ignored
+	MaxTimestamp kafkaproto.Timestamp // -1: no record has one
+}
+
+// ImportOptions are the options of Import.
+type ImportOptions struct {
+	Copy     bool                            // copy the segments instead of linking them
+	Progress func(segments int, bytes int64) // called with the totals after each segment; may be nil
+}
+
+// Import fills a directory, on which no engine was ever opened, with logs whose records stay in their segments (see linked.go). It reads
+// no batch and changes no segment. When it returns nil, the logs are as durable as the segments.
+//
+// After an error or a crash the directory has all logs or none. Remove it and begin anew: Open may fail with ErrImportUnfinished.
+func Import(d *Directory, logs []ImportedLog, o ImportOptions) error {
+	f, dir := d.env.FS, filepath.Join(d.path, linkedDir)
+	if d.Imported() || d.mustBeNew() != nil {
+		return fmt.Errorf("import into %s, which was used before: %w", d.path, fs.ErrExist)
+	}
+	table, sources, err := planImport(f, logs)
+	if err != nil {
+		return err
+	}
+	if err := d.markImported(); err != nil {
+		return err
+	}
+	if err := makeDir(f, dir); err != nil {
+		return err
+	}
+	if err := linkSegments(f, dir, table.files, sources, o); err != nil {
+		return err
+	}
+	// Each of these syncs the directory, so the links are durable before the table is.
+	encoded := table.encode(d.ID())
+	for _, file := range []struct {
+		name string
+		data []byte
+	}{{sharedMarker, nil}, {checksFile, make([]byte, len(table.files))}, {tableCopy, encoded}, {tableFile, encoded}} {
+		if err := f.WriteFileAtomic(filepath.Join(dir, file.name), file.data); err != nil {
+			return err
+		}
+	}
+	e, err := Open(Options{Directory: d, Env: d.env, ReserveBytes: -1}) // builds the index
+	if err != nil {
+		return err
+	}
+	return e.Close()
+}
+
+// planImport returns the table of an import, and the path of the segment for each of its files.
+func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, err error) {
+	t = &linkTable{}
+	logs = slices.SortedFunc(slices.Values(logs), func(a, b ImportedLog) int { return CompareIDs(a.ID, b.ID) })
+	for i := range logs {
+		l := &logs[i]
+		if i > 0 && l.ID == logs[i-1].ID {
+			return nil, nil, fmt.Errorf("import log %s: it is there twice", l.ID)
+		}
+		if l.Start < 0 || l.Start > l.End {
+			return nil, nil, fmt.Errorf("import log %s: it starts at %d and ends at %d", l.ID, l.Start, l.End)
+		}
+		before := len(t.files)
+		for k, s := range l.Segments {
+			next := l.End
+			if k+1 < len(l.Segments) {
+				next = l.Segments[k+1].Base
+			}
+			if s.Bytes == 0 || next <= l.Start && s.Base < next {
+				continue
+			}
+			if s.Base < 0 || s.Base >= next || next > l.End || s.Bytes < kafkaproto.BatchHeaderLen || s.Bytes > math.MaxInt32 {
+				return nil, nil, fmt.Errorf("import %s: no segment has %d bytes with offsets from %d up to %d in a log that ends at %d",
+					s.Path, s.Bytes, s.Base, next, l.End)
+			}
+			whole := entry{base: s.Base, last: next - 1, file: uint32(len(t.files) + 1), length: uint32(s.Bytes), epoch: -1}
+			if whole.maxTime, err = s.maxTime(f); err != nil {
+				return nil, nil, err
+			}
+			t.files = append(t.files, linkedFile{entry: whole, log: l.ID, cleaned: next <= l.Cleaned, index: s.Index})
+			sources = append(sources, s.Path)
+		}
+		t.logs = append(t.logs, tableLog{id: l.ID, checkpoint: l.checkpoint(), files: len(t.files) - before})
+	}
+	return t, sources, nil
+}
+
+func (s *ImportedSegment) maxTime(f env.FS) (int64, error) {
+	if s.MaxTimestamp >= 0 {
+		return int64(s.MaxTimestamp), nil
+	}
+	info, err := f.VFS().Stat(s.Path)
+	if err != nil {
+		return 0, err
+	}
+	return writtenAt(info.ModTime().UnixMilli()), nil
+}
+
+// checkpoint returns the state with which the log begins here.
+func (l *ImportedLog) checkpoint() checkpoint {
+	var s logState
+	for _, e := range l.Epochs {
+		if e.Epoch >= 0 && e.Start <= l.End {
+			s.epochs = s.epochs.assign(e.Epoch, e.Start)
+		}
+	}
+	s.epochs = s.epochs.advance(l.Start)
+	for i := range l.Producers {
+		known, next := &s.ownProducers().get(l.Producers[i].ID).written, l.Producers[i].data()
+		if known.epoch == next.epoch {
+			all := slices.Concat(known.batches[:known.n], next.batches[:next.n])
+			next.n = uint8(copy(next.batches[:], all[max(0, len(all)-keptBatches):]))
+		}
+		*known = next
+	}
+	aborted := slices.DeleteFunc(slices.Clone(l.Aborted), func(a AbortedTxn) bool { return a.Last < l.Start || a.Last >= l.End })
+	slices.SortFunc(aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.Last, b.Last) })
+	m := meta{incarnation: importedIncarnation, start: l.Start, next: l.End, high: min(max(l.HighWatermark, l.Start), l.End)}
+	return checkpoint{meta: m, state: s.encode(), aborted: aborted}
+}
+
+func linkSegments(f env.FS, dir string, files []linkedFile, sources []string, o ImportOptions) (err error) {
+	bytes := int64(0)
+	for i, from := range sources {
+		to, length := filepath.Join(dir, fileLinked.name(files[i].file)), int64(files[i].length)
+		if o.Copy {
+			err = copySegment(f, from, to, length)
+		} else {
+			err = f.Link(from, to)
+		}
+		if err != nil {
+			return err
+		}
+		if bytes += length; o.Progress != nil {
+			o.Progress(i+1, bytes)
+		}
+	}
+	return nil
+}
+
+// copySegment copies the first bytes of a file, and syncs the copy.
+func copySegment(f env.FS, from, to string, length int64) (err error) {
+	in, err := f.Open(from)
+	if err != nil {
+		return err
+	}
+	defer closeInto(in, &err)
+	out, err := f.Create(to)
+	if err != nil {
+		return err
+	}
+	defer closeInto(out, &err)
+	buf := make([]byte, min(length, scanWindow))
+	for pos := int64(0); pos < length; pos += int64(len(buf)) {
+		buf = buf[:min(length-pos, scanWindow)]
+		if err := readFull(in, buf, pos); err != nil {
+			return fmt.Errorf("read %s at %d: %w", from, pos, err)
+		}
+		if _, err := out.WriteVAt([][]byte{buf}, pos); err != nil {
+			return err
+		}
+	}
+	return out.SyncData()
+}
+
+// closeInto closes a file, and stores the error of that unless there is one already.
+func closeInto(c io.Closer, err *error) { *err = cmp.Or(*err, c.Close()) }
+
+// ImportedEnd returns up to where a log has the same records as its segments, as far as it has any: where it ended when it was imported,
+// or less if a truncation has removed or replaced some. Leader epochs tell that, as between replicas. It returns false if the log was not
+// imported into this directory.
+func ImportedEnd(l *Log) (kafkaproto.Offset, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	o, ok := l.e.linked.origins[l.id]
+	if !ok || l.incarnation != importedIncarnation || l.load() != nil {
+		return 0, false
+	}
+	end, now := min(o.end, l.written), l.epochs()
+	for _, e := range slices.Concat(o.epochs, now) {
+		if from := max(e.start, l.rare().logStart(l.start)); o.epochs.at(from) != now.at(from) {
+			end = min(end, from)
+		}
+	}
+	return end, true
+}
+
+// FinishImport notes that the segments have lost the names that Kafka gave them. The directory may be in use, and its disk full.
+func FinishImport(f env.FS, dir string) error {
+	if err := f.Remove(filepath.Join(dir, linkedDir, sharedMarker)); err != nil {
+		return ignoreMissing(err)
+	}
+	return f.SyncDir(filepath.Join(dir, linkedDir))
+}
+
+// KafkaHoldsRoom tells whether the directory was imported and FinishImport was not called yet. So long, Kafka's files keep the room of
+// the imported records that are deleted here.
+func (d *Directory) KafkaHoldsRoom() bool {
+	_, err := d.env.FS.Size(filepath.Join(d.path, linkedDir, sharedMarker))
+	return err == nil
+}
+
+// Unchecked returns the linked files of a directory that have not passed their first check: those that wait for it, and those in which
+// it found damaged records that a log still has. The directory may be in use.
+func Unchecked(f env.FS, dir string) (files int, bytes int64, err error) {
+	data, err := f.ReadFile(filepath.Join(dir, metaFile))
+	var m metaProperties
+	if err == nil {
+		err = m.decode(string(data))
+	}
+	if err != nil || !m.imported {
+		return 0, 0, err
+	}
+	var k linkedFiles
+	if _, err := k.load(f, dir, m.directory); err != nil {
+		return 0, 0, err
+	}
+	s := k.stats()
+	return s.UncheckedFiles, s.UncheckedBytes, nil
+}
+
+// CheckLinked does the first check of all linked files that have not passed it, without a limit of its rate. progress is called with the
+// bytes that were read so far, and may be nil. The error has a *CorruptionError for each damaged place.
+func CheckLinked(e *Engine, progress func(bytes int64)) error {
+	read := int64(0)
+	pace := func(n int64) error {
+		if read += n; progress != nil {
+			progress(read)
+		}
+		return e.usable()
+	}
+	var found []error
+	for _, id := range e.linked.inState(linkDamaged, linkUnchecked) {
+		damage, err := linkCheck{e, pace}.first(id)
+		if err != nil {
+			return err
+		}
+		for _, c := range damage[:min(len(damage), maxDamage-len(found))] {
+			found = append(found, c)
+		}
+	}
+	return errors.Join(append(found, e.linked.syncChecks())...)
+}

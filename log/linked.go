@@ -1,0 +1,268 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// Linked files: segments of Apache Kafka that a directory has taken over by hard links (import.go). Nobody writes to them.
+//
+//   - They have the file numbers from 1 on, below those of all WAL files. Their table (linked_table.go) says with which logs the
+//     directory began. An empty index is filled from it, and the WAL is replayed on top (replay_linked.go).
+//   - The index has one entry and one run for each. Truncation, a new start, compaction by key and unlinking treat them like any other.
+//   - Such an entry is too large to walk through. Whoever reads one has it divided into pieces (linked_divide.go, linked_read.go). These
+//     are not in the index, so a read writes nothing and works on a full disk.
+//   - Kafka has no checksum for the first 21 bytes of a batch. The first check (linked_check.go) tests what can be tested, and stores
+//     pieces with a checksum of those bytes. Until then a file is served as Kafka served it.
+
+const (
+	linkedDir    = "linked"
+	tableFile    = "table"
+	tableCopy    = "table.copy"
+	checksFile   = "checks"
+	sharedMarker = "shared"
+
+	// importedIncarnation is the sequence of the WAL's first frame, which creates no log.
+	importedIncarnation = 1
+)
+
+// linkState is a file's byte in the file of checks. Any two differ in four bits, and an unknown one counts as linkUnchecked.
+type linkState byte
+
+const (
+	linkUnchecked linkState = 0x00
+	linkChecked   linkState = 0x0f
+	linkDamaged   linkState = 0x33 // the first check found damaged records that the log still has
+	linkDead      linkState = 0x55 // no log needs it, so it may be missing
+)
+
+// linkedFiles are those of a directory. The zero value has none. No other lock is taken while mu is held.
+type linkedFiles struct {
+	fs      env.FS
+	dir     string
+	files   []linkedFile
+	origins map[tp]logOrigin
+
+	dividing [16]sync.Mutex // by file number, so that readers of the same file wait for one division
+	writing  sync.Mutex     // held while the file of checks changes
+
+	mu     sync.Mutex
+	states []linkState
+	cache  divisionCache
+}
+
+// logOrigin is what ImportedEnd needs of the table.
+type logOrigin struct {
+	end    offset
+	epochs epochTable
+}
+
+// LinkedStats count the segments of Apache Kafka that are in use. Damaged files count as unchecked, too.
+type LinkedStats struct {
+	Files, UncheckedFiles, DamagedFiles int
+	Bytes, UncheckedBytes               int64
+}
+
+func (s LinkedStats) plus(o LinkedStats) LinkedStats {
+	return LinkedStats{s.Files + o.Files, s.UncheckedFiles + o.UncheckedFiles, s.DamagedFiles + o.DamagedFiles, s.Bytes + o.Bytes, s.UncheckedBytes + o.UncheckedBytes}
+}
+
+// Linked returns Stats.Linked alone, which costs less.
+func Linked(e *Engine) LinkedStats { return e.linked.stats() }
+
+// load reads the table of a data directory, and the state of each file.
+func (k *linkedFiles) load(f env.FS, dir string, directory [16]byte) (*linkTable, error) {
+	k.fs, k.dir, k.origins = f, filepath.Join(dir, linkedDir), map[tp]logOrigin{}
+	t, err := readLinkTable(f, k.dir, directory)
+	if err != nil {
+		return nil, err
+	}
+	for i := range t.logs {
+		var s logState
+		if err := s.decode(t.logs[i].state); err != nil {
+			return nil, err
+		}
+		k.origins[t.logs[i].id] = logOrigin{t.logs[i].meta.next, s.epochs}
+	}
+	k.files, k.states = t.files, make([]linkState, len(t.files))
+	stored, err := k.readChecks(0, len(k.files))
+	slot := int64(len(k.files))
+	for i := range k.files {
+		k.files[i].slot = slot
+		slot += int64(k.files[i].slotLen())
+		if s := linkState(stored[i]); s == linkChecked || s == linkDamaged || s == linkDead {
+			k.states[i] = s
+		}
+	}
+	return t, err
+}
+
+// has tells whether a file is a linked one.
+func (k *linkedFiles) has(id uint32) bool { return id-1 < uint32(len(k.files)) }
+
+func (k *linkedFiles) file(id uint32) *linkedFile { return &k.files[id-1] }
+
+func (k *linkedFiles) path(id uint32) string { return filepath.Join(k.dir, fileLinked.name(id)) }
+
+func (k *linkedFiles) state(id uint32) linkState {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.states[id-1]
+}
+
+// inState returns the files that have one of the states, in the order of these.
+func (k *linkedFiles) inState(states ...linkState) (ids []uint32) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, want := range states {
+		for i, s := range k.states {
+			if s == want {
+				ids = append(ids, uint32(i+1))
+			}
+		}
+	}
+	return ids
+}
+
+func (k *linkedFiles) stats() (s LinkedStats) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i, state := range k.states {
+		if state == linkDead {
+			continue
+		}
+		bytes := int64(k.files[i].length)
+		s.Files, s.Bytes = s.Files+1, s.Bytes+bytes
+		if state != linkChecked {
+			s.UncheckedFiles, s.UncheckedBytes = s.UncheckedFiles+1, s.UncheckedBytes+bytes
+		}
+		if state == linkDamaged {
+			s.DamagedFiles++
+		}
+	}
+	return s
+}
+
+// readChecks reads from the file of checks. What was never written is zeros.
+func (k *linkedFiles) readChecks(pos int64, n int) (b []byte, err error) {
+	b = make([]byte, n)
+	h, err := k.fs.Open(filepath.Join(k.dir, checksFile))
+	if err != nil {
+		return b, ignoreMissing(err)
+	}
+	defer closeInto(h, &err)
+	if _, err := h.ReadAt(b, pos); !errors.Is(err, io.EOF) {
+		return b, err
+	}
+	return b, nil
+}
+
+func (k *linkedFiles) changeChecks(change func(env.File) error) (err error) {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+	path := filepath.Join(k.dir, checksFile)
+	h, err := k.fs.OpenReadWrite(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = k.fs.WriteFileAtomic(path, nil); err == nil {
+			h, err = k.fs.OpenReadWrite(path)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	defer closeInto(h, &err)
+	return change(h)
+}
+
+// setState stores the state of files, but does not sync it. It needs no room on the disk. Dead files stay dead.
+func (k *linkedFiles) setState(state linkState, ids ...uint32) error {
+	return k.changeChecks(func(h env.File) error {
+		for _, id := range ids {
+			if state != linkDead && k.state(id) == linkDead {
+				continue
+			}
+			if _, err := h.WriteVAt([][]byte{{byte(state)}}, int64(id-1)); err != nil {
+				return err
+			}
+			k.mu.Lock()
+			k.states[id-1] = state
+			k.mu.Unlock()
+		}
+		return nil
+	})
+}
+
+func (k *linkedFiles) syncChecks() error {
+	if len(k.files) == 0 {
+		return nil
+	}
+	return k.changeChecks(env.File.SyncData)
+}
+
+// markDead makes it durable that the linked ones among some files may be missing from now on. The WAL can't say that for long: the table
+// outlives its files.
+func (k *linkedFiles) markDead(ids []uint32) error {
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id uint32) bool { return !k.has(id) })
+	if len(ids) == 0 {
+		return nil
+	}
+	if err := k.setState(linkDead, ids...); err != nil {
+		return err
+	}
+	return k.syncChecks()
+}
+
+const (
+	slotHeaderLen = 4 + 4
+	slotPieceLen  = 8 + 8 + 4 + 4 + 1
+	// sparePieces is the room in a slot for the file's rest, and for four damaged places, of which each makes two more pieces.
+	sparePieces = 1 + 4*2
+)
+
+func (f *linkedFile) slotLen() int {
+	return slotHeaderLen + (int(f.length/f.pieceBytes())+sparePieces)*slotPieceLen
+}
+
+func (f *linkedFile) slotSum(b []byte) uint32 { return crc32.Update(f.file, crcTable, b) }
+
+// storePieces writes what the first check has found into the file's slot. If they don't fit, it empties the slot.
+func (k *linkedFiles) storePieces(f *linkedFile, pieces []linkPiece) error {
+	be := binary.BigEndian
+	b := be.AppendUint32(make([]byte, 4, f.slotLen()), uint32(len(pieces)))
+	for _, p := range pieces {
+		b = be.AppendUint64(be.AppendUint64(b, uint64(p.base)), uint64(p.maxTime))
+		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.sum), byte(p.flaw))
+	}
+	be.PutUint32(b, f.slotSum(b[4:]))
+	if len(b) > f.slotLen() {
+		b = zeros[:slotHeaderLen]
+	}
+	return k.changeChecks(func(h env.File) error {
+		_, err := h.WriteVAt([][]byte{b}, f.slot)
+		return err
+	})
+}
+
+// storedPieces returns what storePieces has written, nil if that is not intact.
+func (k *linkedFiles) storedPieces(f *linkedFile) ([]linkPiece, error) {
+	be := binary.BigEndian
+	b, err := k.readChecks(f.slot, f.slotLen())
+	end := slotHeaderLen + int64(be.Uint32(b[4:]))*slotPieceLen
+	if err != nil || end > int64(len(b)) || f.slotSum(b[4:end]) != be.Uint32(b) {
+		return nil, err
+	}
+	var pieces []linkPiece
+	for p := range slices.Chunk(b[slotHeaderLen:end], slotPieceLen) {
+		e := entry{base: offset(be.Uint64(p)), maxTime: int64(be.Uint64(p[8:])), pos: be.Uint32(p[16:])}
+		pieces = append(pieces, linkPiece{entry: e, sum: be.Uint32(p[20:]), flaw: flaw(p[24]), checked: true})
+	}
+	return f.complete(pieces), nil
+}

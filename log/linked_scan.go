@@ -1,0 +1,230 @@
+package log
+
+import (
+	"errors"
+	"hash/crc32"
+	"io/fs"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// flaw is what is wrong with a piece of a linked file. The numbers are stored.
+type flaw byte
+
+const (
+	flawNone flaw = iota
+	flawShape
+	flawCRC
+	flawOffset
+	flawEpoch
+	flawMissing
+	flawChanged
+)
+
+func (f flaw) String() string {
+	switch f {
+	case flawShape:
+		return "no record batch begins here, or one in the format from before Kafka 0.11"
+	case flawCRC:
+		return "the CRC of a batch is wrong"
+	case flawOffset:
+		return "the base offset of a batch is out of order"
+	case flawEpoch:
+		return "the leader epoch of a batch is out of order"
+	case flawMissing:
+		return "the file is missing, or shorter than it was"
+	}
+	return "batches have changed since their first check"
+}
+
+func unpaced(int64) error { return nil }
+
+// linkScan reads a whole linked file from the disk and makes checked pieces of it. Damaged batches get pieces of their own.
+//
+// No checksum covers a batch's base offset and leader epoch, so they are held against those of its neighbours. One that is too high shows
+// only in the next batch. So each batch is held back until the next one was read.
+type linkScan struct {
+	f      *linkedFile
+	in     scanner
+	epochs epochTable // of the log
+
+	pieces   []linkPiece
+	next     offset // behind the last intact batch in pieces
+	oddEpoch bool   // that batch has not the epoch that the log has there
+	held     scannedBatch
+}
+
+// scannedBatch is the header of a batch and its position. The zero value is none.
+type scannedBatch struct {
+	raw      [kafkaproto.BatchHeaderLen]byte
+	pos, end int64
+}
+
+func (b *scannedBatch) header() kafkaproto.Batch { return b.raw[:] }
+
+// scan returns the checked pieces of a file. pace is called with the bytes that were read, and its error ends the scan.
+func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkPiece, err error) {
+	s := &linkScan{f: f, epochs: k.origins[f.log].epochs, next: f.base}
+	h, err := k.fs.OpenDisk(k.path(f.file))
+	switch {
+	case err == nil:
+		defer closeInto(h, &err)
+		size, err := h.Size()
+		if err != nil {
+			return nil, err
+		}
+		s.in = scanner{handle: h, size: min(size, int64(f.length))}
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case k.state(f.file) == linkDead:
+		return nil, errUnlinked
+	}
+	for pos := int64(0); pos < s.in.size; {
+		next, err := s.step(pos)
+		if err == nil {
+			err = pace(next - pos)
+		}
+		if err != nil {
+			return nil, err
+		}
+		pos = next
+	}
+	s.acceptHeld()
+	if s.in.size < int64(f.length) {
+		s.addFlaw(s.in.size, flawMissing)
+	}
+	return f.complete(s.pieces), nil
+}
+
+// step takes the batch at pos, and returns where the next one begins.
+func (s *linkScan) step(pos int64) (int64, error) {
+	b, flaw, err := s.read(pos)
+	if err != nil {
+		return 0, err
+	}
+	if flaw == flawNone {
+		s.follow(&b)
+		return b.end, nil
+	}
+	s.acceptHeld()
+	s.addFlaw(pos, flaw)
+	// The batch's length is tried first: a search may find a batch that is the value of a record.
+	if flaw != flawShape {
+		if _, following, err := s.read(b.end); err != nil || following != flawShape || b.end == s.in.size {
+			return b.end, err
+		}
+	}
+	for pos++; pos < s.in.size; pos++ {
+		if _, flaw, err := s.read(pos); err != nil || flaw == flawNone {
+			return pos, err
+		}
+	}
+	return pos, nil
+}
+
+// read checks the batch at pos by itself. It reads in small parts, because a damaged length may be as large as the file.
+func (s *linkScan) read(pos int64) (b scannedBatch, _ flaw, _ error) {
+	if pos+kafkaproto.BatchHeaderLen > s.in.size {
+		return b, flawShape, nil
+	}
+	raw, err := s.in.bytes(pos, kafkaproto.BatchHeaderLen)
+	if err != nil {
+		return b, flawNone, err
+	}
+	copy(b.raw[:], raw)
+	h := b.header()
+	if b.pos, b.end = pos, pos+batchSize(h); h.Magic() != 2 || b.end < pos+kafkaproto.BatchHeaderLen || b.end > s.in.size {
+		return b, flawShape, nil
+	}
+	if !s.f.mayHave(h) || h.BaseOffset() < s.next {
+		return b, flawOffset, nil
+	}
+	sum := uint32(0)
+	for pos += kafkaproto.PrefixLen; pos < b.end; pos += int64(len(raw)) {
+		if raw, err = s.in.bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
+			return b, flawNone, err
+		}
+		sum = crc32.Update(sum, crcTable, raw)
+	}
+	if sum != h.CRC() {
+		return b, flawCRC, nil
+	}
+	return b, flawNone, nil
+}
+
+// follow decides about the batch that is held back, and holds back the next one.
+func (s *linkScan) follow(b *scannedBatch) {
+	var ofHeld, ofNext flaw
+	if s.held.end > 0 {
+		ofHeld, ofNext = s.blame(s.held.header(), b.header())
+	}
+	if ofHeld != flawNone {
+		s.addFlaw(s.held.pos, ofHeld)
+		s.held = scannedBatch{}
+	}
+	s.acceptHeld()
+	if ofNext != flawNone {
+		s.addFlaw(b.pos, ofNext)
+		return
+	}
+	s.held = *b
+}
+
+// blame says which of two neighbours is damaged, if they are out of order.
+func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB flaw) {
+	if b.BaseOffset() <= a.LastOffset() {
+		switch {
+		case a.BaseOffset() == s.next:
+			return flawNone, flawOffset
+		case b.BaseOffset() == s.next+offset(a.LastOffsetDelta())+1: // a fills the gap exactly
+			return flawOffset, flawNone
+		}
+		return flawOffset, flawOffset
+	}
+	// Old logs have epochs that fall, or that Kafka's list lacks. Only a batch of which both is true, and not of its neighbours, is damaged.
+	if b.PartitionLeaderEpoch() < a.PartitionLeaderEpoch() {
+		switch oddA, oddB := s.odd(a), s.odd(b); {
+		case oddA && !oddB && !s.oddEpoch:
+			return flawEpoch, flawNone
+		case oddB && !oddA:
+			return flawNone, flawEpoch
+		}
+	}
+	return flawNone, flawNone
+}
+
+// odd tells whether a batch has another leader epoch than the log has at its offset.
+func (s *linkScan) odd(b kafkaproto.Batch) bool {
+	want, got := s.epochs.at(b.BaseOffset()), b.PartitionLeaderEpoch()
+	return want != got && want != kafkaproto.NoLeaderEpoch && got != kafkaproto.NoLeaderEpoch
+}
+
+// acceptHeld adds the batch that is held back as an intact one.
+func (s *linkScan) acceptHeld() {
+	if s.held.end == 0 {
+		return
+	}
+	b, pos, n := s.held.header(), uint32(s.held.pos), len(s.pieces)
+	switch {
+	case n == 0:
+		s.begin(s.f.base, pos, flawNone)
+	case s.pieces[n-1].flaw != flawNone || pos-s.pieces[n-1].pos >= s.f.pieceBytes():
+		s.begin(b.BaseOffset(), pos, flawNone)
+	}
+	p := &s.pieces[len(s.pieces)-1]
+	p.maxTime, p.sum = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.sum, crcTable, b[:kafkaproto.PrefixLen])
+	s.next, s.oddEpoch = b.NextOffset(), s.odd(b)
+	s.held = scannedBatch{}
+}
+
+// addFlaw notes damage from pos on, up to the next intact batch.
+func (s *linkScan) addFlaw(pos int64, f flaw) {
+	if n := len(s.pieces); n == 0 || s.pieces[n-1].flaw == flawNone {
+		s.begin(s.next, uint32(pos), f)
+		s.pieces[n].maxTime = s.f.maxTime
+	}
+}
+
+func (s *linkScan) begin(base offset, pos uint32, f flaw) {
+	s.pieces = append(s.pieces, linkPiece{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, flaw: f})
+}

@@ -1,0 +1,128 @@
+package log
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const tableMagic = "SBUSLNK1"
+
+// linkTable says what an import has brought. It never changes. docs/format/linked.md shows the bytes.
+type linkTable struct {
+	logs  []tableLog
+	files []linkedFile // in the order of the logs and their offsets, with the numbers from 1 on
+}
+
+// tableLog is a log at the time of the import.
+type tableLog struct {
+	id tp
+	checkpoint
+	files int
+}
+
+// linkedFile is a segment of Kafka. Its entry has all offsets up to the next segment, also those of no record.
+type linkedFile struct {
+	entry
+	log     tp
+	cleaned bool   // see runOrigin
+	index   string // ImportedSegment.Index
+	slot    int64  // where the file of checks has its pieces
+}
+
+func appendSized(dst, b []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}
+
+func appendFlag(dst []byte, set bool) []byte {
+	if set {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// take returns the next n bytes.
+func (r *reader) take(n int) (b []byte) {
+	if n > len(r.b) {
+		r.bad = true
+		return nil
+	}
+	b, r.b = r.b[:n], r.b[n:]
+	return b
+}
+
+func (t *linkTable) encode(directory [16]byte) []byte {
+	b := append([]byte(tableMagic), directory[:]...)
+	files := t.files
+	for i := range t.logs {
+		l := &t.logs[i]
+		b = binary.AppendUvarint(append(b, l.id.Topic[:]...), uint64(uint32(l.id.Partition)))
+		b = appendSized(b, l.checkpoint.encode())
+		b = binary.AppendUvarint(b, uint64(l.files))
+		for _, f := range files[:l.files] {
+			for _, v := range [...]int64{int64(f.base), int64(f.last - f.base), int64(f.length), f.maxTime} {
+				b = binary.AppendVarint(b, v)
+			}
+			b = appendSized(appendFlag(b, f.cleaned), []byte(f.index))
+		}
+		files = files[l.files:]
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crcTable))
+}
+
+var errLinkTable = errors.New("the table of linked files is damaged, or of another directory")
+
+func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
+	body, ok := bytes.CutPrefix(b, append([]byte(tableMagic), directory[:]...))
+	if !ok || len(body) < 4 || crc32.Checksum(b[:len(b)-4], crcTable) != binary.BigEndian.Uint32(b[len(b)-4:]) {
+		return nil, errLinkTable
+	}
+	t, r := &linkTable{}, reader{b: body[:len(body)-4]}
+	for len(r.b) > 0 && !r.bad {
+		var l tableLog
+		copy(l.id.Topic[:], r.take(len(l.id.Topic)))
+		l.id.Partition = kafkaproto.PartitionID(r.uint())
+		if err := l.checkpoint.decode(r.take(r.count())); err != nil {
+			return nil, errLinkTable
+		}
+		l.files = r.count()
+		for i := 0; i < l.files && !r.bad; i++ {
+			f := linkedFile{log: l.id, entry: entry{file: uint32(len(t.files) + 1), epoch: -1, base: offset(r.int())}}
+			f.last, f.length, f.maxTime = f.base+offset(r.int()), uint32(r.int()), r.int()
+			f.cleaned, f.index = r.byte() == 1, string(r.take(r.count()))
+			r.bad = r.bad || f.base < 0 || f.last < f.base
+			t.files = append(t.files, f)
+		}
+		t.logs = append(t.logs, l)
+	}
+	if r.bad {
+		return nil, errLinkTable
+	}
+	return t, nil
+}
+
+// readLinkTable reads the table in the directory of linked files, or its copy if it is damaged.
+func readLinkTable(f env.FS, dir string, directory [16]byte) (*linkTable, error) {
+	failure := fmt.Errorf("%w: %s is missing: remove %s and import again", ErrImportUnfinished, filepath.Join(dir, tableFile), filepath.Dir(dir))
+	for _, name := range []string{tableFile, tableCopy} {
+		data, err := f.ReadFile(filepath.Join(dir, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err == nil {
+			var t *linkTable
+			if t, err = decodeLinkTable(data, directory); err == nil {
+				return t, nil
+			}
+		}
+		failure = fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
+	}
+	return nil, failure
+}

@@ -1,0 +1,100 @@
+package log
+
+import (
+	"errors"
+	"slices"
+)
+
+// How a start finds linked files. Their table is like a WAL file that is older than all others and is never unlinked: a rebuild of the
+// index begins with it, and the records, claims and checkpoints of the WAL then remove what is void.
+
+// openLinked registers the linked files. If the index is empty, it fills it from the table first.
+func (r *replay) openLinked() error {
+	if r.table == nil {
+		return nil
+	}
+	e, k := r.e, &r.e.linked
+	names, err := e.fs.List(k.dir)
+	if err != nil {
+		return err
+	}
+	exists := func(id uint32) bool {
+		_, ok := slices.BinarySearch(names, fileLinked.name(id))
+		return ok
+	}
+	if e.fresh {
+		if err := r.insertTable(exists); err != nil {
+			return err
+		}
+	}
+	for i := range k.files {
+		f := &k.files[i]
+		info, there := e.seal.infos[f.file], exists(f.file)
+		if info == nil && (there || k.state(f.file) != linkDead) {
+			info = f.info() // without live bytes, so it will be unlinked
+			e.seal.infos[f.file] = info
+		}
+		if info != nil {
+			e.files.add(f.file, fileLinked)
+		}
+		if info != nil && info.live > 0 && !there {
+			lost := linkPiece{entry: f.entry, flaw: flawMissing}
+			k.remember(f.file, []linkPiece{lost})
+			r.missingLinks = append(r.missingLinks, lost)
+		}
+	}
+	return nil
+}
+
+func (f *linkedFile) info() *fileInfo {
+	return &fileInfo{id: f.file, kind: fileLinked, end: int64(f.length), total: int64(f.length)}
+}
+
+// insertTable puts the logs into the empty index as they were imported, but for dead files.
+func (r *replay) insertTable(exists func(id uint32) bool) error {
+	e, b, rest := r.e, r.e.seal.newChange(), r.table.files
+	for i := range r.table.logs {
+		l := &r.table.logs[i]
+		files := rest[:l.files]
+		if rest = rest[l.files:]; r.incarnations[l.id] > importedIncarnation {
+			continue
+		}
+		e.logs[l.id] = e.logOf(l.id, &l.meta)
+		b.set(logKey(nil, keyMeta, l.id), l.meta.encode())
+		b.set(logKey(nil, keyState, l.id), l.state)
+		aborted := l.aborted
+		for _, f := range files {
+			dead := e.linked.state(f.file) == linkDead
+			if !dead {
+				b.infos[f.file] = f.info()
+				b.setEntry(l.id, &f.entry)
+				b.addRun(l.id, &run{f.base, f.last, f.file, int64(f.length), f.maxTime, runOrigin{cleaned: f.cleaned}})
+			}
+			// Before a file is unlinked, a checkpoint says which of its markers still count.
+			needed := !dead || exists(f.file)
+			for ; len(aborted) > 0 && aborted[0].Last <= f.last; aborted = aborted[1:] {
+				if needed {
+					b.set(offsetKey(nil, keyAborted, l.id, aborted[0].Last), encodeAborted(nil, &aborted[0]))
+				}
+			}
+		}
+	}
+	b.setFiles(nil)
+	state := e.seal.engineKey(engineState{})
+	b.set(state.key, state.value)
+	e.seal.infos = b.infos
+	return e.index.ingest(b.write())
+}
+
+// checkMissingLinks reports the linked files that are missing though a log has records in them, and makes holes of these.
+func (r *replay) checkMissingLinks() error {
+	c := linkCheck{r.e, unpaced}
+	damage, err := c.makeHoles(r.missingLinks)
+	if c.report(damage); r.e.opts.AcceptCorruption {
+		return err
+	}
+	for _, d := range damage[:min(len(damage), maxDamage)] {
+		err = errors.Join(err, d)
+	}
+	return err
+}
