@@ -10,7 +10,7 @@ package broker
 //     moves into a directory, has its distance from the replica itself.
 //   - A directory that has failed or could not be opened has an error and no topics.
 //   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged
-//     fields. A third one has the size of a whole directory, for who asks for it.
+//     fields. A third one has the size of a whole directory, and a fourth its imported segments, for who asks for them.
 //
 // Not done: directories are never cordoned (version 5, KIP-1066), because cordoned.log.dirs has no effect.
 
@@ -22,6 +22,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -43,10 +44,24 @@ func handleDescribeLogDirs(s *Server, r *request) {
 			if sized {
 				dir.UnknownTags.Set(kafkaproto.TagDirSize, kafkaproto.AppendInt64s(nil, d.Engine.Stats().Size))
 			}
+			if hasTag(&req.UnknownTags, kafkaproto.TagDirImported) {
+				tagImported(&dir.UnknownTags, d.Engine)
+			}
 		}
 		resp.Dirs = append(resp.Dirs, dir)
 	}
 	r.reply(resp)
+}
+
+func tagImported(tags *kmsg.Tags, e *log.Engine) {
+	s, held := log.Linked(e)
+	unfinished := int64(0)
+	if held {
+		unfinished = 1
+	}
+	if s.Files > 0 || held {
+		tags.Set(kafkaproto.TagDirImported, kafkaproto.AppendInt64s(nil, int64(s.Files), int64(s.UncheckedFiles), s.UncheckedBytes, int64(s.DamagedFiles), unfinished))
+	}
 }
 
 // sizes lists the replicas in a directory, of all topics if asked is nil.

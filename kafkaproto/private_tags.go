@@ -32,6 +32,10 @@ const (
 // replicas have together, which is known without looking at each.
 const TagDirSize = 10002
 
+// TagDirImported is asked for like TagDirSize. A directory with segments of Apache Kafka answers with five integers: how many it has, how many
+// are unchecked, their bytes, how many of those are damaged, and 1 if the import is not finished.
+const TagDirImported = 10049
+
 // ListOffsets, in each partition whose end is asked for (timestamp -1). TagUnreadFrom, in the request, names offsets that groups have committed:
 // pairs of an offset and the end of the log when that was last asked, -1 for never. TagUnread, in the answer, has a pair for each: how many
 // records are unread, and the timestamp of the first one, -1 if there is none. Both are -1 where the end is still the same.

@@ -39,6 +39,8 @@ type CorruptionError struct {
 	Log         kafkaproto.TopicPartition
 	First, Last kafkaproto.Offset
 	Detail      string
+	// Topic is the name of the log's topic, if somebody has added it. The engine knows only ids.
+	Topic string
 
 	blank bool // the file's frames end at Position
 }
@@ -47,6 +49,9 @@ func (e *CorruptionError) Error() string {
 	what := "log and offsets unknown"
 	if e.Known {
 		what = fmt.Sprintf("log %s offsets %d-%d", e.Log, e.First, e.Last)
+	}
+	if e.Topic != "" {
+		what = "topic " + e.Topic + ", " + what
 	}
 	return fmt.Sprintf("corrupt: %s at %d (%s): %s", e.File, e.Position, what, e.Detail)
 }

@@ -75,8 +75,10 @@ func (s LinkedStats) plus(o LinkedStats) LinkedStats {
 	return LinkedStats{s.Files + o.Files, s.UncheckedFiles + o.UncheckedFiles, s.DamagedFiles + o.DamagedFiles, s.Bytes + o.Bytes, s.UncheckedBytes + o.UncheckedBytes}
 }
 
-// Linked returns Stats.Linked alone, which costs less.
-func Linked(e *Engine) LinkedStats { return e.linked.stats() }
+// Linked returns Stats.Linked alone, which costs less, and Directory.KafkaHoldsRoom.
+func Linked(e *Engine) (_ LinkedStats, kafkaHoldsRoom bool) {
+	return e.linked.stats(), e.opts.Directory.KafkaHoldsRoom()
+}
 
 // load reads the table of a data directory, and the state of each file.
 func (k *linkedFiles) load(f env.FS, dir string, directory [16]byte) (*linkTable, error) {

@@ -5,7 +5,9 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"math/bits"
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -195,23 +197,36 @@ func (c linkCheck) report(damage []*CorruptionError) {
 	}
 }
 
-// passHealed lets those damaged files pass whose damaged records were fetched from a replica since, or deleted.
-func (c linkCheck) passHealed() error {
-	k := &c.e.linked
-	for _, id := range k.inState(linkDamaged) {
-		pieces, err := k.pieces(id)
-		if err != nil {
-			return err
-		}
-		damage, err := c.makeHoles(pieces)
-		if err == nil && len(damage) == 0 {
-			err = k.setState(linkChecked, id)
-		}
-		if err != nil {
-			return err
+// passIfHealed lets a damaged file pass if its damaged records were fetched from a replica since, or deleted. Else it returns them.
+func (c linkCheck) passIfHealed(id uint32) ([]*CorruptionError, error) {
+	pieces, err := c.e.linked.pieces(id)
+	if err != nil {
+		return nil, err
+	}
+	damage, err := c.makeHoles(pieces)
+	if err != nil || len(damage) > 0 {
+		return damage, err
+	}
+	return nil, c.e.linked.setState(linkChecked, id)
+}
+
+// watchDamagedLinks tells of damaged files again, at intervals that double, until they are healed. A first check may find damage before the
+// cluster has a leader for the partition, or another replica in sync, and the next pass is days away.
+func (s *scrubber) watchDamagedLinks() {
+	seconds := map[uint32]uint{} // for which each was damaged
+	for s.wait(time.Second) {
+		for _, id := range s.e.linked.inState(linkDamaged) {
+			damage, err := linkCheck{s.e, unpaced}.passIfHealed(id)
+			if seconds[id]++; bits.OnesCount(seconds[id]) > 1 {
+				continue
+			}
+			if err != nil {
+				s.e.trouble("check "+fileLinked.name(id), err)
+			} else if len(damage) > 0 {
+				s.o.Damaged(damage[0].Log, damage[0].First)
+			}
 		}
 	}
-	return nil
 }
 
 // firstChecks does the first check of all linked files that have not passed it. It returns these, and false if the engine is closed or

@@ -306,7 +306,7 @@ func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 			k.flip(27, bit)
 			e, _ := k.open()
 			wantUnchecked(w, 3)
-			if damage, _ := scrubbed(t, w, e); !slices.Equal(damage, []found{{k.ID, 81}}) {
+			if damage, _ := scrubbed(t, w, e); !slices.Equal(slices.Compact(damage), []found{{k.ID, 81}}) {
 				t.Fatalf("the scrubber found %v", damage)
 			}
 			wantUnchecked(w, 1)
@@ -323,7 +323,9 @@ func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 			hole, _ := l.FirstHole()
 			must(t, l.Truncate(hole))
 			_, err := l.Append(Append{Data: slices.Concat(k.batches[27:]...), Follower: true, Origin: OriginReplication})
-			must(t, errors.Join(err, e.sealActive(), linkCheck{e, unpaced}.passHealed()))
+			must(t, errors.Join(err, e.sealActive()))
+			_, err = linkCheck{e, unpaced}.passIfHealed(2)
+			must(t, err)
 			wantUnchecked(w, 0)
 			closeEngine(t, e)
 			if report, err := Verify(w.mem, testDir); err != nil || len(report.Problems) > 0 {

@@ -70,9 +70,6 @@ func (m *maintenance) tick() {
 	if err := m.reclaim(); err != nil && m.e.Failed() == nil {
 		m.e.trouble("unlink files", err)
 	}
-	if err := (linkCheck{m.e, unpaced}).passHealed(); err != nil {
-		m.e.trouble("look at damaged linked files", err)
-	}
 }
 
 // checkDisk compares the free space with the reserve. While there is less, appends fail.

@@ -40,6 +40,9 @@ func (e *Engine) Scrub(o ScrubOptions) {
 		defer e.wg.Done()
 		s.run()
 	}()
+	if len(e.linked.files) > 0 {
+		e.wg.Go(s.watchDamagedLinks)
+	}
 }
 
 func (s *scrubber) run() {

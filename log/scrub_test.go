@@ -27,9 +27,8 @@ func scrubbed(t *testing.T, w *world, e *Engine) (damage []found, files int) {
 	for end := time.After(10 * time.Second); ; {
 		select {
 		case files = <-passed:
-			close(told)
-			for f := range told {
-				damage = append(damage, f)
+			for len(told) > 0 {
+				damage = append(damage, <-told)
 			}
 			return damage, files
 		case <-end:

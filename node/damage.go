@@ -65,14 +65,27 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 	o := engineOptions(n.o.Config, n.o.Env, d.dir)
 	o.AcceptCorruption = o.AcceptCorruption || accept
 	o.Events = n.metrics.LogEvents()
-	recovered, corrupt := o.Events.Recovered, o.Events.Corruption
+	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
 	o.Events.Recovered = func(r log.Recovery) {
 		d.clean = r.Clean
 		recovered(r)
 	}
 	o.Events.Corruption = func(e *log.CorruptionError) {
-		n.lost.records = true
-		corrupt(e)
+		named := *e
+		if !d.serving.Load() {
+			n.lost.records = true
+		} else if t, ok := n.quorum.Image().TopicByID(e.Log.Topic); ok {
+			named.Topic = t.Name
+		}
+		corrupt(&named)
+	}
+	o.Events.Full = func(is bool, free uint64) {
+		if is && d.dir.KafkaHoldsRoom() {
+			n.log.Error("disk is full: producers are refused until there is room. Kafka's files still hold the imported records that were deleted here: "+
+				"`streambus import finish` frees that room, and ends the way back", "dir", d.path, "free", free)
+			return
+		}
+		full(is, free)
 	}
 	o.OnFailed = func(err error) { n.directoryFailed(d, err) }
 	e, err := log.Open(o)
@@ -93,6 +106,9 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 // scrub starts the scrubbers, which read all files again and again to find damage. Damaged records are fetched from another broker, if one
 // has them.
 func (n *Node) scrub() {
+	for _, d := range n.dirs {
+		d.serving.Store(true)
+	}
 	if rate := n.o.Config.Int64("log.scrub.bytes.per.second"); rate > 0 {
 		for e := range n.engines {
 			e.Scrub(log.ScrubOptions{

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -22,9 +23,10 @@ type directory struct {
 	engine *log.Engine    // nil if the logs could not be opened: see offlineErr
 	// offlineErr is why the start did not bring the directory into service. A directory that fails later has failed set instead.
 	offlineErr error
-	damage     error // the damage that recovery found in synced records; openDamaged handles it
-	clean      bool  // it was closed cleanly: there was nothing to recover
-	failed     bool  // its engine has failed
+	damage     error       // the damage that recovery found in synced records; openDamaged handles it
+	clean      bool        // it was closed cleanly: there was nothing to recover
+	failed     bool        // its engine has failed
+	serving    atomic.Bool // the start has opened the quorum and the partitions
 }
 
 // Notes in meta.properties.

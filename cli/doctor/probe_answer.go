@@ -91,6 +91,7 @@ func (p *prober) answer(ctx context.Context, at place, who *expected) *Answer {
 	}
 	if who != nil {
 		c.identify(a, who)
+		c.describeImported(a)
 		return a
 	}
 	c.services(a)
@@ -149,6 +150,7 @@ const (
 	keySASLHandshake   = 17
 	keyVersions        = 18
 	keyDescribeConfigs = 32
+	keyDescribeLogDirs = 35
 	keyAuthenticate    = 36
 	keyDescribeQuorum  = 55
 	keyDescribeCluster = 60

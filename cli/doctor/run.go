@@ -139,6 +139,7 @@ func judge(starts []*Endpoint, told []*advertised, now time.Time) *Report {
 	r.add(clusterFindings(starts)...)
 	for _, a := range told {
 		r.add(advertisedFindings(a, now)...)
+		r.add(importedFindings(a)...)
 		r.Brokers = append(r.Brokers, a.reached())
 	}
 	r.add(sharedFindings(told)...)

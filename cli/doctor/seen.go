@@ -81,6 +81,7 @@ type Answer struct {
 	View     *View     // nil if Metadata could not be had
 	Failure  string    // why there is no View, if neither SASL nor Versions explains it
 	Identity Identity
+	Imported []Imported
 	Services Services // of a bootstrap address
 }
 
@@ -89,6 +90,13 @@ type Services struct {
 	Coordinator *Coordinator
 	Configs     *int16  // error code of DescribeConfigs; nil: not asked, or no answer
 	Quorum      *Quorum // nil: there is none to ask for, or no answer
+}
+
+// Imported is a data directory with segments of Apache Kafka: see kafkaproto.TagDirImported.
+type Imported struct {
+	Dir                                          string
+	Segments, Unchecked, UncheckedBytes, Damaged int64
+	Unfinished                                   bool
 }
 
 // Quorum is the metadata quorum as its leader describes it.

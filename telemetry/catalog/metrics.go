@@ -245,6 +245,10 @@ var Sections = []Section{
 			Meaning: "Bytes of those that it has left out"},
 		{Name: "streambus_log_scrubbed_bytes_total", Kind: counter,
 			Meaning: "Bytes of files that were read again from the disk and checked"},
+		{Name: "streambus_log_linked_bytes", Kind: gauge,
+			Meaning: "Bytes of segments imported from Apache Kafka that are still in use"},
+		{Name: "streambus_log_unchecked_bytes", Kind: gauge,
+			Meaning: "Bytes of imported segments that have not passed their first check"},
 	}},
 	{"Object store", []Metric{
 		{Name: "streambus_store_requests_total", Kind: counter, Labels: []string{"call", "result"},
