@@ -88,7 +88,9 @@ func (s *state) oneReplica(list []*broker, low, high int, vain pairs) bool {
 			if vain[[2]*broker{from, to}] {
 				continue
 			}
-			if p := s.toMove(from, to); p != nil {
+			// Replicas of this size make the bytes equal by the time that the numbers are near enough to each other.
+			size := (from.bytes - to.bytes) / int64(max(has-gets-(high-low)/2, 2))
+			if p := s.toMove(from, to, size); p != nil {
 				s.replace(p, from.ID, to.ID, Even, fmt.Sprintf("broker %d has %d replicas, broker %d has %d", from.ID, has, to.ID, gets))
 				return true
 			}
@@ -98,22 +100,34 @@ func (s *state) oneReplica(list []*broker, low, high int, vain pairs) bool {
 	return false
 }
 
-// toMove finds the cheapest replica that may go from one broker to another: one with the leadership if from leads more.
-func (s *state) toMove(from, to *broker) *part {
+// toMove finds the replica that may go from one broker to another and is nearest to a size. Among equals it takes one with the leadership if
+// from leads more.
+func (s *state) toMove(from, to *broker, bytes int64) *part {
+	distance := func(p *part) int64 { return max(p.Bytes-bytes, bytes-p.Bytes) }
+	above, _ := slices.BinarySearchFunc(from.parts, bytes, compareBytes)
 	var other *part
-	for _, p := range from.parts {
+	for below := above - 1; below >= 0 || above < len(from.parts); {
+		var p *part
+		if below < 0 || above < len(from.parts) && distance(from.parts[above]) < distance(from.parts[below]) {
+			p, above = from.parts[above], above+1
+		} else {
+			p, below = from.parts[below], below-1
+		}
+		if other != nil && distance(p) > distance(other) {
+			break
+		}
 		if !s.free(p) || !s.fits(p, from, to) {
 			continue
 		}
 		if leads := p.now[0] == from.ID; leads == (from.leaders > to.leaders) {
 			return p
 		}
-		if other == nil {
-			other = p
-		}
+		other = cmp.Or(other, p)
 	}
 	return other
 }
+
+func compareBytes(p *part, bytes int64) int { return cmp.Compare(p.Bytes, bytes) }
 
 // evenBytes exchanges large replicas for small ones, so that the numbers of replicas stay even. An exchange must bring the brokers nearer to
 // each other by as many bytes as it copies.
@@ -144,7 +158,7 @@ func (s *state) exchange(from, to *broker) bool {
 			continue
 		}
 		// With a smaller one the brokers would change places.
-		first, _ := slices.BinarySearchFunc(to.parts, large.Bytes-between/2, func(p *part, bytes int64) int { return cmp.Compare(p.Bytes, bytes) })
+		first, _ := slices.BinarySearchFunc(to.parts, large.Bytes-between/2, compareBytes)
 		for _, p := range to.parts[first:] {
 			gain := large.Bytes - p.Bytes
 			if 2*gain < large.Bytes+p.Bytes || gain <= 0 {

@@ -90,7 +90,7 @@ type mover struct {
 	total    int64
 	changed  time.Time // when a move last began, ended or got on
 	copied   int64     // at that time
-	next     time.Time // when the rate allows another one
+	pace     balance.Pace
 	unlisted map[topicPartition]int
 }
 
@@ -150,13 +150,10 @@ func (m *mover) start(ctx context.Context) error {
 			continue
 		}
 		if p.copies() {
-			if room <= 0 || time.Now().Before(m.next) {
+			if room <= 0 || !m.pace.Allows(time.Now(), p.Bytes, m.o.Rate) {
 				continue
 			}
 			room--
-			if m.o.Rate > 0 {
-				m.next = time.Now().Add(time.Duration(float64(p.Bytes) / float64(m.o.Rate) * float64(time.Second)))
-			}
 		}
 		req.Assign(p.Topic, p.Partition, p.To)
 		p.Result = moveStarted

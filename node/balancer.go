@@ -21,7 +21,8 @@ const (
 )
 
 const (
-	balancerTick = 2 * time.Second // between two looks at moves that go on
+	balancerTick = 2 * time.Second        // between two plans
+	moveTick     = 250 * time.Millisecond // between two looks at moves that go on
 	// mostLate is how late a look may be. If it is later, this process was paused, and has not heard of brokers that have come back.
 	mostLate = 10 * time.Second
 	// pinTime is how long a partition stays where somebody has moved it, by hand or not. Only a dead broker is a reason to move it again.
@@ -42,8 +43,10 @@ type balancer struct {
 
 	// These belong to the goroutine of run.
 	plan     []balance.Move
+	begun    []balance.Move // whose first replica is to lead when they have ended
+	dead     int            // brokers, when the plan was made
 	nextPlan time.Time
-	nextMove time.Time // when balancer.bytes.per.second allows another copy
+	pace     balance.Pace
 }
 
 // startBalancer starts the balancer of a node. It works only on the active controller.
@@ -110,14 +113,19 @@ func (b *balancer) run() {
 		if clock.Now().Sub(looked) > mostLate {
 			b.forgetDown()
 		}
-		mode := b.n.o.Config.String("balancer.mode")
+		began, mode := clock.Now(), b.n.o.Config.String("balancer.mode")
 		if isActiveController(b.n) && (mode == balanceAll || mode == balanceLeaders) {
 			b.step(mode)
 		} else {
-			b.plan = nil
+			b.plan, b.begun = nil, nil
 		}
+		took := clock.Now().Sub(began)
 		looked = clock.Now()
-		t.Reset(balancerTick)
+		if len(b.plan)+len(b.begun) > 0 {
+			t.Reset(min(max(moveTick, 10*took), balancerTick)) // a look takes long on a large cluster
+		} else {
+			t.Reset(balancerTick)
+		}
 	}
 }
 
@@ -133,11 +141,18 @@ func (b *balancer) forgetDown() {
 // step begins the next moves of the plan, or makes a plan when nothing moves.
 func (b *balancer) step(mode string) {
 	now, image := b.n.o.Env.Clock.Now(), b.n.quorum.Image()
-	moving := 0
+	b.elect(image)
+	if dead := b.countDead(now); dead != b.dead { // their replicas come first
+		b.plan, b.dead = nil, dead
+	}
+	moving, copying := 0, 0
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
 			if p.Moving() {
 				moving++
+				if p.Leader != controller.NoLeader && allActive(image, p.Adding) { // else it may never end, and must not hold up others
+					copying++
+				}
 			}
 		}
 	}
@@ -161,7 +176,46 @@ func (b *balancer) step(mode string) {
 	if b.n.peers == nil { // it can't ask for sizes, so balancer.bytes.per.second does not say when the next copy may begin
 		most = 1
 	}
-	b.begin(image, now, most-moving)
+	b.begin(image, now, most-copying)
+}
+
+func allActive(image *controller.Image, brokers []int32) bool {
+	return !slices.ContainsFunc(brokers, func(id int32) bool { return !image.Active(id) })
+}
+
+func (b *balancer) countDead(now time.Time) (dead int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, since := range b.down {
+		if now.Sub(since) >= b.n.o.Config.Duration("balancer.dead.broker.ms") {
+			dead++
+		}
+	}
+	return dead
+}
+
+// elect gives the partitions whose moves have ended to their first replicas. The controller would do that only minutes later.
+func (b *balancer) elect(image *controller.Image) {
+	var c controller.ElectLeaders
+	b.begun = slices.DeleteFunc(b.begun, func(m balance.Move) bool {
+		t, ok := image.Topic(m.Topic)
+		if !ok || int(m.Partition) >= len(t.Partitions) {
+			return true
+		}
+		p := t.Partitions[m.Partition]
+		if !p.Moving() && p.Leader != p.Replicas[0] {
+			c.Topics = append(c.Topics, controller.ElectLeadersTopic{Name: m.Topic, Partitions: []kafkaproto.PartitionID{p.ID}})
+		}
+		return !p.Moving()
+	})
+	if len(c.Topics) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(b.n.ending, startTimeout)
+	defer cancel()
+	if _, err := b.n.quorum.Submit(ctx, c); err != nil && b.n.ending.Err() == nil {
+		b.n.log.Warn("the balancer can't move leaderships", "error", err)
+	}
 }
 
 // begin submits as many moves as there is room for. If the cluster is not any more what the plan was made for, the rest of the plan is dropped.
@@ -169,20 +223,20 @@ func (b *balancer) begin(image *controller.Image, now time.Time, room int) {
 	var c controller.AlterReassignments
 	for len(b.plan) > 0 {
 		m := b.plan[0]
+		added := slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.From, id) })
 		t, ok := image.Topic(m.Topic)
-		if !ok || int(m.Partition) >= len(t.Partitions) || !slices.Equal(t.Partitions[m.Partition].Targets(), m.From) || !slices.ContainsFunc(m.To, image.Active) {
+		if !ok || int(m.Partition) >= len(t.Partitions) || !slices.Equal(t.Partitions[m.Partition].Targets(), m.From) ||
+			!slices.ContainsFunc(m.To, image.Active) || !allActive(image, added) {
 			b.plan = nil
 			break
 		}
-		if copies := slices.ContainsFunc(m.To, func(id int32) bool { return !slices.Contains(m.From, id) }); copies {
-			if room <= 0 || now.Before(b.nextMove) {
+		if len(added) > 0 {
+			if room <= 0 || !b.pace.Allows(now, m.Bytes, b.n.o.Config.Int64("balancer.bytes.per.second")) {
 				break
 			}
 			room--
-			rate := b.n.o.Config.Int64("balancer.bytes.per.second")
-			b.nextMove = now.Add(time.Duration(float64(m.Bytes) / float64(rate) * float64(time.Second)))
 		}
-		b.plan = b.plan[1:]
+		b.plan, b.begun = b.plan[1:], append(b.begun, m)
 		c.Partitions = append(c.Partitions, controller.Reassignment{Topic: m.Topic, Partition: kafkaproto.PartitionID(m.Partition), Replicas: m.To})
 		b.n.log.Info("the balancer moves a partition", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
 	}

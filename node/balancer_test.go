@@ -142,3 +142,18 @@ func TestTheBalancerCopiesOneAtATimeWithoutSizes(t *testing.T) {
 		return count(func(p *controller.Partition) bool { return slices.Contains(p.Targets(), 3) }) == 1
 	})
 }
+
+func TestAMoveThatCannotEndDoesNotHoldUpTheBalancer(t *testing.T) {
+	nodes, _, _ := startThree(t, "balancer.mode=on", "balancer.dead.broker.ms=2000", "balancer.concurrent.moves=1")
+	createOn(t, client(t, nodes[1]), "orders", 1, 1)
+	createOn(t, client(t, nodes[1]), "other", 1, 2, 3)
+	stopNode(t, nodes[3])
+	move := controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "orders", Replicas: []int32{3}}}}
+	if _, err := nodes[1].quorum.Submit(t.Context(), move); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "a move to the dead broker", nodes[1:3], func(img *controller.Image) bool { p := partitionOf(img, "orders"); return p != nil && p.Moving() })
+	await(t, "the other topic leaves the dead broker", nodes[1:3], func(img *controller.Image) bool {
+		return !slices.Contains(partitionOf(img, "other").Replicas, 3)
+	})
+}
