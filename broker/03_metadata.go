@@ -116,7 +116,7 @@ type describer struct {
 
 func (m describer) brokers(l Liveness) []kmsg.MetadataResponseBroker {
 	brokers := []kmsg.MetadataResponseBroker{}
-	for b := range m.image.Brokers() {
+	for b := range m.named() {
 		if address, ok := m.address(b); ok && (!b.Fenced || l != nil && l.JustDied(b.ID)) {
 			out := kmsg.NewMetadataResponseBroker()
 			out.NodeID, out.Host, out.Port, out.Rack = b.ID, address.Host, address.Port, b.Rack

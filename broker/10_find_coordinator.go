@@ -109,7 +109,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	leader := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))].Leader
 	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) {
 		at, _ := t.address(b)
-		return coordinator{id: leader, at: at}
+		return coordinator{id: t.target(leader), at: at}
 	}
 	none.err = kafkaproto.ErrCoordinatorNotAvailable
 	return none

@@ -41,7 +41,7 @@ func handleAPIVersions(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		if err := s.checkDestination(req); err != nil && !r.conn.login.needed {
+		if err := s.checkDestination(req, brokerID(r.conn)); err != nil && !r.conn.login.needed {
 			resp.ErrorCode = kafkaproto.Code(err)
 			r.reply(resp)
 			return
@@ -60,13 +60,13 @@ func handleAPIVersions(s *Server, r *request) {
 }
 
 // checkDestination compares the cluster and the node that a client wants with this one, as Metadata names them to the same client.
-func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest) error {
+func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error {
 	switch {
 	case req.Version < 5 || req.ClusterID == nil && req.NodeID == unknownNode:
 		return nil
 	case req.ClusterID == nil || req.NodeID == unknownNode:
 		return kafkaproto.ErrInvalidRequest
-	case *req.ClusterID != s.clusterID() || req.NodeID != s.nodeID:
+	case *req.ClusterID != s.clusterID() || req.NodeID != id:
 		return kafkaproto.ErrRebootstrapRequired
 	}
 	return nil

@@ -27,6 +27,9 @@ func handleAlterReplicaLogDirs(s *Server, r *request) {
 	req := r.req.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
 	denied, image := r.authorize(alterCluster, theCluster), s.quorum.Image()
+	if denied == nil && r.conn.options.Gateway != nil {
+		denied = errNotByGateway
+	}
 	at := map[string]int{} // topics' places in the answer
 	for i := range req.Dirs {
 		for j := range req.Dirs[i].Topics {

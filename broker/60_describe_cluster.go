@@ -39,7 +39,7 @@ func handleDescribeCluster(s *Server, r *request) {
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = r.operationsOnCluster()
 	}
-	for b := range t.image.Brokers() {
+	for b := range t.named() {
 		address, ok := t.address(b)
 		if !ok || b.Fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
 			continue

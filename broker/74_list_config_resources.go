@@ -69,8 +69,8 @@ func (t topology) configResources(kind kmsg.ConfigResourceType) iter.Seq[string]
 		}
 	}
 	return func(yield func(string) bool) {
-		for b := range t.image.Brokers() {
-			if t.isAlive(b.ID) && !yield(strconv.Itoa(int(b.ID))) {
+		for b := range t.named() {
+			if !b.Fenced && t.reachable(b) && !yield(strconv.Itoa(int(b.ID))) {
 				return
 			}
 		}

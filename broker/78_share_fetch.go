@@ -51,7 +51,7 @@ func handleShareFetch(server *Server, r *request) {
 			return
 		}
 	default:
-		f.session, err = s.next(key, epoch)
+		f.session, err = s.next(r.conn, key, epoch)
 	}
 	if err != nil {
 		s.refuse(r, err)

@@ -29,7 +29,7 @@ func handleShareAcknowledge(server *Server, r *request) {
 	case req.ShareSessionEpoch == firstShareEpoch:
 		err = kafkaproto.ErrInvalidShareSessionEpoch
 	default:
-		session, err = s.next(shareSessionKey{*req.GroupID, *req.MemberID}, req.ShareSessionEpoch)
+		session, err = s.next(r.conn, shareSessionKey{*req.GroupID, *req.MemberID}, req.ShareSessionEpoch)
 	}
 	if err != nil {
 		s.refuse(r, err)

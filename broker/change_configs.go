@@ -80,6 +80,8 @@ func (s *Server) changeConfigs(r *request, changes []configChange, validateOnly 
 		switch {
 		case named[resource{c.Kind, c.Name}] > 1:
 			c.err = kafkaproto.ErrInvalidRequest.With("Each resource must appear at most once.")
+		case r.conn.options.Gateway != nil && namesBroker(kmsg.ConfigResourceType(c.Kind), c.Name):
+			c.err = errNotByGateway
 		default:
 			if c.err = r.authorizeConfigs(kmsg.ACLOperationAlterConfigs, kmsg.ConfigResourceType(c.Kind), c.Name); c.err == nil {
 				c.err = s.checkChange(image, c, validateOnly)

@@ -66,6 +66,7 @@ type peer struct {
 	address  netip.Addr // the same
 
 	known     bool                // it came by ServeKnown
+	forwarded bool                // and from a gateway
 	principal *security.Principal // of the next request
 	byToken   bool                // it logged in with a delegation token
 	subject   *subject            // see authorizer; nil before the first request
@@ -97,7 +98,7 @@ func newConn(s *Server, nc net.Conn, listener, ip string) *conn {
 	if address, err := netip.ParseAddr(ip); err == nil {
 		c.address = address.Unmap()
 	}
-	c.changed.L = &c.mu
+	c.changed.L, c.options = &c.mu, &plaintextOptions
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.in.init(c)
 	c.ready = c.writeReady
@@ -384,6 +385,10 @@ func (c *conn) finish() {
 	c.close(errPeerClosed)
 	c.s.memory.endOverdraft(c)
 	c.s.strangersMemory.endOverdraft(c)
+	c.s.gatewayMemory.endOverdraft(c)
+	if c.gateway != nil {
+		c.gateway.Close()
+	}
 	c.s.clientMetrics.disconnected(c.metricsClient)
 	c.s.sharing.disconnected(c)
 	c.s.forget(c)

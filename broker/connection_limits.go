@@ -17,7 +17,7 @@ import (
 //   - max.connection.creation.rate holds for all listeners together but that between brokers, and once more for each listener, which may
 //     have its own. Connections beyond it wait until they are accepted.
 //   - Connections of the admin API (ServeKnown) are always let in, so that people can look at a broker that is full. The API has limits of
-//     its own.
+//     its own. A client of a gateway counts only where it has connected.
 
 // errGaveWay is why a client's connection was closed for another broker's.
 var errGaveWay = errors.New("closed for a connection of another broker: there are max.connections")
@@ -37,7 +37,7 @@ func (s *Server) admitLocked(c *conn) (refused string, leaves *conn) {
 		return "max.connections.per.ip", nil
 	case s.perListener[c.listener] >= s.listenerLimit(c.listener):
 		return s.config.Listener(c.listener).Name("max.connections"), nil
-	case len(s.conns) < limit:
+	case len(s.conns)-s.perListener[ForwardedListener] < limit:
 		return "", nil
 	case s.onlyBetweenBrokers(c.listener):
 		return "", s.leastRecentlyUsed(c.listener)
@@ -106,7 +106,7 @@ func (s *Server) onlyBetweenBrokers(listener string) bool {
 func (s *Server) leastRecentlyUsed(except string) *conn {
 	var oldest *conn
 	for c := range s.conns {
-		if c.listener != except && (oldest == nil || c.active.Load() < oldest.active.Load()) {
+		if c.listener != except && !c.forwarded && (oldest == nil || c.active.Load() < oldest.active.Load()) {
 			oldest = c
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -51,7 +52,10 @@ func (c *conn) dispatch(f *frame) bool {
 		c.reject(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
 		return false
 	}
-	if !r.api.pipelined {
+	if c.forwarded {
+		endFetchWait(c)
+	}
+	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {
 		c.awaitWriter() // as in Kafka it sees what the requests before did, and nothing answered waits for it
 	}
 	c.enqueue(r)
@@ -80,6 +84,10 @@ func (c *conn) handle(r *request) (ok bool) {
 			ok = false
 		}
 	}()
+	if c.options.Gateway != nil && forwards(r.req) {
+		forward(r)
+		return true
+	}
 	defer c.runInline()
 	if needs := &r.api.needs; needs.checks == checkedByDispatch {
 		if err := r.authorize(needs.rights[0], theCluster); err != nil {

@@ -20,6 +20,10 @@ func errorResponse(req kmsg.Request, err error) kmsg.Response {
 		for i := range r.Results {
 			r.Results[i].ErrorCode, r.Results[i].ErrorMessage = r.ErrorCode, r.ErrorMessage
 		}
+	case *kmsg.DescribeTransactionsResponse:
+		fillElements(reflect.ValueOf(&r.TransactionStates).Elem(), reflect.ValueOf(req.(*kmsg.DescribeTransactionsRequest).TransactionalIDs), err)
+	case *kmsg.ShareGroupDescribeResponse:
+		fillElements(reflect.ValueOf(&r.Groups).Elem(), reflect.ValueOf(req.(*kmsg.ShareGroupDescribeRequest).GroupIDs), err)
 	case *kmsg.OffsetDeleteResponse:
 		r.Topics = nil
 	case *kmsg.DescribeQuorumResponse:

@@ -12,10 +12,11 @@ import (
 // connections, and says who they are.
 const AdminListener = "ADMIN"
 
-// ServeKnown serves a connection of a client who has logged in elsewhere, until one side closes it. It doesn't block.
-func (s *Server) ServeKnown(nc net.Conn, who security.Client) {
-	c := newConn(s, nc, AdminListener, who.Address.String())
-	c.options, c.gate = &plaintextOptions, openGate
+// ServeKnown serves a connection of a client who has logged in elsewhere, until one side closes it. It doesn't block. listener is
+// AdminListener or ForwardedListener.
+func (s *Server) ServeKnown(nc net.Conn, listener string, who security.Client) {
+	c := newConn(s, nc, listener, who.Address.String())
+	c.gate, c.forwarded = openGate, listener == ForwardedListener
 	c.known, c.principal, c.remote = true, &who.Principal, who.Address.String()
 	startConn(c)
 }

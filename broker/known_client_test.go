@@ -20,7 +20,7 @@ func TestKnownClientsNeedNoPort(t *testing.T) {
 	ask[*kmsg.MetadataResponse](full, req)
 	here, there := net.Pipe()
 	defer here.Close()
-	b.server.ServeKnown(there, security.Client{Principal: security.User("alice"), Address: netip.MustParseAddr("127.0.0.1")})
+	b.server.ServeKnown(there, AdminListener, security.Client{Principal: security.User("alice"), Address: netip.MustParseAddr("127.0.0.1")})
 	alice := &client{t: t, nc: here, in: bufio.NewReader(here), id: "test"}
 	brokers := ask[*kmsg.MetadataResponse](alice, req).Brokers
 	if len(brokers) != 1 || brokers[0].Host != "node-1" {

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"sync/atomic"
 
+	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
@@ -18,6 +19,8 @@ type ListenerOptions struct {
 	Names *security.PrincipalMapping
 	// Login are the mechanisms by which clients must log in. None: they need not.
 	Login []LoginMechanism
+	// Gateway is nil unless the listener is one.
+	Gateway *Gateway
 }
 
 var plaintextOptions ListenerOptions
@@ -28,7 +31,8 @@ type entrance struct {
 	tls        *tls.Conn // conn.nc, if the listener has TLS
 	gate       int64     // see login.go
 	login      login
-	loginUntil atomic.Int64 // when the client must be ready to send requests, 0 if it is
+	gateway    *gateway.Client // nil until a request is forwarded
+	loginUntil atomic.Int64    // when the client must be ready to send requests, 0 if it is
 }
 
 // entrances are a server's options for all listeners.
@@ -40,6 +44,7 @@ type entrances struct {
 	checkListeners  func(next *config.Config) error
 	strangers       strangers
 	strangersMemory memory // of long requests before a login: they must not hold up clients that have logged in
+	gatewayMemory   memory // of requests to gateway listeners: they wait for other requests, which need memory, too
 }
 
 // nameOf returns the user whom a certificate names.

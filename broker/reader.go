@@ -118,6 +118,9 @@ func (fr *frameReader) next() (*frame, error) {
 func (fr *frameReader) body(size int) (*frame, error) {
 	c := fr.c
 	m := &c.s.memory
+	if c.options.Gateway != nil {
+		m = &c.s.gatewayMemory
+	}
 	step := min(size, max(frameStep, fr.largest))
 	counted := int64(step)
 	if c.loginUntil.Load() != 0 {

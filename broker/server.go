@@ -209,6 +209,7 @@ func NewServer(o Options) *Server {
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.memory.limit, s.strangersMemory.limit = s.limits.heldBytes, strangersBytes
+	s.gatewayMemory.limit = s.limits.heldBytes
 	s.sessions.init(s.limits.fetchSessions, s.env.Rand)
 	for i := range apis {
 		s.table[apis[i].key] = &apis[i]
@@ -316,7 +317,7 @@ func (s *Server) Stats() Stats {
 	n := len(s.conns)
 	s.mu.Unlock()
 	return Stats{
-		Connections: n, HeldBytes: s.memory.used.Load(), FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
+		Connections: n, HeldBytes: s.memory.used.Load() + s.gatewayMemory.used.Load(), FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),
 	}
 }

@@ -124,7 +124,12 @@ func (f *shareFetch) timeIsUp() {
 }
 
 // giveUp is called when the connection drains or was closed. The records are for others.
+// It is also called when a gateway ends the wait, whose member still wants them.
 func (f *shareFetch) giveUp() {
+	if f.r.conn.forwarded && f.r.ctx.Err() == nil {
+		f.timeIsUp()
+		return
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.over {

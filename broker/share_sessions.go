@@ -66,15 +66,15 @@ func (s *sharing) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
 	return next, true
 }
 
-// next finds the session of a request, and checks its epoch.
-func (s *sharing) next(key shareSessionKey, epoch int32) (*shareSession, error) {
+// next finds the session of a request, and checks its epoch. A node gets only some of the requests that a client sends to a gateway.
+func (s *sharing) next(c *conn, key shareSessionKey, epoch int32) (*shareSession, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	session := s.sessions[key]
 	switch {
 	case session == nil:
 		return nil, kafkaproto.ErrShareSessionNotFound
-	case epoch == lastShareEpoch:
+	case epoch == lastShareEpoch, c.forwarded:
 	case epoch != session.epoch:
 		return nil, kafkaproto.ErrInvalidShareSessionEpoch
 	case epoch == math.MaxInt32:

@@ -1,28 +1,50 @@
 package broker
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // topology is the metadata as clients of one listener see it. They can only reach brokers that have this listener, too.
 type topology struct {
 	image    *controller.Image
 	listener string
-	byID     bool // the client came by ServeKnown
+	byID     bool     // the client came by ServeKnown
+	gateway  *Gateway // of the listener: the client reaches all brokers as one
 	// alive has what isAlive says of each broker, for who describes many partitions. nil: it looks into the image.
 	alive map[int32]bool
 }
 
 func topologyFor(c *conn, image *controller.Image) topology {
-	return topology{image: image, listener: c.listener, byID: c.known}
+	return topology{image: image, listener: c.listener, byID: c.known, gateway: c.options.Gateway}
+}
+
+// named iterates over the brokers that the client may be told of.
+func (t topology) named() iter.Seq[*controller.Broker] {
+	if t.gateway != nil {
+		return slices.Values([]*controller.Broker{{ID: kafkaproto.GatewayID}})
+	}
+	return t.image.Brokers()
+}
+
+// target returns the id to which the client sends what is for a broker.
+func (t topology) target(id int32) int32 {
+	if t.gateway != nil {
+		return kafkaproto.GatewayID
+	}
+	return id
 }
 
 // address returns a broker's address on the client's listener, false if the broker doesn't have that listener.
 func (t topology) address(b *controller.Broker) (controller.Listener, bool) {
 	if t.byID {
 		return addressOfNode(b.ID), true
+	}
+	if g := t.gateway; g != nil {
+		return controller.Listener{Name: t.listener, Host: g.Host, Port: g.Port}, true
 	}
 	i := t.indexOfListener(b)
 	if i < 0 {
@@ -32,7 +54,9 @@ func (t topology) address(b *controller.Broker) (controller.Listener, bool) {
 }
 
 // reachable says whether a broker has the client's listener.
-func (t topology) reachable(b *controller.Broker) bool { return t.byID || t.indexOfListener(b) >= 0 }
+func (t topology) reachable(b *controller.Broker) bool {
+	return t.byID || t.gateway != nil || t.indexOfListener(b) >= 0
+}
 
 func (t topology) indexOfListener(b *controller.Broker) int {
 	return slices.IndexFunc(b.Listeners, func(l controller.Listener) bool { return l.Name == t.listener })
@@ -83,7 +107,7 @@ func (t topology) online(replicas []int32) []int32 {
 // client's listener. Clients get another error then, because that is a mistake in the configuration.
 func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
 	if t.alive[p.Leader] {
-		return p.Leader, false
+		return t.target(p.Leader), false
 	}
 	b, ok := t.image.Broker(p.Leader)
 	if !ok {
@@ -92,12 +116,15 @@ func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
 	if !t.reachable(b) {
 		return controller.NoLeader, true
 	}
-	return p.Leader, false
+	return t.target(p.Leader), false
 }
 
 // controllerID returns the broker to which clients send admin requests, -1 if there is none. Any broker can handle them. The first choice
 // is the active controller, then this broker, then any other that the client can reach. A broker that is shutting down is the last choice.
 func (s *Server) controllerID(t topology) int32 {
+	if t.gateway != nil {
+		return kafkaproto.GatewayID
+	}
 	if id, _, ok := s.quorum.Leader(); ok && t.stays(id) {
 		return id
 	}

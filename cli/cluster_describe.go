@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // ClusterDescription is the state of the whole cluster. A field is nil if no broker reported it.
@@ -126,6 +128,9 @@ func (c *ClusterDescription) askMetadata(ctx context.Context, client *kgo.Client
 	meta, topics, err := c.target.metadata(ctx, client)
 	if err != nil {
 		return prefixed("describe cluster", err)
+	}
+	if meta.ControllerID == kafkaproto.GatewayID {
+		return prefixed("describe cluster", errGateway)
 	}
 	c.ID, c.Controller, c.topics = value(meta.ClusterID), meta.ControllerID, topics
 	for _, b := range meta.Brokers {

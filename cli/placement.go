@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/balance"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Properties of the cluster with the brokers that are drained. Apache Kafka does not have them.
@@ -19,6 +21,8 @@ const (
 	drainKey        = "broker.drain"
 	drainLeadersKey = "broker.drain.leaders"
 )
+
+var errGateway = errors.New("this address is a gateway listener, which shows all nodes as one: use another listener")
 
 // Placement returns which replicas are on which brokers, with sizes: what a plan is made of (Metadata, DescribeCluster, DescribeLogDirs,
 // ListPartitionReassignments, DescribeConfigs). A broker that does not live is Down, and never Dead: nobody tells for how long.
@@ -94,6 +98,9 @@ func placementBrokers(ctx context.Context, admin *kadm.Client, client *kgo.Clien
 	}
 	var list []balance.Broker
 	for _, b := range resp.Brokers {
+		if b.NodeID == kafkaproto.GatewayID {
+			return nil, errGateway
+		}
 		list = append(list, balance.Broker{
 			ID: b.NodeID, Rack: value(b.Rack), Down: b.IsFenced, Drained: slices.Contains(drained, b.NodeID), NoLeaders: slices.Contains(noLeaders, b.NodeID),
 		})

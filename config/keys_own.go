@@ -42,6 +42,8 @@ var ownKeys = []Key{
 		Doc: "File with a secret that all nodes share. They prove that they know it, and encrypt what they say. Unset: any node is let in."},
 	{Name: "cluster.secret.optional", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "Work with nodes that have no secret, too: while a cluster gets one node by node."},
+	{Name: "gateway", Type: Boolean, Default: "false", Meaning: Own,
+		Doc: "As listener.name.NAME.gateway: the listener has one advertised address for all nodes, and each passes requests on to the others."},
 	{Name: "log.dirs.reserve.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "Free bytes of a disk that produce requests may not use. -1: the smaller of 1 GiB and 5%, at least 64 MiB."},
 	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "interval", "never"}, Meaning: Own,

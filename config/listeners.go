@@ -18,6 +18,7 @@ type Listener struct {
 	// What others are told. AdvertisedPort is 0 where Port is and nothing else was said: it is the bound port then.
 	AdvertisedHost string
 	AdvertisedPort int32
+	Gateway        bool // the advertised address is that of all nodes
 }
 
 // Addr is what net.Listen wants.
@@ -134,9 +135,9 @@ func (c *Config) InterBrokerListener() (string, error) {
 	wanted := c.String(property)
 	switch {
 	case slices.ContainsFunc(listeners, func(l Listener) bool { return l.Name == wanted }):
-		return wanted, nil
+		return betweenBrokers(c, wanted)
 	case c.Origin(property) == OriginDefault:
-		return listeners[0].Name, nil
+		return betweenBrokers(c, listeners[0].Name)
 	case property == protocol:
 		return "", c.bad(protocol, "there is no listener of that name: set "+name+" instead")
 	}
@@ -219,6 +220,9 @@ func (c *Config) advertise(listeners []Listener, protocols map[string]string) er
 		if g.Host == "" {
 			listeners[i].AdvertisedHost = c.ownName(listeners[i])
 		}
+	}
+	if err := markGateways(c, listeners, given); err != nil {
+		return err
 	}
 	for i := range listeners {
 		if err := c.advertiseSelf(&listeners[i]); err != nil {

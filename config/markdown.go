@@ -55,7 +55,7 @@ property itself follows the broker.
 
 ### One listener
 ` + "`listener.name.NAME.PROPERTY`" + `, with the listener's name in lower case, sets a property for one listener: all that begin with ` + "`ssl.`" + ` or ` + "`sasl.`" + `,
-` + "`max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. What belongs to one way to log in has its name, too:
+` + "`gateway`, `max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. What belongs to one way to log in has its name, too:
 ` + "`listener.name.NAME.MECHANISM.PROPERTY`" + `.
 ` + "```properties" + `
 listeners=PLAINTEXT://127.0.0.1:9092,PUBLIC://broker1.example.com:9094

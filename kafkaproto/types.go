@@ -60,3 +60,6 @@ func ParseTopicID(s string) (TopicID, error) {
 	}
 	return id, nil
 }
+
+// GatewayID is the id of the only broker that clients of a gateway listener are told of. It stands for all nodes.
+const GatewayID int32 = 1_000_000_000

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/broker"
@@ -16,7 +17,7 @@ import (
 // callTimeout limits how long connecting to another node's broker takes.
 const callTimeout = 5 * time.Second
 
-// adminDialer connects users of the admin listener to brokers: to this node's without a port, to others by way of their cluster listeners.
+// adminDialer connects users of the admin listener, and clients of gateway listeners, to brokers: to this node's without a port, to others by way of their cluster listeners.
 type adminDialer struct{ *Node }
 
 // dial is rpc.Dial.
@@ -39,15 +40,27 @@ func (n adminDialer) dial(_ context.Context, who security.Client, address string
 }
 
 func (n adminDialer) call(id int32, who security.Client) (net.Conn, error) {
+	return n.connect(id, broker.AdminListener, "", who)
+}
+
+// ofGateway stands before a client of a gateway listener, where another node is told who it is.
+const ofGateway = "gateway "
+
+// forward is broker.Gateway.Dial.
+func (n adminDialer) forward(id int32, who security.Client) (net.Conn, error) {
+	return n.connect(id, broker.ForwardedListener, ofGateway, who)
+}
+
+func (n adminDialer) connect(id int32, listener, prefix string, who security.Client) (net.Conn, error) {
 	if id != n.settings.nodeID || n.server == nil {
-		c, err := n.quorum.CallBroker(id, who.String(), callTimeout)
+		c, err := n.quorum.CallBroker(id, prefix+who.String(), callTimeout)
 		if err != nil {
 			err = kafkaproto.ErrNetworkException.With("%w", err)
 		}
 		return c, err
 	}
 	here, there := net.Pipe()
-	n.server.ServeKnown(there, who)
+	n.server.ServeKnown(there, listener, who)
 	return here, nil
 }
 
@@ -71,7 +84,12 @@ func (n adminDialer) dialNode(id int32) (net.Conn, error) {
 
 // serve is quorum.Options.ServeClient: it takes the other end of what another node has dialled.
 func (n adminDialer) serve(c net.Conn, client string) {
-	who, err := security.ParseClient(client)
+	listener := broker.AdminListener
+	user, forwarded := strings.CutPrefix(client, ofGateway)
+	if forwarded {
+		listener = broker.ForwardedListener
+	}
+	who, err := security.ParseClient(user)
 	select {
 	case <-n.ready:
 		if client == otherNode && n.admin != nil {
@@ -79,7 +97,7 @@ func (n adminDialer) serve(c net.Conn, client string) {
 			return
 		}
 		if err == nil && who.Principal.Type == security.UserType && n.server != nil {
-			n.server.ServeKnown(c, who)
+			n.server.ServeKnown(c, listener, who)
 			return
 		}
 	default:
@@ -101,7 +119,8 @@ func (n adminDialer) listeners() (cluster string, list []doctor.Listener) {
 	image := n.quorum.Image()
 	for b := range image.Brokers() {
 		for _, l := range b.Listeners {
-			list = append(list, doctor.Listener{Broker: b.ID, Name: l.Name, Protocol: l.Protocol, Host: l.Host, Port: l.Port, Fenced: b.Fenced})
+			list = append(list, doctor.Listener{Broker: b.ID, Name: l.Name, Protocol: l.Protocol, Host: l.Host, Port: l.Port, Fenced: b.Fenced,
+				Gateway: n.o.Config.Listener(l.Name).Bool("gateway")})
 		}
 	}
 	return image.ClusterID(), list

@@ -49,6 +49,9 @@ func (n *Node) openEntrances(context.Context) error {
 func (e *entrances) open(n *Node, l config.Listener) (err error) {
 	o, v := &broker.ListenerOptions{}, n.o.Config.Listener(l.Name)
 	e.options[l.Name] = o
+	if l.Gateway {
+		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: adminDialer{n}.forward}
+	}
 	if l.TLS() {
 		o.TLS, err = certs.Open(certs.Options{
 			Listener: l.Name, View: v, Env: n.o.Env, Logger: n.log, SASL: l.SASL(),

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Listener is an address that a broker advertises, as the cluster's metadata has it.
@@ -16,6 +18,7 @@ type Listener struct {
 	Host     string
 	Port     int32
 	Fenced   bool // no client is sent there, because the controller does not hear the broker
+	Gateway  bool // any node may answer there, under the id of all
 }
 
 // CheckedListener is what was found at the address of a listener.
@@ -38,7 +41,11 @@ func CheckListeners(ctx context.Context, o Options, cluster string, list []Liste
 }
 
 func (p *prober) listener(ctx context.Context, cluster string, l Listener) CheckedListener {
-	a := &advertised{start: &Endpoint{}, cluster: cluster, name: l.Name, member: Member{ID: l.Broker, Host: l.Host, Port: l.Port, Fenced: l.Fenced}}
+	id := l.Broker
+	if l.Gateway {
+		id = kafkaproto.GatewayID
+	}
+	a := &advertised{start: &Endpoint{}, cluster: cluster, name: l.Name, member: Member{ID: id, Host: l.Host, Port: l.Port, Fenced: l.Fenced}}
 	if l.Fenced {
 		return CheckedListener{Listener: l, Findings: []Finding{fencedFinding()}}
 	}
@@ -48,7 +55,7 @@ func (p *prober) listener(ctx context.Context, cluster string, l Listener) Check
 	// A broker's log and its audit log note who speaks plain text to TLS, or goes on without a login. Neither is needed here.
 	probe := *p
 	probe.client.TLS = l.encrypted()
-	a.seen = probe.endpoint(ctx, l.Host, int(l.Port), &expected{cluster: cluster, node: l.Broker, known: true})
+	a.seen = probe.endpoint(ctx, l.Host, int(l.Port), &expected{cluster: cluster, node: id, known: true})
 	a.start = a.seen
 	checked := CheckedListener{Listener: l, Findings: a.findingsOf(l, p.now())}
 	for _, addr := range a.seen.Lookup.Addrs {

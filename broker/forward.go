@@ -1,0 +1,138 @@
+package broker
+
+// The two ends of a gateway listener in the broker: requests that are given to package gateway, and the connections by which they reach the
+// node that answers them. topology.go has what such a listener's clients are told of the cluster.
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
+)
+
+// ForwardedListener is the name under which metrics and the audit log have the connections that gateways make for their clients.
+const ForwardedListener = "FORWARDED"
+
+// Gateway makes a listener one address for the whole cluster.
+type Gateway struct {
+	// Host and Port are the address that clients are told.
+	Host string
+	Port int32
+	// Dial returns a connection that the broker of a node serves by ServeKnown, as one of ForwardedListener.
+	Dial func(node int32, who security.Client) (net.Conn, error)
+}
+
+var errNotByGateway = kafkaproto.ErrInvalidRequest.With("a gateway listener can't change a single broker: change the default of all brokers, or use another listener")
+
+// forwards says whether a request of a gateway listener is passed on. A Produce that any broker refuses as a whole is not: parts of it might pass.
+func forwards(req kmsg.Request) bool {
+	if p, ok := req.(*kmsg.ProduceRequest); ok {
+		producers := transactionalProducers(p)
+		return producers == 0 || producers == 1 && p.TransactionID != nil
+	}
+	return gateway.Forwards(req)
+}
+
+// forward gives a request of a gateway listener to the nodes that can answer it. They check rights and count quotas.
+func forward(r *request) {
+	c := r.conn
+	if c.gateway == nil {
+		c.gateway = newGatewayClient(c)
+	}
+	if !r.wait(c.gateway.Drain) {
+		c.gateway.Drain()
+	}
+	frame := r.frame.Load()
+	frame.retain()
+	defer frame.release()
+	if kmsg.Key(r.header.Key) != kmsg.Produce { // records count towards the limit of memory until they are answered
+		r.releaseFrame()
+	}
+	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Answer) {
+		switch {
+		case a.Body != nil:
+			r.replyAppended(a.Body)
+		case a.Chunks != nil:
+			r.replyChunks(a.Chunks, a.Size, a.Release)
+		default:
+			r.noReply()
+		}
+	}})
+	r.handlerReturned()
+}
+
+// newGatewayClient is called after the login. A client that logs in again keeps its principal.
+func newGatewayClient(c *conn) *gateway.Client {
+	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address}
+	return gateway.NewClient(gateway.Options{
+		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: getBuffer, PutBuffer: putBuffer, HangUp: c.close,
+		Dial: func(node int32) (net.Conn, error) {
+			nc, err := c.options.Gateway.Dial(node, who)
+			if err != nil && s.strangers.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
+				s.log.Warn("the gateway can't reach a node", "listener", c.listener, "node", node, "error", err)
+			}
+			return nc, err
+		},
+		CatchUp: func() {
+			if s.catchUp != nil {
+				s.catchUp(c.ctx)
+			}
+		},
+		AwaitFencing: func() {
+			if s.liveness != nil {
+				s.liveness.AwaitFencing(c.ctx)
+			}
+		},
+		Go: func(f func()) {
+			go func() {
+				defer func() {
+					if p := recover(); p != nil {
+						s.logPanic(p, "peer", c.remote)
+						c.close(fmt.Errorf("a bug in the gateway: %v", p))
+					}
+				}()
+				f()
+			}()
+		},
+	})
+}
+
+// endFetchWait answers the fetch that waits on a forwarded connection, because the next request has come. That is how a gateway takes a
+// question back.
+func endFetchWait(c *conn) {
+	var wake func()
+	c.mu.Lock()
+	if r := c.tail; r != nil && gateway.Serial(r.header.Key) {
+		wake = r.wake
+	}
+	c.mu.Unlock()
+	if wake != nil {
+		wake()
+	}
+}
+
+// brokerID is the id by which a connection's client knows this broker.
+func brokerID(c *conn) int32 {
+	if c.options.Gateway != nil {
+		return kafkaproto.GatewayID
+	}
+	return c.s.nodeID
+}
+
+// namesBroker says whether a resource of configs is that of a single broker.
+func namesBroker(kind kmsg.ConfigResourceType, name string) bool {
+	return name != "" && (kind == kmsg.ConfigResourceTypeBroker || kind == kmsg.ConfigResourceTypeBrokerLogger)
+}
+
+// ownName returns this node's id in place of the one by which the client knows it, and other names of resources as they are.
+func ownName(c *conn, kind kmsg.ConfigResourceType, name string) string {
+	if namesBroker(kind, name) && name == strconv.Itoa(int(brokerID(c))) {
+		return strconv.Itoa(int(c.s.nodeID))
+	}
+	return name
+}

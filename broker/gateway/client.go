@@ -1,0 +1,156 @@
+// Package gateway lets one address stand for the whole cluster. Clients of a gateway listener are told of a single broker,
+// kafkaproto.GatewayID, that leads and coordinates everything. This package divides their requests among the nodes that really do, and joins
+// the answers.
+//
+// Each client connection has connections of its own to these nodes (link.go), on which a node knows the client's principal and address. So
+// ACLs, quotas, the audit log and the order of requests are as if the client had connected itself. The package checks no right, and never sends
+// a change twice: what a node did not answer gets an error on which clients try again.
+//
+// Package broker drives it. Read routes.go first, the table of what goes where; then fetch.go.
+package gateway
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Options are what a Client needs of its node and of its connection. All must be set.
+type Options struct {
+	Clock  env.Clock
+	NodeID int32
+	Image  func() *controller.Image
+	// Dial connects to the broker of a node, which may be this one, in the client's name.
+	Dial func(node int32) (net.Conn, error)
+	// CatchUp returns when Image has what was decided before the call; AwaitFencing when it names no leader that is known to be dead. Both
+	// take a bounded time.
+	CatchUp, AwaitFencing func()
+	// Refuse makes the answer that has an error for all that a request names.
+	Refuse func(kmsg.Request, error) kmsg.Response
+	// GetBuffer and PutBuffer are a pool. A buffer need not be put back.
+	GetBuffer func(n int) []byte
+	PutBuffer func([]byte)
+	// HangUp closes the client's connection.
+	HangUp func(error)
+	// Go starts a goroutine whose panic ends only the client's connection.
+	Go func(func())
+}
+
+// Request is a client's request. Only the bytes of a Produce must stay valid after Forward has returned, until Done is called.
+type Request struct {
+	Header kafkaproto.RequestHeader
+	Body   kmsg.Request
+	// Done is called once, from any goroutine. It must not block.
+	Done func(Answer)
+}
+
+// Answer is a Body, or a whole frame in Chunks, or neither for a request that gets no answer.
+type Answer struct {
+	Body    kmsg.Response
+	Chunks  []kafkaproto.Chunk
+	Size    int    // of Chunks
+	Release func() // to be called when Chunks are not needed any more
+}
+
+// Client is what the gateway has for one connection of a client.
+type Client struct {
+	o        Options
+	draining context.Context // ends when requests may not wait any more
+	drain    context.CancelFunc
+	firsts   firstBatches
+
+	// These belong to the request that is Serial.
+	sources  map[int32]*source
+	arrived  chan struct{} // a source has answered
+	sessions map[member]*shareSession
+
+	mu     sync.Mutex
+	links  map[linkKey]*link
+	closed bool
+}
+
+// NewClient makes a Client that has no connections yet.
+func NewClient(o Options) *Client {
+	c := &Client{o: o, arrived: make(chan struct{}, 1), sessions: map[member]*shareSession{}, links: map[linkKey]*link{}}
+	c.draining, c.drain = context.WithCancel(context.Background())
+	return c
+}
+
+// Serial says whether a request may be forwarded only when all before it are answered.
+func Serial(key int16) bool {
+	k := kmsg.Key(key)
+	return k == kmsg.Fetch || k == kmsg.ShareFetch || k == kmsg.ShareAcknowledge
+}
+
+// Forwards says whether a request is for Forward. Any node answers the others by itself.
+func Forwards(req kmsg.Request) bool { return Serial(req.Key()) || routeOf(req) != nil }
+
+// Forward sends a request on. One goroutine calls it, in the order of the client's requests. It does not wait for the answer.
+func (c *Client) Forward(r Request) {
+	switch req := r.Body.(type) {
+	case *kmsg.ProduceRequest:
+		c.produce(r, req)
+	case *kmsg.FetchRequest:
+		c.fetch(r, req)
+	case *kmsg.ShareFetchRequest:
+		c.shareFetch(r, req)
+	case *kmsg.ShareAcknowledgeRequest:
+		c.shareAcknowledge(r, req)
+	default:
+		c.forwardBy(routeOf(req), r)
+	}
+}
+
+// Drain has the requests that wait for records or for other members answered now, and later ones at once.
+func (c *Client) Drain() { c.drain() }
+
+var errClosed = errors.New("the client's connection was closed")
+
+// Close ends all links, when what was forwarded has been written: a producer with acks=0 may leave right after its last request.
+func (c *Client) Close() {
+	c.drain()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for _, l := range c.links {
+		l.closeWhenWritten()
+	}
+}
+
+// link returns the connection for a purpose, a new one if the last has failed.
+func (c *Client) link(key linkKey) *link {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l := c.links[key]
+	if l != nil {
+		return l
+	}
+	if l = newLink(c, key); c.closed {
+		l.err = errClosed
+		return l
+	}
+	c.links[key] = l
+	c.o.Go(l.write)
+	return l
+}
+
+// forget is called once by a link that has failed.
+func (c *Client) forget(l *link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.links, l.key)
+}
+
+// refuse is Options.Refuse in the request's version.
+func (c *Client) refuse(req kmsg.Request, err error) kmsg.Response {
+	resp := c.o.Refuse(req, err)
+	resp.SetVersion(req.GetVersion())
+	return resp
+}

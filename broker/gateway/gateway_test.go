@@ -1,0 +1,108 @@
+package gateway
+
+import (
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Whole gateways are tested on three nodes, in package node.
+
+func TestJoinedAnswersAreThoseOfOneBroker(t *testing.T) {
+	answer := func(req kmsg.Request) kmsg.Response {
+		resp := &kmsg.DeleteRecordsResponse{}
+		for _, topic := range req.(*kmsg.DeleteRecordsRequest).Topics {
+			out := kmsg.DeleteRecordsResponseTopic{Topic: topic.Topic}
+			for _, p := range topic.Partitions {
+				out.Partitions = append(out.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: p.Offset})
+				resp.ThrottleMillis = max(resp.ThrottleMillis, int32(p.Offset))
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
+		return resp
+	}
+	for seed := range uint64(500) {
+		r, req := rand.New(rand.NewPCG(seed, 0)), &kmsg.DeleteRecordsRequest{}
+		for _, name := range r.Perm(r.IntN(5)) {
+			topic := kmsg.DeleteRecordsRequestTopic{Topic: string(rune('a' + name))}
+			for _, p := range r.Perm(r.IntN(6)) {
+				topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: int32(p), Offset: r.Int64N(1000)})
+			}
+			req.Topics = append(req.Topics, topic)
+		}
+		d := divide(req, partitionLists, 0, func(item) int32 { return r.Int32N(4) })
+		for _, p := range d.parts {
+			p.resp = answer(p.req)
+		}
+		if got, want := d.join(partitionLists), answer(req); !reflect.DeepEqual(got, want) {
+			t.Fatalf("seed %d:\n%+v\nwant\n%+v", seed, got, want)
+		}
+	}
+}
+
+func TestNoBatchOvertakesAProducersFirst(t *testing.T) {
+	batch := func(sequence int32) kafkaproto.Batch {
+		b := kafkaproto.NewBuilder()
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence = 7, 0, sequence
+		b.Append(kafkaproto.Record{})
+		made, _ := b.Batch()
+		return made
+	}
+	var f firstBatches
+	it, old, next, now := item{topic: "t"}, &link{}, &link{}, time.Now()
+	want := func(sequence int32, by *link, admitted bool) {
+		t.Helper()
+		if f.admit(it, batch(sequence), by, now) != admitted {
+			t.Errorf("admitted is not %v", admitted)
+		}
+	}
+	want(0, old, true)
+	want(1, old, true)
+	want(2, next, false)
+	f.answered(it, batch(0), kafkaproto.ErrRequestTimedOut.Num, now)
+	want(3, next, false)
+	now = now.Add(2 * retryTime)
+	want(3, next, true)
+	want(0, next, true)
+	f.answered(it, batch(0), 0, now)
+	want(1, old, true)
+}
+
+func TestCallsEndWhateverANodeDoes(t *testing.T) {
+	for name, test := range map[string]struct {
+		node   int32 // 1 is this one, and no other is registered
+		answer []byte
+		want   error // nil: any
+	}{
+		"silent and fenced": {2, nil, errFenced},
+		"another answer":    {1, []byte{0, 0, 0, 4, 9, 9, 9, 9}, errUnasked},
+		"cut short":         {1, []byte{0, 0, 0, 4, 0, 0, 0, 1}, nil},
+		"too large":         {1, []byte{0x7f, 0, 0, 0}, nil},
+	} {
+		here, there := net.Pipe()
+		go func() {
+			_, _ = there.Read(make([]byte, 100))
+			_, _ = there.Write(test.answer)
+			_, _ = io.Copy(io.Discard, there)
+		}()
+		c := NewClient(Options{
+			Clock: env.System().Clock, NodeID: 1, Image: controller.NewImage, Dial: func(int32) (net.Conn, error) { return here, nil },
+			AwaitFencing: func() {}, GetBuffer: func(n int) []byte { return make([]byte, n) }, PutBuffer: func([]byte) {}, Go: func(f func()) { go f() },
+		})
+		ended := make(chan outcome, 1)
+		c.link(linkKey{node: test.node}).send(nil, kmsg.NewPtrListGroupsRequest(), func(o outcome) { ended <- o })
+		if o := <-ended; o.err == nil || test.want != nil && !errors.Is(o.err, test.want) {
+			t.Errorf("%s: %+v", name, o)
+		}
+	}
+}

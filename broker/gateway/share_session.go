@@ -1,0 +1,117 @@
+package gateway
+
+// A member of a share group has one session with the gateway, and the gateway has one for it with each leader, on a link of its own. When the
+// member's connection ends, so do the links, and the leaders give its records to others.
+//
+// A client may send ShareAcknowledge by another connection than ShareFetch, and so through another node. Therefore no one place sees all epochs
+// of a session: leaders do not check those of forwarded requests, and the gateway only refuses one that it has seen pass.
+
+import (
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// The epochs that begin and end a session.
+const (
+	firstEpoch int32 = 0
+	lastEpoch  int32 = -1
+)
+
+// mostSessions limits the share sessions of one connection. Clients have one.
+const mostSessions = 16
+
+type member struct{ group, id string }
+
+// memberOf takes null for empty. Leaders refuse both.
+func memberOf(group, id *string) (m member) {
+	if group != nil && id != nil {
+		m = member{*group, *id}
+	}
+	return m
+}
+
+type shareSession struct {
+	epoch      int32 // of the last request
+	partitions map[item]bool
+	leaders    map[int32]leaderSession
+	turn       int // counts fetches
+	empty      int // fetches in a row that got no records
+}
+
+// leaderSession is what a leader has of a session.
+type leaderSession struct {
+	link       *link
+	partitions map[item]bool
+}
+
+// advance returns false for an epoch that is over. After the highest epoch comes 1.
+func (s *shareSession) advance(epoch int32) bool {
+	if epoch != lastEpoch && (epoch <= firstEpoch || epoch <= s.epoch && s.epoch-epoch < math.MaxInt32/2) {
+		return false
+	}
+	s.epoch = epoch
+	return true
+}
+
+func (c *Client) endSession(m member) {
+	if s := c.sessions[m]; s != nil {
+		for _, l := range s.leaders {
+			l.link.fail(errClosed)
+		}
+		delete(c.sessions, m)
+	}
+}
+
+// shareAcknowledge sends a member's answers to the leaders, and the end of its session to all nodes.
+func (c *Client) shareAcknowledge(r Request, req *kmsg.ShareAcknowledgeRequest) {
+	m := memberOf(req.GroupID, req.MemberID)
+	s := c.sessions[m]
+	if s != nil && !s.advance(req.ShareSessionEpoch) {
+		r.Done(Answer{Body: &kmsg.ShareAcknowledgeResponse{Version: req.Version, ErrorCode: kafkaproto.ErrInvalidShareSessionEpoch.Num}})
+		return
+	}
+	d := divide(req, partitionLists, c.o.NodeID, c.finder(byPartition))
+	if req.ShareSessionEpoch == lastEpoch || len(req.Topics) == 0 {
+		bare := *req
+		bare.Topics = nil
+		d.parts = c.toAll(d.parts, &bare)
+	}
+	for _, p := range d.parts {
+		p.link = c.link(linkKey{node: p.node})
+	}
+	sendAll(r, d.parts, func() {
+		if req.ShareSessionEpoch == lastEpoch {
+			c.endSession(m)
+		}
+		r.Done(Answer{Body: c.joinAcknowledged(d, s != nil)})
+	})
+}
+
+// joinAcknowledged joins the leaders' answers. As long as the session exists anywhere, a node without it fails only its own partitions.
+func (c *Client) joinAcknowledged(d division, exists bool) kmsg.Response {
+	var lockMillis int32
+	for _, p := range d.parts {
+		if resp, ok := p.resp.(*kmsg.ShareAcknowledgeResponse); ok && resp.ErrorCode == 0 {
+			exists, lockMillis = true, resp.AcquisitionLockTimeoutMillis
+		}
+	}
+	for _, p := range d.parts {
+		resp, ok := p.resp.(*kmsg.ShareAcknowledgeResponse)
+		if !ok || exists && resp.ErrorCode == kafkaproto.ErrShareSessionNotFound.Num {
+			resp = c.refuse(p.req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.ShareAcknowledgeResponse)
+			p.resp, resp.ErrorCode, resp.AcquisitionLockTimeoutMillis = resp, 0, lockMillis
+		}
+		resp.NodeEndpoints = nil
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				if out := &t.Partitions[i]; out.ErrorCode != 0 {
+					out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = -1, -1
+				}
+			}
+		}
+	}
+	return d.join(partitionLists)
+}
