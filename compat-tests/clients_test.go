@@ -213,10 +213,14 @@ func createTopic(t testing.TB, sys system, topic string, partitions int, configs
 // of a topic a moment later.
 func settle(t testing.TB, sys system, topic string) {
 	t.Helper()
-	if !againstKafka && len(seeds(sys)) == 1 {
+	addrs := seeds(sys)
+	if c, ok := sys.(*cluster); ok && c.front != "" {
+		addrs = c.gateways
+	}
+	if !againstKafka && len(addrs) == 1 {
 		return
 	}
-	for _, addr := range seeds(sys) {
+	for _, addr := range addrs {
 		eventually(t, 30*time.Second, addr+" knows "+topic, func() bool {
 			m, err := metadataOf(addr, topic)
 			return err == nil && m.Topics[0].ErrorCode == 0

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -23,6 +24,9 @@ type cluster struct {
 	nodes []*broker
 	net   *network // nil where all are on the loopback
 	admin *kadm.Client
+
+	front    string   // the address of a load balancer, if there is one
+	gateways []string // the listeners behind it
 }
 
 // newCluster prepares three nodes without starting them: on the loopback, or each in a network namespace of its own.
@@ -96,7 +100,7 @@ func (c *cluster) addrs() []string {
 }
 
 // bootstrap is all nodes' addresses for a client.
-func (c *cluster) bootstrap() string { return strings.Join(c.addrs(), ",") }
+func (c *cluster) bootstrap() string { return cmp.Or(c.front, strings.Join(c.addrs(), ",")) }
 
 // createTopic makes a topic with three replicas, of which two must have a record. The leaders that are preferred are the
 // given ones, in order of the partitions.

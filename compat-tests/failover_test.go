@@ -65,8 +65,12 @@ func (w waited) patience() time.Duration { return 5 * w.held }
 
 func startFailover(t *testing.T, net *network, timeout time.Duration, leaders ...int32) *failover {
 	t.Helper()
-	f := &failover{t: t, topic: "failover", wanted: leaders, checked: make([]int64, len(leaders)), rounds: map[string][]waited{}}
-	f.c = startCluster(t, net)
+	return failoverOn(t, startCluster(t, net), timeout, leaders...)
+}
+
+func failoverOn(t *testing.T, c *cluster, timeout time.Duration, leaders ...int32) *failover {
+	t.Helper()
+	f := &failover{t: t, c: c, topic: "failover", wanted: leaders, checked: make([]int64, len(leaders)), rounds: map[string][]waited{}}
 	f.c.createTopic(f.topic, leaders...)
 	f.seen, f.pulse = f.c.watch(f.topic), startPulse(t)
 	for _, client := range loadClientNames {

@@ -152,8 +152,12 @@ func (q *queue) note(n int, delivery int32, answered bool) {
 // TestShareGroupsOutliveNodes: each record is accepted once, or has a dead letter, whoever dies meanwhile.
 func TestShareGroupsOutliveNodes(t *testing.T) {
 	notKafka(t) // which needs minutes to give up a member
+	workOffQueue(t, startThree(t, queueFlags...))
+}
+
+func workOffQueue(t *testing.T, c *cluster) {
 	size := queueSizeOfRun()
-	q := &queue{t: t, c: startThree(t, queueFlags...), size: size, accepted: make([]int, size.records), unsure: make([]int, size.records)}
+	q := &queue{t: t, c: c, size: size, accepted: make([]int, size.records), unsure: make([]int, size.records)}
 	q.admin = openClient(t, q.c, backSoon...)
 	createTopic(t, q.c, queueTopic, queuePartitions)
 	createTopic(t, q.c, queueLetters, 1, "errors.deadletterqueue.group.enable", "true")

@@ -40,7 +40,10 @@ func setGroup(t testing.TB, sys system, group string, configs ...string) {
 func TestJavasShareConsumer(t *testing.T) {
 	t.Parallel()
 	needJava(t)
-	b := startBroker(t)
+	shareWithJava(t, startBroker(t))
+}
+
+func shareWithJava(t *testing.T, b system) {
 	createTopic(t, b, "work", 1)
 	beginEarliest(t, b, "batches", "exact", "implicit")
 	client := openClient(t, b, kgo.DefaultProduceTopic("work"))
@@ -68,7 +71,7 @@ func TestJavasShareConsumer(t *testing.T) {
 		{"exact", []string{"share.acquire.mode=record_limit", "max.poll.records=2"}, all},
 		{"implicit", []string{"share.acknowledgement.mode=implicit"}, once},
 	} {
-		out := runClient(t, "", append(slices.Concat(program, []string{b.addr, run.group, "work", idle}), run.more...)...)
+		out := runClient(t, "", append(slices.Concat(program, []string{b.bootstrap(), run.group, "work", idle}), run.more...)...)
 		got := strings.Split(strings.TrimSpace(string(out)), "\n")
 		if slices.Sort(got); !slices.Equal(got, run.want) {
 			t.Errorf("%s got\n%s\nwant\n%s", run.group, strings.Join(got, "\n"), strings.Join(run.want, "\n"))
