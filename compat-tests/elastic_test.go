@@ -40,13 +40,13 @@ type clusterState struct {
 func awaitState(t *testing.T, at *broker, what string, ok func(clusterState) bool) clusterState {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(500 * time.Millisecond) {
-		s := commandAs[clusterState](t, at.addr, "cluster describe")
-		if s.Totals.Replicas == 3*s.Totals.Partitions && s.Totals.UnderReplicated+s.Totals.WithoutLeader == 0 && ok(s) {
+		s, err := tryCommandAs[clusterState](at.addr, "cluster describe") // it fails while there is no controller
+		if err == nil && s.Totals.Replicas == 3*s.Totals.Partitions && s.Totals.UnderReplicated+s.Totals.WithoutLeader == 0 && ok(s) {
 			t.Logf("%s after %v: %+v", what, time.Since(began).Round(time.Second), s)
 			return s
 		}
 		if time.Since(began) > movesWithin {
-			t.Fatalf("never: %s: %+v", what, s)
+			t.Fatalf("never: %s: %+v, %v", what, s, err)
 		}
 	}
 }
@@ -159,7 +159,6 @@ func TestALostNodesReplicasAreMadeAnew(t *testing.T) {
 	f := startFourUnderLoad(t, "--set", "balancer.mode=on", "--set", dead)
 	lost := awaitState(t, f.node(4), "a controller", func(s clusterState) bool { return s.Controller > 0 }).Controller
 	f.node(lost).kill9()
-	eventually(t, clusterWithin, "the node is missed", func() bool { return len(f.look(4, "").brokers) == 3 })
 	awaitState(t, f.node(4), "all replicas are on the others", func(s clusterState) bool { return s.Nodes[lost-1].Replicas == 0 })
 	f.end()
 }

@@ -84,6 +84,21 @@ func TestJavasShareConsumerThroughAGateway(t *testing.T) {
 	shareWithJava(t, startBehindGateway(t, nil))
 }
 
+func TestAStreamsGroupCountsWordsThroughAGateway(t *testing.T) {
+	onlyInFull(t)
+	needJava(t)
+	c, lines := startBehindGateway(t, nil), realInput(t).lines[:800]
+	createTopic(t, c, "lines", clusterNodes)
+	createTopic(t, c, "counts", clusterNodes)
+	front := &broker{addr: c.front}
+	newFeed(t, front, "lines", lines, 1)(0)
+	app := newJVM(t, "the word count", withSource(t, "WordCount.java", javaArgs(t, "512m", "WordCount", c.front, t.TempDir(), "streams")))
+	app.start()
+	_, total := countWords(lines)
+	awaitCounts(t, front, app, total)
+	mustBeOfType(t, c.admin, "word-count", "streams")
+}
+
 // TestProducersBehindAGatewayOutliveEachFault: a node is killed, one is restarted, and one stands still, which breaks no connection.
 func TestProducersBehindAGatewayOutliveEachFault(t *testing.T) {
 	onlyInFull(t)
@@ -105,8 +120,16 @@ func TestProducersBehindAGatewayOutliveEachFault(t *testing.T) {
 }
 
 // commandAs runs a command of the program and decodes what it prints as JSON.
-func commandAs[T any](t testing.TB, bootstrap, command string) (result T) {
+func commandAs[T any](t testing.TB, bootstrap, command string) T {
 	t.Helper()
+	result, err := tryCommandAs[T](bootstrap, command)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+func tryCommandAs[T any](bootstrap, command string) (result T, _ error) {
 	cmd, errs := exec.Command(program, append(strings.Fields(command), "-b", bootstrap, "-o", "json")...), &lastText{}
 	cmd.Stderr, cmd.SysProcAttr = errs, dieWithParent()
 	out, err := cmd.Output()
@@ -114,9 +137,9 @@ func commandAs[T any](t testing.TB, bootstrap, command string) (result T) {
 		err = json.Unmarshal(out, &result)
 	}
 	if err != nil {
-		t.Fatalf("streambus %s: %v\n%s\n%s", command, err, errs, lastBytes(out, 2000))
+		err = fmt.Errorf("streambus %s: %w\n%s\n%s", command, err, errs, lastBytes(out, 2000))
 	}
-	return result
+	return result, err
 }
 
 // TestWhatAGatewayCosts runs `streambus bench` directly and through one node's gateway listener by turns. There is no load balancer, whose cost

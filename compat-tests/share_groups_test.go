@@ -44,9 +44,9 @@ func TestJavasShareConsumer(t *testing.T) {
 }
 
 func shareWithJava(t *testing.T, b system) {
-	createTopic(t, b, "work", 1)
+	createTopic(t, b, "work", b.replicas()) // one on each node; the first gets the records
 	beginEarliest(t, b, "batches", "exact", "implicit")
-	client := openClient(t, b, kgo.DefaultProduceTopic("work"))
+	client := openClient(t, b, kgo.DefaultProduceTopic("work"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for _, value := range []string{"a", "release", "reject", "twice", "slow", "b"} {
 		if err := client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func shareWithJava(t *testing.T, b system) {
 	}
 	once := []string{"0/0 a 1 -", "0/1 release 1 -", "0/2 reject 1 -", "0/3 twice 1 -", "0/4 slow 1 -", "0/5 b 1 -", "closed"}
 	idle := "3"
-	if againstKafka {
+	if againstKafka || b.replicas() > 1 {
 		idle = "15" // its coordinators take their time
 	}
 	program := withSource(t, "ShareWork.java", javaArgs(t, "256m", "ShareWork"))

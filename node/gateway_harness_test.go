@@ -42,6 +42,7 @@ func startGateways(t *testing.T, settings ...string) *gateways {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{p + 1}})
 	}
 	direct := client(t, g.nodes[3], kgo.MetadataMinAge(20*time.Millisecond))
+	defer direct.Close()
 	if _, err := direct.Request(t.Context(), &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}); err != nil {
 		t.Fatal(err)
 	}
