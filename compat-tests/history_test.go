@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // ack is one record of a load that was acknowledged.
@@ -149,11 +151,11 @@ type stored struct {
 	n      int
 }
 
-// readBack reads a topic between the given offsets.
+// readBack reads a topic between the given offsets. Its fetches are small: on a busy machine 50 MB of single records take longer than the client waits.
 func readBack(t testing.TB, c *cluster, topic string, starts, ends []int64) [][]stored {
 	t.Helper()
 	logs := make([][]stored, len(ends))
-	for r := range recordsFrom(t, &broker{addr: c.bootstrap()}, topic, starts, ends) {
+	for r := range recordsFrom(t, &broker{addr: c.bootstrap()}, topic, starts, ends, kgo.FetchMaxBytes(4<<20)) {
 		name, rest, _ := strings.Cut(string(r.Value), " ")
 		digits, _, _ := strings.Cut(rest, " ")
 		n, err := strconv.Atoi(digits)
