@@ -35,6 +35,7 @@ type Options struct {
 	Seed    uint64
 	Length  time.Duration // of the part with faults; 0: between 15 s and a minute
 	Powered bool          // all nodes lose power at once, with all topics under `always`
+	Tiered  bool          // all topics are tiered, to a store that fails
 	// Trace gets every line of the event log at once.
 	Trace func(string)
 }
@@ -131,7 +132,7 @@ func makePlan(o Options) plan {
 		p.sharers, p.shareShards = 1+d.below(3), 1+d.below(2)
 		p.successions = 1 + d.below(2)
 	}
-	tiered := d.percent(40)
+	tiered := d.percent(40) || o.Tiered
 	for i := range p.topics {
 		p.topics[i].tiered = tiered
 	}

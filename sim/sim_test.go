@@ -21,6 +21,7 @@ var (
 	countFlag = flag.Int("n", 0, "seeds of TestManySeeds; 0: none")
 	traceFlag = flag.String("trace", "", "file for every event of TestManySeeds' last seed")
 	powerFlag = flag.Bool("powered", false, "in every seed of TestManySeeds the power of all nodes fails at once")
+	storeFlag = flag.Bool("tiered", false, "every seed of TestManySeeds has an object store that fails")
 )
 
 func TestMain(m *testing.M) {
@@ -124,7 +125,7 @@ func TestManySeeds(t *testing.T) {
 	began, bad := time.Now(), 0
 	var acked, faults int
 	for i := range *countFlag {
-		o := Options{Seed: seed + uint64(i), Powered: *powerFlag}
+		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag}
 		if *traceFlag != "" && i == *countFlag-1 {
 			f, err := os.Create(*traceFlag)
 			if err != nil {
