@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"io"
+	"math"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/streambus/streambus/admin/api"
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rest"
 )
 
@@ -41,4 +43,13 @@ var callOptions = []connecthttp.Option{
 	connecthttp.WithCodecs(connectproto.NewBinaryCodec(), jsonCodec{}),
 	connecthttp.WithReadMaxBytes(rest.MostBytes),
 	connecthttp.WithCompressMinBytes(leastCompressed),
+	connecthttp.WithConditionalOptions(uncompressedBatches),
+}
+
+// uncompressedBatches exempts the calls that exist for speed. Most clients of gRPC ask for gzip by default, which takes longer than all the rest.
+func uncompressedBatches(call connect.Spec) []connecthttp.Option {
+	if call.Procedure == v1.RecordServiceReadBatchesProcedure || call.Procedure == v1.RecordServiceProduceBatchesProcedure {
+		return []connecthttp.Option{connecthttp.WithCompressMinBytes(math.MaxInt)}
+	}
+	return nil
 }

@@ -182,27 +182,35 @@ func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches
 	return fetches, nil
 }
 
-func (c *consumption) take(fetches kgo.Fetches) error {
-	for it := fetches.RecordIter(); !it.Done(); {
-		r := it.Next()
-		s, wanted := c.spans[r.Partition]
+func (c *consumption) take(fetches kgo.Fetches) (err error) {
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if err == nil && len(p.Records) > 0 {
+			err = c.takePartition(p.Partition, p.Records)
+		}
+	})
+	return err
+}
+
+func (c *consumption) takePartition(partition int32, records []*kgo.Record) error {
+	s, wanted := c.spans[partition]
+	for _, r := range records {
 		if c.o.UntilEnd && (!wanted || r.Offset >= s.end) {
-			delete(c.spans, r.Partition)
+			break
+		}
+		if r.Attrs.IsControl() {
 			continue
 		}
-		if !r.Attrs.IsControl() {
-			if c.o.Count > 0 && c.summary.Records == c.o.Count {
-				return nil
-			}
-			if err := c.to.Record(r); err != nil {
-				return err
-			}
-			c.summary.Records++
-			c.summary.Bytes += int64(len(r.Key) + len(r.Value))
+		if c.o.Count > 0 && c.summary.Records == c.o.Count {
+			return nil
 		}
-		if c.o.UntilEnd {
-			c.advance(r.Partition, r.Offset+1)
+		if err := c.to.Record(r); err != nil {
+			return err
 		}
+		c.summary.Records++
+		c.summary.Bytes += int64(len(r.Key) + len(r.Value))
+	}
+	if c.o.UntilEnd {
+		c.advance(partition, records[len(records)-1].Offset+1)
 	}
 	return nil
 }

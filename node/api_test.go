@@ -128,6 +128,8 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		{v1.RecordServiceReadProcedure, "GET /v1/topics/orders/records?count=1", "", topic, `"offset":0`},
 		{v1.RecordServiceProduceProcedure, "POST /v1/topics/orders/records", "hello", topic, `"topic":"orders"`},
 		{v1.RecordServiceProduceStreamProcedure, "POST /v1/records", `{"topic":"orders","value":"x"}`, topic, `"topic":"orders"`},
+		{v1.RecordServiceReadBatchesProcedure, "GET /v1/topics/orders/batches?count=1", "", topic, `"offset":0`},
+		{v1.RecordServiceProduceBatchesProcedure, "POST /v1/batches", `{"topic":"orders","records":[{"value":"x"}]}`, topic, `"failed":[]`},
 		{v1.RecordServiceConsumeProcedure, "POST /v1/groups/billing/records?topics=orders&untilEnd=true", "", topic, "hello"},
 		{v1.GroupServiceListGroupsProcedure, "GET /v1/groups", "", `{"groups":[],`, "billing"},
 		{v1.GroupServiceDescribeGroupsProcedure, "GET /v1/groups/billing", "", group, `"totalLag"`},

@@ -41,6 +41,8 @@ var routes = []route{
 	{"GET", "/v1/topics/{topic}/records", "Record.Read", noBody, "record"},
 	{"POST", "/v1/topics/{topic}/records", "Record.Produce", valueBody, ""},
 	{"POST", "/v1/records", "Record.ProduceStream", lineBody, ""},
+	{"GET", "/v1/topics/{topic}/batches", "Record.ReadBatches", noBody, "batch"},
+	{"POST", "/v1/batches", "Record.ProduceBatches", lineBody, ""},
 	{"POST", "/v1/topics/{topic}/records:delete", "Record.DeleteRecords", jsonBody, ""},
 	{"POST", "/v1/groups/{group}/records", "Record.Consume", laterBody, "record"},
 

@@ -22,15 +22,27 @@ func recordMessage(r *kgo.Record) *v1.Record {
 	if r.LeaderEpoch >= 0 {
 		m.LeaderEpoch = &r.LeaderEpoch
 	}
-	for _, h := range r.Headers {
-		m.Headers = append(m.Headers, &v1.Header{Key: append([]byte{}, h.Key...), Value: h.Value})
-	}
+	m.Headers = headerMessages(r.Headers)
 	return m
+}
+
+func headerMessages(headers []kgo.RecordHeader) (out []*v1.Header) {
+	for _, h := range headers {
+		out = append(out, &v1.Header{Key: append([]byte{}, h.Key...), Value: h.Value})
+	}
+	return out
+}
+
+func headersToWrite(headers []*v1.Header) (out []kgo.RecordHeader) {
+	for _, h := range headers {
+		out = append(out, kgo.RecordHeader{Key: string(h.GetKey()), Value: h.GetValue()})
+	}
+	return out
 }
 
 // recordToWrite is the record that a message describes. topic is for one that names none.
 func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
-	r := &kgo.Record{Topic: m.Topic, Partition: -1, Key: m.Key, Value: m.Value}
+	r := &kgo.Record{Topic: m.Topic, Partition: -1, Key: m.Key, Value: m.Value, Headers: headersToWrite(m.Headers)}
 	if r.Topic == "" {
 		r.Topic = topic
 	}
@@ -44,9 +56,6 @@ func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
 	}
 	if m.Timestamp != nil {
 		r.Timestamp = time.UnixMilli(*m.Timestamp)
-	}
-	for _, h := range m.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(h.GetKey()), Value: h.GetValue()})
 	}
 	return r, nil
 }

@@ -1,9 +1,8 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"io"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -65,61 +64,70 @@ func acknowledgement(p cli.ProducedRecord) *v1.Acknowledgement {
 
 // ProduceStream implements v1.RecordServiceHandler.
 func (recordService) ProduceStream(ctx context.Context, stream v1.RecordServiceProduceStreamServerStream) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	acks := &acknowledger{stream: stream, ctx: ctx, fail: cancel, slots: make(chan struct{}, mostInFlight), ready: make(chan *v1.Acknowledgement, mostInFlight)}
-	acks.sending.Go(acks.send)
-	o := produceOptions("")
-	o.Input, o.PerRecord = cli.InputJSON, acks.take
-	_, err := cli.ProduceRecords(ctx, target(ctx), o, func() (*kgo.Record, error) {
-		select {
-		case acks.slots <- struct{}{}:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		m, err := stream.Receive()
+	s := newProduceStream(ctx, mostInFlight, stream.Receive, stream.Send)
+	next := func() (*kgo.Record, error) {
+		m, err := s.next()
 		if err != nil {
-			if errors.Is(err, io.EOF) {
-				err = io.EOF
-			}
 			return nil, err
 		}
 		return recordToWrite(m, "")
-	})
-	close(acks.ready)
-	acks.sending.Wait()
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
 	}
-	return err
+	return s.run(next, func(p cli.ProducedRecord) { s.ready <- acknowledgement(p) })
 }
 
-// acknowledger sends acknowledgements. Each record holds a slot from before it is received until its acknowledgement was sent, so a client
-// that doesn't read them can't write without end, and the Kafka client never waits for it.
-type acknowledger struct {
-	stream  v1.RecordServiceProduceStreamServerStream
+// produceStream receives messages of type M, and sends an acknowledgement of type A for each. A message holds a slot from before it is received
+// until its acknowledgement was sent, so a client that doesn't read them can't write without end, and the Kafka client never waits for it.
+type produceStream[M, A any] struct {
 	ctx     context.Context
 	fail    context.CancelCauseFunc
+	receive func() (*M, error)
+	send    func(*A) error
 	slots   chan struct{}
-	ready   chan *v1.Acknowledgement
-	sending sync.WaitGroup
+	ready   chan *A
 }
 
-func (a *acknowledger) take(p cli.ProducedRecord) { a.ready <- acknowledgement(p) }
+func newProduceStream[M, A any](ctx context.Context, slots int, receive func() (*M, error), send func(*A) error) *produceStream[M, A] {
+	s := &produceStream[M, A]{receive: receive, send: send, slots: make(chan struct{}, slots), ready: make(chan *A, slots)}
+	s.ctx, s.fail = context.WithCancelCause(ctx)
+	return s
+}
 
-func (a *acknowledger) send() {
+// run writes the records that next returns. answered is called for each, and puts acknowledgements into s.ready.
+func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), answered func(cli.ProducedRecord)) error {
+	defer s.fail(nil)
+	var sending sync.WaitGroup
+	sending.Go(s.acknowledge)
+	o := produceOptions("")
+	o.Input, o.PerRecord = cli.InputJSON, answered
+	_, err := cli.ProduceRecords(s.ctx, target(s.ctx), o, next)
+	close(s.ready)
+	sending.Wait()
+	return cmp.Or(context.Cause(s.ctx), err)
+}
+
+// next waits for a slot, and then for a message.
+func (s *produceStream[M, A]) next() (*M, error) {
+	select {
+	case s.slots <- struct{}{}:
+		return s.receive()
+	case <-s.ctx.Done():
+		return nil, context.Cause(s.ctx)
+	}
+}
+
+func (s *produceStream[M, A]) acknowledge() {
 	broken := false
-	for ack := range a.ready {
+	for ack := range s.ready {
 		if !broken {
-			err := a.stream.Send(ack)
-			if err == nil && len(a.ready) == 0 {
-				err = flush(a.ctx)
+			err := s.send(ack)
+			if err == nil && len(s.ready) == 0 {
+				err = flush(s.ctx)
 			}
 			if err != nil {
 				broken = true
-				a.fail(err)
+				s.fail(err)
 			}
 		}
-		<-a.slots
+		<-s.slots
 	}
 }

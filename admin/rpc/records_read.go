@@ -19,6 +19,33 @@ var errEnough = errors.New("enough records")
 
 // Read implements v1.RecordServiceHandler.
 func (recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadServerStream) error {
+	return read(ctx, req, singleRecords{stream})
+}
+
+// readSender makes the messages of a stream that reads.
+type readSender interface {
+	record(*kgo.Record) error
+	// sendHeld sends the records that wait for more to fill their message.
+	sendHeld() error
+	progress(*v1.ReadProgress) error
+}
+
+// singleRecords sends a message for each record.
+type singleRecords struct {
+	stream v1.RecordServiceReadServerStream
+}
+
+func (s singleRecords) record(r *kgo.Record) error {
+	return s.stream.Send(&v1.ReadResponse{Record: recordMessage(r)})
+}
+
+func (singleRecords) sendHeld() error { return nil }
+
+func (s singleRecords) progress(p *v1.ReadProgress) error {
+	return s.stream.Send(&v1.ReadResponse{Progress: p})
+}
+
+func read(ctx context.Context, req *v1.ReadRequest, out readSender) error {
 	filter, err := parseFilter(req.Filter)
 	if err != nil {
 		return err
@@ -35,7 +62,7 @@ func (recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.Re
 	if err := partToRead(req, &o); err != nil {
 		return err
 	}
-	r := &readStream{ctx: ctx, stream: stream, filter: filter, most: req.Count, told: time.Now()}
+	r := &readStream{ctx: ctx, out: out, filter: filter, most: req.Count, told: time.Now()}
 	o.Began = func(ranges map[int32]cli.OffsetRange) {
 		if r.remaining = ranges; req.Follow {
 			for p, its := range ranges {
@@ -54,7 +81,7 @@ func (recordService) Read(ctx context.Context, req *v1.ReadRequest, stream v1.Re
 		return context.Cause(ctx)
 	}
 	if err == nil {
-		r.remaining = nil // markers of transactions may follow the last record
+		r.remaining, r.last = nil, nil // markers of transactions may follow the last record
 	}
 	return r.tell(true)
 }
@@ -84,22 +111,26 @@ func partToRead(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
 // readStream sends the records that a filter lets through. It is a cli.RecordSink.
 type readStream struct {
 	ctx    context.Context
-	stream v1.RecordServiceReadServerStream
+	out    readSender
 	filter filter
 	most   int64 // 0: no limit
 
 	looked, found int64
 	remaining     map[int32]cli.OffsetRange
-	told          time.Time // when the progress was sent last
+	last          *kgo.Record // read, but still in remaining; may be nil
+	told          time.Time   // when the progress was sent last
 }
 
 // Record implements cli.RecordSink.
 func (r *readStream) Record(record *kgo.Record) error {
 	r.looked++
-	r.remaining[record.Partition] = cli.OffsetRange{Start: record.Offset + 1, End: r.remaining[record.Partition].End}
+	if r.last != nil && r.last.Partition != record.Partition {
+		r.noteLast()
+	}
+	r.last = record
 	if r.filter.matches(record) {
 		r.found++
-		if err := r.stream.Send(&v1.ReadResponse{Record: recordMessage(record)}); err != nil {
+		if err := r.out.record(record); err != nil {
 			return err
 		}
 		if r.found == r.most {
@@ -112,8 +143,19 @@ func (r *readStream) Record(record *kgo.Record) error {
 	return nil
 }
 
+// noteLast brings remaining up to date.
+func (r *readStream) noteLast() {
+	if r.last != nil {
+		r.remaining[r.last.Partition] = cli.OffsetRange{Start: r.last.Offset + 1, End: r.remaining[r.last.Partition].End}
+		r.last = nil
+	}
+}
+
 // Flush implements cli.RecordSink.
 func (r *readStream) Flush() error {
+	if err := r.out.sendHeld(); err != nil {
+		return err
+	}
 	if err := r.tellInTime(); err != nil {
 		return err
 	}
@@ -128,6 +170,10 @@ func (r *readStream) tellInTime() error {
 }
 
 func (r *readStream) tell(done bool) error {
+	if err := r.out.sendHeld(); err != nil { // the progress counts them as read
+		return err
+	}
+	r.noteLast()
 	r.told = time.Now()
 	progress := &v1.ReadProgress{Looked: r.looked, Found: r.found, Done: done, Remaining: cli.FormatRanges(r.remaining)}
 	for _, its := range r.remaining {
@@ -135,5 +181,5 @@ func (r *readStream) tell(done bool) error {
 			progress.RemainingOffsets += max(its.End-its.Start, 0)
 		}
 	}
-	return r.stream.Send(&v1.ReadResponse{Progress: progress})
+	return r.out.progress(progress)
 }

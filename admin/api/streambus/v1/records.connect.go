@@ -30,6 +30,11 @@ const (
 	// RecordServiceProduceStreamProcedure is the procedure name of the RecordService's ProduceStream
 	// RPC.
 	RecordServiceProduceStreamProcedure = "/streambus.v1.RecordService/ProduceStream"
+	// RecordServiceReadBatchesProcedure is the procedure name of the RecordService's ReadBatches RPC.
+	RecordServiceReadBatchesProcedure = "/streambus.v1.RecordService/ReadBatches"
+	// RecordServiceProduceBatchesProcedure is the procedure name of the RecordService's ProduceBatches
+	// RPC.
+	RecordServiceProduceBatchesProcedure = "/streambus.v1.RecordService/ProduceBatches"
 	// RecordServiceConsumeProcedure is the procedure name of the RecordService's Consume RPC.
 	RecordServiceConsumeProcedure = "/streambus.v1.RecordService/Consume"
 	// RecordServiceDeleteRecordsProcedure is the procedure name of the RecordService's DeleteRecords
@@ -60,6 +65,21 @@ var (
 			Procedure:  RecordServiceProduceStreamProcedure,
 		}
 	})
+	recordServiceReadBatchesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeServer,
+			Schema:           File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("ReadBatches"),
+			Procedure:        RecordServiceReadBatchesProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+	recordServiceProduceBatchesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeBidi,
+			Schema:     File_streambus_v1_records_proto.Services().ByName("RecordService").Methods().ByName("ProduceBatches"),
+			Procedure:  RecordServiceProduceBatchesProcedure,
+		}
+	})
 	recordServiceConsumeSpec = sync.OnceValue(func() connect.Spec {
 		return connect.Spec{
 			StreamType: connect.StreamTypeBidi,
@@ -84,6 +104,10 @@ type RecordServiceClient interface {
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes records as they come, and acknowledges each. Acknowledgements may come in another order.
 	ProduceStream(context.Context) (RecordServiceProduceStreamClientStream, error)
+	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
+	ReadBatches(context.Context, *ReadRequest) (RecordServiceReadBatchesClientStream, error)
+	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
+	ProduceBatches(context.Context) (RecordServiceProduceBatchesClientStream, error)
 	// Consume reads as a member of a group. The first request says what; the others commit, if commits are manual.
 	Consume(context.Context) (RecordServiceConsumeClientStream, error)
 	// DeleteRecords deletes the oldest records of partitions.
@@ -153,6 +177,64 @@ func (s RecordServiceProduceStreamClientStream) Close() error {
 	return s.stream.Close()
 }
 
+// RecordServiceReadBatchesClientStream is the client stream for the RecordService's ReadBatches
+// RPC.
+type RecordServiceReadBatchesClientStream struct {
+	stream connect.ClientStream
+}
+
+// Receive returns the next response message from the server.
+func (s RecordServiceReadBatchesClientStream) Receive() (*ReadBatchesResponse, error) {
+	var res ReadBatchesResponse
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s RecordServiceReadBatchesClientStream) Close() error {
+	return s.stream.Close()
+}
+
+// RecordServiceProduceBatchesClientStream is the client stream for the RecordService's
+// ProduceBatches RPC.
+type RecordServiceProduceBatchesClientStream struct {
+	stream connect.ClientStream
+}
+
+// SendHeaders opens the stream and flushes the request headers without a message. The first Send or
+// Receive does this implicitly.
+func (s RecordServiceProduceBatchesClientStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a request message to the server.
+func (s RecordServiceProduceBatchesClientStream) Send(req *Batch) error {
+	return s.stream.Send(req)
+}
+
+// CloseSend closes the request side of the stream.
+func (s RecordServiceProduceBatchesClientStream) CloseSend() error {
+	return s.stream.CloseSend()
+}
+
+// Receive returns the next response message from the server.
+func (s RecordServiceProduceBatchesClientStream) Receive() (*BatchAcknowledgement, error) {
+	var res BatchAcknowledgement
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s RecordServiceProduceBatchesClientStream) Close() error {
+	return s.stream.Close()
+}
+
 // RecordServiceConsumeClientStream is the client stream for the RecordService's Consume RPC.
 type RecordServiceConsumeClientStream struct {
 	stream connect.ClientStream
@@ -197,6 +279,10 @@ type RecordServiceHandler interface {
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
 	// ProduceStream writes records as they come, and acknowledges each. Acknowledgements may come in another order.
 	ProduceStream(context.Context, RecordServiceProduceStreamServerStream) error
+	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
+	ReadBatches(context.Context, *ReadRequest, RecordServiceReadBatchesServerStream) error
+	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
+	ProduceBatches(context.Context, RecordServiceProduceBatchesServerStream) error
 	// Consume reads as a member of a group. The first request says what; the others commit, if commits are manual.
 	Consume(context.Context, RecordServiceConsumeServerStream) error
 	// DeleteRecords deletes the oldest records of partitions.
@@ -211,6 +297,8 @@ func RegisterRecordServiceHandler(server *connect.Server, svc RecordServiceHandl
 		connect.Method{Spec: recordServiceReadSpec(), Handler: adapter.read},
 		connect.Method{Spec: recordServiceProduceSpec(), Handler: adapter.produce},
 		connect.Method{Spec: recordServiceProduceStreamSpec(), Handler: adapter.produceStream},
+		connect.Method{Spec: recordServiceReadBatchesSpec(), Handler: adapter.readBatches},
+		connect.Method{Spec: recordServiceProduceBatchesSpec(), Handler: adapter.produceBatches},
 		connect.Method{Spec: recordServiceConsumeSpec(), Handler: adapter.consume},
 		connect.Method{Spec: recordServiceDeleteRecordsSpec(), Handler: adapter.deleteRecords},
 	)
@@ -256,6 +344,47 @@ func (s RecordServiceProduceStreamServerStream) Send(res *Acknowledgement) error
 	return s.stream.Send(res)
 }
 
+// RecordServiceReadBatchesServerStream is the server stream for the RecordService's ReadBatches
+// RPC.
+type RecordServiceReadBatchesServerStream struct {
+	stream connect.ServerStream
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s RecordServiceReadBatchesServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s RecordServiceReadBatchesServerStream) Send(res *ReadBatchesResponse) error {
+	return s.stream.Send(res)
+}
+
+// RecordServiceProduceBatchesServerStream is the server stream for the RecordService's
+// ProduceBatches RPC.
+type RecordServiceProduceBatchesServerStream struct {
+	stream connect.ServerStream
+}
+
+// Receive returns the next request message from the client.
+func (s RecordServiceProduceBatchesServerStream) Receive() (*Batch, error) {
+	var req Batch
+	if err := s.stream.Receive(&req); err != nil {
+		return nil, err
+	}
+	return &req, nil
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s RecordServiceProduceBatchesServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s RecordServiceProduceBatchesServerStream) Send(res *BatchAcknowledgement) error {
+	return s.stream.Send(res)
+}
+
 // RecordServiceConsumeServerStream is the server stream for the RecordService's Consume RPC.
 type RecordServiceConsumeServerStream struct {
 	stream connect.ServerStream
@@ -295,6 +424,14 @@ func (UnimplementedRecordServiceHandler) ProduceStream(context.Context, RecordSe
 	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.ProduceStream is not implemented")
 }
 
+func (UnimplementedRecordServiceHandler) ReadBatches(context.Context, *ReadRequest, RecordServiceReadBatchesServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.ReadBatches is not implemented")
+}
+
+func (UnimplementedRecordServiceHandler) ProduceBatches(context.Context, RecordServiceProduceBatchesServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.ProduceBatches is not implemented")
+}
+
 func (UnimplementedRecordServiceHandler) Consume(context.Context, RecordServiceConsumeServerStream) error {
 	return connect.NewError(connect.CodeUnimplemented, "streambus.v1.RecordService.Consume is not implemented")
 }
@@ -329,6 +466,22 @@ func (c *recordServiceClient) ProduceStream(ctx context.Context) (RecordServiceP
 		return RecordServiceProduceStreamClientStream{}, err
 	}
 	return RecordServiceProduceStreamClientStream{stream: stream}, nil
+}
+
+func (c *recordServiceClient) ReadBatches(ctx context.Context, req *ReadRequest) (RecordServiceReadBatchesClientStream, error) {
+	stream, err := c.client.CallServerStream(ctx, recordServiceReadBatchesSpec(), req)
+	if err != nil {
+		return RecordServiceReadBatchesClientStream{}, err
+	}
+	return RecordServiceReadBatchesClientStream{stream: stream}, nil
+}
+
+func (c *recordServiceClient) ProduceBatches(ctx context.Context) (RecordServiceProduceBatchesClientStream, error) {
+	stream, err := c.client.CallClientStream(ctx, recordServiceProduceBatchesSpec())
+	if err != nil {
+		return RecordServiceProduceBatchesClientStream{}, err
+	}
+	return RecordServiceProduceBatchesClientStream{stream: stream}, nil
 }
 
 func (c *recordServiceClient) Consume(ctx context.Context) (RecordServiceConsumeClientStream, error) {
@@ -371,6 +524,18 @@ func (h recordServiceHandler) produce(ctx context.Context, _ connect.Spec, strea
 
 func (h recordServiceHandler) produceStream(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	return h.svc.ProduceStream(ctx, RecordServiceProduceStreamServerStream{stream: stream})
+}
+
+func (h recordServiceHandler) readBatches(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req ReadRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	return h.svc.ReadBatches(ctx, &req, RecordServiceReadBatchesServerStream{stream: stream})
+}
+
+func (h recordServiceHandler) produceBatches(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	return h.svc.ProduceBatches(ctx, RecordServiceProduceBatchesServerStream{stream: stream})
 }
 
 func (h recordServiceHandler) consume(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {

@@ -636,6 +636,276 @@ func (x *Acknowledgement) GetError() *Error {
 	return nil
 }
 
+// Batch has records of one topic. It is no transaction: each of its records is written or fails by itself.
+type Batch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// To write: not set lets each record's key decide.
+	Partition *int32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// At most 1,000.
+	Records       []*BatchRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Batch) Reset() {
+	*x = Batch{}
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Batch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Batch) ProtoMessage() {}
+
+func (x *Batch) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Batch.ProtoReflect.Descriptor instead.
+func (*Batch) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Batch) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Batch) GetPartition() int32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
+}
+
+func (x *Batch) GetRecords() []*BatchRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// BatchRecord is a Record without what its Batch says.
+type BatchRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ignored when written.
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Milliseconds since 1970. To write: 0 is the present time.
+	Timestamp int64  `protobuf:"varint,2,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
+	Key       []byte `protobuf:"bytes,3,opt,name=key,proto3,oneof" json:"key,omitempty"`
+	// Not set: null.
+	Value         []byte    `protobuf:"bytes,4,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	Headers       []*Header `protobuf:"bytes,5,rep,name=headers,proto3" json:"headers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchRecord) Reset() {
+	*x = BatchRecord{}
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchRecord) ProtoMessage() {}
+
+func (x *BatchRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchRecord.ProtoReflect.Descriptor instead.
+func (*BatchRecord) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *BatchRecord) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *BatchRecord) GetTimestamp() int64 {
+	if x != nil {
+		return x.Timestamp
+	}
+	return 0
+}
+
+func (x *BatchRecord) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *BatchRecord) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *BatchRecord) GetHeaders() []*Header {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+type ReadBatchesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the two is set.
+	Batch *Batch `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	// Comes each second, and at the end.
+	Progress      *ReadProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadBatchesResponse) Reset() {
+	*x = ReadBatchesResponse{}
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadBatchesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadBatchesResponse) ProtoMessage() {}
+
+func (x *ReadBatchesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadBatchesResponse.ProtoReflect.Descriptor instead.
+func (*ReadBatchesResponse) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReadBatchesResponse) GetBatch() *Batch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+func (x *ReadBatchesResponse) GetProgress() *ReadProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// BatchAcknowledgement says where the records of a batch were written.
+type BatchAcknowledgement struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the batch in the stream; the first is 0.
+	Number int64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// Of each record, in the order of the batch.
+	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// Likewise; -1: it was not written.
+	Offsets []int64 `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// Why records were not written. Their numbers count within the batch.
+	Failed        []*Acknowledgement `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchAcknowledgement) Reset() {
+	*x = BatchAcknowledgement{}
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchAcknowledgement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchAcknowledgement) ProtoMessage() {}
+
+func (x *BatchAcknowledgement) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchAcknowledgement.ProtoReflect.Descriptor instead.
+func (*BatchAcknowledgement) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *BatchAcknowledgement) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *BatchAcknowledgement) GetPartitions() []int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *BatchAcknowledgement) GetOffsets() []int64 {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+func (x *BatchAcknowledgement) GetFailed() []*Acknowledgement {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
 type ConsumeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -661,7 +931,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +943,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[8]
+	mi := &file_streambus_v1_records_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +956,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConsumeRequest) GetGroup() string {
@@ -771,7 +1041,7 @@ type CommitOffset struct {
 
 func (x *CommitOffset) Reset() {
 	*x = CommitOffset{}
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +1053,7 @@ func (x *CommitOffset) String() string {
 func (*CommitOffset) ProtoMessage() {}
 
 func (x *CommitOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[9]
+	mi := &file_streambus_v1_records_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +1066,7 @@ func (x *CommitOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffset.ProtoReflect.Descriptor instead.
 func (*CommitOffset) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CommitOffset) GetTopic() string {
@@ -829,7 +1099,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +1111,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[10]
+	mi := &file_streambus_v1_records_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +1124,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConsumeResponse) GetRecord() *Record {
@@ -878,7 +1148,7 @@ type DeleteRecordsRequest struct {
 
 func (x *DeleteRecordsRequest) Reset() {
 	*x = DeleteRecordsRequest{}
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +1160,7 @@ func (x *DeleteRecordsRequest) String() string {
 func (*DeleteRecordsRequest) ProtoMessage() {}
 
 func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[11]
+	mi := &file_streambus_v1_records_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1173,7 @@ func (x *DeleteRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteRecordsRequest) GetTopic() string {
@@ -946,7 +1216,7 @@ type DeleteRecordsResponse struct {
 
 func (x *DeleteRecordsResponse) Reset() {
 	*x = DeleteRecordsResponse{}
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1228,7 @@ func (x *DeleteRecordsResponse) String() string {
 func (*DeleteRecordsResponse) ProtoMessage() {}
 
 func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[12]
+	mi := &file_streambus_v1_records_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1241,7 @@ func (x *DeleteRecordsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRecordsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRecordsResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteRecordsResponse) GetTopic() string {
@@ -1017,7 +1287,7 @@ type DeletedPartition struct {
 
 func (x *DeletedPartition) Reset() {
 	*x = DeletedPartition{}
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1299,7 @@ func (x *DeletedPartition) String() string {
 func (*DeletedPartition) ProtoMessage() {}
 
 func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_records_proto_msgTypes[13]
+	mi := &file_streambus_v1_records_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1312,7 @@ func (x *DeletedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletedPartition.ProtoReflect.Descriptor instead.
 func (*DeletedPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_records_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_records_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeletedPartition) GetPartition() int32 {
@@ -1150,7 +1420,31 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x1c\n" +
 	"\ttimestamp\x18\x05 \x01(\x03R\ttimestamp\x12)\n" +
-	"\x05error\x18\x06 \x01(\v2\x13.streambus.v1.ErrorR\x05error\"\xc2\x02\n" +
+	"\x05error\x18\x06 \x01(\v2\x13.streambus.v1.ErrorR\x05error\"\x83\x01\n" +
+	"\x05Batch\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
+	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x123\n" +
+	"\arecords\x18\x03 \x03(\v2\x19.streambus.v1.BatchRecordR\arecordsB\f\n" +
+	"\n" +
+	"_partition\"\xb7\x01\n" +
+	"\vBatchRecord\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x1c\n" +
+	"\ttimestamp\x18\x02 \x01(\x03R\ttimestamp\x12\x15\n" +
+	"\x03key\x18\x03 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
+	"\x05value\x18\x04 \x01(\fH\x01R\x05value\x88\x01\x01\x12.\n" +
+	"\aheaders\x18\x05 \x03(\v2\x14.streambus.v1.HeaderR\aheadersB\x06\n" +
+	"\x04_keyB\b\n" +
+	"\x06_value\"x\n" +
+	"\x13ReadBatchesResponse\x12)\n" +
+	"\x05batch\x18\x01 \x01(\v2\x13.streambus.v1.BatchR\x05batch\x126\n" +
+	"\bprogress\x18\x02 \x01(\v2\x1a.streambus.v1.ReadProgressR\bprogress\"\x9f\x01\n" +
+	"\x14BatchAcknowledgement\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\x05R\n" +
+	"partitions\x12\x18\n" +
+	"\aoffsets\x18\x03 \x03(\x03R\aoffsets\x125\n" +
+	"\x06failed\x18\x04 \x03(\v2\x1d.streambus.v1.AcknowledgementR\x06failed\"\xc2\x02\n" +
 	"\x0eConsumeRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x12\n" +
@@ -1192,11 +1486,13 @@ const file_streambus_v1_records_proto_rawDesc = "" +
 	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\x03R\adeleted\x12\x19\n" +
 	"\x05error\x18\x06 \x01(\tH\x00R\x05error\x88\x01\x01B\b\n" +
-	"\x06_error2\x8d\x03\n" +
+	"\x06_error2\xb0\x04\n" +
 	"\rRecordService\x12D\n" +
 	"\x04Read\x12\x19.streambus.v1.ReadRequest\x1a\x1a.streambus.v1.ReadResponse\"\x03\x90\x02\x010\x01\x12F\n" +
 	"\aProduce\x12\x1c.streambus.v1.ProduceRequest\x1a\x1d.streambus.v1.ProduceResponse\x12H\n" +
-	"\rProduceStream\x12\x14.streambus.v1.Record\x1a\x1d.streambus.v1.Acknowledgement(\x010\x01\x12J\n" +
+	"\rProduceStream\x12\x14.streambus.v1.Record\x1a\x1d.streambus.v1.Acknowledgement(\x010\x01\x12R\n" +
+	"\vReadBatches\x12\x19.streambus.v1.ReadRequest\x1a!.streambus.v1.ReadBatchesResponse\"\x03\x90\x02\x010\x01\x12M\n" +
+	"\x0eProduceBatches\x12\x13.streambus.v1.Batch\x1a\".streambus.v1.BatchAcknowledgement(\x010\x01\x12J\n" +
 	"\aConsume\x12\x1c.streambus.v1.ConsumeRequest\x1a\x1d.streambus.v1.ConsumeResponse(\x010\x01\x12X\n" +
 	"\rDeleteRecords\x12\".streambus.v1.DeleteRecordsRequest\x1a#.streambus.v1.DeleteRecordsResponseBCZAgithub.com/streambus/streambus/admin/api/streambus/v1;streambusv1b\x06proto3"
 
@@ -1212,7 +1508,7 @@ func file_streambus_v1_records_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_records_proto_rawDescData
 }
 
-var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_streambus_v1_records_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_streambus_v1_records_proto_goTypes = []any{
 	(*Record)(nil),                // 0: streambus.v1.Record
 	(*Header)(nil),                // 1: streambus.v1.Header
@@ -1222,14 +1518,18 @@ var file_streambus_v1_records_proto_goTypes = []any{
 	(*ProduceRequest)(nil),        // 5: streambus.v1.ProduceRequest
 	(*ProduceResponse)(nil),       // 6: streambus.v1.ProduceResponse
 	(*Acknowledgement)(nil),       // 7: streambus.v1.Acknowledgement
-	(*ConsumeRequest)(nil),        // 8: streambus.v1.ConsumeRequest
-	(*CommitOffset)(nil),          // 9: streambus.v1.CommitOffset
-	(*ConsumeResponse)(nil),       // 10: streambus.v1.ConsumeResponse
-	(*DeleteRecordsRequest)(nil),  // 11: streambus.v1.DeleteRecordsRequest
-	(*DeleteRecordsResponse)(nil), // 12: streambus.v1.DeleteRecordsResponse
-	(*DeletedPartition)(nil),      // 13: streambus.v1.DeletedPartition
-	nil,                           // 14: streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	(*Error)(nil),                 // 15: streambus.v1.Error
+	(*Batch)(nil),                 // 8: streambus.v1.Batch
+	(*BatchRecord)(nil),           // 9: streambus.v1.BatchRecord
+	(*ReadBatchesResponse)(nil),   // 10: streambus.v1.ReadBatchesResponse
+	(*BatchAcknowledgement)(nil),  // 11: streambus.v1.BatchAcknowledgement
+	(*ConsumeRequest)(nil),        // 12: streambus.v1.ConsumeRequest
+	(*CommitOffset)(nil),          // 13: streambus.v1.CommitOffset
+	(*ConsumeResponse)(nil),       // 14: streambus.v1.ConsumeResponse
+	(*DeleteRecordsRequest)(nil),  // 15: streambus.v1.DeleteRecordsRequest
+	(*DeleteRecordsResponse)(nil), // 16: streambus.v1.DeleteRecordsResponse
+	(*DeletedPartition)(nil),      // 17: streambus.v1.DeletedPartition
+	nil,                           // 18: streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	(*Error)(nil),                 // 19: streambus.v1.Error
 }
 var file_streambus_v1_records_proto_depIdxs = []int32{
 	1,  // 0: streambus.v1.Record.headers:type_name -> streambus.v1.Header
@@ -1237,27 +1537,36 @@ var file_streambus_v1_records_proto_depIdxs = []int32{
 	4,  // 2: streambus.v1.ReadResponse.progress:type_name -> streambus.v1.ReadProgress
 	0,  // 3: streambus.v1.ProduceRequest.records:type_name -> streambus.v1.Record
 	7,  // 4: streambus.v1.ProduceResponse.records:type_name -> streambus.v1.Acknowledgement
-	15, // 5: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
-	9,  // 6: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
-	0,  // 7: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
-	14, // 8: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
-	13, // 9: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
-	15, // 10: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
-	2,  // 11: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
-	5,  // 12: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
-	0,  // 13: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
-	8,  // 14: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
-	11, // 15: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
-	3,  // 16: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
-	6,  // 17: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
-	7,  // 18: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
-	10, // 19: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
-	12, // 20: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	19, // 5: streambus.v1.Acknowledgement.error:type_name -> streambus.v1.Error
+	9,  // 6: streambus.v1.Batch.records:type_name -> streambus.v1.BatchRecord
+	1,  // 7: streambus.v1.BatchRecord.headers:type_name -> streambus.v1.Header
+	8,  // 8: streambus.v1.ReadBatchesResponse.batch:type_name -> streambus.v1.Batch
+	4,  // 9: streambus.v1.ReadBatchesResponse.progress:type_name -> streambus.v1.ReadProgress
+	7,  // 10: streambus.v1.BatchAcknowledgement.failed:type_name -> streambus.v1.Acknowledgement
+	13, // 11: streambus.v1.ConsumeRequest.commit:type_name -> streambus.v1.CommitOffset
+	0,  // 12: streambus.v1.ConsumeResponse.record:type_name -> streambus.v1.Record
+	18, // 13: streambus.v1.DeleteRecordsRequest.offsets:type_name -> streambus.v1.DeleteRecordsRequest.OffsetsEntry
+	17, // 14: streambus.v1.DeleteRecordsResponse.partitions:type_name -> streambus.v1.DeletedPartition
+	19, // 15: streambus.v1.DeleteRecordsResponse.errors:type_name -> streambus.v1.Error
+	2,  // 16: streambus.v1.RecordService.Read:input_type -> streambus.v1.ReadRequest
+	5,  // 17: streambus.v1.RecordService.Produce:input_type -> streambus.v1.ProduceRequest
+	0,  // 18: streambus.v1.RecordService.ProduceStream:input_type -> streambus.v1.Record
+	2,  // 19: streambus.v1.RecordService.ReadBatches:input_type -> streambus.v1.ReadRequest
+	8,  // 20: streambus.v1.RecordService.ProduceBatches:input_type -> streambus.v1.Batch
+	12, // 21: streambus.v1.RecordService.Consume:input_type -> streambus.v1.ConsumeRequest
+	15, // 22: streambus.v1.RecordService.DeleteRecords:input_type -> streambus.v1.DeleteRecordsRequest
+	3,  // 23: streambus.v1.RecordService.Read:output_type -> streambus.v1.ReadResponse
+	6,  // 24: streambus.v1.RecordService.Produce:output_type -> streambus.v1.ProduceResponse
+	7,  // 25: streambus.v1.RecordService.ProduceStream:output_type -> streambus.v1.Acknowledgement
+	10, // 26: streambus.v1.RecordService.ReadBatches:output_type -> streambus.v1.ReadBatchesResponse
+	11, // 27: streambus.v1.RecordService.ProduceBatches:output_type -> streambus.v1.BatchAcknowledgement
+	14, // 28: streambus.v1.RecordService.Consume:output_type -> streambus.v1.ConsumeResponse
+	16, // 29: streambus.v1.RecordService.DeleteRecords:output_type -> streambus.v1.DeleteRecordsResponse
+	23, // [23:30] is the sub-list for method output_type
+	16, // [16:23] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_records_proto_init() }
@@ -1268,14 +1577,16 @@ func file_streambus_v1_records_proto_init() {
 	file_streambus_v1_error_proto_init()
 	file_streambus_v1_records_proto_msgTypes[0].OneofWrappers = []any{}
 	file_streambus_v1_records_proto_msgTypes[1].OneofWrappers = []any{}
-	file_streambus_v1_records_proto_msgTypes[13].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[8].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[9].OneofWrappers = []any{}
+	file_streambus_v1_records_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_records_proto_rawDesc), len(file_streambus_v1_records_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
