@@ -75,6 +75,9 @@ func (d *Delivery) SetOptions(o Options) { d.o = o }
 // Start is the first record that is not done.
 func (d *Delivery) Start() kafkaproto.Offset { return d.start }
 
+// End is the first offset that no member has had yet.
+func (d *Delivery) End() kafkaproto.Offset { return d.end }
+
 // Next tells from where to read for whoever wants records. False: as many as may be are in flight.
 func (d *Delivery) Next() (kafkaproto.Offset, bool) {
 	for i := range d.spans {

@@ -21,6 +21,7 @@ type held struct {
 	part   *partition.Partition
 	epoch  kafkaproto.LeaderEpoch
 	cursor log.Cursor // of whoever is reading
+	needed int        // likewise: the bytes that the last read has needed
 
 	mu         sync.Mutex
 	d          *delivery.Delivery // nil until the state was read

@@ -16,6 +16,7 @@ type found struct {
 	start   kafkaproto.Offset // of the log
 	aborted []log.AbortedTxn
 	batches []batchAt
+	short   bool // they are not enough, and the log has more
 	err     error
 }
 
@@ -34,8 +35,22 @@ func (f *found) Release() {
 // headerBytes are read at once. Small batches lie close together.
 const headerBytes = 4 << 10
 
-// scan finds the batches up to an offset.
-func (f *found) scan(upTo kafkaproto.Offset) error {
+// enough says where a scan ends: when it has seen so many records that are free for sure, those from an offset on, or else at upTo.
+type enough struct {
+	records    int
+	from, upTo kafkaproto.Offset
+}
+
+// with counts a batch, and tells whether it is the last one that is needed.
+func (e *enough) with(b delivery.LogBatch) bool {
+	if !b.Skip && b.Last >= e.from {
+		e.records -= int(b.Last-max(b.First, e.from)) + 1
+	}
+	return e.records <= 0 || b.Last >= e.upTo
+}
+
+// scan finds batches until they are enough.
+func (f *found) scan(enough enough) error {
 	var buf [headerBytes]byte
 	at := 0
 	for _, span := range f.Spans {
@@ -58,7 +73,8 @@ func (f *found) scan(upTo kafkaproto.Offset) error {
 			f.batches = append(f.batches, batchAt{
 				LogBatch: delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || f.isAborted(b)}, begin: at + pos, end: at + pos + size,
 			})
-			if pos += size; b.LastOffset() >= upTo {
+			if pos += size; enough.with(f.batches[len(f.batches)-1].LogBatch) {
+				f.short = false
 				return nil
 			}
 		}

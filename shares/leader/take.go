@@ -85,8 +85,9 @@ func (h *held) take(o *Options, w *Wanted) (got Got, err error) {
 			return got, nil
 		}
 		last = from
+		enough := enough{records: w.Records, from: h.d.End(), upTo: from + kafkaproto.Offset(o.MaxInFlight+w.Records)}
 		h.mu.Unlock()
-		read := h.read(from, o, w)
+		read := h.readEnough(from, enough, o, w)
 		h.mu.Lock()
 		switch {
 		case read.err != nil:
@@ -129,8 +130,23 @@ func (l *Leader) Available(k shares.Key, part *partition.Partition, o *Options) 
 // LockTime is how long a member of a group may keep a record.
 func (l *Leader) LockTime(group string) time.Duration { return l.Options(group).LockFor }
 
-// read reads the log for a member.
-func (h *held) read(from kafkaproto.Offset, o *Options, w *Wanted) found {
+// readEnough reads the log for a member. Members allow far more bytes than the records that they want have, so it first tries twice as many as the
+// last one needed.
+func (h *held) readEnough(from kafkaproto.Offset, e enough, o *Options, w *Wanted) found {
+	guess := *w
+	guess.MaxBytes = min(w.MaxBytes, 2*h.needed+headerBytes)
+	f := h.read(from, e, o, &guess)
+	if f.err == nil && f.short && guess.MaxBytes < w.MaxBytes {
+		f.Release()
+		f = h.read(from, e, o, w)
+	}
+	if n := len(f.batches); n > 0 {
+		h.needed = f.batches[n-1].end
+	}
+	return f
+}
+
+func (h *held) read(from kafkaproto.Offset, e enough, o *Options, w *Wanted) found {
 	res := h.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: h.epoch,
 		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &h.cursor,
@@ -142,8 +158,8 @@ func (h *held) read(from kafkaproto.Offset, o *Options, w *Wanted) found {
 	if res.Err != nil {
 		return found{err: res.Err}
 	}
-	f := found{Read: res.Read, start: res.LogStart, aborted: res.Aborted}
-	if f.err = f.scan(from + kafkaproto.Offset(o.MaxInFlight+w.Records)); f.err != nil {
+	f := found{Read: res.Read, start: res.LogStart, aborted: res.Aborted, short: res.Read.Next < res.HighWatermark}
+	if f.err = f.scan(e); f.err != nil {
 		f.Release()
 	}
 	return f
