@@ -44,6 +44,8 @@ type Options struct {
 	LogOut func(*http.Request) *http.Cookie
 	// KnownHost tells whether the listener is called by a name, beside localhost.
 	KnownHost func(name string) bool
+	// Refused is told of each request that is refused for its "host" or "origin".
+	Refused func(reason string)
 	// Schemas has those by which records were written, for the console. nil: there is no registry.
 	Schemas *schemas.Registry
 	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
@@ -89,13 +91,13 @@ func New(o Options) *Server {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
 		connecthttp.Mount(calls, o.API.Server, callOptions...)
-		g := &guard{login: o.Login, knownHost: o.KnownHost, next: calls}
+		g := &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: calls}
 		mux.Handle("/v1/", g)
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, g)
 		}
 		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, Schemas: o.Schemas})
-		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, next: console})
+		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: console})
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
 	if o.API != nil {
@@ -103,7 +105,7 @@ func New(o Options) *Server {
 	}
 	if o.RESTProxy {
 		s.proxy = proxy.New(o.API)
-		s.proxyHTTP = newHTTP(o, &guard{login: o.Login, knownHost: o.KnownHost, next: s.proxy})
+		s.proxyHTTP = newHTTP(o, &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
 	}
 	return s
 }

@@ -16,6 +16,7 @@ import (
 type guard struct {
 	login     func(*http.Request) (rpc.User, error)
 	knownHost func(name string) bool
+	refused   func(reason string)
 	origins   http.CrossOriginProtection
 	next      http.Handler
 }
@@ -53,9 +54,11 @@ func isStream(r *http.Request) bool {
 // point there.
 func (g *guard) admit(r *http.Request) (rpc.User, error) {
 	if name := hostName(r.Host); !isAddress(name) && name != "localhost" && !strings.HasSuffix(name, ".localhost") && !g.knownHost(name) {
+		g.refused("host")
 		return rpc.User{}, ErrRefused("this listener is not called " + name + ": add the name to admin.hosts, or use an address")
 	}
 	if err := g.origins.Check(r); err != nil {
+		g.refused("origin")
 		return rpc.User{}, ErrRefused("a page of another site may change nothing here: " + err.Error())
 	}
 	return g.login(r)

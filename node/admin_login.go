@@ -100,6 +100,7 @@ func (a adminLogin) logIn(r *http.Request, address netip.Addr) (security.Princip
 		}
 	case given != "":
 		a.passwords.failed(address)
+		a.metrics.AdminRefused("password")
 		event.Event, event.Reason = audit.Failed, err.Error()
 		a.entrances.audit.Note(event)
 	}

@@ -213,6 +213,9 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 	}
 	guesser.expect("GET /v1/topics", "", 403, "wait for")
 	admin.expect("GET /v1/topics", "", 403, "wait for") // nobody finds out that this was the right one
+	if refused := metricSum(t, []*Node{n}, "streambus_admin_refused_total"); refused != 2+mostGuesses {
+		t.Errorf("a host, an origin and %d passwords are counted as %v", mostGuesses, refused)
+	}
 	n.entrances.audit.Close()
 	log, err := n.o.Env.FS.ReadFile("audit.log")
 	if err != nil || strings.Count(string(log), `"event":"login","principal":"User:admin","host":"127.0.0.1","listener":"ADMIN","api":"/v1/topics"`) != 1 ||

@@ -56,7 +56,7 @@ func (h *httpListeners) serve(n *Node) error {
 	n.admin = admin.New(admin.Options{
 		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, MayProfile: login.mayProfile,
 		API: newAdminAPI(n), Login: login.user, LogIn: login.begin, LogOut: login.endedSession, KnownHost: login.knownHost, RESTProxy: h.restProxy != nil,
-		Schemas: schemaRegistry(n.o.Config),
+		Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config),
 	})
 	n.running.Go(func() { n.admin.Serve(l) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())

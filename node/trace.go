@@ -6,19 +6,26 @@ import (
 	"github.com/streambus/streambus/telemetry/tracing"
 )
 
-// trace begins to send spans, if requests are to be traced.
-func trace(n *Node) error {
-	if n.o.Config.Float("trace.sample.ratio") == 0 {
-		return nil
+// trace begins to send spans, if requests are to be traced, and the metrics of clients, if OpenTelemetry's variable asks for that.
+func trace(n *Node) (err error) {
+	if n.o.Config.Float("trace.sample.ratio") > 0 {
+		err = export(n, tracing.Traces, n.metrics.Trace)
 	}
-	s, err := tracing.ReadSettings(os.Getenv, n.settings.nodeID)
+	if err == nil && os.Getenv("OTEL_METRICS_EXPORTER") == "otlp" {
+		err = export(n, tracing.Metrics, n.metrics.PassOn)
+	}
+	return err
+}
+
+func export(n *Node, signal tracing.Signal, use func(*tracing.Exporter)) error {
+	s, err := tracing.ReadSettings(signal, os.Getenv, n.settings.nodeID)
 	if err != nil {
 		return err
 	}
 	e := tracing.New(s, func(err error) {
-		n.log.Warn("traces can't be sent: they are dropped until this works again", "error", err)
+		n.log.Warn("the OTLP endpoint takes nothing: all is dropped until it does again", "signal", signal, "error", err)
 	})
-	n.metrics.Trace(e)
+	use(e)
 	n.running.Go(func() { e.Run(n.ending) })
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 var seconds = []float64{.00005, .0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 
 type brokerMetrics struct {
+	adminRefused *prometheus.CounterVec
 	connections  *prometheus.GaugeVec
 	opened       *prometheus.CounterVec
 	refused      *prometheus.CounterVec
@@ -51,12 +52,16 @@ func newBrokerMetrics(r *prometheus.Registry) brokerMetrics {
 		produced:     counter(r, "streambus_produced_bytes_total", "Bytes of record batches in Produce requests."),
 		fetched:      counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch answers."),
 		errors:       counters(r, "streambus_partition_errors_total", "Errors of partitions inside Produce and Fetch answers.", "api", "error"),
+		adminRefused: counters(r, "streambus_admin_refused_total", "Requests that the admin listener has refused.", "reason"),
 		logins:       counters(r, "streambus_logins_total", "Logins of clients by SASL, with their outcome.", "listener", "mechanism", "result"),
 		transactions: counters(r, "streambus_transactions_total", "Transactions that clients ended, by version of the protocol and outcome.", "version", "result"),
 	}
 	r.MustRegister(m.connections, m.handling)
 	return m
 }
+
+// AdminRefused counts a request that the admin listener has refused.
+func (m *Metrics) AdminRefused(reason string) { m.broker.adminRefused.WithLabelValues(reason).Inc() }
 
 // BrokerEvents returns the handlers of the broker's events.
 func (m *Metrics) BrokerEvents() broker.Events {
@@ -84,7 +89,9 @@ func (m *Metrics) BrokerEvents() broker.Events {
 			b.observer(e.Key).Observe(e.Handling.Seconds())
 			m.latencies.observe(&e)
 			m.slow.observe(&e)
-			m.sendSpans(&e)
+			if e.Trace != nil && m.tracer != nil {
+				m.sendSpans(&e)
+			}
 			b.bytesIn.Add(float64(e.BytesIn))
 			b.bytesOut.Add(float64(e.BytesOut))
 		},
@@ -103,7 +110,7 @@ func (m *Metrics) BrokerEvents() broker.Events {
 			}
 			b.transactions.WithLabelValues(strconv.Itoa(int(version)), result).Inc()
 		},
-		ClientMetrics: m.clients.push, ClientMetricsRefused: m.clients.refused,
+		ClientMetrics: m.pushed, ClientMetricsRefused: m.clients.refused,
 	}
 }
 

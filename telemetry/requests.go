@@ -56,7 +56,7 @@ func (s *slowRequests) keep(e *broker.RequestEvent) {
 	if e.Trace != nil {
 		r.Topic, r.Trace = e.Trace.Topic, nil
 	}
-	for _, st := range requestStages(e) {
+	for _, st := range requestStages(nil, e) {
 		r.Stages = append(r.Stages, Stage{st.name, st.end.Sub(st.begin)})
 	}
 	s.mu.Lock()
@@ -108,7 +108,7 @@ func (s *slowRequests) observe(e *broker.RequestEvent) {
 	}
 	if t := e.Trace; t != nil {
 		attrs = append(attrs, "topic", t.Topic)
-		for _, st := range appendStages(e) {
+		for _, st := range appendStages(nil, e) {
 			attrs = append(attrs, st.name, st.end.Sub(st.begin))
 		}
 	}
@@ -131,13 +131,13 @@ type requestStage struct {
 	begin, end time.Time
 }
 
-// requestStages are the parts of a request, one after the other, as far as they are known.
-func requestStages(e *broker.RequestEvent) []requestStage {
+// requestStages are the parts of a request, one after the other, as far as they are known. room is an empty list to put them in, or nil.
+func requestStages(room []requestStage, e *broker.RequestEvent) []requestStage {
 	answered := e.Received.Add(e.Handling)
-	list := appendStages(e)
+	list := appendStages(room, e)
 	if list == nil {
 		returned := e.Received.Add(e.Local)
-		if list = []requestStage{{"handle", e.Received, returned}}; answered.After(returned) {
+		if list = append(room, requestStage{"handle", e.Received, returned}); answered.After(returned) {
 			list = append(list, requestStage{"wait", returned, answered})
 		}
 	}
@@ -146,7 +146,7 @@ func requestStages(e *broker.RequestEvent) []requestStage {
 
 // appendStages are those of an append until it was answered; nil if there are none. A moment that came after the answer ends no stage: with acks=1
 // an answer does not wait for other replicas.
-func appendStages(e *broker.RequestEvent) (list []requestStage) {
+func appendStages(list []requestStage, e *broker.RequestEvent) []requestStage {
 	if e.Trace == nil || e.Trace.Appended.Load() == 0 {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/telemetry/tracing"
 )
 
 func TestSlowRequestsAreLoggedWithTheirStages(t *testing.T) {
@@ -116,5 +117,10 @@ func TestObservingARequestAllocatesNothing(t *testing.T) {
 	e := broker.RequestEvent{Received: time.Now(), Key: 0, Local: time.Millisecond, Handling: time.Millisecond, Total: time.Millisecond}
 	if n := testing.AllocsPerRun(100, func() { request(e) }); n > 0 {
 		t.Errorf("%v allocations for each request", n)
+	}
+	m.Trace(tracing.New(&tracing.Settings{}, nil))
+	e.Trace = &broker.Trace{Topic: "orders"}
+	if n := testing.AllocsPerRun(1000, func() { request(e) }); n > 0 {
+		t.Errorf("%v allocations for each request that is traced", n)
 	}
 }

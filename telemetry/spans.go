@@ -14,47 +14,55 @@ import (
 // Trace has the spans of traced requests sent. Call it before the broker serves.
 func (m *Metrics) Trace(e *tracing.Exporter) { m.tracer = e }
 
-// watchTracing serves how many spans were sent, also where nothing is traced.
+// PassOn has the metrics that clients push sent, too. Call it before the broker serves.
+func (m *Metrics) PassOn(e *tracing.Exporter) { m.passer = e }
+
+// watchTracing serves how much was sent, also where nothing is.
 func (m *Metrics) watchTracing() {
-	counts := func() (sent, dropped uint64) {
-		if m.tracer == nil {
-			return 0, 0
-		}
-		return m.tracer.Counts()
+	count := func(name, help string, read func() uint64) {
+		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) }))
 	}
-	m.registry.MustRegister(
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "streambus_trace_spans_total", Help: "Spans that the OTLP endpoint has taken."},
-			func() float64 { sent, _ := counts(); return float64(sent) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "streambus_trace_spans_dropped_total", Help: "Spans that the OTLP endpoint has not taken."},
-			func() float64 { _, dropped := counts(); return float64(dropped) }),
-	)
+	count("streambus_trace_spans_total", "Spans that the OTLP endpoint has taken.", func() uint64 { sent, _ := m.tracer.Counts(); return sent })
+	count("streambus_trace_spans_dropped_total", "Spans that the OTLP endpoint has not taken.", func() uint64 { _, dropped := m.tracer.Counts(); return dropped })
+	count("streambus_client_metrics_unsent_total", "Pushes of clients that the OTLP endpoint has not taken.", func() uint64 { _, dropped := m.passer.Counts(); return dropped })
 }
 
-// sendSpans makes a trace of a request: one span for the whole, and one for each stage.
+// pushed takes the metrics of a client. Only those that can be read are passed on, or the collector would refuse the others with them.
+func (m *Metrics) pushed(e broker.ClientMetricsEvent) error {
+	err := m.clients.push(e)
+	if err == nil && m.passer != nil {
+		m.passer.AddMetrics(e.OTLP, tracing.Text("client_id", e.ClientID), tracing.Text("client_instance_id", e.Instance), tracing.Text("client_software_name", e.Software))
+	}
+	return err
+}
+
+// mostStages is how many a request has at most.
+const mostStages = 5
+
+// sendSpans makes a trace of a request that has a Trace: one span for the whole, and one for each stage.
 func (m *Metrics) sendSpans(e *broker.RequestEvent) {
-	if e.Trace == nil || m.tracer == nil {
-		return
+	var spans [1 + mostStages]tracing.Span
+	whole := &spans[0]
+	binary.BigEndian.PutUint64(whole.Trace[:], rand.Uint64())
+	binary.BigEndian.PutUint64(whole.Trace[8:], rand.Uint64())
+	whole.ID, whole.Name, whole.Server, whole.Begin, whole.End = spanID(), kmsg.NameForKey(e.Key), true, e.Received, e.Received.Add(e.Total)
+	if e.Trace.Parent != "" {
+		whole.Link = tracing.ParseLink(e.Trace.Parent)
 	}
-	var trace [16]byte
-	binary.BigEndian.PutUint64(trace[:], rand.Uint64())
-	binary.BigEndian.PutUint64(trace[8:], rand.Uint64())
-	whole := tracing.Span{
-		Trace: trace, ID: spanID(), Name: kmsg.NameForKey(e.Key), Server: true, Begin: e.Received, End: e.Received.Add(e.Total),
-		Link: tracing.ParseLink(e.Trace.Parent),
-		Attributes: []tracing.Attribute{
-			{Name: "messaging.system", Value: "kafka"}, {Name: "messaging.client.id", Value: clientID(e)}, {Name: "network.peer.address", Value: e.Remote},
-			{Name: "streambus.listener", Value: e.Listener}, {Name: "streambus.api.version", Value: int64(e.Version)},
-			{Name: "streambus.request.size", Value: int64(e.BytesIn)}, {Name: "streambus.response.size", Value: int64(e.BytesOut)},
-		},
+	spans[0].Attributes = []tracing.Attribute{
+		tracing.Text("messaging.destination.name", e.Trace.Topic),
+		tracing.Text("messaging.system", "kafka"), tracing.Text("messaging.client.id", clientID(e)), tracing.Text("network.peer.address", e.Remote),
+		tracing.Text("streambus.listener", e.Listener), tracing.Number("streambus.api.version", int(e.Version)),
+		tracing.Number("streambus.request.size", e.BytesIn), tracing.Number("streambus.response.size", e.BytesOut),
 	}
-	if e.Trace.Topic != "" {
-		whole.Attributes = append(whole.Attributes, tracing.Attribute{Name: "messaging.destination.name", Value: e.Trace.Topic})
+	if e.Trace.Topic == "" {
+		spans[0].Attributes = spans[0].Attributes[1:]
 	}
-	spans := []tracing.Span{whole}
-	for _, st := range requestStages(e) {
-		spans = append(spans, tracing.Span{Trace: trace, ID: spanID(), Parent: whole.ID, Name: st.name, Begin: st.begin, End: st.end})
+	stages := requestStages(make([]requestStage, 0, mostStages), e)
+	for i, st := range stages {
+		spans[1+i] = tracing.Span{Trace: whole.Trace, ID: spanID(), Parent: whole.ID, Name: st.name, Begin: st.begin, End: st.end}
 	}
-	m.tracer.Add(spans)
+	m.tracer.Add(spans[:1+len(stages)])
 }
 
 func spanID() (id [8]byte) {

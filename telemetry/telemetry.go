@@ -44,6 +44,7 @@ type Metrics struct {
 	latencies                      latencies
 	slow                           slowRequests
 	tracer                         *tracing.Exporter // nil if nothing is traced
+	passer                         *tracing.Exporter // nil if the metrics of clients are not passed on
 	committed                      commitCounts
 	rates                          atomic.Pointer[rates] // as of the last Record
 	lastCounters                   rateCounters          // the same

@@ -82,6 +82,7 @@ func busy(t *testing.T) *Metrics {
 	b.ConnectionFailed("PLAINTEXT", errors.New("no"))
 	b.Login("SASL_SSL", "PLAIN", true)
 	b.Login("SASL_SSL", "PLAIN", false)
+	m.AdminRefused("host")
 	b.Request(broker.RequestEvent{Key: 0, BytesIn: 100, BytesOut: 20, Handling: time.Millisecond})
 	b.PartitionError(0, kafkaproto.ErrKafkaStorageError.Num)
 	b.PartitionError(1, 9999)

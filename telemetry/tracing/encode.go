@@ -1,19 +1,40 @@
 package tracing
 
 import (
+	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// encode makes an ExportTraceServiceRequest of OTLP. The numbers are those of the fields in opentelemetry/proto/trace/v1/trace.proto.
-func encode(resource []Attribute, spans []Span) []byte {
+// The numbers are those of the fields in trace.proto and metrics.proto of OpenTelemetry's protocol. Spans are encoded for each traced request, so that
+// allocates nothing.
+
+// headOfSpans is what an ExportTraceServiceRequest has before so many bytes of spans.
+func headOfSpans(resource []Attribute, spans int) []byte {
 	scope := field(nil, 1, text(nil, 1, "streambus"))
-	for i := range spans {
-		scope = field(scope, 2, spans[i].encode())
+	all := append(open(field(nil, 1, attributes(nil, 1, resource)), 2, len(scope)+spans), scope...)
+	return append(open(nil, 1, len(all)+spans), all...)
+}
+
+// appendMetrics appends the ResourceMetrics of a MetricsData message, which are also those of an ExportMetricsServiceRequest. Each gets its field
+// resource once more, which readers of protobuf merge with the first.
+func appendMetrics(b, data []byte, client []Attribute) []byte {
+	resource := field(nil, 1, attributes(nil, 1, client))
+	for {
+		n, kind, size := protowire.ConsumeField(data)
+		if size < 0 {
+			return b
+		}
+		if _, _, tag := protowire.ConsumeTag(data); n == 1 && kind == protowire.BytesType {
+			metrics, _ := protowire.ConsumeBytes(data[tag:])
+			b = append(append(open(b, 1, len(metrics)+len(resource)), metrics...), resource...)
+		}
+		data = data[size:]
 	}
-	return field(nil, 1, field(field(nil, 1, attributes(nil, 1, resource)), 2, scope))
 }
 
 // Kinds of spans.
@@ -22,47 +43,58 @@ const (
 	serverSpan   = 2
 )
 
-func (s *Span) encode() []byte {
-	b := field(field(nil, 1, s.Trace[:]), 2, s.ID[:])
+// appendTo appends the span as a field of ScopeSpans.
+func (s *Span) appendTo(b []byte) []byte {
+	b = open(b, 2, 0)
+	begin := len(b)
+	b = field(field(b, 1, s.Trace[:]), 2, s.ID[:])
 	if s.Parent != ([8]byte{}) {
 		b = field(b, 4, s.Parent[:])
 	}
-	kind := uint64(internalSpan)
+	kind := byte(internalSpan)
 	if s.Server {
 		kind = serverSpan
 	}
-	b = number(text(b, 5, s.Name), 6, kind)
-	b = protowire.AppendFixed64(protowire.AppendTag(b, 7, protowire.Fixed64Type), uint64(s.Begin.UnixNano()))
-	b = protowire.AppendFixed64(protowire.AppendTag(b, 8, protowire.Fixed64Type), uint64(s.End.UnixNano()))
+	b = append(text(b, 5, s.Name), tag(6, protowire.VarintType), kind)
+	b = binary.LittleEndian.AppendUint64(append(b, tag(7, protowire.Fixed64Type)), uint64(s.Begin.UnixNano()))
+	b = binary.LittleEndian.AppendUint64(append(b, tag(8, protowire.Fixed64Type)), uint64(s.End.UnixNano()))
 	b = attributes(b, 9, s.Attributes)
-	if s.Link != nil {
-		b = field(b, 13, field(field(nil, 1, s.Link.Trace[:]), 2, s.Link.ID[:]))
+	if l := s.Link; l != nil {
+		b = field(field(open(b, 13, sizeOf(len(l.Trace))+sizeOf(len(l.ID))), 1, l.Trace[:]), 2, l.ID[:])
 	}
-	return b
+	var room [binary.MaxVarintLen64]byte
+	return slices.Replace(b, begin-1, begin, binary.AppendUvarint(room[:0], uint64(len(b)-begin))...)
 }
 
-func field(b []byte, n protowire.Number, value []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(b, n, protowire.BytesType), value)
+// tag is that of a field whose number is below 16.
+func tag(n byte, kind protowire.Type) byte { return n<<3 | byte(kind) }
+
+// open begins a field of so many bytes, and sizeOf is how long the whole field is.
+func open(b []byte, n byte, size int) []byte {
+	return binary.AppendUvarint(append(b, tag(n, protowire.BytesType)), uint64(size))
 }
 
-func text(b []byte, n protowire.Number, value string) []byte {
-	return protowire.AppendString(protowire.AppendTag(b, n, protowire.BytesType), value)
-}
+func sizeOf(size int) int { return 1 + protowire.SizeBytes(size) }
 
-func number(b []byte, n protowire.Number, value uint64) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, n, protowire.VarintType), value)
-}
+func field(b []byte, n byte, value []byte) []byte { return append(open(b, n, len(value)), value...) }
 
-func attributes(b []byte, n protowire.Number, all []Attribute) []byte {
+func text(b []byte, n byte, value string) []byte { return append(open(b, n, len(value)), value...) }
+
+func attributes(b []byte, n byte, all []Attribute) []byte {
 	for _, a := range all {
-		var value []byte
-		switch v := a.Value.(type) {
-		case string:
-			value = text(nil, 1, strings.ToValidUTF8(v, "?"))
-		case int64:
-			value = number(nil, 3, uint64(v))
+		if !utf8.ValidString(a.text) {
+			a.text = strings.ToValidUTF8(a.text, "?")
 		}
-		b = field(b, n, field(text(nil, 1, a.Name), 2, value))
+		value := sizeOf(len(a.text))
+		if a.isNumber {
+			value = 1 + protowire.SizeVarint(uint64(a.number))
+		}
+		b = open(text(open(b, n, sizeOf(len(a.name))+sizeOf(value)), 1, a.name), 2, value)
+		if a.isNumber {
+			b = binary.AppendUvarint(append(b, tag(3, protowire.VarintType)), uint64(a.number))
+		} else {
+			b = text(b, 1, a.text)
+		}
 	}
 	return b
 }

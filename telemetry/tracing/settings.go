@@ -13,8 +13,18 @@ import (
 	"time"
 )
 
-// Settings say where spans go.
+// Signal is a kind of data, by its name in OpenTelemetry's variables.
+type Signal string
+
+// The signals that are sent.
+const (
+	Traces  Signal = "TRACES"
+	Metrics Signal = "METRICS"
+)
+
+// Settings say where a signal goes.
 type Settings struct {
+	Signal   Signal
 	Endpoint string // the whole URL
 	Headers  map[string]string
 	Timeout  time.Duration
@@ -26,23 +36,24 @@ type Settings struct {
 // defaultEndpoint is where OpenTelemetry's collector listens on the same machine.
 const defaultEndpoint = "http://localhost:4318"
 
-// ReadSettings reads OpenTelemetry's variables of the environment. For each OTEL_EXPORTER_OTLP_* there is one that is for traces alone,
+// ReadSettings reads OpenTelemetry's variables of the environment. For each OTEL_EXPORTER_OTLP_* there is one that is for the signal alone, such as
 // OTEL_EXPORTER_OTLP_TRACES_*, and goes before it.
-func ReadSettings(getenv func(string) string, node int32) (*Settings, error) {
+func ReadSettings(signal Signal, getenv func(string) string, node int32) (*Settings, error) {
+	own := "OTEL_EXPORTER_OTLP_" + string(signal) + "_"
 	get := func(name string) string {
-		return strings.TrimSpace(cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name)))
+		return strings.TrimSpace(cmp.Or(getenv(own+name), getenv("OTEL_EXPORTER_OTLP_"+name)))
 	}
 	s := &Settings{
-		Endpoint: strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")), Timeout: 10 * time.Second, Gzip: get("COMPRESSION") == "gzip",
+		Signal: signal, Endpoint: strings.TrimSpace(getenv(own + "ENDPOINT")), Timeout: 10 * time.Second, Gzip: get("COMPRESSION") == "gzip",
 	}
 	if s.Endpoint == "" {
-		s.Endpoint = strings.TrimSuffix(cmp.Or(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_ENDPOINT")), defaultEndpoint), "/") + "/v1/traces"
+		s.Endpoint = strings.TrimSuffix(cmp.Or(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_ENDPOINT")), defaultEndpoint), "/") + "/v1/" + strings.ToLower(string(signal))
 	}
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_ENDPOINT is no address of http or https: %q", s.Endpoint)
 	}
 	if protocol := get("PROTOCOL"); protocol != "" && protocol != "http/protobuf" {
-		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s; traces are sent by http/protobuf alone, which collectors take on port 4318", protocol)
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s; only http/protobuf is spoken, which collectors take on port 4318", protocol)
 	}
 	var err error
 	if s.Headers, err = pairs(get("HEADERS")); err != nil {
@@ -67,10 +78,10 @@ func (s *Settings) readResource(getenv func(string) string, node int32) error {
 		return errors.New("OTEL_RESOURCE_ATTRIBUTES is no list of name=value")
 	}
 	name := cmp.Or(getenv("OTEL_SERVICE_NAME"), more["service.name"], "streambus")
-	s.Resource = []Attribute{{"service.name", name}, {"service.instance.id", strconv.Itoa(int(node))}}
+	s.Resource = []Attribute{Text("service.name", name), Text("service.instance.id", strconv.Itoa(int(node)))}
 	for name, value := range more {
 		if name != "service.name" && name != "service.instance.id" {
-			s.Resource = append(s.Resource, Attribute{name, value})
+			s.Resource = append(s.Resource, Text(name, value))
 		}
 	}
 	return nil

@@ -1,7 +1,7 @@
-// Package tracing sends spans to an OTLP endpoint over HTTP, as OpenTelemetry's exporters do, and is set by the same variables of the environment
+// Package tracing sends spans, and the metrics that clients push, to an OTLP endpoint over HTTP, as OpenTelemetry's exporters do, and is set by the same variables of the environment
 // (settings.go). It is small because it has one job: OpenTelemetry's own SDK would add 8 MB to the binary, and gRPC.
 //
-// Nobody waits for the endpoint. Exporter.Add puts spans into a queue; if that is full, or the endpoint does not take them, they are dropped and
+// Nobody waits for the endpoint. Exporter.Add encodes spans into a queue; if that is full, or the endpoint does not take them, they are dropped and
 // counted. Package telemetry makes the spans from the times of requests. encode.go has the format.
 package tracing
 
@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -27,10 +28,19 @@ type Span struct {
 	Link       *Link // what the request carried
 }
 
-// Attribute is a name with a value: a string or an int64.
+// Attribute is a name with a value.
 type Attribute struct {
-	Name  string
-	Value any
+	name, text string
+	number     int64
+	isNumber   bool
+}
+
+// Text makes an attribute whose value is a string.
+func Text(name, value string) Attribute { return Attribute{name: name, text: value} }
+
+// Number makes an attribute whose value is an integer.
+func Number(name string, value int) Attribute {
+	return Attribute{name: name, number: int64(value), isNumber: true}
 }
 
 // Link names a span of another trace.
@@ -40,96 +50,126 @@ type Link struct {
 }
 
 const (
-	queueSize = 1024 // traces that wait
-	batchSize = 256  // traces in one request
-	// batchTime is how long a trace waits for others.
-	batchTime = time.Second
+	queueBytes = 3 << 20   // that wait at most
+	batchBytes = 512 << 10 // are sent without waiting for more
+	batchTime  = time.Second
 )
 
-// Exporter sends spans.
+// Exporter sends spans or metrics, as its Settings say.
 type Exporter struct {
 	s       *Settings
 	client  *http.Client
-	queue   chan []Span
+	full    chan struct{} // batchBytes are queued
 	sent    atomic.Uint64
 	dropped atomic.Uint64
 	report  func(error) // of the first failure after a success
 	failing bool
+
+	mu     sync.Mutex
+	queue  []byte // encoded fields of the next request
+	queued int    // spans or pushes in it
 }
 
 // New makes an Exporter. Run sends.
 func New(s *Settings, report func(error)) *Exporter {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.TLS, MaxIdleConns: 1, IdleConnTimeout: time.Minute}
-	return &Exporter{s: s, client: &http.Client{Transport: transport, Timeout: s.Timeout}, queue: make(chan []Span, queueSize), report: report}
+	return &Exporter{s: s, client: &http.Client{Transport: transport, Timeout: s.Timeout}, full: make(chan struct{}, 1), report: report}
 }
 
-// Add queues the spans of one trace. It never waits.
+// Add queues the spans of one trace. It never waits for the endpoint, and keeps nothing of its argument.
 func (e *Exporter) Add(trace []Span) {
-	select {
-	case e.queue <- trace:
-	default:
-		e.dropped.Add(uint64(len(trace)))
+	e.add(len(trace), func(b []byte) []byte {
+		for i := range trace {
+			b = trace[i].appendTo(b)
+		}
+		return b
+	})
+}
+
+// AddMetrics is Add for a MetricsData message that a client has pushed. The attributes say who that is.
+func (e *Exporter) AddMetrics(data []byte, client ...Attribute) {
+	e.add(1, func(b []byte) []byte { return appendMetrics(b, data, client) })
+}
+
+func (e *Exporter) add(count int, appendTo func([]byte) []byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if len(e.queue) >= queueBytes {
+		e.dropped.Add(uint64(count))
+		return
+	}
+	e.queue, e.queued = appendTo(e.queue), e.queued+count
+	if len(e.queue) >= batchBytes {
+		select {
+		case e.full <- struct{}{}:
+		default:
+		}
 	}
 }
 
-// Counts returns how many spans the endpoint has taken, and how many were dropped.
-func (e *Exporter) Counts() (sent, dropped uint64) { return e.sent.Load(), e.dropped.Load() }
+// Counts returns how many spans or pushes the endpoint has taken, and how many were dropped. A nil Exporter has none.
+func (e *Exporter) Counts() (sent, dropped uint64) {
+	if e == nil {
+		return 0, 0
+	}
+	return e.sent.Load(), e.dropped.Load()
+}
 
 // Run sends what is queued until ctx ends.
 func (e *Exporter) Run(ctx context.Context) {
 	defer e.client.CloseIdleConnections()
+	tick := time.NewTicker(batchTime)
+	defer tick.Stop()
+	var fields []byte // and e.queue take turns
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case first := <-e.queue:
-			e.send(ctx, e.gather(ctx, first))
+		case <-tick.C:
+		case <-e.full:
+		}
+		e.mu.Lock()
+		count := e.queued
+		fields, e.queue, e.queued = e.queue, fields[:0], 0
+		e.mu.Unlock()
+		if count > 0 && !e.send(ctx, fields, count) {
+			fields = nil // the HTTP client may still be reading it
 		}
 	}
 }
 
-// gather waits a moment for more traces.
-func (e *Exporter) gather(ctx context.Context, first []Span) []Span {
-	spans, end := first, time.NewTimer(batchTime)
-	defer end.Stop()
-	for range batchSize - 1 {
-		select {
-		case more := <-e.queue:
-			spans = append(spans, more...)
-		case <-end.C:
-			return spans
-		case <-ctx.Done():
-			return spans
-		}
+func (e *Exporter) send(ctx context.Context, fields []byte, count int) bool {
+	var head []byte
+	if e.s.Signal == Traces {
+		head = headOfSpans(e.s.Resource, len(fields))
 	}
-	return spans
-}
-
-func (e *Exporter) send(ctx context.Context, spans []Span) {
-	err := e.post(ctx, encode(e.s.Resource, spans))
+	err := e.post(ctx, head, fields)
 	if err == nil {
-		e.sent.Add(uint64(len(spans)))
+		e.sent.Add(uint64(count))
 	} else {
-		e.dropped.Add(uint64(len(spans)))
+		e.dropped.Add(uint64(count))
 		if !e.failing && ctx.Err() == nil {
 			e.report(err)
 		}
 	}
 	e.failing = err != nil
+	return err == nil
 }
 
-func (e *Exporter) post(ctx context.Context, body []byte) error {
+func (e *Exporter) post(ctx context.Context, head, body []byte) error {
 	if e.s.Gzip {
 		var b bytes.Buffer
 		w := gzip.NewWriter(&b)
-		_, _ = w.Write(body) // a buffer takes everything
+		_, _ = w.Write(head) // a buffer takes everything
+		_, _ = w.Write(body)
 		_ = w.Close()
-		body = b.Bytes()
+		head, body = nil, b.Bytes()
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.s.Endpoint, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.s.Endpoint, io.MultiReader(bytes.NewReader(head), bytes.NewReader(body)))
 	if err != nil {
 		return err
 	}
+	req.ContentLength = int64(len(head) + len(body))
 	for name, value := range e.s.Headers {
 		req.Header.Set(name, value)
 	}

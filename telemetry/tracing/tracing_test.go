@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -52,7 +53,7 @@ func environment(pairs ...string) func(string) string {
 
 func start(t *testing.T, report func(error), env ...string) *Exporter {
 	t.Helper()
-	s, err := ReadSettings(environment(env...), 7)
+	s, err := ReadSettings(Traces, environment(env...), 7)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func TestSpansArriveAsOTLP(t *testing.T) {
 	link := ParseLink("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
 	e.Add([]Span{
 		{Trace: [16]byte{1}, ID: [8]byte{2}, Name: "Produce", Server: true, Begin: begin, End: begin.Add(time.Second), Link: link,
-			Attributes: []Attribute{{"client", "c"}, {"bytes", int64(300)}}},
+			Attributes: []Attribute{Text("client", strings.Repeat("c", 200)), Number("bytes", 300)}},
 		{Trace: [16]byte{1}, ID: [8]byte{3}, Parent: [8]byte{2}, Name: "write", Begin: begin, End: begin},
 	})
 	r, body := <-c.requests, <-c.bodies
@@ -122,6 +123,8 @@ func TestSpansArriveAsOTLP(t *testing.T) {
 	}{
 		{[]protowire.Number{1, 2, 2, 7}, "05002a36fe9c9717"}, // 1,700,000,000 s and 5 ns
 		{[]protowire.Number{1, 2, 2, 13, 1}, "0af7651916cd43dd8448eb211c80319c"},
+		{[]protowire.Number{1, 2, 2, 9, 2, 1}, strings.Repeat("63", 200)},
+		{[]protowire.Number{1, 2, 2, 9, 2, 3}, "ac02"},
 		{[]protowire.Number{1, 2, 2, 4}, "0200000000000000"},
 		{[]protowire.Number{1, 1, 1, 2, 1}, hex.EncodeToString([]byte("orders-cluster"))},
 	} {
@@ -149,9 +152,9 @@ func TestSpansThatNobodyTakesAreDroppedAndCounted(t *testing.T) {
 	if sent, dropped := e.Counts(); sent != 0 || dropped != 3 {
 		t.Errorf("%d sent, %d dropped", sent, dropped)
 	}
-	s, _ := ReadSettings(environment(), 1)
+	s, _ := ReadSettings(Traces, environment(), 1)
 	idle := New(s, nil) // nothing empties its queue
-	for range queueSize + 5 {
+	for range queueBytes/(2*len(new(Span).appendTo(nil))) + 1 + 5 {
 		idle.Add(make([]Span, 2))
 	}
 	if _, dropped := idle.Counts(); dropped != 10 {
@@ -160,7 +163,7 @@ func TestSpansThatNobodyTakesAreDroppedAndCounted(t *testing.T) {
 }
 
 func TestSettingsAreOpenTelemetrysOwn(t *testing.T) {
-	s, err := ReadSettings(environment(), 1)
+	s, err := ReadSettings(Traces, environment(), 1)
 	if err != nil || s.Endpoint != "http://localhost:4318/v1/traces" || s.Timeout != 10*time.Second {
 		t.Errorf("without any: %+v, %v", s, err)
 	}
@@ -168,7 +171,7 @@ func TestSettingsAreOpenTelemetrysOwn(t *testing.T) {
 		{"OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4318"}, {"OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"}, {"OTEL_EXPORTER_OTLP_TIMEOUT", "soon"},
 		{"OTEL_EXPORTER_OTLP_HEADERS", "secret"}, {"OTEL_RESOURCE_ATTRIBUTES", "region"}, {"OTEL_EXPORTER_OTLP_CERTIFICATE", "/absent.pem"},
 	} {
-		if _, err := ReadSettings(environment(bad[0], bad[1]), 1); err == nil || !strings.Contains(err.Error(), bad[0]) || strings.Contains(err.Error(), "secret") {
+		if _, err := ReadSettings(Traces, environment(bad[0], bad[1]), 1); err == nil || !strings.Contains(err.Error(), bad[0]) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s=%s: %v", bad[0], bad[1], err)
 		}
 	}
@@ -185,5 +188,22 @@ func TestOnlyATraceparentIsALink(t *testing.T) {
 		if got := ParseLink(text) != nil; got != want {
 			t.Errorf("%q: %v", text, got)
 		}
+	}
+}
+
+func TestMetricsArePassedOnWithTheirClient(t *testing.T) {
+	c := startCollector(t, 200)
+	s, err := ReadSettings(Metrics, environment("OTEL_EXPORTER_OTLP_ENDPOINT", c.URL), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := New(s, func(err error) { t.Error(err) })
+	for _, client := range []string{"a", "b"} {
+		e.AddMetrics(field(nil, 1, text(nil, 2, "of "+client)), Text("client_id", client))
+	}
+	go e.Run(t.Context())
+	r, body := <-c.requests, <-c.bodies
+	if got := fmt.Sprintf("%s %q %q", r.URL.Path, fields(t, body, 1, 2), fields(t, body, 1, 1, 1, 2, 1)); got != `/v1/metrics ["of a" "of b"] ["a" "b"]` {
+		t.Error(got)
 	}
 }
