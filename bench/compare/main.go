@@ -31,6 +31,7 @@ const kafkaVersion = "4.4.0"
 type settings struct {
 	subjects  []string
 	streambus string // binary
+	before    string // binary of an earlier build; may be empty
 	ceiling   string // binary
 	jars      string // directory
 	dir       string
@@ -55,6 +56,7 @@ func main() {
 	targets := flag.Bool("targets", false, "go through the figures that StreamBus is to reach; what follows marked so belongs to it")
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
+	flag.StringVar(&s.before, "before", "", "-targets: the binary of an earlier build, to compare with instead of Kafka and the ceilings")
 	flag.StringVar(&s.ceiling, "ceiling", "", "-targets: the ceiling's binary; empty: built from this checkout")
 	flag.StringVar(&s.jars, "jars", filepath.Join(cache, "streambus", "kafka-"+kafkaVersion), "directory of Kafka's jars; filled by Maven if it is empty")
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "where the brokers keep their data while they run: the disk that is measured")

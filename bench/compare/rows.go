@@ -27,7 +27,8 @@ func allRows() []row {
 	return []row{
 		bulkNever, bulkAlways, smallAlways, smallNever, fetchLarge, fetchSmall, e2ePlain, e2eNever, e2eAlways,
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
-		secureProduce, secureFetch, secureLogins,
+		secureProduce, secureFetch, secureLogins, aclsProduce, aclsFetch, tracesSome, tracesAll,
+		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead,
 	}
 }
 
@@ -96,11 +97,7 @@ var small = bench.ProduceOptions{BatchRecords: 10, RecordSize: 100, Connections:
 // produceRound writes into a new topic.
 func produceRound(partitions int32, o bench.ProduceOptions) func(context.Context, *suite, string) (values, error) {
 	return func(ctx context.Context, u *suite, side string) (values, error) {
-		r, err := u.onTopic(ctx, side, partitions, u.produce(o))
-		if err != nil {
-			return nil, err
-		}
-		return loadValues(r), nil
+		return valuesOf(u.onTopic(ctx, side, partitions, u.produce(o)))
 	}
 }
 

@@ -39,7 +39,7 @@ var manyPartitions = row{
 		if side == fewPartitions {
 			return produceRound(bulkPartitions, small)(ctx, u, onlySide)
 		}
-		return manyRound(ctx, u)
+		return manyRound(ctx, u, side)
 	},
 	figures: []figure{
 		{recordsSec, thousands, []goal{atLeast(beside, 0.8, "80%")}},
@@ -50,8 +50,8 @@ var manyPartitions = row{
 }
 
 // manyRound lets the broker rest after the load, while the topic is still there.
-func manyRound(ctx context.Context, u *suite) (values, error) {
-	topic, r, err := u.onNewTopic(ctx, onlySide, u.plan.many, u.produce(small))
+func manyRound(ctx context.Context, u *suite, side string) (values, error) {
+	topic, r, err := u.onNewTopic(ctx, side, u.plan.many, u.produce(small))
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func manyRound(ctx context.Context, u *suite) (values, error) {
 		if err := pause(ctx, u.plan.rest); err != nil {
 			return nil, err
 		}
-		pid := u.pool[onlySide].pid()
+		pid := u.pool[side].pid()
 		memory, err := bench.Memory(pid)
 		if err != nil {
 			return nil, err
@@ -71,7 +71,7 @@ func manyRound(ctx context.Context, u *suite) (values, error) {
 		}
 		v[memoryAfter], v[filesOpen] = mb(memory.Anonymous), float64(files)
 	}
-	return v, u.remove(ctx, onlySide, topic)
+	return v, u.remove(ctx, side, topic)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

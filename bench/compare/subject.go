@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -22,6 +23,7 @@ type subject struct {
 	note    string
 	prepare func(context.Context, settings, place) error // once, on the empty directory; may be nil
 	command func(settings, place) *exec.Cmd
+	started func(context.Context, place) error // once its port is open; may be nil
 }
 
 // place has the directory and the ports of one run of a broker.
@@ -61,8 +63,11 @@ var measures = map[string]subject{
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
 	},
-	ourSecure:   {title: "StreamBus with TLS and logins", command: secureStreamBus},
-	theirSecure: {title: "Apache Kafka " + kafkaVersion + " with TLS and logins", command: kafkaCommand, prepare: formatSecureKafka},
+	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
+	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
+	withAllTraces:  {title: "StreamBus with traces", command: tracingCommand("1")},
+	ourSecure:      {title: "StreamBus with TLS and logins", command: secureStreamBus},
+	theirSecure:    {title: "Apache Kafka " + kafkaVersion + " with TLS and logins", command: kafkaCommand, prepare: formatSecureKafka},
 }
 
 func subjectOf(name string) (subject, bool) {
@@ -120,6 +125,8 @@ log.dirs=%[3]s
 offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
 %[4]s`, p.address(0), p.address(1), filepath.Join(p.dir, "data"), extra)
 		if err := os.WriteFile(properties(p), []byte(text), 0o600); err != nil {
 			return err
@@ -145,6 +152,10 @@ type running struct {
 }
 
 func (s settings) start(ctx context.Context, name string) (*running, error) {
+	name, isEarlier := strings.CutPrefix(name, earlier)
+	if isEarlier {
+		s.streambus = s.before
+	}
 	subject, ok := subjectOf(name)
 	if !ok {
 		return nil, fmt.Errorf("unknown subject %q", name)
@@ -176,6 +187,11 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 	go func() { _ = r.cmd.Wait(); close(r.ended) }()
 	if err := r.await(ctx); err != nil {
 		return nil, err
+	}
+	if subject.started != nil {
+		if err := subject.started(ctx, p); err != nil {
+			return nil, errors.Join(err, r.stop(true))
+		}
 	}
 	return r, nil
 }

@@ -89,7 +89,11 @@ func (s settings) targets(ctx context.Context, p plan) (err error) {
 		return err
 	}
 	s.subjects = nil
-	for _, r := range chosen {
+	for i, r := range chosen {
+		if s.before != "" {
+			r = besideEarlier(r)
+			chosen[i] = r
+		}
 		for _, c := range r.active(p) {
 			s.subjects = append(s.subjects, r.sides[c])
 		}

@@ -41,6 +41,7 @@ var lines = map[string]int{
 	"objstore":            2,
 	"peer":                2,
 	"security":            2,
+	"admin/api/streambus": 1, // generated messages and clients, which know nothing else
 	"kafkaproto":          1,
 	"config":              1,
 	"internal/machine":    0,
