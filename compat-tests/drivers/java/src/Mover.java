@@ -13,6 +13,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.ProducerFencedException;
+import org.apache.kafka.common.errors.TimeoutException;
 
 /**
  * Reads transfer orders as a member of a group and writes the two movements of each in one transaction with the offset of the
@@ -118,13 +119,13 @@ final class Mover {
             producer.send(movement(words[0], Integer.parseInt(words[2]), amount));
             Calls.sendOffsets(producer, Collections.singletonMap(
                 new TopicPartition(order.topic(), order.partition()), new OffsetAndMetadata(order.offset() + 1)), consumer, group);
-            producer.commitTransaction();
+            repeatedOnTimeout(producer::commitTransaction);
         } catch (ProducerFencedException e) {
             note("unknown " + about + " " + e);
             throw e;
         } catch (KafkaException e) {
             try {
-                producer.abortTransaction();
+                repeatedOnTimeout(producer::abortTransaction);
             } catch (RuntimeException second) {
                 note("unknown " + about + " " + e + ", then " + second);
                 throw second;
@@ -134,6 +135,15 @@ final class Mover {
         }
         note("committed " + about);
         return true;
+    }
+
+    /** As the library's documentation asks: a commit or abort that timed out, as in a paused process, is made again. */
+    private static void repeatedOnTimeout(Runnable end) {
+        try {
+            end.run();
+        } catch (TimeoutException e) {
+            end.run();
+        }
     }
 
     private ProducerRecord<byte[], byte[]> movement(String order, int account, int change) {
