@@ -107,7 +107,7 @@ class Mover:
     def _session(self):
         producer = ck.Producer({
             **self.config, "transactional.id": self.transactional_id, "transaction.timeout.ms": self.timeout_ms,
-            "linger.ms": 0})
+            "linger.ms": 0, "metadata.recovery.strategy": "none"})  # docs/clients.md says why
         producer.init_transactions(base.TIMEOUT_S)
         consumer = ck.Consumer({
             **self.config, "group.id": self.group, "enable.auto.commit": False, "auto.offset.reset": "earliest",
