@@ -56,6 +56,8 @@ type step struct {
 	anew    map[kafkaproto.TopicPartition]bool // new partitions: no directory has a log of them
 	lost    []kafkaproto.TopicPartition        // replicas that can't be served
 	leaving []*Partition                       // of which this node has no replica any more
+
+	defaults *topic // the settings of a topic without configs; nil until one came up
 }
 
 // kind is what logs must have in common so that one call of the engine opens them.
@@ -164,12 +166,25 @@ func (s *step) settings(t *controller.Topic, old *hosted) *topic {
 	if old != nil && !s.all && !s.broker && !s.configs[t.Name] {
 		return old.settings
 	}
-	settings, err := newTopic(t.Name, s.m.config, s.next.Config(controller.TopicConfig, t.Name), FlushPolicy(s.m.config))
-	if err != nil && s.m.events.BadConfig != nil {
-		s.m.events.BadConfig(t.Name, err)
-	}
+	settings := s.newSettings(t.Name)
 	if old != nil {
 		settings.traffic = old.settings.traffic
+	}
+	return settings
+}
+
+// newSettings reads a topic's configs. That takes longer than all else that a start does for a topic, so it is done once for those without any.
+func (s *step) newSettings(name string) *topic {
+	overrides := s.next.Config(controller.TopicConfig, name)
+	if len(overrides) == 0 && s.defaults != nil {
+		return s.defaults.named(name)
+	}
+	settings, err := newTopic(name, s.m.config, overrides, FlushPolicy(s.m.config))
+	if err != nil && s.m.events.BadConfig != nil {
+		s.m.events.BadConfig(name, err)
+	}
+	if len(overrides) == 0 {
+		s.defaults = settings
 	}
 	return settings
 }

@@ -53,6 +53,13 @@ func newTopic(name string, broker *config.Config, overrides map[string]string, p
 	return t, err
 }
 
+// named returns the same settings for another topic.
+func (t *topic) named(name string) *topic {
+	other := *t
+	other.name, other.log.Internal, other.traffic = name, kafkaproto.InternalTopic(name), new(traffic)
+	return &other
+}
+
 // Flushes returns whether a node flushes all records before it acknowledges them, so that it loses none in a crash: the broker's flush
 // policy is `always`, and no topic of its replicas has another one.
 func Flushes(broker *config.Config, image *controller.Image, node int32) bool {
@@ -61,10 +68,11 @@ func Flushes(broker *config.Config, image *controller.Image, node int32) bool {
 		return false
 	}
 	for t := range image.Topics() {
-		if !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hosts(p, node) }) {
+		overrides := image.Config(controller.TopicConfig, t.Name)
+		if len(overrides) == 0 || !slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return hosts(p, node) }) {
 			continue
 		}
-		settings, err := newTopic(t.Name, broker, image.Config(controller.TopicConfig, t.Name), policy)
+		settings, err := newTopic(t.Name, broker, overrides, policy)
 		if err != nil || !settings.rules.Durable {
 			return false
 		}
