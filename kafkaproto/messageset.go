@@ -60,15 +60,16 @@ func ConvertMessageSet(set []byte, opts ConvertOptions) ([]byte, error) {
 	if opts.MaxDecompressed == 0 {
 		opts.MaxDecompressed = maxConverted
 	}
-	c := upConverter{out: NewBuilder(), left: opts.MaxDecompressed}
+	out := NewBuilder()
+	c := upConverter{add: func(m message) { out.Append(m.record()) }, left: opts.MaxDecompressed}
 	if err := c.set(set); err != nil {
 		return nil, err
 	}
-	if c.out.Count() == 0 {
+	if out.Count() == 0 {
 		return nil, ErrInvalidRecord.With("%w", errNoMessages)
 	}
-	c.out.Codec = c.codec
-	return c.out.Batch()
+	out.Codec = c.codec
+	return out.Batch()
 }
 
 // IsMessageSet tells whether records of an old Produce request are of the old formats. Requests before v3 may hold
@@ -76,7 +77,7 @@ func ConvertMessageSet(set []byte, opts ConvertOptions) ([]byte, error) {
 func IsMessageSet(set []byte) bool { return len(set) > 16 && set[16] < magicV2 }
 
 type upConverter struct {
-	out   *Builder
+	add   func(message) // gets each message that is no wrapper
 	codec Codec
 	left  int // bytes that wrappers may still unpack to
 }
@@ -100,9 +101,7 @@ func (c *upConverter) set(set []byte) error {
 	return nil
 }
 
-func (c *upConverter) add(m message) {
-	c.out.Append(Record{Timestamp: m.timestamp, Key: m.key, Value: m.value})
-}
+func (m *message) record() Record { return Record{Timestamp: m.timestamp, Key: m.key, Value: m.value} }
 
 // wrapper adds the messages inside m.
 func (c *upConverter) wrapper(m message) error {

@@ -36,6 +36,13 @@ const TagDirSize = 10002
 // are unchecked, their bytes, how many of those are damaged, and 1 if the import is not finished.
 const TagDirImported = 10049
 
+// TagImportBack is a field of a DescribeLogDirs request as a whole: a question of `streambus import back` (cli/import_back_wire.go). The
+// response has the answer in the same field, or a text in TagImportBackRefused.
+const (
+	TagImportBack        = 10040
+	TagImportBackRefused = 10041
+)
+
 // ListOffsets, in each partition whose end is asked for (timestamp -1). TagUnreadFrom, in the request, names offsets that groups have committed:
 // pairs of an offset and the end of the log when that was last asked, -1 for never. TagUnread, in the answer, has a pair for each: how many
 // records are unread, and the timestamp of the first one, -1 if there is none. Both are -1 where the end is still the same.
