@@ -167,6 +167,9 @@ func (d *driver) awaitBarrier() {
 	if d.q.raft.Load().Barrier(0).Error() == nil && d.q.raft.Load().State() == raft.Leader {
 		term = d.q.raft.Load().CurrentTerm()
 	}
+	if !d.q.founding.mayLead(term) {
+		term = 0
+	}
 	select {
 	case d.barrier <- term:
 	case <-d.q.closing:

@@ -66,9 +66,10 @@ func (f *founding) named() (out []founder) {
 
 // foundingState is what a node says of itself to one that would found a cluster with it.
 type foundingState struct {
-	member    bool   // its directory is in a quorum
-	list      string // of the nodes that it would found a cluster with; see listOf
-	clusterID string // that it was given, empty if none
+	member    bool     // its directory is in a quorum
+	list      string   // of the nodes that it would found a cluster with; see listOf
+	clusterID string   // that it was given, empty if none
+	kafkaEnd  KafkaEnd // zero unless it was imported
 }
 
 // listOf identifies a list of founders. Addresses of voters may differ from node to node, their ids may not.
@@ -101,6 +102,9 @@ func (f foundingState) text() string {
 	if f.member {
 		state = "member"
 	}
+	if f.kafkaEnd != (KafkaEnd{}) {
+		f.list += fmt.Sprintf("@%d.%d", f.kafkaEnd.Epoch, f.kafkaEnd.Offset)
+	}
 	return state + " " + f.list + " " + f.clusterID
 }
 
@@ -112,11 +116,22 @@ func parseFounding(text string) (f foundingState, ok bool) {
 	}
 	f.member = state == "member"
 	f.list, f.clusterID, ok = strings.Cut(rest, " ")
+	if list, end, imported := strings.Cut(f.list, "@"); imported {
+		_, err := fmt.Sscanf(end, "%d.%d", &f.kafkaEnd.Epoch, &f.kafkaEnd.Offset)
+		f.list, ok = list, ok && err == nil
+	}
 	return f, ok
 }
 
 func (f *founding) state() foundingState {
-	return foundingState{member: f.q.member(), list: listOf(f.named()) + restoredAs(f.q.options.Restored), clusterID: f.q.options.ClusterID}
+	o := &f.q.options
+	s := foundingState{member: f.q.member(), list: listOf(f.named()), clusterID: o.ClusterID}
+	if o.Imported != nil {
+		s.list, s.kafkaEnd = s.list+"-kafka", *o.Imported
+	} else {
+		s.list += restoredAs(o.Restored)
+	}
+	return s
 }
 
 // member returns true if this node's directory is in a quorum: it has entries of raft's log, or a snapshot. A term or a vote alone
@@ -245,7 +260,7 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 		case told && other.clusterID != mine.clusterID:
 			missing = fmt.Sprintf("%s was given %s, and this node %s: all need the same CLUSTER_ID, or none", who, orNone(other.clusterID), orNone(mine.clusterID))
 		case told && other.list != mine.list:
-			missing = who + " was given another list of nodes, or was not restored from the same backup"
+			missing = who + " was given another list of nodes, or was not restored from the same backup, or only one of the two was imported from Kafka"
 		case !told && n.id < 0:
 			missing = who + " runs a version that needs controller.quorum.voters"
 		}

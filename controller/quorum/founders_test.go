@@ -37,6 +37,10 @@ func (n *listed) address() string { return n.l.Addr().String() }
 func (n *listed) start(ctx context.Context, list ...string) {
 	o := n.options(n.l)
 	n.configure(&o, list)
+	n.startWith(ctx, o)
+}
+
+func (n *listed) startWith(ctx context.Context, o Options) {
 	go func() {
 		q, err := Open(ctx, o)
 		n.q = q

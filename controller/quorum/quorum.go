@@ -50,6 +50,8 @@ type Options struct {
 	Users []controller.ScramSet
 	// Restored is what a cluster begins with that this node creates; nil: it is a new one. All that found it must have the same.
 	Restored *controller.Image
+	// Imported is set if Restored is this node's copy of the metadata of Apache Kafka. Those of the founders may differ (imported.go).
+	Imported *KafkaEnd
 	// MustExist makes Open fail with ErrNoState if the directory is empty, because there must have been metadata.
 	MustExist bool
 	Defaults  controller.Defaults

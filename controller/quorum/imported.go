@@ -1,0 +1,73 @@
+package quorum
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// Founders that were imported from Apache Kafka each have their own copy of its metadata log, and some copies may be behind. The one that ends
+// last has everything that a majority had, so the cluster must begin with that one. A leader that finds no cluster yet asks all voters where
+// their copies end, and hands the leadership to a voter that is ahead of it. Nothing has to be sent or stored, and it does not matter who
+// crashes meanwhile.
+
+// KafkaEnd is where a copy of Kafka's metadata log ends.
+type KafkaEnd struct {
+	Epoch  int32
+	Offset int64
+}
+
+func (e KafkaEnd) after(other KafkaEnd) bool {
+	return cmp.Or(cmp.Compare(e.Epoch, other.Epoch), cmp.Compare(e.Offset, other.Offset)) > 0
+}
+
+// mayLead is called by a new leader that has applied its log. It returns true when this node may decide, and false if it has lost the term.
+func (f *founding) mayLead(term uint64) bool {
+	q, r := f.q, f.q.raft.Load()
+	if q.options.Imported == nil || q.fsm.image.Load().ClusterID() != "" {
+		return true
+	}
+	for r.State() == raft.Leader && r.CurrentTerm() == term {
+		newest, err := f.newestVoter()
+		if err == nil && newest.ID == q.id {
+			return true
+		}
+		if err == nil {
+			q.options.Logger.Info("another node has newer metadata of Kafka, and founds the cluster", "node", newest.ID)
+			err = r.LeadershipTransferToServer(newest.ID, newest.Address).Error()
+		}
+		if _, due := q.stream.repeats.allow("newest voter"); err != nil && due {
+			q.options.Logger.Warn("the cluster is founded when all voters have said where their metadata of Kafka ends", "error", err)
+		}
+		if q.sleep(context.Background(), probeInterval) != nil {
+			break
+		}
+	}
+	return false
+}
+
+// newestVoter returns the voter whose metadata ends last, or this node if none is ahead of it.
+func (f *founding) newestVoter() (raft.Server, error) {
+	q := f.q
+	newest, end := raft.Server{ID: q.id}, *q.options.Imported
+	members := q.raft.Load().GetConfiguration()
+	if err := members.Error(); err != nil {
+		return newest, err
+	}
+	for _, s := range members.Configuration().Servers {
+		if s.Suffrage != raft.Voter || s.ID == q.id {
+			continue
+		}
+		c, answer, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, foundingProbeTimeout)
+		if err != nil {
+			return newest, fmt.Errorf("no answer from %s: %w", s.Address, err)
+		}
+		_ = c.Close()
+		if other, _ := answer.founding(); other.kafkaEnd.after(end) {
+			newest, end = s, other.kafkaEnd
+		}
+	}
+	return newest, nil
+}
