@@ -1,0 +1,151 @@
+package disk
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/takeover"
+)
+
+// ownSuffixes lead from a directory of Kafka to the data directory that is made of it. That lies beside it or, where links can't reach there,
+// inside, in the only subdirectory that Kafka does not take for a log.
+var ownSuffixes = []string{".streambus", "/remote-log-index-cache/streambus"}
+
+// Files of an import in a data directory.
+const (
+	stateFile  = "import.json"
+	servedFile = "import.served"   // empty; a node has been in a cluster with this directory
+	imageFile  = "import.metadata" // what the cluster begins with; in the first directory, until it has begun
+)
+
+// Layout is what a server.properties says about Kafka's directories.
+type Layout struct {
+	env         env.Env
+	node        int32
+	broker      bool
+	dirs        []string // each gets a data directory
+	metadataDir string
+	controller  bool
+	voters      int // how many the configuration names
+}
+
+// LayoutOf reads a configuration.
+func LayoutOf(e env.Env, c *config.Config) *Layout {
+	roles := c.List("process.roles")
+	l := &Layout{env: e, node: int32(c.Int("node.id")), broker: slices.Contains(roles, "broker"), controller: slices.Contains(roles, "controller")}
+	l.voters = max(len(c.List("controller.quorum.voters")), len(c.List("controller.quorum.bootstrap.servers")))
+	for _, dir := range c.List("log.dirs") {
+		l.dirs = append(l.dirs, kafkaPath(e.FS, dir))
+	}
+	if l.metadataDir = l.dirs[0]; c.String("metadata.log.dir") != "" {
+		l.metadataDir = kafkaPath(e.FS, c.String("metadata.log.dir"))
+	}
+	if !l.broker {
+		l.dirs = []string{l.metadataDir}
+	}
+	return l
+}
+
+// kafkaPath returns Kafka's directory, also if the configuration names the data directory that was made of it.
+func kafkaPath(f env.FS, dir string) string {
+	if abs, err := filepath.Abs(dir); err == nil {
+		dir = abs
+	}
+	for _, suffix := range ownSuffixes {
+		if kafka, ok := strings.CutSuffix(dir, suffix); ok && exists(f, filepath.Join(dir, stateFile)) {
+			return kafka
+		}
+	}
+	return dir
+}
+
+// all returns all directories of Kafka.
+func (l *Layout) all() []string {
+	if slices.Contains(l.dirs, l.metadataDir) {
+		return slices.Clone(l.dirs)
+	}
+	return append(slices.Clone(l.dirs), l.metadataDir)
+}
+
+// state is import.json. All directories of a node have the same, but for Finished.
+type state struct {
+	Version   int    `json:"version"`
+	ID        uint64 `json:"id"` // random
+	Epoch     int32  `json:"metadataEpoch"`
+	End       int64  `json:"metadataEnd"`
+	LastRun   int64  `json:"lastRun"` // see Layout.lastRun
+	Clean     bool   `json:"clean"`
+	ZooKeeper bool   `json:"zooKeeper,omitempty"`
+	Finished  bool   `json:"finished,omitempty"`
+}
+
+const stateVersion = 1
+
+func (s state) write(f env.FS, own string) error {
+	data, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return f.WriteFileAtomic(filepath.Join(own, stateFile), append(data, '\n'))
+}
+
+// ownDir returns the data directory that was made of one of Kafka's, "" if there is none.
+func ownDir(f env.FS, kafka string) string {
+	for _, suffix := range ownSuffixes {
+		if exists(f, filepath.Join(kafka+suffix, stateFile)) {
+			return kafka + suffix
+		}
+	}
+	return ""
+}
+
+func readState(f env.FS, own string) (s state, err error) {
+	path := filepath.Join(own, stateFile)
+	data, err := f.ReadFile(path)
+	if err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(data, &s); err != nil || s.Version != stateVersion {
+		return s, fmt.Errorf("%s is damaged, or of a newer release", path)
+	}
+	return s, nil
+}
+
+// lastRun returns a number that changes whenever Kafka has served on this node: the epoch of its registration, or on a controller the newest
+// of any broker. That the metadata log has grown says nothing, for Kafka may write there before it notices that its lock is taken.
+func (l *Layout) lastRun(m *takeover.Metadata) (epoch int64) {
+	for id, b := range m.Brokers() {
+		if id == l.node || !l.broker {
+			epoch = max(epoch, b.Epoch)
+		}
+	}
+	return epoch
+}
+
+// lastRunWithZooKeeper is lastRun without a metadata log: the time of a checkpoint that Kafka writes when it starts, and every five seconds.
+func (l *Layout) lastRunWithZooKeeper() int64 {
+	info, err := l.env.FS.VFS().Stat(filepath.Join(l.dirs[0], highWatermarksFile))
+	if err != nil {
+		return 0
+	}
+	return info.ModTime().Unix()
+}
+
+// kafkaHasRun tells whether Kafka has served since an import.
+func (l *Layout) kafkaHasRun(s state) (bool, error) {
+	if s.ZooKeeper {
+		return l.lastRunWithZooKeeper() > s.LastRun, nil
+	}
+	m, err := ReadMetadata(l.env.FS, filepath.Join(l.metadataDir, metadataLog))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil // somebody has removed Kafka's files
+	}
+	return err == nil && l.lastRun(m) != s.LastRun, err
+}
