@@ -11,6 +11,7 @@ package broker
 //   - A directory that has failed or could not be opened has an error and no topics.
 //   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged
 //     fields. A third one has the size of a whole directory, and a fourth its imported segments, for who asks for them.
+//   - Another one carries the questions of `streambus import back`. Their answers name topics, ACLs and users, so they need ALTER_CONFIGS.
 //
 // Not done: directories are never cordoned (version 5, KIP-1066), because cordoned.log.dirs has no effect.
 
@@ -24,6 +25,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/security"
 )
 
 func handleDescribeLogDirs(s *Server, r *request) {
@@ -50,6 +52,11 @@ func handleDescribeLogDirs(s *Server, r *request) {
 		}
 		resp.Dirs = append(resp.Dirs, dir)
 	}
+	req.UnknownTags.Each(func(tag uint32, question []byte) {
+		if tag == kafkaproto.TagImportBack && s.importBack != nil {
+			answerImportBack(s, r, question, resp)
+		}
+	})
 	r.reply(resp)
 }
 
@@ -61,6 +68,16 @@ func tagImported(tags *kmsg.Tags, e *log.Engine) {
 	}
 	if s.Files > 0 || held {
 		tags.Set(kafkaproto.TagDirImported, kafkaproto.AppendInt64s(nil, int64(s.Files), int64(s.UncheckedFiles), s.UncheckedBytes, int64(s.DamagedFiles), unfinished))
+	}
+}
+
+func answerImportBack(s *Server, r *request, question []byte, resp *kmsg.DescribeLogDirsResponse) {
+	if err := r.authorize(alterBrokerConfigs, security.TheCluster); err != nil {
+		resp.ErrorCode = kafkaproto.Code(err)
+	} else if answer, err := s.importBack(question); err != nil {
+		resp.UnknownTags.Set(kafkaproto.TagImportBackRefused, []byte(err.Error()))
+	} else {
+		resp.UnknownTags.Set(kafkaproto.TagImportBack, answer)
 	}
 }
 

@@ -80,6 +80,8 @@ type Options struct {
 	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
 	// producer is told that a partition is not led here, and before Metadata says that a topic does not exist. nil: this node alone decides.
 	CatchUp func(ctx context.Context)
+	// ImportBack answers the questions of `streambus import back`. May be nil.
+	ImportBack func(question []byte) ([]byte, error)
 	// Listeners are the options of listeners by their names. Those that are missing are PLAINTEXT.
 	Listeners map[string]*ListenerOptions
 	// NodeLogin is how other brokers log in, on every listener. nil: they don't.
@@ -99,7 +101,6 @@ type Server struct {
 	env        env.Env
 	config     *config.Config
 	nodeID     int32
-	clusterID  func() string
 	quorum     Quorum
 	partitions *partition.Manager
 	groups     Coordinators
@@ -108,9 +109,9 @@ type Server struct {
 	events     Events
 	log        *slog.Logger
 	liveness   Liveness
-	catchUp    func(context.Context)
 	authorizer authorizer // nil: everybody may do everything
 	entrances
+	nodeCalls
 
 	quotas        *quotaUse
 	limits        limits
@@ -128,6 +129,13 @@ type Server struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	connections
+}
+
+// nodeCalls are the functions of Options by which a server asks its node.
+type nodeCalls struct {
+	clusterID  func() string
+	catchUp    func(context.Context)
+	importBack func([]byte) ([]byte, error)
 }
 
 // counters are totals since the start.
@@ -185,8 +193,8 @@ func readLimits(c *config.Config) limits {
 // NewServer makes a server that listens nowhere yet.
 func NewServer(o Options) *Server {
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, clusterID: o.ClusterID, quorum: o.Quorum,
-		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, catchUp: o.CatchUp, authorizer: o.authorizer,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack}, quorum: o.Quorum,
+		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:        readLimits(o.Config),

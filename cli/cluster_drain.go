@@ -149,16 +149,21 @@ func (d *drainer) mark(ctx context.Context, op kadm.IncrementalOp, keys ...strin
 	for _, key := range keys {
 		changes = append(changes, kadm.AlterConfig{Op: op, Name: key, Value: &id})
 	}
-	answers, err := d.admin.AlterBrokerConfigs(ctx, changes)
+	if err := alterCluster(ctx, d.admin, changes...); err != nil {
+		return fmt.Errorf("change the list of drained brokers: %w", err)
+	}
+	return nil
+}
+
+// alterCluster changes properties of all brokers.
+func alterCluster(ctx context.Context, admin *kadm.Client, changes ...kadm.AlterConfig) error {
+	answers, err := admin.AlterBrokerConfigs(ctx, changes)
 	for _, a := range answers {
 		if err = errors.Join(err, a.Err); a.Err != nil && a.ErrMessage != "" {
 			err = fmt.Errorf("%w: %s", err, a.ErrMessage)
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("change the list of drained brokers: %w", err)
-	}
-	return nil
+	return err
 }
 
 // move carries out plans until the broker has no replica: partitions that were moving before, or are new, come with the next plan.

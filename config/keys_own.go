@@ -44,6 +44,8 @@ var ownKeys = []Key{
 		Doc: "Work with nodes that have no secret, too: while a cluster gets one node by node."},
 	{Name: "gateway", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "As listener.name.NAME.gateway: the listener has one advertised address for all nodes, and each passes requests on to the others."},
+	{Name: "import.back.step", Type: String, NoDefault: true, Valid: oneOf{"hold", "stage", "place", "stop"}, Update: ClusterWide, Meaning: Own,
+		Doc: "While it is set, a cluster that was imported from Kafka takes no writes. `streambus import back` sets it; in a file it has no effect."},
 	{Name: "log.dirs.reserve.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "Free bytes of a disk that produce requests may not use. -1: the smaller of 1 GiB and 5%, at least 64 MiB."},
 	{Name: "log.flush.policy", Type: String, Default: "always", Valid: oneOf{"always", "interval", "never"}, Meaning: Own,

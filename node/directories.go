@@ -47,6 +47,9 @@ func idOf(d *log.Directory) string { return kafkaproto.TopicID(d.ID()).String() 
 // openDirectories locks the data directories and recovers the engines in them.
 func (n *Node) openDirectories(context.Context) error {
 	began := n.o.Env.Clock.Now()
+	if err := openImport(n); err != nil {
+		return err
+	}
 	if err := n.refuseKafkaData(); err != nil {
 		return err
 	}

@@ -9,10 +9,17 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/takeover/disk"
 )
 
+// formerKafka is what a node has of an Apache Kafka that ran in its place.
+type formerKafka struct {
+	imported  *disk.Imported // nil if the node runs on no import
+	mixedDirs []string       // data directories that hold data of Kafka beside that of StreamBus
+}
+
 // errKafkaData: a data directory holds data of Apache Kafka.
-var errKafkaData = errors.New("the data directory holds data of Apache Kafka, which StreamBus can't read")
+var errKafkaData = errors.New("the data directory holds data of Apache Kafka, which was not imported")
 
 // ownNames are the directories that StreamBus creates in a data directory.
 var ownNames = []string{"wal", "index", "raft", "moves"}
@@ -68,11 +75,11 @@ func (n *Node) refuseKafkaData() error {
 			continue
 		}
 		if names, err := f.List(filepath.Join(n.settings.dirs[0], "raft")); err == nil && len(names) > 0 {
-			n.dirsWithKafkaData = append(n.dirsWithKafkaData, dir)
+			n.kafka.mixedDirs = append(n.kafka.mixedDirs, dir)
 			continue
 		}
 		return fmt.Errorf("%w: %s has %s. Nothing was changed, and Kafka can still be started there. "+
-			"Give StreamBus a directory of its own: log.dirs, or --data-dir", errKafkaData, dir, found)
+			"Take it over with streambus import, or give StreamBus a directory of its own: log.dirs, or --data-dir", errKafkaData, dir, found)
 	}
 	return nil
 }
@@ -80,10 +87,10 @@ func (n *Node) refuseKafkaData() error {
 // refuseLeftovers refuses directories with Kafka's data if StreamBus was started there before but has stored nothing. If it has, the node
 // serves what it stored.
 func (n *Node) refuseLeftovers() error {
-	if len(n.dirsWithKafkaData) == 0 {
+	if len(n.kafka.mixedDirs) == 0 {
 		return nil
 	}
-	dirs := strings.Join(n.dirsWithKafkaData, ", ")
+	dirs := strings.Join(n.kafka.mixedDirs, ", ")
 	image := n.quorum.Image()
 	_, known := image.Broker(n.settings.nodeID)
 	if n.directoryWithRecords() == "" && (image.NumTopics() == 0 || n.settings.broker && !known) {

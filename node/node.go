@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/admin"
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
@@ -41,32 +40,31 @@ type Options struct {
 
 // Node is one StreamBus process: a broker, a controller or both.
 type Node struct {
-	o        Options
-	log      *slog.Logger
-	settings settings
-	metrics  *telemetry.Metrics
-	dirs     []*directory
-	dirsMu   sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
-	quorum   *quorum.Quorum
-	manager  *partition.Manager
-	objects  objects
-	peers    *peer.Pool
-	liveness liveness
-	catchUps rounds // of sendCatchUpHeartbeat
-	groups   groupParts
-	txns     *shard.Host
-	secret   clusterSecret
-	courier  *courier.Courier
-	server   *broker.Server
-	admin    *admin.Server
-	lost     lost
-	// dirsWithKafkaData are the data directories that hold data of Apache Kafka beside that of StreamBus.
-	dirsWithKafkaData []string
-	epoch             int64 // of the broker's registration
-	clients           []net.Listener
-	entrances         entrances // how clients come in to the listeners
-	http              httpListeners
-	ready             chan struct{} // closed when clients are served
+	o         Options
+	log       *slog.Logger
+	settings  settings
+	metrics   *telemetry.Metrics
+	dirs      []*directory
+	dirsMu    sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
+	quorum    *quorum.Quorum
+	manager   *partition.Manager
+	objects   objects
+	peers     *peer.Pool
+	liveness  liveness
+	catchUps  rounds // of sendCatchUpHeartbeat
+	groups    groupParts
+	txns      *shard.Host
+	secret    clusterSecret
+	courier   *courier.Courier
+	server    *broker.Server
+	admin     *admin.Server
+	lost      lost
+	kafka     formerKafka
+	epoch     int64 // of the broker's registration
+	clients   []net.Listener
+	entrances entrances // how clients come in to the listeners
+	http      httpListeners
+	ready     chan struct{} // closed when clients are served
 
 	ending  context.Context // ends when a stop begins or something fatal happened
 	end     context.CancelCauseFunc
@@ -120,7 +118,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	restored, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+	restored, imported, err := firstImage(n)
 	if err != nil {
 		return err
 	}
@@ -132,7 +130,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.dirs[0].dir.ID(), Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
-		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored,
+		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve,
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
@@ -152,7 +150,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err := n.refuseLeftovers(); err != nil {
 		return err
 	}
-	if err := backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0]); err != nil {
+	if err := removeFirstImage(n); err != nil {
 		return err
 	}
 	return n.joinCluster(n.quorum.Image().ClusterID())
@@ -228,6 +226,7 @@ func (n *Node) register(ctx context.Context) error {
 		Clean:    (clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records,
 		Features: n.quorum.Image().FeaturesToRegister(),
 	}
+	succeedKafka(n, &cmd)
 	n.o.Env.Rand.Read(cmd.Incarnation[:])
 	for i, l := range n.settings.listeners {
 		cmd.Listeners = append(cmd.Listeners, controller.Listener{
@@ -271,7 +270,7 @@ func (n *Node) serve(context.Context) error {
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log,
-		Liveness: &n.liveness, CatchUp: n.catchUp, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
+		Liveness: &n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
 	n.running.Go(n.sendHeartbeats)
@@ -301,6 +300,7 @@ func (n *Node) serveController(ctx context.Context) error {
 		return err
 	}
 	startBalancer(n)
+	watchWayBack(n)
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		Groups: func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),

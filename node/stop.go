@@ -72,6 +72,9 @@ func (n *Node) close(ctx context.Context) error {
 			addError(d.dir.Close())
 		}
 	}
+	if n.kafka.imported != nil {
+		n.kafka.imported.Close()
+	}
 	return errors.Join(errs...)
 }
 

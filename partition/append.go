@@ -117,8 +117,14 @@ func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
 	if p.tiering.Load().mustWait() {
 		return errStoreFirst
 	}
+	if p.topic.Load().held {
+		return errHeld
+	}
 	return p.leader.Admit(acks)
 }
+
+// errHeld is an error after which clients try again, so they go on if the way back is cancelled.
+var errHeld error = kafkaproto.ErrNotEnoughReplicas.With("the cluster takes no writes during streambus import back")
 
 // errLeaseOver is the answer to writes when the controller has not answered this broker for the time of a session: another replica may
 // be the leader by now.

@@ -167,6 +167,7 @@ func (s *step) settings(t *controller.Topic, old *hosted) *topic {
 		return old.settings
 	}
 	settings := s.newSettings(t.Name)
+	settings.held = s.next.BackStep() != ""
 	if old != nil {
 		settings.traffic = old.settings.traffic
 	}

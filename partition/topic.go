@@ -22,6 +22,7 @@ type topic struct {
 	keepCodec bool             // keep the producer's compression instead (compression.type=producer)
 
 	logAppendTime bool // message.timestamp.type
+	held          bool // no writes: the cluster goes back to Kafka
 
 	throttledIn, throttledOut replicaNames // throttled as a follower, and as a leader
 

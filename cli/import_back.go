@@ -1,0 +1,239 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ImportBackOptions say how to go back to Kafka.
+type ImportBackOptions struct {
+	DryRun bool
+	Cancel bool // only let a cluster take writes again, after a command that was killed
+	// LeaveNewPartitions goes back although partitions that Kafka does not know have records.
+	LeaveNewPartitions bool
+	// Confirm is asked before anything changes; its error ends the command.
+	Confirm  func() error
+	Progress *Progress
+}
+
+// GivenBack is what went back to Kafka, or would.
+type GivenBack struct {
+	DryRun        bool     `json:"dryRun,omitempty"`
+	Cancelled     bool     `json:"cancelled,omitempty"`
+	Brokers       []int32  `json:"brokers"`
+	Bytes         int64    `json:"bytes"`
+	NewPartitions []string `json:"newPartitions"` // whose records stay behind
+	Commands      []string `json:"commands"`
+}
+
+// WriteTable prints a sentence, and what is left to do.
+func (b *GivenBack) WriteTable(w io.Writer) error {
+	text := fmt.Sprintf("Kafka has got %s on the brokers %s, and StreamBus has stopped. Start Kafka on all nodes, then the clients", FormatBytes(b.Bytes), joinInts(b.Brokers))
+	switch {
+	case b.Cancelled:
+		text = "the cluster takes writes"
+	case b.DryRun:
+		text = fmt.Sprintf("Kafka would get about %s on the brokers %s, and StreamBus would stop", FormatBytes(b.Bytes), joinInts(b.Brokers))
+	}
+	lines := []string{text}
+	if len(b.NewPartitions) > 0 {
+		lines = append(lines, "Kafka does not get the records of "+some(b.NewPartitions))
+	}
+	if len(b.Commands) > 0 {
+		lines = append(lines, "These commands repeat in Kafka what was changed since the import:")
+	}
+	for _, command := range b.Commands {
+		lines = append(lines, EscapeControl(command))
+	}
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	return err
+}
+
+const (
+	backPoll = 200 * time.Millisecond
+	// backPatience is how long replicas may differ without any of them moving.
+	backPatience = time.Minute
+)
+
+type goingBack struct {
+	GivenBack
+	o       ImportBackOptions
+	admin   *kadm.Client
+	client  *kgo.Client
+	timeout time.Duration
+	placed  bool // Kafka's directories may have been changed
+}
+
+// ImportBack has a cluster that was imported from Kafka write its new records into Kafka's directories, and stop.
+//
+// It leads all brokers through the steps from BackHold on. The step is a property of the cluster, so a node that restarts takes no writes either.
+// The next step begins when every broker has done this one and all replicas of each partition end alike, for Kafka may elect any of its old ISR.
+// After an error before BackPlace the cluster takes writes again. In any case ImportBack can be repeated.
+func ImportBack(ctx context.Context, t Target, o ImportBackOptions) (*GivenBack, error) {
+	admin, client, done, err := t.adminClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	g := &goingBack{GivenBack: GivenBack{DryRun: o.DryRun, Cancelled: o.Cancel}, o: o, admin: admin, client: client, timeout: t.timeout()}
+	if o.Cancel {
+		return &g.GivenBack, g.setStep(ctx, "")
+	}
+	if err := g.plan(ctx); err != nil || o.DryRun {
+		return &g.GivenBack, err
+	}
+	if err := o.Confirm(); err != nil {
+		return nil, err
+	}
+	switch err := g.run(ctx); {
+	case err == nil:
+		return &g.GivenBack, g.awaitEnd(ctx)
+	case !g.placed && g.setStep(context.WithoutCancel(ctx), "") == nil:
+		return nil, fmt.Errorf("%w. Kafka has got nothing, and the cluster takes writes again", err)
+	default:
+		return nil, fmt.Errorf("%w. The cluster may take no writes: repeat this command, or give it --cancel", err)
+	}
+}
+
+// plan asks the brokers what they would do, and refuses what would lose records.
+func (g *goingBack) plan(ctx context.Context) error {
+	listing, cancel := context.WithTimeout(Fresh(ctx), g.timeout)
+	defer cancel()
+	brokers, err := g.admin.ListBrokers(listing)
+	if err != nil {
+		return err
+	}
+	g.Brokers, g.Bytes, g.NewPartitions = brokers.NodeIDs(), 0, []string{}
+	plans, err := askBrokers[BackPlan](ctx, g, AskPlan)
+	if err != nil {
+		return err
+	}
+	for _, plan := range plans {
+		if i := slices.IndexFunc(plan.Brokers, func(id int32) bool { return !slices.Contains(g.Brokers, id) }); i >= 0 {
+			return fmt.Errorf("node %d: %w", plan.Brokers[i], errNodeDown)
+		}
+		g.Bytes, g.NewPartitions, g.Commands = g.Bytes+plan.Bytes, append(g.NewPartitions, plan.NewPartitions...), append([]string{}, plan.Commands...)
+		g.placed = g.placed || plan.Step == BackPlace || plan.Step == BackStop
+	}
+	slices.Sort(g.NewPartitions)
+	if g.NewPartitions = slices.Compact(g.NewPartitions); len(g.NewPartitions) > 0 && !g.o.LeaveNewPartitions {
+		return fmt.Errorf("partitions that were made after the import have records, which Kafka can't get (%s): save them, and give --leave-new-partitions", some(g.NewPartitions))
+	}
+	return nil
+}
+
+func (g *goingBack) run(ctx context.Context) error {
+	if err := g.doStep(ctx, BackHold); err != nil {
+		return err
+	}
+	if err := g.plan(ctx); err != nil { // with what was written meanwhile
+		return err
+	}
+	if err := g.doStep(ctx, BackStage); err != nil {
+		return err
+	}
+	g.placed = true
+	if err := g.doStep(ctx, BackPlace); err != nil {
+		return err
+	}
+	return g.setStep(ctx, BackStop)
+}
+
+func (g *goingBack) setStep(ctx context.Context, step string) error {
+	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "import.back.step"}
+	if step != "" {
+		change.Op, change.Value = kadm.SetConfig, &step
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	defer cancel()
+	return alterCluster(ctx, g.admin, change)
+}
+
+func (g *goingBack) doStep(ctx context.Context, step string) error {
+	if err := g.setStep(ctx, step); err != nil {
+		return err
+	}
+	for last, since := "", time.Now(); ; time.Sleep(backPoll) {
+		states, err := askBrokers[BackState](ctx, g, askState)
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		} else if err != nil {
+			return err
+		}
+		working, behind, written := false, differingReplicas(states), int64(0)
+		for _, id := range g.Brokers {
+			switch s := states[id]; {
+			case s.Step != step:
+				behind = fmt.Sprintf("node %d is not at the step %s", id, step)
+			case s.Problem != "":
+				return fmt.Errorf("node %d: %s", id, s.Problem)
+			default:
+				working, written = working || !s.Done, written+s.Written
+			}
+		}
+		if step == BackStage {
+			g.o.Progress.Set(written, max(written, g.Bytes))
+		}
+		switch {
+		case !working && behind == "":
+			if step == BackStage {
+				g.Bytes = written
+			}
+			return nil
+		case working || behind != last:
+			last, since = behind, time.Now()
+		case time.Since(since) > backPatience:
+			return errors.New(behind)
+		}
+	}
+}
+
+// differingReplicas describes the first partition whose replicas don't end alike, and all of them in one number; "" if there is none.
+func differingReplicas(states map[int32]BackState) string {
+	first, example, missing := map[string]int32{}, "", int64(0)
+	for _, id := range slices.Sorted(maps.Keys(states)) {
+		for _, name := range slices.Sorted(maps.Keys(states[id].Ends)) {
+			if _, seen := first[name]; !seen {
+				first[name] = id
+			}
+			a, b := states[first[name]].Ends[name], states[id].Ends[name]
+			if a.Offset == b.Offset && (a.Epoch == b.Epoch || min(a.Epoch, b.Epoch) < 0) {
+				continue
+			}
+			if missing += int64(max(a.Offset-b.Offset, b.Offset-a.Offset)); example == "" {
+				example = fmt.Sprintf("%s ends at %d on node %d and at %d on node %d", name, a.Offset, first[name], b.Offset, id)
+			}
+		}
+	}
+	if example == "" {
+		return ""
+	}
+	return fmt.Sprintf("replicas differ by %d records and don't catch up: %s", missing, example)
+}
+
+// awaitEnd waits until no broker answers: their locks and ports are free for Kafka then.
+func (g *goingBack) awaitEnd(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, backPatience)
+	defer cancel()
+	_, running := askEach(g.Brokers, func(id int32) (any, error) {
+		for ; ; time.Sleep(backPoll) {
+			if _, err := g.client.Broker(int(id)).Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
+				return nil, ctx.Err()
+			}
+		}
+	})
+	if len(running) > 0 {
+		return fmt.Errorf("all records are in Kafka's directories, but the nodes %s still run: stop them, then start Kafka", joinInts(slices.Sorted(maps.Keys(running))))
+	}
+	return nil
+}

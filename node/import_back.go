@@ -1,0 +1,203 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/takeover/disk"
+)
+
+// stopDelay is how long a node goes on after the last step, so that the others and the command learn of that step, too.
+const stopDelay = 2 * time.Second
+
+// wayBack is this node's part of `streambus import back`. cli.ImportBack explains the steps.
+type wayBack struct {
+	n      *Node
+	origin func() (*controller.Image, error)
+
+	mu      sync.Mutex
+	current *backStep // nil until the first image has come
+}
+
+// backStep is the work for one value of import.back.step. back and err may be read when done is closed.
+type backStep struct {
+	name    string
+	cancel  context.CancelFunc
+	written atomic.Int64
+	done    chan struct{}
+	back    *disk.Back // nil if Kafka had no replica on this node
+	err     error
+}
+
+// watchWayBack has a node of an imported cluster follow the steps.
+func watchWayBack(n *Node) *wayBack {
+	w := &wayBack{n: n, origin: sync.OnceValues(func() (*controller.Image, error) { return takeover.Origin(n.quorum.Image()) })}
+	if n.quorum.Image().Config(controller.OriginConfig, "") != nil {
+		n.quorum.Watch(func(next *controller.Image, _ controller.Changes) { w.begin(next.BackStep()) })
+	}
+	return w
+}
+
+// begin cancels the step before, and does the next one when that has ended.
+func (w *wayBack) begin(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before := w.current
+	if before != nil && before.name == name || w.n.ending.Err() != nil {
+		return
+	}
+	if name != "" {
+		w.n.log.Warn("the cluster takes no writes until streambus import back has ended, or is given --cancel", "step", name)
+	}
+	ctx, cancel := context.WithCancel(w.n.ending)
+	step := &backStep{name: name, cancel: cancel, done: make(chan struct{})}
+	w.current = step
+	w.n.running.Go(func() {
+		defer close(step.done)
+		if before != nil {
+			before.cancel()
+			<-before.done
+		}
+		if step.err = w.do(ctx, step, before); step.err != nil && ctx.Err() == nil {
+			w.n.log.Error("import back has failed on this node", "step", name, "error", step.err)
+		}
+	})
+}
+
+func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
+	n := w.n
+	follows := func(name string) bool { return before != nil && before.name == name && before.err == nil }
+	switch {
+	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
+		n.log.Info("ending: Kafka has all records again, and can be started")
+		if n.liveness.pause(ctx, stopDelay) {
+			n.end(errStopped)
+		}
+	case !n.settings.broker:
+	case step.name == "" || step.name == cli.BackHold:
+		if n.kafka.imported != nil {
+			err = n.kafka.imported.DiscardStaged()
+		}
+	case step.name == cli.BackStage && follows(cli.BackHold):
+		if step.back, err = w.plan(); err == nil && step.back != nil {
+			err = step.back.Stage(ctx, func(bytes int64) { step.written.Add(bytes) })
+		}
+	case step.name == cli.BackPlace && follows(cli.BackStage):
+		if step.back = before.back; step.back != nil {
+			err = step.back.Place()
+		}
+	default:
+		err = errors.New("it was restarted during import back")
+	}
+	return err
+}
+
+func (w *wayBack) plan() (*disk.Back, error) {
+	origin, err := w.origin()
+	if err != nil {
+		return nil, err
+	}
+	if imported := w.n.kafka.imported; imported != nil {
+		return imported.PlanBack(origin, w.n.quorum.Image(), w.logOf)
+	}
+	if _, known := origin.Broker(w.n.settings.nodeID); known {
+		return nil, errors.New("it does not have the directories that Kafka had")
+	}
+	return nil, nil
+}
+
+func (w *wayBack) logOf(id kafkaproto.TopicPartition) *log.Log {
+	p, err := w.n.manager.Partition(id)
+	if err != nil {
+		return nil
+	}
+	l, _ := p.Dir().Engine.Log(id)
+	return l
+}
+
+// answer returns a cli.BackPlan if the question is cli.AskPlan, else a cli.BackState.
+func (w *wayBack) answer(question []byte) ([]byte, error) {
+	origin, err := w.origin()
+	if err != nil {
+		return nil, err
+	}
+	if string(question) == cli.AskPlan {
+		return w.describePlan(origin, w.n.quorum.Image())
+	}
+	w.mu.Lock()
+	step := w.current
+	w.mu.Unlock()
+	if step == nil {
+		return json.Marshal(cli.BackState{})
+	}
+	state := cli.BackState{Step: step.name, Written: step.written.Load()}
+	select {
+	case <-step.done:
+		state.Done, state.Ends = true, w.ends(origin)
+		if err = step.err; err == nil && step.back != nil {
+			err = step.back.Unchanged()
+		}
+		if err != nil {
+			state.Problem = err.Error()
+		}
+	default:
+	}
+	return json.Marshal(state)
+}
+
+func (w *wayBack) describePlan(origin, now *controller.Image) ([]byte, error) {
+	plan := cli.BackPlan{Step: now.BackStep(), Commands: takeover.Changes(origin, now)}
+	back, err := w.plan()
+	if err != nil {
+		return nil, err
+	} else if back != nil {
+		plan.Bytes = back.Bytes
+	}
+	brokers := map[int32]bool{}
+	for t := range now.Topics() {
+		for _, p := range t.Partitions {
+			id, replicas := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, p.Replicas
+			if was, known := origin.Partition(id); known {
+				replicas = slices.Concat(replicas, was.Replicas)
+			} else if l := w.logOf(id); l != nil && l.Ends().Next > l.Ends().Start {
+				plan.NewPartitions = append(plan.NewPartitions, fmt.Sprintf("%s-%d", t.Name, p.ID))
+			}
+			for _, broker := range replicas {
+				brokers[broker] = true
+			}
+		}
+	}
+	plan.Brokers = slices.Sorted(maps.Keys(brokers))
+	return json.Marshal(plan)
+}
+
+// ends tells where this node's replicas of Kafka's partitions end.
+func (w *wayBack) ends(origin *controller.Image) map[string]cli.LogEnd {
+	all := map[string]cli.LogEnd{}
+	for t := range origin.Topics() {
+		for _, p := range t.Partitions {
+			l := w.logOf(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
+			if l == nil {
+				continue
+			}
+			ends, epoch := l.Ends(), kafkaproto.NoLeaderEpoch
+			if ends.Start < ends.Written {
+				epoch = l.LastRecordEpoch()
+			}
+			all[fmt.Sprintf("%s-%d", t.Name, p.ID)] = cli.LogEnd{Offset: ends.Written, Epoch: epoch}
+		}
+	}
+	return all
+}

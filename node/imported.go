@@ -1,0 +1,51 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/takeover"
+	"github.com/streambus/streambus/takeover/disk"
+)
+
+// openImport has the node use the directories that `streambus import` has made of those in log.dirs, if it has.
+func openImport(n *Node) error {
+	imported, err := disk.LayoutOf(n.o.Env, n.o.Config).Open()
+	if imported != nil {
+		n.kafka.imported, n.settings.dirs, n.settings.metadataDir = imported, imported.Dirs, ""
+	}
+	return err
+}
+
+// firstImage returns the metadata of a restore or an import, if the cluster has not begun with it yet.
+func firstImage(n *Node) (*controller.Image, *quorum.KafkaEnd, error) {
+	if n.kafka.imported == nil {
+		image, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+		return image, nil, err
+	}
+	image, err := n.kafka.imported.Image()
+	if image == nil {
+		return nil, nil, err
+	}
+	epoch, offset := n.kafka.imported.MetadataEnd()
+	return image, &quorum.KafkaEnd{Epoch: epoch, Offset: offset}, nil
+}
+
+// removeFirstImage notes that the cluster has begun.
+func removeFirstImage(n *Node) error {
+	if n.kafka.imported == nil {
+		return backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0])
+	}
+	return n.kafka.imported.Joined()
+}
+
+// succeedKafka changes the registration that replaces Kafka's own: this broker has that one's logs, as complete as it left them. A node that is
+// imported once more while its cluster has gone on can't say so, and counts as one with a new disk.
+func succeedKafka(n *Node, c *controller.RegisterBroker) {
+	before, known := n.quorum.Image().Broker(c.ID)
+	if n.kafka.imported != nil && known && slices.Equal(before.Directories, [][16]byte{takeover.KafkaDirectory}) {
+		c.Directories, c.Clean = append(c.Directories, takeover.KafkaDirectory), c.Clean && n.kafka.imported.Clean()
+	}
+}
