@@ -38,6 +38,7 @@ type broker struct {
 	wrap       []string // a command line before the binary, such as strace's
 	namespace  string   // the network namespace that the process runs in, "" for the tests' own
 	program    string   // the binary
+	kafka      []string // the command line of an Apache Kafka that runs in the place of the binary
 	env        []string // nil: the tests' own
 	logPath    string
 
@@ -114,6 +115,8 @@ func (b *broker) exec() {
 	}
 	if againstKafka {
 		args = b.kafkaCommand()
+	} else if b.kafka != nil {
+		args = b.kafka
 	}
 	args = append(append([]string{}, b.wrap...), args...)
 	if b.namespace != "" {
@@ -240,7 +243,7 @@ func (b *broker) stop() {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.err != nil && !againstKafka { // a JVM ends with 143
+	if b.err != nil && !againstKafka && b.kafka == nil { // a JVM ends with 143
 		b.t.Errorf("the broker ended on SIGTERM with %v, want exit code 0", b.err)
 	}
 }

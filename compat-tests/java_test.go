@@ -13,10 +13,10 @@ import (
 
 // Apache Kafka's jars come from Maven Central once and stay in the user's cache; a changed java/pom.xml is a new folder.
 
-var jars = sync.OnceValues(fetchJars)
+var jars = sync.OnceValues(func() (string, error) { return fetchJars("java/pom.xml") })
 
-func fetchJars() (string, error) {
-	pom, err := os.ReadFile("java/pom.xml")
+func fetchJars(pomFile string) (string, error) {
+	pom, err := os.ReadFile(pomFile)
 	if err != nil {
 		return "", err
 	}
@@ -32,7 +32,7 @@ func fetchJars() (string, error) {
 	if _, err := os.Stat(done); err == nil {
 		return dir, nil
 	}
-	mvn := exec.Command("mvn", "-q", "-B", "-f", "java/pom.xml", "dependency:copy-dependencies", "-DoutputDirectory="+dir)
+	mvn := exec.Command("mvn", "-q", "-B", "-f", pomFile, "dependency:copy-dependencies", "-DoutputDirectory="+dir)
 	if out, err := mvn.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("fetching Apache Kafka's jars: %w\n%s", err, out)
 	}
