@@ -1,5 +1,6 @@
 // Package kafkatest makes the bytes of Apache Kafka's files for tests that need many directories, or broken ones. That Kafka itself writes
-// the same is what compat-tests shows.
+// the same is what compat-tests shows. It starts no Kafka and checks nothing. The tests of takeover, takeover/disk and node use it;
+// start reading at Files.
 package kafkatest
 
 import (
