@@ -13,15 +13,19 @@ package broker
 //     UNSUPPORTED_COMPRESSION_TYPE if that batch would come first.
 //   - From version 4 on, batches are sent as they are, in any codec, as Kafka 4 does: many clients that ask in an old version can read zstd.
 //   - INCONSISTENT_TOPIC_ID does not occur. Logs are found by topic id, so an id without a log is UNKNOWN_TOPIC_ID.
+//   - From version 11 on a consumer may be sent to a follower in its rack (KIP-392, KIP-1166; partition/nearest.go).
 //
-// Not done: fetching from followers (KIP-392); PreferredReadReplica is always -1.
+// Not done: without replica.selector.class a follower refuses a consumer that names no rack, where Kafka's serves it. Such a consumer is
+// there only because it has missed a change of the leader.
 
 import (
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // maxConvertedBytes limits the answers to versions 0-3, which are built in memory.
@@ -57,12 +61,28 @@ func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 	}
 	if f.replica < 0 {
 		f.maxBytes = r.fetchLimit(f.maxBytes)
+		f.anyReplica = req.Version >= 11 && (req.Rack != "" || s.limits.readsByRack)
+		if req.Rack != "" {
+			f.near = f.inRack(strings.Clone(req.Rack)) // the frame is released before the answer
+		}
 	}
 	if req.Version < 4 {
 		f.maxBytes = min(f.maxBytes, maxConvertedBytes)
 	}
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
 	return f
+}
+
+// inRack returns a function that says whether the consumer should prefer a broker: it is in the rack, has the consumer's listener, and is not
+// about to stop.
+func (f *fetch) inRack(rack string) func(int32) bool {
+	return func(id int32) bool {
+		if !f.s.limits.readsByRack {
+			return false
+		}
+		b, ok := f.session.image.Broker(id)
+		return ok && b.Rack != nil && *b.Rack == rack && topologyFor(f.r.conn, f.session.image).stays(id)
+	}
 }
 
 func replicaID(req *kmsg.FetchRequest) int32 {
@@ -131,6 +151,7 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 			}
 			if f.follower {
 				p.forgetSent()
+				p.offer, p.knownHigh = partition.OfferIn(&from.UnknownTags), kafkaproto.Offset(from.HighWatermark)
 			}
 			p.offset, p.followerStart = kafkaproto.Offset(from.FetchOffset), kafkaproto.Offset(from.LogStartOffset)
 			p.maxBytes = int(from.PartitionMaxBytes)

@@ -163,6 +163,10 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	out.Partition = p.key.partition
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = result.HighWatermark, result.LastStable, result.LogStart
 	out.TieredEnd = result.TieredEnd
+	if result.Redirected {
+		out.PreferredReadReplica = result.Preferred
+	}
+	p.knownHigh = max(p.knownHigh, result.HighWatermark)
 	err := result.Err
 	if err == nil && result.Diverging != nil {
 		out.DivergingEpoch = kafkaproto.EpochEndOffset{Epoch: result.Diverging.Epoch, EndOffset: result.Diverging.End}
@@ -213,7 +217,7 @@ func (f *fetch) lend(read *log.Read) {
 
 // mustInclude says whether the answer names the partition, and notes what the client knows of it after that.
 func (b *fetchBuilder) mustInclude(p *sessionPartition, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
-	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 ||
+	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 ||
 		p.sentHighWatermark != out.HighWatermark || p.sentLogStart != out.LogStartOffset || p.sentTieredEnd != out.TieredEnd
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
 	if err != nil {

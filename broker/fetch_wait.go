@@ -23,6 +23,9 @@ type fetch struct {
 	replica       int32 // -1 or lower for consumers
 	brokerEpoch   int64 // of the replica, -1 if it doesn't say
 	readCommitted bool
+	anyReplica    bool // see partition.ReadRequest, also for near
+	near          func(int32) bool
+	wantsHigh     bool // the follower waits for the high watermark of a partition
 	minBytes      int
 	maxBytes      int
 	wait          time.Duration
@@ -73,6 +76,9 @@ func (f *fetch) answerOrWait() {
 
 // newWaiter makes a waiter for records that a consumer may read, or for those that a follower may read.
 func (f *fetch) newWaiter() *partition.Waiter {
+	if f.wantsHigh {
+		return partition.NewServingReplicaWaiter(f.partitionMoved)
+	}
 	if f.replica >= 0 {
 		return partition.NewReplicaWaiter(f.partitionMoved)
 	}
@@ -110,8 +116,7 @@ func (f *fetch) answerNow() {
 	f.finish(true)
 }
 
-// readAll reads every partition, and says whether that is enough for an answer: min.bytes, or an error or diverging epoch that the client
-// must learn at once.
+// readAll reads every partition, and says whether that is enough for an answer: min.bytes, or something urgent.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
 	if f.session.image != image {
@@ -129,10 +134,19 @@ func (f *fetch) readAll() bool {
 			p.unknownAtFirst = f.replica < 0 && isUnknown(p.result.Err)
 		}
 		anyKnown = anyKnown || !p.unknownAtFirst
-		urgent = urgent || p.result.Err != nil && !p.unknownAtFirst || p.result.Diverging != nil
+		urgent = urgent || p.urgent()
+		f.wantsHigh = f.wantsHigh || p.knownHigh != kafkaproto.AnyHighWatermark
 	}
 	f.hasRead = true
 	return urgent || !anyKnown || bytes >= f.minBytes
+}
+
+// urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
+// waits for, or a follower to read from. The way back to the leader is not urgent. The leader may still name this follower for a moment, and
+// the client would go to and fro without a pause.
+func (p *sessionPartition) urgent() bool {
+	r := &p.result
+	return r.Err != nil && !p.unknownAtFirst || r.Diverging != nil || r.HighWatermark > p.knownHigh || r.Redirected && r.Preferred != r.LeaderID
 }
 
 // isUnknown says whether an error means that a partition is not in the metadata.
@@ -162,6 +176,7 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 		Offset: p.offset, MaxBytes: min(max(p.maxBytes, 0), left), MinOneBatch: first, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: p.currentEpoch, LastFetchedEpoch: p.lastEpoch,
 		ReplicaID: f.replica, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
+		Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near,
 	})
 	p.gotCorrupt = false
 	if p.result.Err != nil {

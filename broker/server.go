@@ -162,6 +162,7 @@ type limits struct {
 	heldBytes      int64         // queued.max.request.bytes, over all connections
 	idle           time.Duration // connections.max.idle.ms
 	fetchBytes     int           // fetch.max.bytes
+	readsByRack    bool          // replica.selector.class
 	fetchSessions  int           // max.incremental.fetch.session.cache.slots
 	telemetryBytes int           // telemetry.max.bytes
 	traced         uint64        // trace.sample.ratio, as chosen needs it
@@ -180,6 +181,7 @@ func readLimits(c *config.Config) limits {
 		heldBytes:      c.Int64("queued.max.request.bytes"),
 		idle:           time.Duration(c.Int64("connections.max.idle.ms")) * time.Millisecond,
 		fetchBytes:     int(c.Int64("fetch.max.bytes")),
+		readsByRack:    config.ReadsByRack(c),
 		fetchSessions:  int(c.Int64("max.incremental.fetch.session.cache.slots")),
 		telemetryBytes: c.Int("telemetry.max.bytes"),
 		traced:         tracedShare(c.Float("trace.sample.ratio")),

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/replication"
 )
 
 // Fetch sessions (KIP-227): the broker remembers which partitions a client fetches and what the last answers said of them. So a request
@@ -37,6 +38,8 @@ type sessionPartition struct {
 	flushedEnd    kafkaproto.Offset
 	gotCorrupt    bool              // what a follower received at offset had a wrong CRC; cleared when it was reported
 	followerStart kafkaproto.Offset // a follower's log start offset
+	offer         replication.Offer
+	knownHigh     kafkaproto.Offset // a higher high watermark ends a follower's wait (KIP-1166); answers raise it
 
 	// What the last answer said. -1 if there was none or it was an error: the next answer then names the partition again.
 	sentHighWatermark kafkaproto.Offset
@@ -94,7 +97,7 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	if p := f.partitions[key]; p != nil {
 		return p
 	}
-	p := &sessionPartition{key: key}
+	p := &sessionPartition{key: key, knownHigh: kafkaproto.AnyHighWatermark}
 	p.forgetSent()
 	f.partitions[key] = p
 	f.link(p)

@@ -84,7 +84,7 @@ func (c *Config) settleRoles() error {
 
 // shadowed returns warnings about values that another property overrides.
 func (c *Config) shadowed() []Warning {
-	warnings := append(withoutListener(c), withoutAuthorizer(c)...)
+	warnings := slices.Concat(withoutListener(c), withoutAuthorizer(c), selectorWarnings(c))
 	const beat, session = "broker.heartbeat.interval.ms", "broker.session.timeout.ms"
 	if c.Int64(beat)*2 > c.Int64(session) {
 		warnings = append(warnings, Warning{Key: beat, Text: "it is not well below " + session + ": brokers will beat more often"})

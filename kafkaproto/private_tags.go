@@ -15,6 +15,9 @@ const (
 	TagCorruptAt  = 10001 // what the follower has received there had a wrong CRC
 )
 
+// TagServesFrom is another such field: the follower serves consumers, from this offset on (KIP-392).
+const TagServesFrom = 10010
+
 // TagAllReceived is a field of a follower's Fetch request as a whole, without a value. The follower has received every answer of the
 // session, so no socket holds file pages of an earlier one any more.
 const TagAllReceived = 10002

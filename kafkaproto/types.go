@@ -63,3 +63,6 @@ func ParseTopicID(s string) (TopicID, error) {
 
 // GatewayID is the id of the only broker that clients of a gateway listener are told of. It stands for all nodes.
 const GatewayID int32 = 1_000_000_000
+
+// AnyHighWatermark is the HighWatermark in the Fetch of a follower that does not wait for a higher one (KIP-1166).
+const AnyHighWatermark Offset = 1<<63 - 1

@@ -284,7 +284,7 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
 		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, FlushedEnd: -1,
-		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
+		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags),
 	}
 	part.asked.UnknownTags.Each(func(tag uint32, v []byte) {
 		if tag == kafkaproto.TagFlushedEnd {

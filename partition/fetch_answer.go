@@ -48,6 +48,7 @@ func (r *round) answered(a fetchAnswer) {
 		r.failed() // the leader has ended the session, or has received two requests in the wrong order
 		return
 	}
+	r.answeredAt.Store(int64(r.m.elapsed()))
 	if !a.full || a.Response.SessionID == 0 {
 		r.failures = 0 // only the second answer of a session counts as a success: a leader that has no room for sessions may end each one at once
 	}

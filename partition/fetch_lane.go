@@ -342,6 +342,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 	f.p.mu.Lock()
 	next, ok := f.f.Next(now)
+	high := f.knownHighWatermark()
 	f.p.mu.Unlock()
 	if !ok {
 		return
@@ -356,7 +357,7 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 		f.inSession = true
 		r.partitionsInSession++
 	}
-	topics.add(f, next, r.m.replica.partitionSize)
+	topics.add(f, next, high, r.m.replica.partitionSize)
 }
 
 // fetchTopics groups the partitions of a request by topic.
@@ -365,7 +366,7 @@ type fetchTopics struct {
 	at   map[kafkaproto.TopicID]int
 }
 
-func (t *fetchTopics) add(f *following, next replication.Fetch, maxBytes int32) {
+func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) {
 	id := f.key()
 	i, ok := t.at[id.Topic]
 	if !ok {
@@ -383,6 +384,8 @@ func (t *fetchTopics) add(f *following, next replication.Fetch, maxBytes int32) 
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(next.CurrentEpoch), int32(next.LastEpoch)
 	p.FetchOffset, p.LogStartOffset, p.PartitionMaxBytes = int64(next.Offset), int64(next.LogStart), maxBytes
 	p.UnknownTags.Set(kafkaproto.TagFlushedEnd, be64(int64(next.FlushedEnd)))
+	p.HighWatermark = int64(high)
+	f.offerReads(&p.UnknownTags)
 	if f.suspect >= 0 {
 		p.UnknownTags.Set(kafkaproto.TagCorruptAt, be64(int64(f.suspect)))
 		f.suspect = kafkaproto.NoOffset

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -33,6 +34,8 @@ type lane struct {
 	cancel context.CancelFunc
 	wake   chan struct{} // todo or removed is not empty
 	moved  chan struct{} // the ends of one of the lane's logs have moved
+
+	answeredAt atomic.Int64 // Manager.elapsed at the leader's last answer
 
 	mu      sync.Mutex // taken with Partition.mu held; takes none itself
 	members int

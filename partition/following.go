@@ -22,6 +22,8 @@ type following struct {
 	// Partition.mu guards f, because others ask for its high watermark. Only the lane acts upon it.
 	f       replication.Follower
 	started bool // f is valid; before, the log may still be writing appends from when this node led
+	// consumedAt is Manager.elapsed when a consumer last read here; 0: there is none (nearest.go).
+	consumedAt time.Duration
 
 	queued bool        // in lane.todo; lane.mu guards it
 	noting atomic.Bool // see tieredTo
@@ -129,7 +131,7 @@ func (f *following) current() bool {
 	return f.p.follows == f
 }
 
-// update changes f.f under the lock, unless f is no longer current, and tells the log if the high watermark has moved.
+// update changes f.f under the lock, unless f is no longer current, and tells the log and waiting consumers if the high watermark has moved.
 func (f *following) update(change func(*replication.Follower)) {
 	p := f.p
 	p.mu.Lock()
@@ -140,10 +142,12 @@ func (f *following) update(change func(*replication.Follower)) {
 	before := f.f.HighWatermark()
 	change(&f.f)
 	high := f.f.HighWatermark()
-	p.mu.Unlock()
-	if high != before {
-		p.log().NoteHighWatermark(high)
+	n := notifications{p: p, moved: high != before, high: high}
+	if n.moved && f.consumedAt != 0 {
+		n.wake = p.disarmWaiters(true, false)
 	}
+	p.mu.Unlock()
+	n.notify()
 }
 
 // failed delays the next fetch after an error, and reads the ends of the log again.

@@ -91,6 +91,7 @@ func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch,
 		if moved, res.Err = p.fetched(r.ReplicaID, r.BrokerEpoch, ends); res.Err == nil {
 			moved = p.leader.Report(r.ReplicaID, ends) || moved
 			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
+			p.leader.ReportOffer(r.ReplicaID, r.Offer)
 			moved = p.propose() || moved
 		}
 	}

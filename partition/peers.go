@@ -63,6 +63,7 @@ type replicaSettings struct {
 	minBytes      int32         // replica.fetch.min.bytes
 	wait          time.Duration // replica.fetch.wait.max.ms
 	backoff       time.Duration // replica.fetch.backoff.ms
+	offersReads   bool          // replica.selector.class
 }
 
 func readReplicaSettings(c *config.Config) replicaSettings {
@@ -74,5 +75,6 @@ func readReplicaSettings(c *config.Config) replicaSettings {
 		minBytes:      int32(c.Int("replica.fetch.min.bytes")),
 		wait:          c.Duration("replica.fetch.wait.max.ms"),
 		backoff:       c.Duration("replica.fetch.backoff.ms"),
+		offersReads:   config.ReadsByRack(c),
 	}
 }

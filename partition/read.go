@@ -30,11 +30,17 @@ type ReadRequest struct {
 	BrokerEpoch int64
 	// Suspect is set if that replica has received records at Offset whose CRC was wrong.
 	Suspect bool
+	// Offer is what that replica serves to consumers.
+	Offer replication.Offer
+	// AnyReplica lets a follower answer a consumer. Near says whether a broker is in the consumer's rack; nil if it has none. Near is called
+	// under the partition's lock.
+	AnyReplica bool
+	Near       func(broker int32) bool
 	// Cursor remembers where the last read ended, for readers that come again; may be nil.
 	Cursor *log.Cursor
 }
 
-// ReadResult is the answer. Read is nil if Err or Diverging is set. Else it may be empty, and the caller must release it after sending its
+// ReadResult is the answer. Read is nil if Err, Diverging or Redirected is set. Else it may be empty, and the caller must release it after sending its
 // spans.
 type ReadResult struct {
 	Err           error
@@ -47,6 +53,8 @@ type ReadResult struct {
 	Diverging     *replication.EpochEnd
 	LeaderID      int32 // the leader according to the metadata, for readers that should ask another node
 	LeaderEpoch   kafkaproto.LeaderEpoch
+	Redirected    bool // the consumer should read from the broker Preferred (nearest.go)
+	Preferred     int32
 }
 
 // Read reads batches from an offset on: for consumers up to the high watermark, with ReadCommitted up to the last
@@ -60,6 +68,9 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 		TieredEnd: kafkaproto.NoOffset, LeaderID: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
 	}
 	if res.Err = v.err; res.Err != nil {
+		if r.AnyReplica {
+			return readAtFollower(p, &r, res)
+		}
 		return res
 	}
 	follower := r.ReplicaID >= 0
@@ -88,6 +99,8 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 			return res
 		}
 		return p.readForFollower(&r, bound, res)
+	case r.Near != nil && sendToFollower(p, &r, &res):
+		return res
 	case r.ReadCommitted:
 		bound = res.LastStable
 	}

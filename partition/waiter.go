@@ -10,17 +10,23 @@ import (
 // call in this order: Wait on all partitions, then read them; when fired, Arm, then read them again; at the end Unwait on all.
 type Waiter struct {
 	idle    atomic.Bool // fired, and not armed since
-	replica bool
+	replica bool        // it waits for written bytes
+	high    bool        // it waits for the high watermark
 	call    func()
 }
 
 // NewWaiter makes an armed waiter. fire is called at most once until Arm is called, from any goroutine (the storage
 // engine's too), so it must not block; it may be called for the last time shortly after Unwait has returned.
-func NewWaiter(fire func()) *Waiter { return &Waiter{call: fire} }
+func NewWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true} }
 
 // NewReplicaWaiter makes a waiter for a follower's fetch: it fires when new bytes are written or the leadership has moved, not
 // when the high watermark has.
 func NewReplicaWaiter(fire func()) *Waiter { return &Waiter{call: fire, replica: true} }
+
+// NewServingReplicaWaiter is NewReplicaWaiter for a follower that has consumers: it also fires when the high watermark has moved.
+func NewServingReplicaWaiter(fire func()) *Waiter {
+	return &Waiter{call: fire, replica: true, high: true}
+}
 
 // Arm lets the waiter fire again.
 func (w *Waiter) Arm() { w.idle.Store(false) }
@@ -34,7 +40,7 @@ func (w *Waiter) Fire() {
 	}
 }
 
-// Wait registers w until Unwait. If this node does not lead the partition, it fires w at once, because no change would fire it later.
+// Wait registers w until Unwait. If this node does not lead the partition, it fires w at once, because there may be no later change.
 func (p *Partition) Wait(w *Waiter) {
 	p.mu.Lock()
 	p.waiters = append(p.waiters, w)
@@ -70,7 +76,7 @@ func (p *Partition) Unwait(w *Waiter) {
 // disarmWaiters returns the armed waiters of consumers, of followers or of both, and disarms them. The caller fires them. p.mu is held.
 func (p *Partition) disarmWaiters(consumers, replicas bool) (wake []*Waiter) {
 	for _, w := range p.waiters {
-		if (w.replica && replicas || !w.replica && consumers) && w.idle.CompareAndSwap(false, true) {
+		if (w.replica && replicas || w.high && consumers) && w.idle.CompareAndSwap(false, true) {
 			wake = append(wake, w)
 		}
 	}

@@ -53,6 +53,7 @@ type replica struct {
 	countsToo bool // the high watermark waits for it, though it is not in the ISR; see CountToo
 	ends      Ends
 	start     kafkaproto.Offset // its log start offset; -1: not reported in this epoch
+	offer     Offer
 }
 
 // Leader is the state of a partition's leader in one leader epoch. The zero value has no replicas. It is not safe for concurrent use.
@@ -112,7 +113,7 @@ func (l *Leader) CountToo(ids []int32) bool {
 // become shorter.
 func (l *Leader) Forget(id int32) {
 	if r := l.find(id); r != nil && id != l.self {
-		r.ends, r.start = UnknownEnds, kafkaproto.NoOffset
+		r.ends, r.start, r.offer = UnknownEnds, kafkaproto.NoOffset, Offer{}
 		l.isrEnd = l.lowestEnd(false)
 	}
 }
@@ -203,7 +204,7 @@ func (l *Leader) setReplicas(a Assignment) {
 	for _, id := range a.Replicas {
 		r := replica{id: id, inSync: slices.Contains(a.ISR, id), ends: UnknownEnds, start: kafkaproto.NoOffset}
 		if known := l.find(id); known != nil {
-			r.ends, r.countsToo, r.start = known.ends, known.countsToo, known.start
+			r.ends, r.countsToo, r.start, r.offer = known.ends, known.countsToo, known.start, known.offer
 		}
 		if r.inSync {
 			l.inSync++
