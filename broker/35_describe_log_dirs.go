@@ -12,8 +12,7 @@ package broker
 //   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged
 //     fields. A third one has the size of a whole directory, and a fourth its imported segments, for who asks for them.
 //   - Another one carries the questions of `streambus import back`. Their answers name topics, ACLs and users, so they need ALTER_CONFIGS.
-//
-// Not done: directories are never cordoned (version 5, KIP-1066), because cordoned.log.dirs has no effect.
+//   - Version 5 says whether cordoned.log.dirs names a directory (KIP-1066).
 
 import (
 	"encoding/binary"
@@ -35,7 +34,7 @@ func handleDescribeLogDirs(s *Server, r *request) {
 	for _, d := range s.partitions.Dirs() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
 		dir.Topics = []kmsg.DescribeLogDirsResponseDirTopic{}
-		dir.Dir = d.Absolute()
+		dir.Dir, dir.IsCordoned = d.Absolute(), s.partitions.Cordoned(d)
 		if err := d.Failed(); err != nil {
 			dir.ErrorCode = kafkaproto.Code(err)
 		} else {

@@ -167,6 +167,9 @@ func AddSizes(c *balance.Cluster, told map[int32]*kmsg.DescribeLogDirsResponse) 
 		if resp == nil {
 			continue
 		}
+		if len(resp.Dirs) > 0 && !slices.ContainsFunc(resp.Dirs, func(d kmsg.DescribeLogDirsResponseDir) bool { return !d.IsCordoned }) {
+			b.Cordoned = true
+		}
 		for _, d := range resp.Dirs {
 			if d.TotalBytes > 0 && d.UsableBytes >= 0 { // else an old broker, which does not tell
 				b.Size += d.TotalBytes

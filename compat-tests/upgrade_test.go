@@ -15,20 +15,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// releaseBefore is the commit of the release before this one: its nodes work together with those of this one, and its data
+// releases are the commits of earlier releases, the oldest first: their nodes work together with those of this one, and their data
 // directories open here, and the other way round until streambus.version is raised.
-const releaseBefore = "f43de9e"
+var releases = []string{"f43de9e", "b2d3a3e"}
+
+// withEachRelease runs a test with the program of each of them.
+func withEachRelease(t *testing.T, test func(t *testing.T, before string)) {
+	notKafka(t)
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, programOf(t, release))
+		})
+	}
+}
 
 var buildRelease sync.Mutex
 
-// programBefore builds the release before from the repository's history, once for each commit and machine.
-func programBefore(t testing.TB) string {
+// programBefore builds the release before this one.
+func programBefore(t testing.TB) string { return programOf(t, releases[len(releases)-1]) }
+
+// programOf builds a release from the repository's history, once for each commit and machine.
+func programOf(t testing.TB, release string) string {
 	t.Helper()
 	buildRelease.Lock()
 	defer buildRelease.Unlock()
-	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", releaseBefore+"^{commit}").Output()
+	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", release+"^{commit}").Output()
 	if err != nil {
-		t.Fatalf("this clone lacks commit %s, the release before, which the test builds: fetch the whole history (git fetch --unshallow)", releaseBefore)
+		t.Fatalf("this clone lacks commit %s, the release before, which the test builds: fetch the whole history (git fetch --unshallow)", release)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -46,7 +60,7 @@ func programBefore(t testing.TB) string {
 	built := fmt.Sprintf("%s.%d", binary, os.Getpid())
 	defer os.Remove(built)
 	for _, command := range []string{
-		`git -C "$(git rev-parse --show-toplevel)" archive "` + releaseBefore + `" | tar -x -C "$SOURCE"`,
+		`git -C "$(git rev-parse --show-toplevel)" archive "` + release + `" | tar -x -C "$SOURCE"`,
 		`cd "$SOURCE" && go build -o "$BUILT" ./cmd/streambus`,
 		`mv "$BUILT" "$BINARY"`, // whole or not at all, whoever else builds it
 	} {
@@ -68,9 +82,9 @@ func feature(t testing.TB, sys system, args ...string) (string, error) {
 
 // TestUpgradeAndBackUnderLoad takes a cluster of the release before to this one, back, and up again, node by node, under a producer
 // and a group. Then it raises the level of the cluster. No client sees an error, and no record is lost, doubled or out of order.
-func TestUpgradeAndBackUnderLoad(t *testing.T) {
-	notKafka(t)
-	before := programBefore(t)
+func TestUpgradeAndBackUnderLoad(t *testing.T) { withEachRelease(t, upgradeAndBackUnderLoad) }
+
+func upgradeAndBackUnderLoad(t *testing.T, before string) {
 	c := newCluster(t, nil, twoInSync...)
 	for _, b := range c.nodes {
 		b.program = before
@@ -94,7 +108,7 @@ func TestUpgradeAndBackUnderLoad(t *testing.T) {
 		group.waitProgress(fmt.Sprintf("with node %d of the release %s", b.id, name), 2)
 	}
 	for _, b := range c.nodes {
-		if out, err := feature(t, c, "upgrade", "streambus.version=1"); err == nil {
+		if out, err := feature(t, c, "upgrade", "streambus.version=3"); err == nil {
 			t.Errorf("a level was raised while nodes don't support it: %s", out)
 		}
 		replace(b, program, "after")
@@ -108,10 +122,13 @@ func TestUpgradeAndBackUnderLoad(t *testing.T) {
 	if out, err := feature(t, c, "upgrade", "streambus.version", "metadata.version"); err != nil {
 		t.Fatalf("raising the level: %v: %s", err, out)
 	}
-	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), `"name":"streambus.version","level":2`) {
+	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), `"name":"streambus.version","level":3`) {
 		t.Errorf("%v: %s", err, out)
 	}
 	replace(c.nodes[0], program, "after, at the new level")
+	c.nodes[1].stop()
+	refusesToStart(t, c.nodes[1], before)
+	c.whole()
 
 	producer.stop()
 	close(group.enough)
@@ -123,8 +140,10 @@ func TestUpgradeAndBackUnderLoad(t *testing.T) {
 
 // TestDataDirectoriesOpenInBothReleases writes to one directory by the two programs in turn. Each finds all that the other has written.
 func TestDataDirectoriesOpenInBothReleases(t *testing.T) {
-	notKafka(t)
-	before := programBefore(t)
+	withEachRelease(t, dataDirectoriesOpenInBothReleases)
+}
+
+func dataDirectoriesOpenInBothReleases(t *testing.T, before string) {
 	b := newBroker(t)
 	programs := []struct{ name, path string }{{"before", before}, {"after", program}, {"before", before}, {"after", program}}
 	want := 0
@@ -186,11 +205,22 @@ func TestDataDirectoriesOpenInBothReleases(t *testing.T) {
 
 // TestTheReleaseBeforeDoesNotStartAtANewLevel: once the level is raised, an old program must say why it ends, and change nothing.
 func TestTheReleaseBeforeDoesNotStartAtANewLevel(t *testing.T) {
-	notKafka(t)
-	before := programBefore(t)
+	withEachRelease(t, theReleaseBeforeDoesNotStartAtANewLevel)
+}
+
+func theReleaseBeforeDoesNotStartAtANewLevel(t *testing.T, before string) {
 	b := startBroker(t)
 	createTopic(t, b, "kept", 1)
 	b.stop()
+	refusesToStart(t, b, before)
+	if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
+		t.Errorf("%v", ends)
+	}
+}
+
+// refusesToStart tries an old program on a node that is stopped, and then starts this release.
+func refusesToStart(t *testing.T, b *broker, before string) {
+	t.Helper()
 	b.program = before
 	b.exec()
 	select {
@@ -203,7 +233,4 @@ func TestTheReleaseBeforeDoesNotStartAtANewLevel(t *testing.T) {
 	}
 	b.program = program
 	b.start()
-	if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
-		t.Errorf("%v", ends)
-	}
 }

@@ -11,7 +11,7 @@ import (
 const maxBrokerAddresses = 256
 
 func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error) {
-	if c.ID < 0 || c.Incarnation == [16]byte{} || len(c.Listeners) > maxBrokerAddresses || len(c.Directories) > maxBrokerAddresses || len(c.Features) > maxBrokerAddresses {
+	if c.ID < 0 || c.Incarnation == [16]byte{} || max(len(c.Listeners), len(c.Directories), len(c.Features), len(c.Site.LogDirs), len(c.Site.Cordoned)) > maxBrokerAddresses {
 		return RegisterBrokerAnswer{}, kafkaproto.ErrInvalidRequest.With("A registration needs a broker id and an incarnation, and at most %d listeners and directories.", maxBrokerAddresses)
 	}
 	old, known := d.img.Broker(c.ID)
@@ -32,6 +32,9 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	}
 	if d.img.level() > 0 {
 		b.Features = slices.Clone(c.Features)
+	}
+	if d.img.KnowsSites() {
+		b.Site = c.Site
 	}
 	d.emit(&BrokerRegistered{Broker: b})
 	e := d.election()

@@ -44,6 +44,8 @@ type RegisterBroker struct {
 	Clean bool
 	// Features are what the program supports: Image.FeaturesToRegister. Nil counts as what the first release supports.
 	Features []FeatureRange
+	// Site must be empty unless Image.KnowsSites.
+	Site Site
 }
 
 // RegisterBrokerAnswer answers RegisterBroker.

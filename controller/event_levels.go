@@ -25,7 +25,7 @@ var eventTypes = [...]eventType{
 	kindTopicCreated:         {func() Event { return &TopicCreated{} }, []int16{0}},
 	kindPartitionChanged:     {func() Event { return &PartitionChanged{} }, []int16{0}},
 	kindTopicDeleted:         {func() Event { return &TopicDeleted{} }, []int16{0}},
-	kindBrokerRegistered:     {func() Event { return &BrokerRegistered{} }, []int16{0, 1}},
+	kindBrokerRegistered:     {func() Event { return &BrokerRegistered{} }, []int16{0, 1, siteLevel}},
 	kindBrokerChanged:        {func() Event { return &BrokerChanged{} }, []int16{0}},
 	kindBrokerUnregistered:   {func() Event { return &BrokerUnregistered{} }, []int16{0}},
 	kindConfigChanged:        {func() Event { return &ConfigChanged{} }, []int16{0}},

@@ -150,6 +150,9 @@ func (e *BrokerRegistered) code(c *coder) {
 	if c.version >= 1 {
 		sliceOf(c, &b.Features, codeFeatureRange)
 	}
+	if c.version >= 2 {
+		codeSite(c, &b.Site)
+	}
 }
 
 func codeFeatureRange(c *coder, f *FeatureRange) {

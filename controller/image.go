@@ -81,6 +81,7 @@ type Broker struct {
 	Fenced       bool
 	ShuttingDown bool
 	Features     []FeatureRange // what it supports; nil if it registered before the cluster was at level 1 of streambus.version
+	Site         Site
 }
 
 // Active returns true if the broker may lead partitions.

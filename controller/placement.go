@@ -35,6 +35,9 @@ func newRing(img *Image, seed uint64) *ring {
 			left++
 			continue
 		}
+		if img.Cordoned(b.ID) {
+			continue
+		}
 		s := rackedBroker{id: b.ID}
 		if b.Rack != nil {
 			s.rack = *b.Rack

@@ -77,6 +77,9 @@ func (d *decision) reassign(t *Topic, p *Partition, to []int32, keepFactor bool)
 		if _, ok := d.img.Broker(id); !ok {
 			return kafkaproto.ErrInvalidReplicaAssignment.With("The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
+		if !slices.Contains(p.Replicas, id) && d.img.Cordoned(id) {
+			return errCordoned(id)
+		}
 		if slices.Contains(to[:i], id) {
 			return kafkaproto.ErrInvalidReplicaAssignment.With("The manual partition assignment includes the broker %d more than once.", id)
 		}

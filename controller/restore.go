@@ -28,6 +28,7 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 		case *BrokerRegistered:
 			b := e.Broker
 			b.Fenced, b.ShuttingDown, b.Directories = true, false, [][16]byte{o.Directory(b.ID)}
+			b.Site = Site{} // it has an address in the lost cluster
 			events[i] = &BrokerRegistered{Broker: b}
 		case *PartitionChanged:
 			p := e.Partition

@@ -280,6 +280,9 @@ func scriptRegister(t *testing.T, d *datadriven.TestData) Command {
 		c.Rack = &rack
 	}
 	c.Listeners = []Listener{{"CLIENT", "PLAINTEXT", "host" + strconv.Itoa(int(c.ID)), 9092}}
+	if d.HasArg("site") {
+		c.Site = Site{Address: "host:9093", LogDirs: []string{"a", "b"}, Cordoned: strings.Split(strArg(d, "cordoned"), "+")}
+	}
 	if d.HasArg("features") {
 		c.Features = SupportedFeatures()
 	}

@@ -203,6 +203,9 @@ func checkAssignment(img *Image, partition int, brokers []int32, factor int) err
 		if _, ok := img.Broker(id); !ok {
 			return bad.With("The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
+		if img.Cordoned(id) {
+			return errCordoned(id)
+		}
 		if slices.Contains(brokers[:i], id) {
 			return bad.With("The manual partition assignment includes the broker %d more than once.", id)
 		}

@@ -26,8 +26,11 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 // versionOf returns the version in which a command is sent: the oldest version that has all fields that are set, because the active
 // controller may run the release before.
 func versionOf(c Command) uint64 {
-	if r, ok := c.(RegisterBroker); ok && r.Features == nil {
-		return 0
+	if r, ok := c.(RegisterBroker); ok && r.Site.Address == "" {
+		if r.Features == nil {
+			return 0
+		}
+		return 1
 	}
 	return commandCodecs[commandKind(c)].newest
 }
@@ -58,7 +61,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 1),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 2),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatAnswer),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),

@@ -14,6 +14,9 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 	if c.version >= 1 {
 		sliceOf(c, &v.Features, codeFeatureRange)
 	}
+	if c.version >= 2 {
+		codeSite(c, &v.Site)
+	}
 }
 
 func codeListeners(c *coder, v *[]Listener) {

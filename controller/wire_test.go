@@ -158,7 +158,7 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 }
 
 func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
-	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 2}, {13, 0}, {0, 0}} {
+	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 3}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
 		}

@@ -273,6 +273,7 @@ func (b *balancer) cluster(image *controller.Image, now time.Time) (c balance.Cl
 		if item.Down && !item.Dead || item.Cordoned || image.LeavesLeaders(broker.ID) {
 			calm = false
 		}
+		item.Cordoned = item.Cordoned || image.Cordoned(broker.ID)
 		c.Brokers = append(c.Brokers, item)
 	}
 	for t := range image.Topics() {

@@ -129,7 +129,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	n.quorum, err = quorum.Open(ctx, quorum.Options{
 		Env: n.o.Env, Dir: n.raftDir(), NodeID: n.settings.nodeID, DirectoryID: n.dirs[0].dir.ID(), Listener: l, Channel: n.secret.channel, Users: users,
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
-		Observer: !n.settings.controller, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
+		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve,
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
@@ -227,6 +227,10 @@ func (n *Node) register(ctx context.Context) error {
 		Features: n.quorum.Image().FeaturesToRegister(),
 	}
 	succeedKafka(n, &cmd)
+	if n.quorum.Image().KnowsSites() {
+		cmd.Site = n.quorum.Site()
+		cmd.Site.LogDirs, cmd.Site.Cordoned = n.settings.dirs, n.settings.cordoned
+	}
 	n.o.Env.Rand.Read(cmd.Incarnation[:])
 	for i, l := range n.settings.listeners {
 		cmd.Listeners = append(cmd.Listeners, controller.Listener{

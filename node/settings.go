@@ -19,6 +19,7 @@ import (
 type settings struct {
 	nodeID             int32
 	dirs               []string // the first holds the metadata too
+	cordoned           []string // cordoned.log.dirs without what is set while the broker runs
 	listeners          []config.Listener
 	interBroker        string // name of the listener that brokers use among themselves
 	cluster            config.Listener
@@ -63,7 +64,7 @@ func readSettings(c *config.Config) (settings, error) {
 		rack := c.String("broker.rack")
 		s.rack = &rack
 	}
-	s.dirs = c.List("log.dirs")
+	s.dirs, s.cordoned = c.List("log.dirs"), c.List("cordoned.log.dirs")
 	s.clusterID, s.metadataDir = c.String("cluster.id"), c.String("metadata.log.dir")
 	err := offsetsCodec(c)
 	if err != nil {

@@ -112,13 +112,16 @@ func mayBeLastCopy(p *controller.Partition, node int32) bool {
 }
 
 // dirForNewLog returns the directory that a client has chosen for the replica (AlterReplicaLogDirs), else the one with the fewest logs,
-// as in Kafka.
+// as in Kafka. A cordoned directory is the last choice: the replica may have been assigned just before.
 func (s *step) dirForNewLog(id kafkaproto.TopicPartition) *Dir {
 	if s.counts == nil {
 		s.counts = map[*Dir]int{}
 		for _, d := range s.m.dirs {
 			if d.Failed() == nil {
 				s.counts[d] = d.Engine.Count()
+				if s.m.Cordoned(d) {
+					s.counts[d] += 1 << 30
+				}
 			}
 		}
 	}
@@ -128,13 +131,18 @@ func (s *step) dirForNewLog(id kafkaproto.TopicPartition) *Dir {
 			best = d
 		}
 	}
-	if d := s.preferred(id); d != nil && d.Failed() == nil {
+	if d := s.preferred(id); d != nil && d.Failed() == nil && !s.m.Cordoned(d) {
 		best = d
 	}
 	if best != nil {
 		s.counts[best]++
 	}
 	return best
+}
+
+// Cordoned returns whether a directory is to get no new replicas (KIP-1066).
+func (m *Manager) Cordoned(d *Dir) bool {
+	return slices.ContainsFunc(m.config.List("cordoned.log.dirs"), func(path string) bool { return path == "*" || path == d.Path })
 }
 
 // Whole returns whether this node could open every replica that the metadata assigns to it.

@@ -96,7 +96,7 @@ const mostPreferred = 10000
 // has no replica yet, it will be created in that directory; a restart of the node forgets this.
 //
 // Errors, as in Kafka: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR (the replica's directory or the given one is offline; if the log has to be
-// copied, any directory), REPLICA_NOT_AVAILABLE (this node has no replica).
+// copied, any directory), REPLICA_NOT_AVAILABLE (this node has no replica), INVALID_REPLICA_ASSIGNMENT (the directory is cordoned).
 func (m *Manager) MoveReplica(topic string, id kafkaproto.PartitionID, path string) error {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -107,6 +107,9 @@ func (m *Manager) MoveReplica(topic string, id kafkaproto.PartitionID, path stri
 	to := m.dirs[i]
 	if err := to.Failed(); err != nil {
 		return err
+	}
+	if m.Cordoned(to) {
+		return kafkaproto.ErrInvalidReplicaAssignment.With("Log directory %s is cordoned", path)
 	}
 	t, known := m.image.Topic(topic)
 	if !known {

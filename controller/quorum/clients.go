@@ -39,16 +39,15 @@ func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (n
 	return c, nil
 }
 
-// memberOf returns how the quorum's configuration names a node.
+// memberOf returns how the quorum's configuration names a node, or would if the node were a member.
 func (q *Quorum) memberOf(node int32) (raft.Server, error) {
-	members := q.raft.Load().GetConfiguration()
-	if err := members.Error(); err != nil {
-		return raft.Server{}, err
-	}
-	for _, s := range members.Configuration().Servers {
+	for _, s := range (membership{q}).servers() {
 		if id, ok := nodeOf(s.ID); ok && id == node {
 			return s, nil
 		}
+	}
+	if b, ok := q.fsm.image.Load().Broker(node); ok && b.Site.Address != "" {
+		return serverOf(b), nil
 	}
 	return raft.Server{}, fmt.Errorf("node %d is not in the cluster", node)
 }

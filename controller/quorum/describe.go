@@ -70,9 +70,7 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 	q.progress.removeOthers(servers)
 	s := controller.QuorumState{LeaderID: leader.id, LeaderEpoch: int32(leader.term), HighWatermark: int64(r.CommitIndex()) + 1}
 	for _, server := range servers {
-		m := controller.QuorumMember{Address: string(server.Address), LogEndOffset: -1}
-		m.ID, _ = nodeOf(server.ID)
-		m.DirectoryID = directoryOf(server.ID)
+		m := quorumMember(server)
 		if p, ok := q.progress.of(server.ID, leader.term); ok {
 			m.LastFetch, m.LastCaughtUp = p.answered, p.caughtUp
 			if p.match > 0 {
@@ -89,7 +87,14 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 			s.Observers = append(s.Observers, m)
 		}
 	}
+	s.Observers = append(s.Observers, membership{q}.describeFollowers(servers, s.HighWatermark)...)
 	return s, nil
+}
+
+// quorumMember describes a server of whose log nothing is known.
+func quorumMember(s raft.Server) controller.QuorumMember {
+	id, _ := nodeOf(s.ID)
+	return controller.QuorumMember{ID: id, DirectoryID: directoryOf(s.ID), Address: string(s.Address), LogEndOffset: -1}
 }
 
 // directoryOf returns the directory id in a ServerID, or zeros if it has none.

@@ -59,7 +59,7 @@ type round struct {
 	bytes   int
 }
 
-// driver runs the machine while this node leads. All its fields belong to the goroutine of run.
+// driver runs the machine while this node leads. All its fields but confirmations belong to the goroutine of run.
 type driver struct {
 	q           *Quorum
 	machine     *controller.Machine // nil while this node doesn't lead
@@ -77,6 +77,8 @@ type driver struct {
 	timerKeys  chan string           // keys of timers that fired
 	calls      chan *call            // commands
 	observed   chan raft.Observation // the leader may have changed
+
+	confirmations confirmations
 }
 
 // readyPoll is how often a node that has just started checks whether it has caught up.
@@ -397,7 +399,7 @@ func (d *driver) failCalls(r *round, err error) {
 // raft, so this node first confirms that it still leads: an answered heartbeat gives the broker a lease.
 func (d *driver) answerCalls(r *round, index uint64) {
 	d.q.spawn(func() {
-		if len(r.events) == 0 && !d.q.confirmLeadership() {
+		if len(r.events) == 0 && !d.confirmations.await(d.q) {
 			d.failCalls(r, errRetry)
 			return
 		}

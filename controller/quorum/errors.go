@@ -14,6 +14,8 @@ var (
 	// errUnknown answers commands whose batch may or may not become part of the log.
 	errUnknown = kafkaproto.ErrNotController.With("the controller was deposed while it worked on the request")
 
+	errNoRoom = errors.New("quorum: enough members")
+
 	// errRetry says that nothing of the command happened and nothing speaks against trying again.
 	errRetry = errors.New("quorum: not leading")
 )

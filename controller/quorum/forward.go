@@ -40,6 +40,7 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 	if !ok || f.kind != answerValue && f.kind != answerFailure {
 		return nil, errUnknown
 	}
+	q.follower.needed.Store(index)
 	if err := q.feed.wait(ctx, index); err != nil {
 		return nil, errTimeout(err)
 	}
@@ -62,6 +63,9 @@ func (q *Quorum) askLeader(ctx context.Context, links *links, leader leadership,
 	l, err := links.get(ctx, leader)
 	if err != nil {
 		return frame{}, errRetry
+	}
+	if links == q.heartbeatLinks {
+		q.follower.tellProgress(ctx, l)
 	}
 	lost := make(chan struct{})
 	over := make(chan struct{})

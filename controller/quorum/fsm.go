@@ -3,6 +3,7 @@ package quorum
 import (
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -10,17 +11,21 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// fsm turns committed entries into images. raft calls it from one goroutine.
+// fsm turns committed entries into images. They come from raft, from a source of events (tree.go), or for a moment from both.
 type fsm struct {
+	mu      sync.Mutex // held to change image
+	recent  recentBatches
 	image   atomic.Pointer[controller.Image]
 	publish func(*controller.Image, controller.Changes)
 	fatal   *fatal
 	seen    atomic.Uint64 // index of the last entry that was applied or ignored
 	pending atomic.Int64  // bytes of batches since the last snapshot
+
+	snapshotSenders chan struct{} // holds a token for each snapshot that is sent to a follower
 }
 
 func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm {
-	m := &fsm{publish: publish, fatal: f}
+	m := &fsm{publish: publish, fatal: f, snapshotSenders: make(chan struct{}, maxSnapshotSenders)}
 	m.image.Store(controller.NewImage())
 	return m
 }
@@ -31,16 +36,24 @@ func newFSM(publish func(*controller.Image, controller.Changes), f *fatal) *fsm 
 // again.
 func (m *fsm) Apply(l *raft.Log) any {
 	defer m.seen.Store(l.Index)
-	next, changes, err := m.image.Load().ApplyBatch(l.Index, l.Term, l.Data)
-	if errors.Is(err, controller.ErrStale) {
-		return err
-	}
-	if err != nil {
+	err := m.applyBatch(l.Index, l.Term, l.Data)
+	if err != nil && !errors.Is(err, controller.ErrStale) {
 		m.fatal.reportAndBlock(err)
 	}
-	m.pending.Add(int64(len(l.Data)))
+	return err
+}
+
+func (m *fsm) applyBatch(index, term uint64, data []byte) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next, changes, err := m.image.Load().ApplyBatch(index, term, data)
+	if err != nil {
+		return err
+	}
+	m.pending.Add(int64(len(data)))
 	m.image.Store(next)
 	m.publish(next, changes)
+	m.recent.add(index, term, data)
 	return nil
 }
 
@@ -55,8 +68,14 @@ func (m *fsm) Restore(r io.ReadCloser) error {
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if img.LastIndex() < m.image.Load().LastIndex() {
+		return nil // a follower that becomes a member is ahead of raft's snapshot
+	}
 	m.pending.Store(0)
 	m.image.Store(img)
+	m.recent.restart(img.LastIndex())
 	m.publish(img, controller.Changes{All: true})
 	return nil
 }

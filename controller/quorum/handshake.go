@@ -30,6 +30,7 @@ const (
 	purposeAsk    byte = 3 // requests to the active controller (frame.go)
 	purposeAlive  byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
 	purposeClient byte = 5 // a user of the calling node wants to speak to this one's broker (clients.go)
+	purposeFollow byte = 6 // the caller wants the committed events (tree.go)
 )
 
 const (
@@ -143,7 +144,7 @@ func (h hello) refusal(caller hello) string {
 		return fmt.Sprintf("this is %s, not %s", h.serverID(), caller.Wanted)
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:
 		return fmt.Sprintf("node id %d is taken", h.NodeID)
-	case caller.Purpose < purposeRaft || caller.Purpose > purposeClient:
+	case caller.Purpose < purposeRaft || caller.Purpose > purposeFollow:
 		return fmt.Sprintf("unknown purpose %d", caller.Purpose)
 	}
 	return ""

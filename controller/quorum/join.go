@@ -13,7 +13,7 @@ import (
 )
 
 // maxVoters is how many members get a vote by joining. Further ones are observers, unless they get one by request (voters.go): the leader
-// sends them the log as well, but waits for none of them.
+// sends them the log as well, but waits for none of them. Beyond maxStandbys of those, brokers are no members (tree.go).
 const maxVoters = 5
 
 const (
@@ -24,7 +24,7 @@ const (
 )
 
 // join asks the members of a cluster, one after the other, to add this node, until the quorum's configuration has it with its current
-// address and ServerID. It returns false if the cluster refuses that, or the quorum closes.
+// address and ServerID, or it is told to follow. It returns false if the cluster refuses that, or the quorum closes.
 func (q *Quorum) join(addresses []string) bool {
 	for try := 0; ; try++ {
 		if q.joined() {
@@ -32,6 +32,9 @@ func (q *Quorum) join(addresses []string) bool {
 		}
 		address := addresses[try%len(addresses)]
 		err := q.askToJoin(address)
+		if q.follower.view.Load() != nil {
+			return true
+		}
 		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) {
 			q.options.Logger.Error("this node may not join the cluster", "member", address, "error", err)
 			q.refuseJoin(err)
@@ -78,11 +81,22 @@ func (q *Quorum) askToJoin(address string) error {
 	defer l.close()
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
-	f, err := l.ask(ctx, askJoin, q.joinRequest(), q.closing)
+	if q.options.MayFollow && !q.member() {
+		if err := (membership{q}).requestPlace(ctx, l, askPlace); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
+			return err
+		} // else the member or the leader is of an earlier release
+	}
+	return membership{q}.requestPlace(ctx, l, askJoin)
+}
+
+// requestPlace sends askJoin or askPlace.
+func (m membership) requestPlace(ctx context.Context, l *link, kind byte) error {
+	q := m.q
+	f, err := l.ask(ctx, kind, q.joinRequest(), q.closing)
 	if err != nil {
 		return err
 	}
-	_, rest, ok := f.indexed()
+	index, rest, ok := f.indexed()
 	switch {
 	case f.kind == answerNotHere:
 		return errRetry
@@ -91,6 +105,9 @@ func (q *Quorum) askToJoin(address string) error {
 	case f.kind == answerFailure:
 		failure, bad := controller.DecodeError(rest)
 		return errors.Join(failure, bad)
+	case len(rest) > 0:
+		q.follower.needed.Store(index)
+		q.follower.see(rest)
 	}
 	return nil
 }
@@ -120,13 +137,17 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	q.mu.Unlock()
 	switch {
 	case leader.leading:
-		if err := q.addMember(ctx, id, raft.ServerAddress(address), vote); err != nil {
+		err := q.addMember(ctx, id, raft.ServerAddress(address), vote, f.kind == askPlace)
+		if err == errNoRoom {
+			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, membership{q}.servers()}.bytes(), nil)
+		}
+		if err != nil {
 			q.options.Logger.Warn("a node was not taken into the quorum", "node", id, "address", address, "error", err)
 			return answerFrame(f, 0, nil, err)
 		}
 		return answerFrame(f, 0, nil, nil)
 	case leader.known && leader.server != string(q.id) && caller.serverID() == string(id): // it is passed on only once, so that it can't go in circles
-		answer, err := q.askLeader(ctx, q.commandLinks, leader, askJoin, f.body)
+		answer, err := q.askLeader(ctx, q.commandLinks, leader, f.kind, f.body)
 		if err == nil {
 			answer.id = f.id
 			return answer
@@ -137,8 +158,8 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 
 // addMember makes a node a member. A member with the same node id and another directory is removed first: that directory
 // was lost. A node that was a member without a vote, and comes with another address or directory, gets none: it may have been taken from
-// it by request (voters.go).
-func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, vote bool) error {
+// it by request (voters.go). errNoRoom: the node has to follow.
+func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, vote, mayFollow bool) error {
 	select {
 	case q.joinSlot <- struct{}{}:
 		defer func() { <-q.joinSlot }()
@@ -149,6 +170,9 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	members := r.GetConfiguration()
 	if err := members.Error(); err != nil {
 		return kafkaproto.ErrNotController.With("%w", err)
+	}
+	if mayFollow && mustFollow(q.fsm.image.Load(), members.Configuration().Servers, id, vote) {
+		return errNoRoom
 	}
 	voters, votes := 0, false
 	for _, s := range members.Configuration().Servers {

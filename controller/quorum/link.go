@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,6 +25,7 @@ type link struct {
 	writeToken chan struct{} // holds one token; a goroutine takes it to write
 	slots      chan struct{} // one for each request in flight
 	done       chan struct{} // closed when the connection has ended
+	toldIndex  atomic.Uint64 // see follower.tellProgress
 
 	mu      sync.Mutex
 	next    uint64

@@ -60,6 +60,7 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
 		served: map[*served]bool{}, joinSlot: make(chan struct{}, 1),
 	}
+	q.follower.q = q
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
 	q.commandLinks = &links{q: q, purpose: purposeAsk}
 	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
@@ -165,7 +166,7 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	if q.options.MustExist && empty {
 		return ErrNoState
 	}
-	if q.member() {
+	if q.member() || len(q.follower.remembered()) > 0 {
 		return nil
 	}
 	servers, err := q.founding.firstMembers(ctx)
@@ -206,9 +207,8 @@ func (q *Quorum) hello(caller string) hello {
 		// the id yet, and founders would take the directory for a new one.
 		h.ClusterID = q.options.ClusterID
 	}
-	if r := q.raft.Load(); r != nil && caller != "" {
-		members := r.GetConfiguration() // the newest in the log; it does not ask the other members
-		h.Member = members.Error() == nil && slices.ContainsFunc(members.Configuration().Servers, func(s raft.Server) bool {
+	if caller != "" {
+		h.Member = slices.ContainsFunc(membership{q}.servers(), func(s raft.Server) bool {
 			return string(s.ID) == caller
 		})
 	}

@@ -43,6 +43,8 @@ type Options struct {
 	// so are those of all others, they found a cluster together.
 	Servers  []string
 	Observer bool // don't vote, only follow
+	// MayFollow: this node registers a broker with its Site, so it need not be a member of a large cluster's quorum (tree.go).
+	MayFollow bool
 	// ClusterID is the id that this node was given for its cluster, or that its data directory knows. Empty: any, and a random one
 	// for a new cluster. A cluster with another id is refused.
 	ClusterID string
@@ -92,6 +94,7 @@ type Quorum struct {
 	progress       progress
 	joinSlot       chan struct{} // holds a token while a node is added
 	founding       founding
+	follower       follower
 
 	closing chan struct{}
 	once    sync.Once
@@ -264,6 +267,9 @@ func (q *Quorum) notReady(err error) error {
 	if q.fatal.failed() || members.Error() != nil || errors.Is(err, errClosed) {
 		return err
 	}
+	if q.follower.view.Load() != nil {
+		return fmt.Errorf("%w. This node has joined, but has not got the metadata from any of %v", err, q.follower.remembered())
+	}
 	var voters []founder
 	for _, s := range members.Configuration().Servers {
 		if s.Suffrage == raft.Voter {
@@ -319,6 +325,8 @@ func (q *Quorum) updateLeader(leading bool, term uint64) {
 	next := leadership{leading: leading}
 	if leading {
 		next = leadership{id: q.options.NodeID, term: term, known: true, leading: true}
+	} else if v := q.follower.view.Load(); v != nil {
+		next = v.leader
 	} else if address, id := q.raft.Load().LeaderWithID(); id != "" {
 		next.id, next.known = nodeOf(id)
 		next.server, next.address = string(id), string(address)
@@ -348,6 +356,9 @@ func (q *Quorum) updateLeader(leading bool, term uint64) {
 // caughtUp returns true if this follower's image has everything that the node knows to be committed. raft's own AppliedIndex can be higher
 // than what the FSM has applied, so caughtUp looks up the newest committed command in the log.
 func (q *Quorum) caughtUp() bool {
+	if q.follower.view.Load() != nil {
+		return !q.follower.behind()
+	}
 	r := q.raft.Load()
 	snapshot, _ := strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
 	commit := r.CommitIndex()

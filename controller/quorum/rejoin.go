@@ -10,12 +10,16 @@ import (
 // rejoinPause is how long a node hears of no leader until it asks whether it is still a member.
 const rejoinPause = 3 * time.Second
 
-// stay sees to it that this node becomes a member, and is one again if the cluster removes it.
+// stay sees to it that this node becomes a member or follows, and is a member again if the cluster removes it.
 func (m membership) stay() {
 	q := m.q
-	if via := q.others(); len(via) == 0 || q.join(via) {
-		m.rejoin()
+	if via := append(q.others(), q.follower.remembered()...); len(via) > 0 && !q.join(via) {
+		return
 	}
+	if q.follower.view.Load() != nil {
+		q.follower.run()
+	}
+	m.rejoin()
 }
 
 // rejoin lets this node join again if the cluster has removed it, as it does with a broker that seemed to have ended (voters.go). The log can't

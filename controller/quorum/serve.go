@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxServed    = 2048 // connections of other members, besides raft's
+	maxServed    = 8192 // connections of other nodes, besides raft's: the leader has two of each broker
 	maxServedAsk = 256  // requests of one connection that are handled at a time; further ones are read later
 )
 
@@ -30,6 +30,7 @@ type served struct {
 	id        int32 // the broker that sent the last heartbeat; valid if hasBroker is set
 	epoch     int64
 	hasBroker bool
+	progress  memberProgress // of a follower: its last batch by tellIndex, and its last heartbeat
 }
 
 // serve answers the requests of another member until its connection ends.
@@ -47,7 +48,11 @@ func (q *Quorum) serve(conn net.Conn, caller hello) {
 	}
 	q.served[s] = true
 	q.mu.Unlock()
-	s.read()
+	if caller.Purpose == purposeFollow {
+		sendEvents(s)
+	} else {
+		s.read()
+	}
 	_ = conn.Close()
 	q.mu.Lock()
 	delete(q.served, s)
@@ -73,6 +78,12 @@ func (s *served) read() {
 		}
 		if f.kind == tellAddress {
 			s.address = string(f.body)
+			continue
+		}
+		if f.kind == tellIndex {
+			s.mu.Lock()
+			s.progress.match = f.id
+			s.mu.Unlock()
 			continue
 		}
 		select {
@@ -106,7 +117,7 @@ func (s *served) handle(ctx context.Context, f frame) frame {
 			return frame{id: f.id, kind: answerNotHere}
 		}
 		return answerFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
-	case askJoin:
+	case askJoin, askPlace:
 		return s.q.serveJoin(ctx, f, s.caller)
 	}
 	return answerFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not know request %d", s.q.options.NodeID, f.kind))
@@ -141,6 +152,9 @@ func (s *served) command(ctx context.Context, f frame) frame {
 	if beat, ok := c.(controller.BrokerHeartbeat); ok && s.caller.Purpose == purposeAlive {
 		s.mu.Lock()
 		s.id, s.epoch, s.hasBroker = beat.ID, beat.Epoch, true
+		if s.progress.answered = s.q.options.Env.Clock.Now(); s.progress.match >= o.index {
+			s.progress.caughtUp = s.progress.answered
+		}
 		s.mu.Unlock()
 	}
 	return answerFrame(f, o.index, controller.EncodeAnswer(nil, c, o.value), nil)

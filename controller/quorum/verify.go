@@ -1,6 +1,55 @@
 package quorum
 
-import "github.com/hashicorp/raft"
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// A leader with more than manyConnections from other nodes collects answers for confirmPause before it confirms its leadership. The heartbeats
+// of a thousand brokers would otherwise cost 2,000 rounds to all voters a second.
+const (
+	manyConnections = 64
+	confirmPause    = 20 * time.Millisecond
+)
+
+// confirmations lets callers share one confirmLeadership.
+type confirmations struct {
+	mu   sync.Mutex
+	next *confirmation // has not begun; nil if nobody waits
+}
+
+type confirmation struct {
+	done  chan struct{}
+	leads bool
+}
+
+// await returns the result of a confirmLeadership that began after the call.
+func (c *confirmations) await(q *Quorum) bool {
+	q.mu.Lock()
+	many := len(q.served) > manyConnections
+	q.mu.Unlock()
+	if !many {
+		return q.confirmLeadership()
+	}
+	c.mu.Lock()
+	if shared := c.next; shared != nil {
+		c.mu.Unlock()
+		<-shared.done
+		return shared.leads
+	}
+	own := &confirmation{done: make(chan struct{})}
+	c.next = own
+	c.mu.Unlock()
+	defer close(own.done)
+	q.stream.pause(confirmPause)
+	c.mu.Lock()
+	c.next = nil
+	c.mu.Unlock()
+	own.leads = q.confirmLeadership()
+	return own.leads
+}
 
 // verifyTries limits how often a majority is asked. After that, the callers try again.
 const verifyTries = 5

@@ -66,6 +66,10 @@ func (m membership) addVoter(ctx context.Context, servers []raft.Server, c contr
 	if slices.ContainsFunc(voters, func(s raft.Server) bool { return sameNode(s.ID, id) }) {
 		return kafkaproto.ErrDuplicateVoter.With("The voter id for %s is already part of the set of voters %s.", replicaKey(id), replicaKeys(voters))
 	}
+	servers, err := m.admitFollower(servers, id)
+	if err != nil {
+		return err
+	}
 	lags := func(why string) error {
 		return kafkaproto.ErrRequestTimedOut.With("Aborted add voter operation for %s since it is lagging behind: %s", replicaKey(id), why)
 	}

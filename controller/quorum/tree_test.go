@@ -1,0 +1,270 @@
+package quorum
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+)
+
+func TestEachSourceHasAtMost32Followers(t *testing.T) {
+	var members []raft.Server
+	var followers []*controller.Broker
+	for id := range int32(1000) {
+		if b := (&controller.Broker{ID: id}); id%120 == 0 {
+			members = append(members, serverOf(b))
+		} else {
+			followers = append(followers, b)
+		}
+	}
+	busiest := func(down raft.Server) (most int) {
+		served := map[raft.Server]int{}
+		for _, b := range followers {
+			source := slices.DeleteFunc(sourcesOf(b.ID, members, followers), func(s raft.Server) bool { return s == down })[0]
+			if id, _ := nodeOf(source.ID); id >= b.ID && !slices.Contains(members, source) {
+				t.Fatalf("%d follows %d, which may follow it", b.ID, id)
+			}
+			served[source]++
+			most = max(most, served[source])
+		}
+		return most
+	}
+	if n := busiest(raft.Server{}); n != treeDegree {
+		t.Errorf("a source has %d followers", n)
+	}
+	for _, down := range []raft.Server{members[3], serverOf(followers[0])} {
+		if n := busiest(down); n > treeDegree+4 {
+			t.Errorf("without %s a source has %d followers", down.ID, n)
+		}
+	}
+}
+
+func TestRecentBatchesHaveNoGap(t *testing.T) {
+	var r recentBatches
+	for i := range uint64(5) {
+		r.add(2*i+2, 1, make([]byte, maxRecentBytes/4))
+	}
+	for from, want := range map[uint64]uint64{0: 0, 2: 0, 4: 6, 5: 0, 8: 10} { // 0: a snapshot
+		if b, wait := r.after(from); b.index != want || wait != nil {
+			t.Errorf("after %d comes %d, want %d", from, b.index, want)
+		}
+	}
+	_, wait := r.after(10)
+	r.add(12, 1, make([]byte, maxRecentBytes+1))
+	<-wait
+	if b, wait := r.after(10); b.frame != nil || wait != nil {
+		t.Error("a batch that is too large is not replaced by a snapshot")
+	}
+}
+
+func waitUntil(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("never: %s", what)
+		}
+	}
+}
+
+// addBroker starts a broker that does not want to vote, and registers it. Its clients are told who they are.
+func addBroker(t *testing.T, id int32, via *Quorum) (*testNode, *Quorum) {
+	t.Helper()
+	n := newTestNode(t, env.NewMem())
+	n.id = id
+	n.change = func(o *Options) {
+		o.Join, o.Observer, o.MayFollow = []string{via.options.Advertise}, true, true
+		o.ServeClient = func(c net.Conn, client string) {
+			_, _ = io.WriteString(c, client)
+			_ = c.Close()
+		}
+	}
+	q := ready(t, n.open())
+	c := controller.RegisterBroker{ID: id, Incarnation: [16]byte{1}, Features: controller.SupportedFeatures(), Site: q.Site()}
+	submit[any](t, q, controller.UnfenceBroker{ID: id, Epoch: submit[controller.RegisterBrokerAnswer](t, q, c).Epoch})
+	return n, q
+}
+
+// addStandbys fills the places of members without a vote.
+func addStandbys(t *testing.T, via *Quorum) (standbys []*Quorum) {
+	for id := range int32(maxStandbys) {
+		_, q := addBroker(t, 10+id, via)
+		standbys = append(standbys, q)
+	}
+	return standbys
+}
+
+// sourceOf returns the node that sends a follower the events, nil if none of these does.
+func sourceOf(follower *Quorum, among ...*Quorum) (source *Quorum) {
+	for _, q := range among {
+		q.mu.Lock()
+		for s := range q.served {
+			if s.caller.Purpose == purposeFollow && s.caller.NodeID == follower.options.NodeID {
+				source = q
+			}
+		}
+		q.mu.Unlock()
+	}
+	return source
+}
+
+func awaitSameImage(t *testing.T, a, b *Quorum) {
+	t.Helper()
+	waitUntil(t, "both have the same image", func() bool {
+		var x, y bytes.Buffer
+		return errors.Join(a.Image().WriteSnapshot(&x), b.Image().WriteSnapshot(&y)) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+	})
+}
+
+func TestAFollowerWorksLikeAMember(t *testing.T) {
+	leader := ready(t, newTestNode(t, env.NewMem()).open())
+	members := append(addStandbys(t, leader), leader)
+	mustCreate(t, leader, "before")
+	for _, q := range members {
+		awaitSameImage(t, q, leader)
+		q.fsm.recent.restart(q.Image().LastIndex()) // so followers begin with a snapshot
+	}
+	n, first := addBroker(t, 20, leader)
+	_, second := addBroker(t, 21, first)
+	if first.member() || second.member() || len(membership{leader}.servers()) != len(members) {
+		t.Fatal("the quorum has taken more members")
+	}
+	mustCreate(t, second, "own")
+	if second.Image().NumTopics() != 2 {
+		t.Error("a follower is answered before it has seen its change")
+	}
+	b, _ := second.Image().Broker(21)
+	submit[any](t, second, controller.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch})
+	s := awaitMembers(t, first, 1, maxStandbys+2)
+	if o := s.Observers[maxStandbys+1]; o.ID != 21 || o.LogEndOffset != s.HighWatermark || o.LastCaughtUp.IsZero() {
+		t.Errorf("%+v at %d", o, s.HighWatermark)
+	}
+	for _, id := range []int32{10, 20} {
+		c, err := second.CallBroker(id, "alice", 20*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, err := io.ReadAll(c); errors.Join(err, c.Close()) != nil || string(text) != "alice" {
+			t.Errorf("node %d says %q, %v", id, text, err)
+		}
+	}
+
+	_ = first.Close()
+	n.change = func(o *Options) { o.MayFollow, o.Observer, o.MustExist = true, true, true } // nobody to join: it must not found a cluster
+	awaitSameImage(t, ready(t, n.open()), leader)
+
+	_ = second.Close()
+	waitUntil(t, "a follower that is dead is fenced", func() bool { return !leader.Image().Active(21) })
+}
+
+func TestAFollowerLearnsOfANewLeader(t *testing.T) {
+	voters := openThree(t)
+	addStandbys(t, ready(t, voters[0]))
+	_, follower := addBroker(t, 20, voters[0])
+	_ = leaderOf(t, voters).Close()
+	registerAs(t, follower, 30, 1)
+	if !follower.Image().Active(30) || follower.member() {
+		t.Error("it lacks its change, or is a member")
+	}
+}
+
+func TestTheTreeRepairsItself(t *testing.T) {
+	leader := ready(t, newTestNode(t, env.NewMem()).open())
+	members := append(addStandbys(t, leader), leader)
+	n, parent := addBroker(t, 20, leader)
+	for id := range int32(treeDegree*len(members) - 1) { // brokers that are down take the other places below the members
+		submit[any](t, leader, controller.RegisterBroker{ID: 21 + id, Incarnation: [16]byte{1}, Site: parent.Site()})
+	}
+	_, child := addBroker(t, 250, leader)
+	awaitParent := func() {
+		t.Helper()
+		waitUntil(t, "a follower follows a follower", func() bool { return sourceOf(child, parent) != nil && sourceOf(child, members...) == nil })
+	}
+	awaitParent()
+	mustCreate(t, child, "through-the-parent")
+	func() {
+		parent.fsm.mu.Lock() // it still sends views
+		defer parent.fsm.mu.Unlock()
+		mustCreate(t, child, "while-the-parent-hangs")
+	}()
+	awaitParent()
+	_ = parent.Close()
+	mustCreate(t, child, "while-the-parent-is-down")
+	parent, err := Open(context.Background(), n.options(listenAt(t, parent.options.Advertise)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer parent.Close()
+	awaitParent()
+	mustCreate(t, leader, "at-last")
+	awaitSameImage(t, child, leader)
+}
+
+func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
+	leader := ready(t, newTestNode(t, env.NewMem()).open())
+	addStandbys(t, leader)
+	_, follower := addBroker(t, 20, leader)
+	var last uint64
+	follower.Watch(func(img *controller.Image, _ controller.Changes) {
+		if img.LastIndex() < last {
+			t.Errorf("the image goes back from %d to %d", last, img.LastIndex())
+		}
+		last = img.LastIndex()
+	})
+	for i := range trailingLogs {
+		mustCreate(t, leader, fmt.Sprint("t", i))
+	}
+	if err := leader.raft.Load().Snapshot().Error(); err != nil {
+		t.Fatal(err)
+	}
+	mustCreate(t, follower, "after-the-snapshot")
+	waitUntil(t, "it votes", func() bool {
+		_, _ = follower.Submit(testContext(t), controller.AlterQuorum{Change: controller.AddVoter, ID: 20, Directory: follower.options.DirectoryID})
+		return len(votersOf(membership{leader}.servers())) == 2
+	})
+	waitUntil(t, "it leads", func() bool {
+		leader.StepDown()
+		return follower.leads() && follower.follower.view.Load() == nil
+	})
+	registerAs(t, follower, 30, 1)
+	awaitSameImage(t, follower, leader)
+}
+
+func TestNobodyFollowsWhileOlderReleasesMayRun(t *testing.T) {
+	if mustFollow(controller.NewImage(), slices.Repeat([]raft.Server{{Suffrage: raft.Nonvoter}}, 20), "7.x", false) {
+		t.Error("a node is told to follow")
+	}
+}
+
+// Whatever a source sends, a follower neither panics nor hangs.
+func FuzzFollow(f *testing.F) {
+	var snapshot bytes.Buffer
+	_ = controller.NewImage().WriteSnapshot(&snapshot)
+	f.Add(frame{kind: sendSnapshot, body: snapshot.Bytes()}.bytes())
+	f.Add(frame{kind: sendSnapshot, body: snapshot.Bytes()[:5]}.bytes())
+	f.Add(frame{1, sendBatch, controller.NewImage().Batch(0, nil).Encode(make([]byte, 8))}.bytes())
+	f.Add(frame{kind: sendView, body: view{members: []raft.Server{{ID: "0.x"}}}.bytes()}.bytes())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		in := bytes.NewReader(data)
+		first, err := readFrame(in)
+		if err != nil {
+			return
+		}
+		if v, ok := parseView(first.body); ok && len(sourcesOf(1, v.members, nil)) == 0 {
+			t.Error("a view without a source")
+		}
+		q := &Quorum{fatal: newFatal(nil, slog.New(slog.DiscardHandler))}
+		q.fsm = newFSM(func(*controller.Image, controller.Changes) {}, q.fatal)
+		_ = (&follower{q: q}).apply(first, in)
+	})
+}
