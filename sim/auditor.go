@@ -33,7 +33,7 @@ func (a *auditor) poll(id kafkaproto.TopicPartition) {
 			a.list(id, to, epoch)
 		}
 		from := a.positions[id.Partition]
-		a.ask(to, "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consumeCommitted(id, epoch, from, reply) }, func(v any, err error) {
+		a.ask(a.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consumeCommitted(id, epoch, from, reply) }, func(v any, err error) {
 			f, ok := v.(fetchedCommitted)
 			if err == nil && ok {
 				err = f.err
@@ -83,7 +83,7 @@ func (l *process) consumeCommitted(id kafkaproto.TopicPartition, epoch kafkaprot
 		reply(fetchedCommitted{fetched: fetched{err: err}})
 		return
 	}
-	res := p.Read(partition.ReadRequest{
+	res := l.read(p, partition.ReadRequest{
 		Offset: from, MaxBytes: 8 << 10, MinOneBatch: true, ReadCommitted: true, CurrentLeaderEpoch: epoch, LastFetchedEpoch: -1, ReplicaID: -1, FlushedEnd: -1,
 	})
 	if res.Err != nil {

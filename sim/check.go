@@ -154,6 +154,9 @@ func (c *checks) all() (out []kafkaproto.TopicPartition) {
 
 // metadata checks what a batch of the controller's events has changed.
 func (c *checks) metadata(old, next *controller.Image, changes controller.Changes) {
+	if changes.Features {
+		c.releases(next)
+	}
 	for _, id := range changes.Topics {
 		t, ok := next.TopicByID(id)
 		if !ok {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -76,6 +77,14 @@ func (c *client) leader(id kafkaproto.TopicPartition) (int32, kafkaproto.LeaderE
 	return p.Leader, p.LeaderEpoch
 }
 
+// replica returns the node that a consumer reads from: the leader or, in some seeds, any replica, also one that no leader would name.
+func (c *client) replica(id kafkaproto.TopicPartition, leader int32) int32 {
+	if p, ok := c.image.Partition(id); ok && c.s.plan.operated() {
+		return p.Replicas[c.dice().below(len(p.Replicas))]
+	}
+	return leader
+}
+
 // learnEpoch notes a leader epoch, such as that of a committed offset. A leader of an earlier epoch may not have the records that were read.
 func (c *client) learnEpoch(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch) {
 	if c.epochs == nil {
@@ -124,6 +133,16 @@ type fetched struct {
 	start   kafkaproto.Offset
 }
 
+// read reads for a consumer, which believes only the leader that its offset is out of range.
+func (l *process) read(p *partition.Partition, r partition.ReadRequest) partition.ReadResult {
+	r.AnyReplica = l.s.plan.operated()
+	res := p.Read(r)
+	if res.LeaderID != l.n.id && errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) {
+		res.Err = kafkaproto.ErrNotLeaderOrFollower
+	}
+	return res
+}
+
 // consume reads for a consumer.
 func (l *process) consume(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderEpoch, from kafkaproto.Offset, reply func(any)) {
 	p, err := l.manager.Partition(id)
@@ -131,7 +150,7 @@ func (l *process) consume(id kafkaproto.TopicPartition, epoch kafkaproto.LeaderE
 		reply(fetched{err: err})
 		return
 	}
-	res := p.Read(partition.ReadRequest{
+	res := l.read(p, partition.ReadRequest{
 		Offset: from, MaxBytes: 64 << 10, MinOneBatch: true, CurrentLeaderEpoch: epoch, LastFetchedEpoch: -1, ReplicaID: -1, FlushedEnd: -1,
 	})
 	if res.Err != nil {

@@ -192,12 +192,12 @@ func (s *Sim) crash(n *node, power bool, d dice) {
 // tooManyDown tells whether a fault that stops another node is to be skipped, because it would leave no majority. Some of them are not skipped.
 func (s *Sim) tooManyDown() bool {
 	down := 0
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.nodes[1 : 1+s.plan.nodes] {
 		if n.process == nil {
 			down++
 		}
 	}
-	return 2*(down+1) >= len(s.nodes)-1 && !(dice{s, streamFault, 2}).percent(30)
+	return 2*(down+1) >= s.plan.nodes && !(dice{s, streamFault, 2}).percent(30)
 }
 
 func (s *Sim) pauseFor(n *node, last time.Duration) {

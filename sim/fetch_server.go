@@ -62,7 +62,11 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		return
 	}
 	p.session.update(req)
-	p.waiter = partition.NewReplicaWaiter(func() {
+	newWaiter := partition.NewReplicaWaiter
+	if f.l.s.plan.operated() {
+		newWaiter = partition.NewServingReplicaWaiter
+	}
+	p.waiter = newWaiter(func() {
 		f.l.s.after(0, &event{owner: f.l.n, process: f.l, what: "news", do: func() { p.news() }})
 	})
 	for _, id := range p.session.order {
@@ -221,7 +225,7 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		out.ErrorCode = kafkaproto.ErrKafkaStorageError.Num
 		return out, true
 	}
-	return out, len(out.RecordBatches) > 0
+	return out, len(out.RecordBatches) > 0 || out.HighWatermark > max(part.asked.HighWatermark, part.high)
 }
 
 func tieredEnd(p *kmsg.FetchResponseTopicPartition) kafkaproto.Offset {

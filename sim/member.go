@@ -331,7 +331,7 @@ func (m *member) poll(joins int, id kafkaproto.TopicPartition) {
 			m.list(id, to, epoch)
 		}
 		from := m.positions[id]
-		m.ask(to, "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consume(id, epoch, from, reply) }, func(v any, err error) {
+		m.ask(m.replica(id, to), "/fetch", requestTimeout, func(l *process, reply func(any)) { l.consume(id, epoch, from, reply) }, func(v any, err error) {
 			if m.joins != joins || m.dead {
 				return
 			}

@@ -42,17 +42,62 @@ func (s *Sim) movePartition() {
 
 // drainLeaders has a node give up its leaderships, as before a restart, or take them back.
 func (s *Sim) drainLeaders(n *node, d dice) {
-	id := fmt.Sprint(n.id)
+	drained := d.percent(60)
+	s.note("fault", "node %d is to lead nothing: %v", n.id, drained)
+	n.process.submit(listBroker("broker.drain.leaders", n, drained), func(_ any, err error) {
+		s.note("fault", "node %d is to lead nothing: %v, %v", n.id, drained, err)
+	})
+}
+
+// listBroker returns the command that adds a node to a property of the cluster, or takes it out.
+func listBroker(key string, n *node, listed bool) controller.Command {
 	c := controller.ChangeConfig{Kind: controller.BrokerConfig}
-	if change := map[string]string{"broker.drain.leaders": id}; d.percent(60) {
+	if change := map[string]string{key: fmt.Sprint(n.id)}; listed {
 		c.Append = change
 	} else {
 		c.Subtract = change
 	}
-	s.note("fault", "node %d is to lead nothing: %v", n.id, c.Append != nil)
-	n.process.submit(controller.ChangeConfigs{Resources: []controller.ChangeConfig{c}}, func(_ any, err error) {
-		s.note("fault", "node %d is to lead nothing: %v, %v", n.id, c.Append != nil, err)
-	})
+	return controller.ChangeConfigs{Resources: []controller.ChangeConfig{c}}
+}
+
+// moved checks the decisions that begin and end moves. While a move goes on, it takes no replica out of the ISR. When it ends, all new replicas are
+// in sync, and it leaves min.insync.replicas of those that were. Faults and cancelled moves may leave fewer.
+func (c *checks) moved(before *controller.Image, cmd controller.Command, events []controller.Event) {
+	for _, e := range events {
+		change, ok := e.(*controller.PartitionChanged)
+		if !ok {
+			continue
+		}
+		p := &change.Partition
+		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: p.ID}
+		old, _ := before.Partition(id)
+		want, ok := inSyncWithoutMove(cmd, id, old)
+		if !ok {
+			continue
+		}
+		lags := func(r int32) bool { return slices.Contains(p.Replicas, r) && !slices.Contains(p.ISR, r) }
+		if !p.Moving() {
+			want = min(want, len(p.Replicas), c.part(id).rules.minISR)
+		}
+		if len(p.ISR) < want || !p.Moving() && slices.ContainsFunc(old.Adding, lags) {
+			c.fail("%s: a move to %v leaves the ISR %v, which was %v", c.s.name(id), p.Targets(), p.ISR, old.ISR)
+		}
+	}
+}
+
+// inSyncWithoutMove returns how many replicas a command would leave in sync if nothing moved, and false for commands of faults and cancellations.
+func inSyncWithoutMove(cmd controller.Command, id kafkaproto.TopicPartition, old *controller.Partition) (int, bool) {
+	switch cmd := cmd.(type) {
+	case controller.AlterReassignments:
+		return len(old.ISR), cmd.Partitions[0].Replicas != nil
+	case controller.AlterPartition:
+		for _, row := range cmd.Partitions {
+			if row.ID == id && row.PartitionEpoch == old.PartitionEpoch {
+				return len(row.ISR), true
+			}
+		}
+	}
+	return 0, false
 }
 
 // leftOver names a node that has a log of the partition although no replica is there; empty if there is none.

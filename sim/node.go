@@ -31,6 +31,8 @@ type node struct {
 	starts  int
 	powered bool // the computer runs, so that connections to a dead process are refused
 	paused  bool
+	absent  bool     // it has not joined or has left, so nothing starts it
+	older   bool     // its next process is of the release before
 	stash   []*event // that wait until the process is resumed
 	drift   float64
 	jump    time.Duration
@@ -42,6 +44,7 @@ type process struct {
 	n     *node
 	no    int
 	alive bool
+	older bool // of the release before
 	clock *nodeClock
 
 	dir     *log.Directory
@@ -108,12 +111,12 @@ func (n *node) resume() {
 
 // start starts a process.
 func (n *node) start() {
-	if n.process != nil {
+	if n.process != nil || n.absent {
 		return
 	}
 	n.starts++
 	n.powered = true
-	l := &process{s: n.s, n: n, no: n.starts, alive: true, ended: make(chan struct{}), asked: map[*rpc]bool{}}
+	l := &process{s: n.s, n: n, no: n.starts, alive: true, older: n.older, ended: make(chan struct{}), asked: map[*rpc]bool{}}
 	l.imagesCame, l.first = make(chan struct{}, 1), true
 	l.clock = &nodeClock{s: n.s, n: n, process: l, drift: n.drift}
 	l.clock.jump.Store(int64(n.jump))
@@ -220,6 +223,7 @@ func (l *process) register() {
 	}
 	c := controller.RegisterBroker{ID: l.n.id, Clean: l.clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id)}
 	c.Incarnation[0], c.Incarnation[1], c.Incarnation[2] = byte(l.n.id), byte(l.no), 1
+	c.Features = l.features()
 	id := l.dir.ID()
 	c.Directories = [][16]byte{id}
 	c.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}}

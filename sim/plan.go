@@ -66,6 +66,7 @@ type plan struct {
 	successions                                int      // leaders that are replaced while they have answers of the share group's members
 	patience                                   patience // of a mover that writes, before it aborts the transaction
 	moves                                      int      // of partitions to other nodes
+	elastic                                    bool     // an operator changes the cluster, and consumers also read from followers
 	faults                                     faultMix
 	script                                     func(*Sim) // instead of chance, in tests: called when the workload begins
 }
@@ -139,8 +140,12 @@ func makePlan(o Options) plan {
 	if d.percent(40) {
 		p.moves = 3 + d.below(15)
 	}
+	p.elastic = d.percent(30)
 	return p
 }
+
+// operated tells whether there is an operator, and one node more for it to add, which does not vote.
+func (p *plan) operated() bool { return p.elastic && p.script == nil }
 
 func makeTopic(d *planDice, p *plan, i int) topicPlan {
 	t := topicPlan{name: fmt.Sprintf("t%d", i), partitions: 1 + d.below(3), replicas: min(3, p.nodes), rules: topicRules{policy: p.policy, minISR: 1 + d.below(2)}}
@@ -217,7 +222,7 @@ func (p *plan) text() string {
 	}
 	fmt.Fprintf(&b, "%d movers, version %d of transactions with a timeout of %v, %d partitions with %d coordinators\n", p.movers, p.transactionVersion, p.transactionTimeout, p.movedPartitions, p.transactionShards)
 	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their answers is replaced\n", p.sharers, p.shareShards, p.successions)
-	fmt.Fprintf(&b, "%d times a partition moves\n", p.moves)
+	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "faults: %s\n", p.faults)
 	return b.String()
 }

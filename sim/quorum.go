@@ -83,16 +83,17 @@ func up(n *node) bool { return n.process != nil && !n.paused }
 
 // majority says whether a node reaches more than half of the voters.
 func (q *quorum) majority(n *node) bool {
-	if !up(n) {
+	voters := q.s.nodes[1 : 1+q.s.plan.nodes]
+	if !up(n) || int(n.id) > len(voters) {
 		return false
 	}
 	votes := 0
-	for _, other := range q.s.nodes[1:] {
+	for _, other := range voters {
 		if up(other) && q.s.net.joined(n.id, other.id) {
 			votes++
 		}
 	}
-	return 2*votes > len(q.s.nodes)-1
+	return 2*votes > len(voters)
 }
 
 // tick is called regularly. It begins an election if there is no leader, and sends everybody what is committed.
@@ -224,7 +225,7 @@ func (q *quorum) takeOver() {
 	q.step(controller.Input{Command: controller.TakeOver{}})
 	q.ready = true
 	if q.image.ClusterID() == "" {
-		q.waiting = append([]*command{{cmd: controller.CreateCluster{ID: [16]byte{1}}}}, q.waiting...)
+		q.waiting = append([]*command{{cmd: q.s.plan.founding()}}, q.waiting...)
 	}
 	q.decide()
 }
@@ -270,6 +271,7 @@ func (q *quorum) decide() {
 	var events []controller.Event
 	for i, c := range r.calls {
 		res := q.step(controller.Input{Ticket: machine.Ticket(i), Command: c.cmd, Timer: c.timer})
+		q.s.check.moved(q.machine.Image(), c.cmd, res.Records)
 		if err := q.machine.Replay(res.Records); err != nil {
 			q.s.check.fail("the controller's decision on %T does not fit its own image: %v", c.cmd, err)
 			return

@@ -21,6 +21,7 @@ const (
 	streamMover
 	streamStore
 	streamMoves
+	streamOperator
 )
 
 type streamKey struct {

@@ -60,9 +60,10 @@ func runPlan(o Options, p plan) Result {
 		s.store = newStore(s)
 	}
 	s.nodes = []*node{nil}
-	for id := 1; id <= s.plan.nodes; id++ {
+	s.operator.s = s
+	for id := 1; id <= p.nodes || id == p.nodes+1 && p.operated(); id++ {
 		n := &node{s: s, id: int32(id), drift: 1 + float64(dice{s, streamEnv, int32(id)}.below(401)-200)/1e6}
-		n.disk = newDisk(s, n)
+		n.disk, n.absent, n.older = newDisk(s, n), id > p.nodes, p.operated()
 		s.nodes = append(s.nodes, n)
 	}
 	s.quorum.init(s)
@@ -95,6 +96,9 @@ func (s *Sim) run() {
 	s.addMovers()
 	s.addSharers()
 	s.compareNowAndThen()
+	if s.plan.operated() {
+		s.operator.start()
+	}
 	began := s.now()
 	if s.plan.script != nil {
 		s.plan.script(s)
@@ -155,7 +159,7 @@ func (s *Sim) nowAndThen(holds func() bool) func() bool {
 
 func (s *Sim) allServe() bool {
 	for _, n := range s.nodes[1:] {
-		if n.process == nil || !n.process.serving || !s.quorum.image.Active(n.id) {
+		if !n.absent && (n.process == nil || !n.process.serving || !s.quorum.image.Active(n.id)) {
 			return false
 		}
 	}
@@ -230,6 +234,9 @@ func (s *Sim) hasRecovered() bool { return s.allServe() && s.notRecovered() == "
 
 // notRecovered names something that has not recovered; empty if there is nothing.
 func (s *Sim) notRecovered() string {
+	if left := s.operator.tasks; len(left) > 0 {
+		return "the operator can't " + left[0].name
+	}
 	for _, p := range s.producers {
 		if !p.drained() {
 			return p.name + " has records that are not acknowledged"

@@ -36,6 +36,7 @@ type Sim struct {
 	members   []*member
 	groups    []*group
 	check     checks
+	operator  operator
 	steps     int
 	slowest   time.Duration // real time of one step
 	armed     armed
