@@ -27,6 +27,7 @@ type ClusterDescription struct {
 	Nodes           []NodeDescription   `json:"nodes"`
 	Totals          ClusterTotals       `json:"totals"`
 	Troubled        []TroubledPartition `json:"troubledPartitions,omitempty"` // if they were asked for
+	Moves           []WaitingMove       `json:"moves,omitempty"`
 
 	whatToShow DescribeClusterOptions
 	topics     Topics // nil: unknown
@@ -97,7 +98,7 @@ type DescribeClusterOptions struct {
 }
 
 // DescribeCluster describes the whole cluster. It sends Metadata and DescribeLogDirs, and then, to brokers that have answered,
-// DescribeCluster, DescribeQuorum and, if replicas are not in sync, DescribeConfigs. Each step has its own part of the timeout. The
+// DescribeCluster, DescribeQuorum and, if replicas are not in sync, DescribeConfigs and ListPartitionReassignments. Each step has its own part of the timeout. The
 // result has all that was answered even if the error is not nil. The error joins those of all requests that failed.
 func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*ClusterDescription, error) {
 	c := &ClusterDescription{Controller: -1, ControllerEpoch: -1, whatToShow: o, target: t}
@@ -106,7 +107,7 @@ func DescribeCluster(ctx context.Context, t Target, o DescribeClusterOptions) (*
 		return nil, err
 	}
 	defer done()
-	steps := []func(context.Context, *kgo.Client) error{c.askMetadata, c.askBrokers, c.askFenced, c.askQuorum, c.askPartitions}
+	steps := []func(context.Context, *kgo.Client) error{c.askMetadata, c.askBrokers, c.askFenced, c.askQuorum, c.askPartitions, c.askMoves}
 	var errs []error
 	for _, ask := range steps {
 		step, cancel := context.WithTimeout(ctx, t.timeout()/time.Duration(len(steps)))

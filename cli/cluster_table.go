@@ -25,7 +25,7 @@ func (c *ClusterDescription) WriteTable(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, write := range []func(io.Writer) error{c.writeQuorum, c.writeNodes, c.writeTroubled} {
+	for _, write := range []func(io.Writer) error{c.writeQuorum, c.writeNodes, c.writeMoves, c.writeTroubled} {
 		if err := write(w); err != nil {
 			return err
 		}

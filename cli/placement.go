@@ -65,7 +65,7 @@ func placement(ctx context.Context, admin *kadm.Client, client *kgo.Client) (c b
 }
 
 // reassignments returns the partitions that are moving.
-func reassignments(ctx context.Context, client *kgo.Client) (map[topicPartition]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
+func reassignments(ctx context.Context, client kmsg.Requestor) (map[topicPartition]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
 	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, client)
 	if err == nil {
 		err = kafkaError(resp.ErrorCode, resp.ErrorMessage)

@@ -89,7 +89,9 @@ type DescribeClusterResponse struct {
 	// Partitions that need attention, if they were asked for.
 	TroubledPartitions []*TroubledPartition `protobuf:"bytes,7,rep,name=troubled_partitions,json=troubledPartitions,proto3" json:"troubled_partitions,omitempty"`
 	// What could not be found out.
-	Errors        []*Error `protobuf:"bytes,8,rep,name=errors,proto3" json:"errors,omitempty"`
+	Errors []*Error `protobuf:"bytes,8,rep,name=errors,proto3" json:"errors,omitempty"`
+	// Reassignments that have not ended.
+	Moves         []*WaitingMove `protobuf:"bytes,9,rep,name=moves,proto3" json:"moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,82 @@ func (x *DescribeClusterResponse) GetErrors() []*Error {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetMoves() []*WaitingMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+type WaitingMove struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The replicas that the partition is to have.
+	To            []int32 `protobuf:"varint,3,rep,packed,name=to,proto3" json:"to,omitempty"`
+	WaitsFor      string  `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingMove) Reset() {
+	*x = WaitingMove{}
+	mi := &file_streambus_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingMove) ProtoMessage() {}
+
+func (x *WaitingMove) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingMove.ProtoReflect.Descriptor instead.
+func (*WaitingMove) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *WaitingMove) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *WaitingMove) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *WaitingMove) GetTo() []int32 {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *WaitingMove) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
 type Quorum struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leader        int32                  `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
@@ -192,7 +270,7 @@ type Quorum struct {
 
 func (x *Quorum) Reset() {
 	*x = Quorum{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[2]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +282,7 @@ func (x *Quorum) String() string {
 func (*Quorum) ProtoMessage() {}
 
 func (x *Quorum) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[2]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +295,7 @@ func (x *Quorum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quorum.ProtoReflect.Descriptor instead.
 func (*Quorum) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Quorum) GetLeader() int32 {
@@ -269,7 +347,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[3]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -281,7 +359,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[3]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -294,7 +372,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuorumMember) GetNode() int32 {
@@ -382,7 +460,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[4]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -394,7 +472,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[4]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -407,7 +485,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Node) GetId() int32 {
@@ -490,7 +568,7 @@ type ClusterTotals struct {
 
 func (x *ClusterTotals) Reset() {
 	*x = ClusterTotals{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[5]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -502,7 +580,7 @@ func (x *ClusterTotals) String() string {
 func (*ClusterTotals) ProtoMessage() {}
 
 func (x *ClusterTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[5]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -515,7 +593,7 @@ func (x *ClusterTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterTotals.ProtoReflect.Descriptor instead.
 func (*ClusterTotals) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ClusterTotals) GetTopics() int32 {
@@ -591,7 +669,7 @@ type TroubledPartition struct {
 
 func (x *TroubledPartition) Reset() {
 	*x = TroubledPartition{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[6]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +681,7 @@ func (x *TroubledPartition) String() string {
 func (*TroubledPartition) ProtoMessage() {}
 
 func (x *TroubledPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[6]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +694,7 @@ func (x *TroubledPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TroubledPartition.ProtoReflect.Descriptor instead.
 func (*TroubledPartition) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TroubledPartition) GetTopic() string {
@@ -676,7 +754,7 @@ type DescribeFeaturesRequest struct {
 
 func (x *DescribeFeaturesRequest) Reset() {
 	*x = DescribeFeaturesRequest{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[7]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +766,7 @@ func (x *DescribeFeaturesRequest) String() string {
 func (*DescribeFeaturesRequest) ProtoMessage() {}
 
 func (x *DescribeFeaturesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[7]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +779,7 @@ func (x *DescribeFeaturesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeFeaturesRequest.ProtoReflect.Descriptor instead.
 func (*DescribeFeaturesRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 type DescribeFeaturesResponse struct {
@@ -716,7 +794,7 @@ type DescribeFeaturesResponse struct {
 
 func (x *DescribeFeaturesResponse) Reset() {
 	*x = DescribeFeaturesResponse{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[8]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +806,7 @@ func (x *DescribeFeaturesResponse) String() string {
 func (*DescribeFeaturesResponse) ProtoMessage() {}
 
 func (x *DescribeFeaturesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[8]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +819,7 @@ func (x *DescribeFeaturesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeFeaturesResponse.ProtoReflect.Descriptor instead.
 func (*DescribeFeaturesResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DescribeFeaturesResponse) GetEpoch() int64 {
@@ -780,7 +858,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[9]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +870,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[9]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +883,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Feature) GetName() string {
@@ -850,7 +928,7 @@ type UpdateFeaturesRequest struct {
 
 func (x *UpdateFeaturesRequest) Reset() {
 	*x = UpdateFeaturesRequest{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[10]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +940,7 @@ func (x *UpdateFeaturesRequest) String() string {
 func (*UpdateFeaturesRequest) ProtoMessage() {}
 
 func (x *UpdateFeaturesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[10]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +953,7 @@ func (x *UpdateFeaturesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFeaturesRequest.ProtoReflect.Descriptor instead.
 func (*UpdateFeaturesRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateFeaturesRequest) GetLevels() []string {
@@ -915,7 +993,7 @@ type UpdateFeaturesResponse struct {
 
 func (x *UpdateFeaturesResponse) Reset() {
 	*x = UpdateFeaturesResponse{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[11]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +1005,7 @@ func (x *UpdateFeaturesResponse) String() string {
 func (*UpdateFeaturesResponse) ProtoMessage() {}
 
 func (x *UpdateFeaturesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[11]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1018,7 @@ func (x *UpdateFeaturesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateFeaturesResponse.ProtoReflect.Descriptor instead.
 func (*UpdateFeaturesResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateFeaturesResponse) GetChanges() []*FeatureChange {
@@ -963,7 +1041,7 @@ type FeatureChange struct {
 
 func (x *FeatureChange) Reset() {
 	*x = FeatureChange{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[12]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1053,7 @@ func (x *FeatureChange) String() string {
 func (*FeatureChange) ProtoMessage() {}
 
 func (x *FeatureChange) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[12]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1066,7 @@ func (x *FeatureChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureChange.ProtoReflect.Descriptor instead.
 func (*FeatureChange) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FeatureChange) GetName() string {
@@ -1027,7 +1105,7 @@ type CheckListenersRequest struct {
 
 func (x *CheckListenersRequest) Reset() {
 	*x = CheckListenersRequest{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[13]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1117,7 @@ func (x *CheckListenersRequest) String() string {
 func (*CheckListenersRequest) ProtoMessage() {}
 
 func (x *CheckListenersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[13]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1130,7 @@ func (x *CheckListenersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckListenersRequest.ProtoReflect.Descriptor instead.
 func (*CheckListenersRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 type CheckListenersResponse struct {
@@ -1066,7 +1144,7 @@ type CheckListenersResponse struct {
 
 func (x *CheckListenersResponse) Reset() {
 	*x = CheckListenersResponse{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[14]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1156,7 @@ func (x *CheckListenersResponse) String() string {
 func (*CheckListenersResponse) ProtoMessage() {}
 
 func (x *CheckListenersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[14]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1169,7 @@ func (x *CheckListenersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckListenersResponse.ProtoReflect.Descriptor instead.
 func (*CheckListenersResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CheckListenersResponse) GetNode() int32 {
@@ -1125,7 +1203,7 @@ type CheckedListener struct {
 
 func (x *CheckedListener) Reset() {
 	*x = CheckedListener{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[15]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1215,7 @@ func (x *CheckedListener) String() string {
 func (*CheckedListener) ProtoMessage() {}
 
 func (x *CheckedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[15]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1228,7 @@ func (x *CheckedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckedListener.ProtoReflect.Descriptor instead.
 func (*CheckedListener) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckedListener) GetBroker() int32 {
@@ -1209,7 +1287,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_streambus_v1_cluster_proto_msgTypes[16]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1299,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_cluster_proto_msgTypes[16]
+	mi := &file_streambus_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1312,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_streambus_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Finding) GetSeverity() string {
@@ -1274,7 +1352,7 @@ const file_streambus_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x01(\bR\n" +
 	"partitions\x12'\n" +
-	"\x0fpartition_limit\x18\x02 \x01(\x05R\x0epartitionLimit\"\x8f\x03\n" +
+	"\x0fpartition_limit\x18\x02 \x01(\x05R\x0epartitionLimit\"\xc0\x03\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1e\n" +
@@ -1286,7 +1364,13 @@ const file_streambus_v1_cluster_proto_rawDesc = "" +
 	"\x05nodes\x18\x05 \x03(\v2\x12.streambus.v1.NodeR\x05nodes\x123\n" +
 	"\x06totals\x18\x06 \x01(\v2\x1b.streambus.v1.ClusterTotalsR\x06totals\x12P\n" +
 	"\x13troubled_partitions\x18\a \x03(\v2\x1f.streambus.v1.TroubledPartitionR\x12troubledPartitions\x12+\n" +
-	"\x06errors\x18\b \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xa0\x01\n" +
+	"\x06errors\x18\b \x03(\v2\x13.streambus.v1.ErrorR\x06errors\x12/\n" +
+	"\x05moves\x18\t \x03(\v2\x19.streambus.v1.WaitingMoveR\x05moves\"n\n" +
+	"\vWaitingMove\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x0e\n" +
+	"\x02to\x18\x03 \x03(\x05R\x02to\x12\x1b\n" +
+	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\"\xa0\x01\n" +
 	"\x06Quorum\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x05R\x06leader\x12!\n" +
 	"\fleader_epoch\x18\x02 \x01(\x05R\vleaderEpoch\x12%\n" +
@@ -1403,55 +1487,57 @@ func file_streambus_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_cluster_proto_rawDescData
 }
 
-var file_streambus_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_streambus_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_streambus_v1_cluster_proto_goTypes = []any{
 	(*DescribeClusterRequest)(nil),   // 0: streambus.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),  // 1: streambus.v1.DescribeClusterResponse
-	(*Quorum)(nil),                   // 2: streambus.v1.Quorum
-	(*QuorumMember)(nil),             // 3: streambus.v1.QuorumMember
-	(*Node)(nil),                     // 4: streambus.v1.Node
-	(*ClusterTotals)(nil),            // 5: streambus.v1.ClusterTotals
-	(*TroubledPartition)(nil),        // 6: streambus.v1.TroubledPartition
-	(*DescribeFeaturesRequest)(nil),  // 7: streambus.v1.DescribeFeaturesRequest
-	(*DescribeFeaturesResponse)(nil), // 8: streambus.v1.DescribeFeaturesResponse
-	(*Feature)(nil),                  // 9: streambus.v1.Feature
-	(*UpdateFeaturesRequest)(nil),    // 10: streambus.v1.UpdateFeaturesRequest
-	(*UpdateFeaturesResponse)(nil),   // 11: streambus.v1.UpdateFeaturesResponse
-	(*FeatureChange)(nil),            // 12: streambus.v1.FeatureChange
-	(*CheckListenersRequest)(nil),    // 13: streambus.v1.CheckListenersRequest
-	(*CheckListenersResponse)(nil),   // 14: streambus.v1.CheckListenersResponse
-	(*CheckedListener)(nil),          // 15: streambus.v1.CheckedListener
-	(*Finding)(nil),                  // 16: streambus.v1.Finding
-	(*Error)(nil),                    // 17: streambus.v1.Error
-	(*timestamppb.Timestamp)(nil),    // 18: google.protobuf.Timestamp
+	(*WaitingMove)(nil),              // 2: streambus.v1.WaitingMove
+	(*Quorum)(nil),                   // 3: streambus.v1.Quorum
+	(*QuorumMember)(nil),             // 4: streambus.v1.QuorumMember
+	(*Node)(nil),                     // 5: streambus.v1.Node
+	(*ClusterTotals)(nil),            // 6: streambus.v1.ClusterTotals
+	(*TroubledPartition)(nil),        // 7: streambus.v1.TroubledPartition
+	(*DescribeFeaturesRequest)(nil),  // 8: streambus.v1.DescribeFeaturesRequest
+	(*DescribeFeaturesResponse)(nil), // 9: streambus.v1.DescribeFeaturesResponse
+	(*Feature)(nil),                  // 10: streambus.v1.Feature
+	(*UpdateFeaturesRequest)(nil),    // 11: streambus.v1.UpdateFeaturesRequest
+	(*UpdateFeaturesResponse)(nil),   // 12: streambus.v1.UpdateFeaturesResponse
+	(*FeatureChange)(nil),            // 13: streambus.v1.FeatureChange
+	(*CheckListenersRequest)(nil),    // 14: streambus.v1.CheckListenersRequest
+	(*CheckListenersResponse)(nil),   // 15: streambus.v1.CheckListenersResponse
+	(*CheckedListener)(nil),          // 16: streambus.v1.CheckedListener
+	(*Finding)(nil),                  // 17: streambus.v1.Finding
+	(*Error)(nil),                    // 18: streambus.v1.Error
+	(*timestamppb.Timestamp)(nil),    // 19: google.protobuf.Timestamp
 }
 var file_streambus_v1_cluster_proto_depIdxs = []int32{
-	2,  // 0: streambus.v1.DescribeClusterResponse.quorum:type_name -> streambus.v1.Quorum
-	4,  // 1: streambus.v1.DescribeClusterResponse.nodes:type_name -> streambus.v1.Node
-	5,  // 2: streambus.v1.DescribeClusterResponse.totals:type_name -> streambus.v1.ClusterTotals
-	6,  // 3: streambus.v1.DescribeClusterResponse.troubled_partitions:type_name -> streambus.v1.TroubledPartition
-	17, // 4: streambus.v1.DescribeClusterResponse.errors:type_name -> streambus.v1.Error
-	3,  // 5: streambus.v1.Quorum.members:type_name -> streambus.v1.QuorumMember
-	18, // 6: streambus.v1.QuorumMember.last_fetch:type_name -> google.protobuf.Timestamp
-	18, // 7: streambus.v1.QuorumMember.last_caught_up:type_name -> google.protobuf.Timestamp
-	9,  // 8: streambus.v1.DescribeFeaturesResponse.features:type_name -> streambus.v1.Feature
-	17, // 9: streambus.v1.DescribeFeaturesResponse.errors:type_name -> streambus.v1.Error
-	12, // 10: streambus.v1.UpdateFeaturesResponse.changes:type_name -> streambus.v1.FeatureChange
-	15, // 11: streambus.v1.CheckListenersResponse.listeners:type_name -> streambus.v1.CheckedListener
-	16, // 12: streambus.v1.CheckedListener.findings:type_name -> streambus.v1.Finding
-	0,  // 13: streambus.v1.ClusterService.DescribeCluster:input_type -> streambus.v1.DescribeClusterRequest
-	7,  // 14: streambus.v1.ClusterService.DescribeFeatures:input_type -> streambus.v1.DescribeFeaturesRequest
-	13, // 15: streambus.v1.ClusterService.CheckListeners:input_type -> streambus.v1.CheckListenersRequest
-	10, // 16: streambus.v1.ClusterService.UpdateFeatures:input_type -> streambus.v1.UpdateFeaturesRequest
-	1,  // 17: streambus.v1.ClusterService.DescribeCluster:output_type -> streambus.v1.DescribeClusterResponse
-	8,  // 18: streambus.v1.ClusterService.DescribeFeatures:output_type -> streambus.v1.DescribeFeaturesResponse
-	14, // 19: streambus.v1.ClusterService.CheckListeners:output_type -> streambus.v1.CheckListenersResponse
-	11, // 20: streambus.v1.ClusterService.UpdateFeatures:output_type -> streambus.v1.UpdateFeaturesResponse
-	17, // [17:21] is the sub-list for method output_type
-	13, // [13:17] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	3,  // 0: streambus.v1.DescribeClusterResponse.quorum:type_name -> streambus.v1.Quorum
+	5,  // 1: streambus.v1.DescribeClusterResponse.nodes:type_name -> streambus.v1.Node
+	6,  // 2: streambus.v1.DescribeClusterResponse.totals:type_name -> streambus.v1.ClusterTotals
+	7,  // 3: streambus.v1.DescribeClusterResponse.troubled_partitions:type_name -> streambus.v1.TroubledPartition
+	18, // 4: streambus.v1.DescribeClusterResponse.errors:type_name -> streambus.v1.Error
+	2,  // 5: streambus.v1.DescribeClusterResponse.moves:type_name -> streambus.v1.WaitingMove
+	4,  // 6: streambus.v1.Quorum.members:type_name -> streambus.v1.QuorumMember
+	19, // 7: streambus.v1.QuorumMember.last_fetch:type_name -> google.protobuf.Timestamp
+	19, // 8: streambus.v1.QuorumMember.last_caught_up:type_name -> google.protobuf.Timestamp
+	10, // 9: streambus.v1.DescribeFeaturesResponse.features:type_name -> streambus.v1.Feature
+	18, // 10: streambus.v1.DescribeFeaturesResponse.errors:type_name -> streambus.v1.Error
+	13, // 11: streambus.v1.UpdateFeaturesResponse.changes:type_name -> streambus.v1.FeatureChange
+	16, // 12: streambus.v1.CheckListenersResponse.listeners:type_name -> streambus.v1.CheckedListener
+	17, // 13: streambus.v1.CheckedListener.findings:type_name -> streambus.v1.Finding
+	0,  // 14: streambus.v1.ClusterService.DescribeCluster:input_type -> streambus.v1.DescribeClusterRequest
+	8,  // 15: streambus.v1.ClusterService.DescribeFeatures:input_type -> streambus.v1.DescribeFeaturesRequest
+	14, // 16: streambus.v1.ClusterService.CheckListeners:input_type -> streambus.v1.CheckListenersRequest
+	11, // 17: streambus.v1.ClusterService.UpdateFeatures:input_type -> streambus.v1.UpdateFeaturesRequest
+	1,  // 18: streambus.v1.ClusterService.DescribeCluster:output_type -> streambus.v1.DescribeClusterResponse
+	9,  // 19: streambus.v1.ClusterService.DescribeFeatures:output_type -> streambus.v1.DescribeFeaturesResponse
+	15, // 20: streambus.v1.ClusterService.CheckListeners:output_type -> streambus.v1.CheckListenersResponse
+	12, // 21: streambus.v1.ClusterService.UpdateFeatures:output_type -> streambus.v1.UpdateFeaturesResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_cluster_proto_init() }
@@ -1460,17 +1546,17 @@ func file_streambus_v1_cluster_proto_init() {
 		return
 	}
 	file_streambus_v1_error_proto_init()
-	file_streambus_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_streambus_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
-	file_streambus_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
-	file_streambus_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
+	file_streambus_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
+	file_streambus_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_cluster_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_cluster_proto_rawDesc), len(file_streambus_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// WaitingMove is a reassignment that has not ended.
+type WaitingMove struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	To        []int32 `json:"to"`
+	WaitsFor  string  `json:"waitsFor"`
+}
+
+// askMoves adds the reassignments that go on. Each has a replica that is not in sync, so a healthy cluster is not asked.
+func (c *ClusterDescription) askMoves(ctx context.Context, client *kgo.Client) error {
+	ids := c.answering()
+	if c.Totals.UnderReplicated == 0 || len(ids) == 0 || !servesOn(ctx, client, ids[0], int16(kmsg.ListPartitionReassignments)) {
+		return nil
+	}
+	moving, err := reassignments(ctx, client.Broker(int(ids[0])))
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return prefixed("describe cluster", err)
+	}
+	for i := range c.Troubled {
+		p := &c.Troubled[i]
+		if m, ok := moving[topicPartition{p.Topic, p.Partition}]; ok {
+			to := slices.DeleteFunc(m.Replicas, func(id int32) bool { return slices.Contains(m.RemovingReplicas, id) })
+			c.Moves = append(c.Moves, WaitingMove{p.Topic, p.Partition, to, c.waitsFor(p, to)})
+		}
+	}
+	return nil
+}
+
+// waitsFor says what has to happen until a partition has these replicas.
+func (c *ClusterDescription) waitsFor(p *TroubledPartition, to []int32) string {
+	if p.Leader < 0 {
+		return "a leader to copy from"
+	}
+	var reasons []string
+	for _, id := range to {
+		switch i := c.node(id); {
+		case slices.Contains(p.ISR, id):
+		case i >= 0 && c.Nodes[i].State != nodeUp:
+			reasons = append(reasons, fmt.Sprintf("node %d, which is %s", id, c.Nodes[i].State))
+		default:
+			reasons = append(reasons, fmt.Sprintf("node %d to catch up", id))
+		}
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// writeMoves lists the first moves, or all if partitions were asked for.
+func (c *ClusterDescription) writeMoves(w io.Writer) error {
+	if len(c.Moves) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	t := NewTableWriter(w, "MOVING", "TO", "WAITS-FOR")
+	for i, m := range c.Moves {
+		if i == mostNamed && !c.whatToShow.Partitions {
+			t.Row(fmt.Sprintf("%d more", len(c.Moves)-i), "-", "--partitions lists all")
+			break
+		}
+		t.Row(fmt.Sprintf("%s:%d", m.Topic, m.Partition), brokerNames(m.To), orDash(m.WaitsFor))
+	}
+	return t.Flush()
+}
