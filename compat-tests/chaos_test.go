@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -43,17 +44,21 @@ type chaos struct {
 	group  *chaosGroup
 	counts map[string]int // faults by name
 	found  findings
+
+	program string  // this release, with a clock that can be stepped
+	changes []fault // by an operator; see chaos_elastic_test.go
 }
 
 func TestChaos(t *testing.T) {
 	notKafka(t)
 	t.Parallel() // with others that bear a busy machine
-	r := startChaos(t)
+	r := startChaos(t, "", true)
 	r.run()
 	r.finish()
 }
 
-func startChaos(t *testing.T) *chaos {
+// startChaos starts nodes and clients. founder is the program that the nodes begin with; empty: this release.
+func startChaos(t *testing.T, founder string, namespaces bool) *chaos {
 	seed := runSeed(t, chaosSeed)
 	r := &chaos{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), counts: map[string]int{}}
 	dir, err := os.MkdirTemp("", "streambus-chaos")
@@ -62,12 +67,12 @@ func startChaos(t *testing.T) *chaos {
 	}
 	r.dir = dir
 	t.Cleanup(r.tidy)
-	if why := noNamespaces(); why == "" || inCI {
+	if why := noNamespaces(); namespaces && (why == "" || inCI) {
 		r.net = newNetwork(t)
-	} else {
+	} else if namespaces {
 		t.Logf("left out are cut links and full disks: %s", why)
 	}
-	r.startNodes()
+	r.startNodes(founder)
 	r.c.createTopic(chaosTopic, spread...)
 	r.seen = r.c.watch(chaosTopic)
 	for _, client := range loadClientNames {
@@ -78,9 +83,9 @@ func startChaos(t *testing.T) *chaos {
 }
 
 // startNodes starts the cluster with a program whose clock can be stepped, on disks that can be filled.
-func (r *chaos) startNodes() {
-	program := filepath.Join(r.dir, "streambus")
-	if err := buildProgram(program, "-tags", "clockstep"); err != nil {
+func (r *chaos) startNodes(founder string) {
+	r.program = filepath.Join(r.dir, "streambus")
+	if err := buildProgram(r.program, "-tags", "clockstep"); err != nil {
 		r.t.Fatal(err)
 	}
 	home := func(i int) string { return filepath.Join(r.dir, fmt.Sprintf("node%d", i+1)) }
@@ -97,7 +102,7 @@ func (r *chaos) startNodes() {
 	}
 	r.c = newCluster(r.t, r.net)
 	for i, b := range r.c.nodes {
-		b.program, b.dir, b.logPath = program, filepath.Join(home(i), "data"), filepath.Join(r.dir, fmt.Sprintf("node%d.log", i+1))
+		b.program, b.dir, b.logPath = cmp.Or(founder, r.program), filepath.Join(home(i), "data"), filepath.Join(r.dir, fmt.Sprintf("node%d.log", i+1))
 		b.env = append(os.Environ(), "STREAMBUS_CLOCK_OFFSET_FILE="+r.clockFile(int32(i+1)))
 	}
 	r.c.start()
@@ -142,19 +147,22 @@ func (r *chaos) run() {
 	r.recovered("the start")
 	faults := r.chosen()
 	for end := time.Now().Add(length); time.Now().Before(end) && !r.t.Failed(); {
-		f := faults[r.rand.IntN(len(faults))]
-		r.counts[f.name]++
-		r.seen.note("--- %s", f.name)
-		f.do()
-		r.seen.note("--- over: %s", f.name)
-		r.recovered(f.name)
+		r.cause(faults[r.rand.IntN(len(faults))])
 		time.Sleep(r.between(500, 2500))
 	}
 }
 
+func (r *chaos) cause(f fault) {
+	r.counts[f.name]++
+	r.seen.note("--- %s", f.name)
+	f.do()
+	r.seen.note("--- over: %s", f.name)
+	r.recovered(f.name)
+}
+
 // chosen are the faults whose names have one of the words of CHAOS_FAULTS, or all.
 func (r *chaos) chosen() []fault {
-	all := r.faults()
+	all := append(r.faults(), r.changes...)
 	words := os.Getenv("CHAOS_FAULTS")
 	if words == "" {
 		return all
