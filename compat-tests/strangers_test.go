@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // refusedStart runs a node that must not come up, and gives what it said.
@@ -80,8 +81,8 @@ func TestAKafkaClientOnTheClusterListenerIsNamed(t *testing.T) {
 	}
 	defer client.Close()
 	for range 20 {
-		if err := client.Ping(t.Context()); err == nil {
-			t.Fatal("the cluster listener answers Kafka requests")
+		if _, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), client); err == nil {
+			t.Fatal("the cluster listener answers as a broker does")
 		}
 	}
 	c, err := net.Dial("tcp", b.cluster)

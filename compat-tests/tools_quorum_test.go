@@ -32,8 +32,9 @@ func TestKafkaToolsChangeTheQuorum(t *testing.T) {
 	}
 }
 
-// startDynamicQuorum starts three nodes that are brokers and controllers, each from a server.properties.
-func startDynamicQuorum(t *testing.T) *cluster {
+// startDynamicQuorum starts three nodes that are brokers and controllers, each from a server.properties. With folders, those are
+// their data directories.
+func startDynamicQuorum(t *testing.T, folders ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t}
 	var servers, controllers []string
@@ -46,8 +47,12 @@ func startDynamicQuorum(t *testing.T) *cluster {
 		controllers = append(controllers, fmt.Sprintf("%d@%s:%s", id, b.cluster, base64.RawURLEncoding.EncodeToString(directory)))
 	}
 	for _, b := range c.nodes {
+		dirs := b.dir
+		if len(folders) > 0 {
+			dirs += "/" + strings.Join(folders, ","+b.dir+"/")
+		}
 		lines := []string{
-			"process.roles=broker,controller", fmt.Sprintf("node.id=%d", b.id), "log.dirs=" + b.dir,
+			"process.roles=broker,controller", fmt.Sprintf("node.id=%d", b.id), "log.dirs=" + dirs, "auto.leader.rebalance.enable=false", "broker.session.timeout.ms=9000",
 			"controller.quorum.bootstrap.servers=" + strings.Join(servers, ","), "controller.listener.names=CONTROLLER",
 			"listeners=PLAINTEXT://" + b.addr + ",CONTROLLER://" + b.cluster, "advertised.listeners=PLAINTEXT://" + b.addr + ",CONTROLLER://" + b.cluster,
 		}

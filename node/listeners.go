@@ -22,25 +22,33 @@ type entrances struct {
 	options map[string]*broker.ListenerOptions // by the listener's name
 	tls     listenerTLS
 	logins  *logins
-	audit   *audit.Log // nil: there is none
+	audit   *audit.Log       // nil: there is none
+	tools   *controllerTools // nil unless this node is a controller
 }
 
 // openEntrances reads them. They may have been changed while the node ran, so it needs the metadata.
 func (n *Node) openEntrances(context.Context) error {
 	setDynamicConfig(n.o.Config, n.quorum.Image(), n.settings.nodeID)
-	logins, err := newLogins(n)
-	if err != nil {
+	if err := n.entrances.prepare(n, true); err != nil {
 		return err
-	}
-	n.entrances = entrances{map[string]*broker.ListenerOptions{}, listenerTLS{}, logins, nil}
-	if file := n.o.Config.String("audit.file"); file != "" {
-		if n.entrances.audit, err = audit.Open(n.o.Env, file, n.log); err != nil {
-			return fmt.Errorf("audit.file: %w", err)
-		}
 	}
 	for _, l := range n.settings.listeners {
 		if err := n.entrances.open(n, l); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// prepare opens what listeners share.
+func (e *entrances) prepare(n *Node, withAudit bool) (err error) {
+	e.options, e.tls = map[string]*broker.ListenerOptions{}, listenerTLS{}
+	if e.logins, err = newLogins(n); err != nil {
+		return err
+	}
+	if file := n.o.Config.String("audit.file"); file != "" && withAudit {
+		if e.audit, err = audit.Open(n.o.Env, file, n.log); err != nil {
+			return fmt.Errorf("audit.file: %w", err)
 		}
 	}
 	return nil
@@ -83,6 +91,7 @@ func (e *entrances) check(next *config.Config) error {
 }
 
 func (e *entrances) close() {
+	e.tools.close()
 	e.audit.Close()
 	for _, t := range e.tls {
 		t.Close()

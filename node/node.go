@@ -292,6 +292,7 @@ func (n *Node) serve(context.Context) error {
 		return err
 	}
 	n.running.Go(func() { backUp(n) })
+	serveTools(n)
 	close(n.ready)
 	// Scripts and test libraries wait for one of these texts in Kafka's log.
 	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))
@@ -313,6 +314,7 @@ func (n *Node) serveController(ctx context.Context) error {
 		return err
 	}
 	n.running.Go(func() { backUp(n) })
+	serveTools(n)
 	close(n.ready)
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // noController refuses what Kafka's tools can ask of controllers.
-var noController = option{name: "bootstrap-controller", value: "host:port,...", refused: "controllers have no listener for Kafka's protocol here; use --bootstrap-server"}
+var noController = option{name: "bootstrap-controller", value: "host:port,...", refused: "brokers serve all that this tool asks; use --bootstrap-server"}
 
 // entityFlags are the options that name an entity, each with its type, in the order in which Kafka looks at them.
 var entityFlags = [][2]string{

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"slices"
@@ -88,6 +89,7 @@ func (q *Quorum) describe() (controller.QuorumState, error) {
 		}
 	}
 	s.Observers = append(s.Observers, membership{q}.describeFollowers(servers, s.HighWatermark)...)
+	slices.SortFunc(s.Voters, func(a, b controller.QuorumMember) int { return cmp.Compare(a.ID, b.ID) })
 	return s, nil
 }
 

@@ -33,9 +33,10 @@ type stream struct {
 	advertise string
 	log       *slog.Logger
 	repeats   *repeatLimiter
-	self      func(caller string) hello // the hello for a caller with that ServerID
-	founding  func() foundingState      // what the answer to a probe says about founding a cluster
-	serve     func(net.Conn, hello)     // handles the connections that are not for raft
+	self      func(caller string) hello      // the hello for a caller with that ServerID
+	founding  func() foundingState           // what the answer to a probe says about founding a cluster
+	serve     func(net.Conn, hello)          // handles the connections that are not for raft
+	serveTool atomic.Pointer[func(net.Conn)] // nil: tools are refused
 
 	accepted    chan net.Conn
 	closing     chan struct{}
@@ -117,6 +118,15 @@ func (s *stream) pause(d time.Duration) bool {
 // handshake answers a caller's hello. It then passes the connection on, or closes it.
 func (s *stream) handshake(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(helloTimeout))
+	if serve := s.serveTool.Load(); serve != nil {
+		var tool bool
+		if c, tool = isTool(c); tool {
+			s.warn(c, "a Kafka client, it seems: only tools with --bootstrap-controller are served here")
+			_ = c.SetDeadline(time.Time{})
+			(*serve)(c)
+			return
+		}
+	}
 	stranger := error(nil) // why the caller is refused whatever it says
 	if s.channel != nil {
 		secret, err := s.channel.Accept(c)

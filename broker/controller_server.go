@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"cmp"
+	"net"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// controllerKeys are the requests that admin clients send to controllers (KIP-919). None needs a partition or a coordinator.
+var controllerKeys = []kmsg.Key{
+	kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs,
+	kmsg.DescribeConfigs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials,
+	kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.ListPartitionReassignments,
+	kmsg.DescribeQuorum, kmsg.UpdateFeatures, kmsg.UnregisterBroker, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterController,
+}
+
+// ControllerServer answers Kafka's tools with --bootstrap-controller, by the handlers and under the rights that brokers have.
+type ControllerServer struct{ s *Server }
+
+// NewControllerServer makes one. It uses none of the options for partitions, coordinators and other brokers.
+func NewControllerServer(o Options) *ControllerServer {
+	s := NewServer(o)
+	describe := *s.table[kmsg.DescribeCluster]
+	describe.handle = describeControllers
+	for key := range s.table {
+		if !slices.Contains(controllerKeys, kmsg.Key(key)) {
+			s.table[key] = nil
+		}
+	}
+	s.table[describe.key] = &describe
+	return &ControllerServer{s}
+}
+
+// Serve serves a connection to the controllers' listener, until one side closes it. It doesn't block.
+func (c *ControllerServer) Serve(nc net.Conn) {
+	c.s.mu.Lock()
+	c.s.startSweeperLocked()
+	c.s.mu.Unlock()
+	c.s.accept(nc, controllerListener(c.s.config))
+}
+
+// Close ends all connections. c may be nil.
+func (c *ControllerServer) Close() {
+	if c != nil {
+		c.s.Close()
+	}
+}
+
+// describeControllers answers DescribeCluster with the voters.
+func describeControllers(s *Server, r *request) {
+	req := r.req.(*kmsg.DescribeClusterRequest)
+	resp := kmsg.NewPtrDescribeClusterResponse()
+	resp.EndpointType, resp.ClusterID = controllerEndpoints, s.clusterID()
+	if req.EndpointType != controllerEndpoints {
+		err := cmp.Or(checkEndpointType(req.EndpointType), error(kafkaproto.ErrMismatchedEndpointType.With("this is a listener of a controller; brokers were asked for")))
+		resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
+		r.reply(resp)
+		return
+	}
+	state, err := s.quorum.Describe()
+	resp.ErrorCode, resp.ErrorMessage, resp.ControllerID = kafkaproto.Code(err), kafkaproto.Message(err), state.LeaderID
+	for _, n := range s.quorumNodes(state.Voters) {
+		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: n.NodeID, Host: n.Listeners[0].Host, Port: int32(n.Listeners[0].Port)})
+	}
+	if req.IncludeClusterAuthorizedOperations {
+		resp.ClusterAuthorizedOperations = r.operationsOnCluster()
+	}
+	r.reply(resp)
+}

@@ -1,0 +1,49 @@
+package quorum
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"slices"
+)
+
+// Kafka's tools with --bootstrap-controller (KIP-919) call the cluster listener, too. Their first bytes tell them from nodes.
+
+const tlsRecord = 0x16
+
+// isTool reads the beginning of a connection, and returns a connection that has those bytes again. A request of Kafka's begins with its length,
+// and so with a zero. Under TLS, nodes of all releases offer only version 1.3 and name no server; a tool offers 1.2 too, or names one.
+func isTool(c net.Conn) (net.Conn, bool) {
+	var first [1]byte
+	if _, err := io.ReadFull(c, first[:]); err != nil {
+		return c, false // the next read fails, too
+	}
+	read, tool := bytes.NewBuffer(first[:]), first[0] == 0
+	if first[0] == tlsRecord {
+		in := rereadConn{c, io.MultiReader(bytes.NewReader([]byte{tlsRecord}), io.TeeReader(c, read))}
+		_ = tls.Server(muteConn{in}, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			tool = h.ServerName != "" || slices.Contains(h.SupportedVersions, tls.VersionTLS12)
+			return nil, errors.ErrUnsupported // ends the handshake, which only had to parse the hello
+		}}).Handshake()
+	}
+	return rereadConn{c, io.MultiReader(read, c)}, tool
+}
+
+// rereadConn is a connection that is read through another reader.
+type rereadConn struct {
+	net.Conn
+	in io.Reader
+}
+
+func (c rereadConn) Read(b []byte) (int, error) { return c.in.Read(b) }
+
+// muteConn sends nothing.
+type muteConn struct{ net.Conn }
+
+func (muteConn) Write(b []byte) (int, error) { return len(b), nil }
+
+// ServeTools gives the connections of Kafka's clients to serve from now on, instead of refusing them. They have not proved the cluster's secret.
+// serve must not block, and closes them.
+func (q *Quorum) ServeTools(serve func(net.Conn)) { q.stream.serveTool.Store(&serve) }

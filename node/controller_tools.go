@@ -1,0 +1,63 @@
+package node
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/config"
+)
+
+// controllerTools are the parts that serve Kafka's tools at a controller.
+type controllerTools struct {
+	server    *broker.ControllerServer // nil: tools are refused
+	entrances entrances                // apart from the broker's, whose users may also log in to the admin listener
+}
+
+// serveTools lets Kafka's tools call a controller's cluster listener (--bootstrap-controller). They come in as the controllers' listener is
+// configured. The node starts even if they can't: other nodes need none of those settings.
+func serveTools(n *Node) {
+	if !n.settings.controller {
+		return
+	}
+	t := &controllerTools{}
+	n.entrances.tools = t
+	if err := t.open(n); err != nil {
+		n.log.Info("tools can't use --bootstrap-controller with this node", "reason", err)
+		return
+	}
+	o := broker.Options{
+		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, Quorum: n.quorum, Logger: n.log,
+		Listeners: t.entrances.options, Audit: t.entrances.audit,
+	}
+	if n.settings.broker {
+		o.CheckListeners, o.Audit = n.entrances.check, n.entrances.audit
+	}
+	t.server = broker.NewControllerServer(o)
+	n.quorum.ServeTools(t.server.Serve)
+}
+
+func (t *controllerTools) close() {
+	if t != nil {
+		t.server.Close()
+		t.entrances.close()
+	}
+}
+
+// open refuses to open a way around a login: if nodes or any clients must prove who they are, so must the tools.
+func (t *controllerTools) open(n *Node) error {
+	l, err := config.ControllerListener(n.o.Config)
+	if err != nil {
+		return err
+	}
+	knowsCallers := func(l config.Listener) bool {
+		return l.SASL() || l.TLS() && n.o.Config.Listener(l.Name).String("ssl.client.auth") == "required"
+	}
+	if !knowsCallers(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, knowsCallers)) {
+		return errors.New("nodes or clients must prove who they are, and listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
+	}
+	if err := t.entrances.prepare(n, !n.settings.broker); err != nil {
+		return err
+	}
+	return t.entrances.open(n, l)
+}
