@@ -122,6 +122,10 @@ compat-full: build setup ## Run the stock clients' tests at the sizes of the goa
 failover: build setup ## Measure failover of three nodes, each fault thirty times, and print the table
 	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
 
+.PHONY: rehearse
+rehearse: build ## Lose a disk, all disks, the metadata, a region and a topic, recover, and print the table (WHAT=raft, TIMES=30)
+	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN=$(BIN) go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
+
 .PHONY: chaos
 chaos: build setup ## Three nodes under faults of all kinds (DURATION=1h, SEED=n, CHAOS_FAULTS=words of their names)
 	cd compat-tests && DURATION=$(or $(DURATION),1h) STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=0 -run='^TestChaos' .

@@ -281,7 +281,7 @@ func (row *producePartition) done(result partition.AppendResult) {
 
 func (row *producePartition) fail(result *partition.AppendResult) {
 	p, out := row.p, row.out
-	err := result.Err
+	err := explainMirror(p.r, result.Err)
 	if p.req.TransactionID != nil {
 		err = verificationError(err, p.protocol())
 	}

@@ -45,7 +45,14 @@ func handleMetadata(s *Server, r *request) {
 		topology: topologyFor(r.conn, s.quorum.Image()), r: r, version: req.Version,
 		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations,
 	}
+	if sentOn(r, m.image) != nil {
+		r.reply(metadataOfSource(r, req, m.image))
+		return
+	}
 	resp := kmsg.NewPtrMetadataResponse()
+	if m.image.Standby() != nil {
+		resp.UnknownTags.Set(kafkaproto.TagStandby, nil)
+	}
 	resp.Brokers = m.brokers(s.liveness)
 	resp.ClusterID = kmsg.StringPtr(s.clusterID())
 	resp.ControllerID = s.controllerID(m.topology)

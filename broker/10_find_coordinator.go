@@ -100,6 +100,9 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	if none.err != nil {
 		return none
 	}
+	if c, ok := coordinatorOfStandby(r, req.CoordinatorType, key); ok {
+		return c
+	}
 	topic := s.coordinatorTopic(name)
 	if topic == nil {
 		none.err = kafkaproto.ErrCoordinatorNotAvailable

@@ -66,6 +66,8 @@ func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error 
 		return nil
 	case req.ClusterID == nil || req.NodeID == unknownNode:
 		return kafkaproto.ErrInvalidRequest
+	case isLinkedWith(s.quorum.Image(), *req.ClusterID):
+		return nil
 	case *req.ClusterID != s.clusterID() || req.NodeID != id:
 		return kafkaproto.ErrRebootstrapRequired
 	}

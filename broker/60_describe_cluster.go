@@ -7,6 +7,7 @@ package broker
 // Behaviour:
 //   - Endpoint type 1 is brokers. Type 2 is controllers, which a client's listener can't reach: MISMATCHED_ENDPOINT_TYPE. Any other is
 //     UNSUPPORTED_ENDPOINT_TYPE. On the controllers' listener it is the other way round (controller_server.go).
+//   - With a private tagged field it is a request about links (links.go).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +26,10 @@ func handleDescribeCluster(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.ControllerID = -1
 	resp.Brokers = []kmsg.DescribeClusterResponseBroker{}
+	if body, ok := kafkaproto.Tagged(&req.UnknownTags, kafkaproto.TagLink); ok && s.links != nil {
+		serveLinks(s, r, body, resp)
+		return
+	}
 	if req.Version >= 1 {
 		if err := checkEndpointType(req.EndpointType); err != nil {
 			resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)

@@ -17,7 +17,7 @@ const autoCreateMillis = 5000
 // it. It returns the errors for the client by topic. Clients may retry after most of them, but not after those of invalid names and missing
 // rights.
 func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string]error {
-	if asksForAll(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation {
+	if asksForAll(req) || !s.config.Bool("auto.create.topics.enable") || req.Version >= 4 && !req.AllowAutoTopicCreation || s.quorum.Image().Standby() != nil {
 		return nil
 	}
 	failed := map[string]error{}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -58,8 +59,12 @@ func (c *conn) dispatch(f *frame) bool {
 	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {
 		c.awaitWriter() // as in Kafka it sees what the requests before did, and nothing answered waits for it
 	}
+	image := c.s.quorum.Image()
+	if image.Standby() != nil && refusedByStandby(r) {
+		return true
+	}
 	c.enqueue(r)
-	if c.handle(r) {
+	if c.handle(r, image) {
 		return true
 	}
 	if c.login.failed != nil {
@@ -75,7 +80,7 @@ func (c *conn) reject(err error) {
 }
 
 // handle runs the handler. It returns false if the connection is to be closed. A panic in it is a bug that costs this connection, not the process.
-func (c *conn) handle(r *request) (ok bool) {
+func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.logPanic(p, "api", r.api.name, "version", r.header.Version, "peer", c.remote)
@@ -95,7 +100,7 @@ func (c *conn) handle(r *request) (ok bool) {
 			return true
 		}
 	}
-	if !c.s.quorum.Image().Quotas().Any(security.RequestPercentage) {
+	if !image.Quotas().Any(security.RequestPercentage) {
 		r.api.handle(c.s, r)
 		r.handlerReturned()
 		return c.login.failed == nil

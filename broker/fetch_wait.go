@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -192,6 +193,9 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 // authorize checks the right to read a topic. Followers need the right of brokers instead; the error is the same.
 func (f *fetch) authorize(key sessionKey) error {
 	if f.replica < 0 {
+		if l := sentOn(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing { // since this fetch began to wait
+			return kafkaproto.ErrNotLeaderOrFollower
+		}
 		return f.r.authorizeTopic(readTopic, f.session.image, key)
 	}
 	if f.r.authorize(clusterAction, theCluster) != nil {

@@ -15,6 +15,9 @@ func wantsLeader(err error) bool {
 // newLeader returns the leader to name beside such an error. id and epoch are what the partition said. If id is negative, the metadata
 // decides. The result is -1 if there is no leader.
 func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, epoch kafkaproto.LeaderEpoch) (int32, kafkaproto.LeaderEpoch) {
+	if image.Standby() != nil || epoch-epochIn(image, key) >= controller.MirrorEpochGap/2 {
+		return -1, kafkaproto.NoLeaderEpoch // see standby.go; a partition learns before the image that its cluster has become a standby
+	}
 	if id >= 0 {
 		return id, epoch
 	}
@@ -24,6 +27,14 @@ func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, ep
 	}
 	p := topic.Partitions[key.partition]
 	return p.Leader, p.LeaderEpoch
+}
+
+// epochIn returns the leader epoch of a partition, 0 if the image lacks it.
+func epochIn(image *controller.Image, key sessionKey) kafkaproto.LeaderEpoch {
+	if topic, err := findTopic(image, key); err == nil && hasPartition(topic, key.partition) {
+		return topic.Partitions[key.partition].LeaderEpoch
+	}
+	return 0
 }
 
 // endpoint returns a broker's address on the client's listener, and its rack.

@@ -45,6 +45,8 @@ type entrances struct {
 	strangers       strangers
 	strangersMemory memory // of long requests before a login: they must not hold up clients that have logged in
 	gatewayMemory   memory // of requests to gateway listeners: they wait for other requests, which need memory, too
+
+	links Links // where a standby sends its clients
 }
 
 // nameOf returns the user whom a certificate names.

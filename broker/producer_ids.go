@@ -30,7 +30,8 @@ func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerI
 		return 0, kafkaproto.ErrCoordinatorLoadInProgress
 	}
 	defer func() { p.lock <- struct{}{} }()
-	if p.remaining == 0 {
+	// After a link has raised the ids, the rest of the block may be ids of the other cluster.
+	if p.remaining == 0 || s.quorum.Image().NextProducerID()-p.nextID >= controller.ProducerIDStride {
 		if err := p.refill(s); err != nil {
 			s.log.Warn("no producer ids", "error", err)
 			return 0, kafkaproto.ErrCoordinatorLoadInProgress

@@ -75,6 +75,8 @@ type Options struct {
 	Deliveries *leader.Leader
 	Events     Events
 	Logger     *slog.Logger
+	// Links answers requests about links. It may be nil where the metadata has none.
+	Links Links
 	// Liveness is asked before the metadata is told. nil: there are no other brokers.
 	Liveness Liveness
 	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
@@ -210,6 +212,7 @@ func NewServer(o Options) *Server {
 			emptied:     make(chan struct{}),
 		},
 	}
+	s.links = o.Links
 	s.sharing = sharing{Server: s, state: o.ShareState, deliveries: o.Deliveries}
 	if s.authorizer == nil {
 		s.authorizer = newAuthorizer(o.Config, o.Quorum)

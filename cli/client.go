@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // DefaultBootstrap is the address that commands use if none is given.
@@ -65,7 +67,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	}
 	id := t.ClientID
 	if id == "" {
-		id = "streambus"
+		id = kafkaproto.CommandLineClient
 	}
 	base := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),

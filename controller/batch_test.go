@@ -51,6 +51,8 @@ var goldenEvents = []struct {
 	{&TokenRemoved{"id"}, "100003026964", 2},
 	{&QuotaChanged{security.QuotaEntity{User: security.AllOthers, ClientID: security.Named("c")}, "producer_byte_rate", 1048576}, "11001c010001016300001270726f64756365725f627974655f72617465c160", 2},
 	{&QuotaChanged{security.QuotaEntity{IP: security.Named("::1")}, "connection_creation_rate", 0}, "1100230000000001033a3a3118636f6e6e656374696f6e5f6372656174696f6e5f7261746500", 2},
+	{&LinkChanged{aLink}, "120019016c0207686f6c64696e67040170010006027b7d0270770108", 3},
+	{&OriginChanged{kafkaproto.TopicID{1}, Origin{"l", kafkaproto.TopicID{2}, []string{"p"}, 3, true}}, "13002701000000000000000000000000000000016c020000000000000000000000000000000101700601", 3},
 }
 
 var aliceScram = ScramUser{"alice", security.ScramSHA512}

@@ -37,6 +37,8 @@ var eventTypes = [...]eventType{
 	kindTokenChanged:         {func() Event { return &TokenChanged{} }, []int16{2}},
 	kindTokenRemoved:         {func() Event { return &TokenRemoved{} }, []int16{2}},
 	kindQuotaChanged:         {func() Event { return &QuotaChanged{} }, []int16{2}},
+	kindLinkChanged:          {func() Event { return &LinkChanged{} }, []int16{3}},
+	kindOriginChanged:        {func() Event { return &OriginChanged{} }, []int16{3}},
 }
 
 // typeOf is the row of a kind; one without versions if the kind is unknown.

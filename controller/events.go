@@ -35,6 +35,8 @@ const (
 	kindTokenChanged         eventKind = 15
 	kindTokenRemoved         eventKind = 16
 	kindQuotaChanged         eventKind = 17
+	kindLinkChanged          eventKind = 18
+	kindOriginChanged        eventKind = 19
 )
 
 // ClusterCreated gives the cluster its id, once.

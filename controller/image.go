@@ -37,6 +37,8 @@ type Image struct {
 	scram  *iradix.Tree[*security.ScramCredential]
 	tokens *iradix.Tree[*DelegationToken]
 	quotas *security.Quotas
+
+	links []*Link // by name
 }
 
 // Topic is a topic with all its partitions, in order of their ids.
@@ -45,6 +47,7 @@ type Topic struct {
 	ID         kafkaproto.TopicID
 	Partitions []*Partition
 	Internal   bool
+	Origin     *Origin // nil unless a link has to do with it
 }
 
 // Partition is the state of one partition (KIP-455, KIP-497, KIP-966). Lists of brokers are in the order in which they

@@ -154,6 +154,10 @@ func (d *decision) decide(c Command) (any, error) {
 		return d.alterReassignments(c)
 	case UpdateFeatures:
 		return nil, d.updateFeatures(c)
+	case AlterLink:
+		return nil, linkDecision{d}.alter(c)
+	case MirrorTopics:
+		return linkDecision{d}.mirrorTopics(c)
 	}
 	return securityDecision{d}.decide(c)
 }

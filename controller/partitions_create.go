@@ -31,7 +31,9 @@ func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswe
 		}
 		named[t.Name] = 0
 		err := kafkaproto.ErrInvalidRequest.With("Duplicate topic name.")
-		if times == 1 {
+		if have, ok := d.img.Topic(t.Name); ok && have.MirroredBy() != "" {
+			err = kafkaproto.ErrPolicyViolation.With("%s is a mirror: it gets partitions when its source does.", t.Name)
+		} else if times == 1 {
 			err = d.addPartitions(t, ring)
 		}
 		answers = append(answers, CreatePartitionsAnswer{Name: t.Name, Err: err})

@@ -143,6 +143,10 @@ func (b *builder) apply(e Event) error {
 		return b.removeToken(e)
 	case *QuotaChanged:
 		return b.changeQuota(e)
+	case *LinkChanged:
+		b.changeLink(e)
+	case *OriginChanged:
+		return b.changeOrigin(e)
 	default:
 		return fmt.Errorf("%w: %T", ErrMisfit, e)
 	}

@@ -10,9 +10,14 @@ import (
 // lower ones, so clients that have seen it go on, and an object store tells its leaders from the new ones.
 const restoredEpochs = 1 << 16
 
+// restoredProducerIDs is more than the lost cluster can have given out after its backup. It counts where a link or an earlier restore has raised
+// the ids above RestoreOptions.ProducerID.
+const restoredProducerIDs = 1 << 32
+
 // RestoreOptions are what a restored cluster has of its own.
 type RestoreOptions struct {
 	// Directory returns the id that the first data directory of a restored node has. A node with another one has none of the data.
+	// nil: only the metadata is restored. The nodes have their directories, and only those replicas have all records that were in sync.
 	Directory func(node int32) [16]byte
 	// ProducerID is the first that is given out. It is above all that were ever given out: logs would take the first records of a producer whose id
 	// they know for repeated ones.
@@ -27,16 +32,20 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 		switch e := e.(type) {
 		case *BrokerRegistered:
 			b := e.Broker
-			b.Fenced, b.ShuttingDown, b.Directories = true, false, [][16]byte{o.Directory(b.ID)}
 			b.Site = Site{} // it has an address in the lost cluster
+			if b.Fenced, b.ShuttingDown = true, false; o.Directory != nil {
+				b.Directories = [][16]byte{o.Directory(b.ID)}
+			}
 			events[i] = &BrokerRegistered{Broker: b}
 		case *PartitionChanged:
 			p := e.Partition
-			p.ISR, p.ELR, p.LastKnownELR, p.Adding, p.Removing = slices.Clone(p.Replicas), nil, nil, nil, nil
+			if o.Directory != nil {
+				p.ISR, p.ELR, p.LastKnownELR, p.Adding, p.Removing = slices.Clone(p.Replicas), nil, nil, nil, nil
+			}
 			p.Leader, p.LeaderEpoch, p.PartitionEpoch = NoLeader, p.LeaderEpoch+kafkaproto.LeaderEpoch(restoredEpochs), p.PartitionEpoch+1
 			events[i] = &PartitionChanged{Topic: e.Topic, Partition: p}
 		case *ProducerIDsAllocated:
-			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next)}
+			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next+restoredProducerIDs)}
 		}
 	}
 	out, _, err := NewImage().Replay(events)

@@ -71,6 +71,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	if c := s.command(t, d); c != nil {
 		return s.step(t, c)
 	}
+	if c := s.linkCommand(t, d); c != nil {
+		return s.step(t, c)
+	}
 	if c := s.securityCommand(t, d); c != nil {
 		return s.step(t, c)
 	}

@@ -21,7 +21,7 @@ const (
 // WriteSnapshot writes the image.
 func (img *Image) WriteSnapshot(w io.Writer) error { return img.write(w, true) }
 
-// WriteWithoutSecrets writes the image without the credentials of users and the delegation tokens.
+// WriteWithoutSecrets writes the image without the credentials of users and links, and the delegation tokens.
 func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, false) }
 
 func (img *Image) write(w io.Writer, secrets bool) error {
@@ -87,6 +87,9 @@ func (img *Image) addEvents(s *snapshotWriter) {
 		for _, p := range t.Partitions {
 			s.add(&PartitionChanged{Topic: t.ID, Partition: *p})
 		}
+		if t.Origin != nil {
+			s.add(&OriginChanged{t.ID, *t.Origin})
+		}
 		s.flush(false)
 	}
 	it := img.configs.Root().Iterator()
@@ -99,6 +102,7 @@ func (img *Image) addEvents(s *snapshotWriter) {
 		s.flush(false)
 	}
 	img.addSecurityEvents(s)
+	img.addLinkEvents(s)
 }
 
 // addSecurityEvents adds those about ACLs, credentials, tokens and quotas.

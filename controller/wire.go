@@ -84,6 +84,8 @@ var commandCodecs = []commandCodec{
 	codecOf(codeAlterQuotas, codeAlterQuotasAnswer),
 	codecOf(codeAlterReassignments, codeReassignmentAnswers),
 	codecOf[AlterQuorum, none](codeAlterQuorum, nil),
+	codecOf[AlterLink, none](codeAlterLink, nil),
+	codecOf(codeMirrorTopics, codeMirrorTopicsAnswer),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -139,6 +141,10 @@ func commandKind(c Command) uint64 {
 		return 24
 	case AlterQuorum:
 		return 25
+	case AlterLink:
+		return 26
+	case MirrorTopics:
+		return 27
 	}
 	return 0
 }

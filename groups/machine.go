@@ -104,6 +104,8 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 		m.step.Answer(t, m.listGroups(in), nil)
 	case Overview:
 		m.step.Answer(t, m.overview(), nil)
+	case LimitOffsets:
+		in.decide(m, t)
 	case DeleteGroup:
 		m.deleteGroup(t, in)
 	case DeleteOffsets:

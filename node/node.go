@@ -262,7 +262,7 @@ func (n *Node) register(ctx context.Context) error {
 }
 
 // serve starts to accept connections from clients.
-func (n *Node) serve(context.Context) error {
+func (n *Node) serve(ctx context.Context) error {
 	if err := trace(n); err != nil {
 		return err
 	}
@@ -270,14 +270,16 @@ func (n *Node) serve(context.Context) error {
 	if n.http.admin == nil {
 		events.ClientMetrics = nil // nobody could read them
 	}
+	links := newLinks(n)
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
-		Events: events, Logger: n.log,
+		Events: events, Logger: n.log, Links: links,
 		Liveness: &n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
 	n.running.Go(n.sendHeartbeats)
+	startLinks(ctx, n, links)
 	startBalancer(n)
 	for i, l := range n.clients {
 		name := n.settings.listeners[i].Name

@@ -70,6 +70,10 @@ func (p *Partition) Append(r AppendRequest) {
 		return
 	}
 	t := p.topic.Load()
+	if t.mirror { // before a transaction's coordinator is asked; appendToLog looks again
+		pd.refuse(refuseMirror(p.log(), r.Records))
+		return
+	}
 	data, err := t.validate(&r, kafkaproto.Timestamp(now.UnixMilli()))
 	if err != nil {
 		if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrRecordListTooLarge) {
@@ -174,6 +178,9 @@ func (p *Partition) appendToLog(pd *pending, a log.Append) error {
 		return unavailable
 	}
 	l := p.log()
+	if p.topic.Load().mirror {
+		return refuseMirror(l, a.Data)
+	}
 	done, err := l.Append(a)
 	if err != nil {
 		return appendError(err)

@@ -126,7 +126,7 @@ func (s *step) topic(t *controller.Topic) {
 		return
 	}
 	old := s.m.topics[t.ID]
-	h := &hosted{settings: s.settings(t, old), partitions: make([]*Partition, len(t.Partitions))}
+	h := &hosted{settings: s.settings(t, old).withOrigin(t.Origin), partitions: make([]*Partition, len(t.Partitions))}
 	if old != nil {
 		copy(h.partitions, old.partitions)
 	}
@@ -191,6 +191,9 @@ func (s *step) newSettings(name string) *topic {
 }
 
 func (s *step) reconfigure(p *Partition, t *topic) {
+	if p.topic.Load().mirror && !t.mirror { // nobody may write until the leader epoch that comes with this change has begun
+		p.retire(notLeader, leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch})
+	}
 	p.log().SetConfig(t.log)
 	p.configure(t)
 }

@@ -58,6 +58,9 @@ func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, erro
 	if err := p.admit(replication.AcksAll, r.Epoch); err != nil {
 		return nil, log.Appended{}, err
 	}
+	if p.topic.Load().mirror {
+		return nil, log.Appended{}, ErrMirror
+	}
 	l := p.log()
 	done, err := l.Append(log.Append{
 		Data: r.Records, Epoch: r.Epoch, LogAppendTime: t.logAppendTime, Now: kafkaproto.Timestamp(p.manager.now().UnixMilli()),

@@ -149,7 +149,11 @@ var noEpochEnd = replication.EpochEnd{Epoch: kafkaproto.NoLeaderEpoch, End: kafk
 
 // endOfEpoch returns noEpochEnd for epochs later than the log's latest (KIP-320).
 func (p *Partition) endOfEpoch(asked kafkaproto.LeaderEpoch) replication.EpochEnd {
-	if latest, _ := p.log().LatestEpoch(); asked < 0 || asked > latest {
+	latest, _ := p.log().LatestEpoch()
+	if p.topic.Load().mirror {
+		asked = min(asked, latest) // its log lacks the epochs of its own leaders, and those of the source that it has not copied yet
+	}
+	if asked < 0 || asked > latest {
 		return noEpochEnd
 	}
 	epoch, end := p.log().EndOfEpoch(asked)
@@ -164,6 +168,9 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	if v.err != nil {
 		return kafkaproto.NoOffset, v.err
+	}
+	if p.topic.Load().mirror {
+		return kafkaproto.NoOffset, ErrMirrorExplained
 	}
 	if c := &p.topic.Load().config; c.CleanupCompact && !c.CleanupDelete {
 		return kafkaproto.NoOffset, kafkaproto.ErrPolicyViolation.With("records of a compacted topic are not deleted by offset")

@@ -80,10 +80,7 @@ func (p *Partition) lead(a replication.Decided) {
 	}
 	self := p.manager.nodeID
 	p.role.Lock()
-	ends := p.log().Ends()
-	if latest, _ := p.log().LatestEpoch(); latest < a.Epoch {
-		p.log().AssignEpoch(a.Epoch, ends.Next)
-	}
+	ends := beginEpoch(p, a.Epoch)
 	failed := p.Dir().Failed()
 	p.mu.Lock()
 	known := p.high()

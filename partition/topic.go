@@ -24,6 +24,9 @@ type topic struct {
 	logAppendTime bool // message.timestamp.type
 	held          bool // no writes: the cluster goes back to Kafka
 
+	mirror     bool                   // only a link writes to it; see mirror.go
+	promotedAt kafkaproto.LeaderEpoch // controller.Origin.PromotedAt
+
 	throttledIn, throttledOut replicaNames // throttled as a follower, and as a leader
 
 	traffic *traffic

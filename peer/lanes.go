@@ -9,6 +9,7 @@ const (
 	QuestionsLane             // whether a transaction is open
 	SharesLane                // the state of share groups
 	LettersLane               // dead letters of share groups
+	LinksLane                 // what nodes ask each other about links
 	OffsetsLane               // ListOffsets of followers
 	FetchLane                 // Fetch of followers: num.replica.fetchers lanes from here on
 )

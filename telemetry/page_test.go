@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/telemetry/catalog"
 )
 
@@ -19,7 +20,9 @@ var update = flag.Bool("update", false, "write the tables of docs/metrics.md ane
 
 // TestThePageDescribesEveryMetric compares the catalog with what a node serves, and docs/metrics.md with the catalog.
 func TestThePageDescribesEveryMetric(t *testing.T) {
-	served, listed := registered(t, busy(t)), map[string]bool{}
+	node := busy(t)
+	node.WatchLinks(func(tell func(string, cli.LinkLag, int64, int)) { tell("old", cli.LinkLag{}, 0, 0) })
+	served, listed := registered(t, node), map[string]bool{}
 	for _, s := range catalog.Sections {
 		for _, m := range s.Metrics {
 			want, ok := served[m.Name]

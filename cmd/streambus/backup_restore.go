@@ -22,13 +22,14 @@ import (
 
 // restoring has the flags of backup restore.
 type restoring struct {
-	a      *app
-	src    backupSource
-	node   sourceFlags
-	to     string
-	topic  string
-	dry    bool
-	format func() (cli.Format, error)
+	a        *app
+	src      backupSource
+	node     sourceFlags
+	to       string
+	topic    string
+	dry      bool
+	metadata bool
+	format   func() (cli.Format, error)
 }
 
 func newBackupRestore(a *app) *cobra.Command {
@@ -40,7 +41,8 @@ func newBackupRestore(a *app) *cobra.Command {
 cluster, with the flags or the server.properties that the node is served with, then start them all as usual. It needs no running
 cluster, and its directories must be empty. The nodes of the old cluster must not come back: both would write to the same place.
 
-With --topic it writes what consumers could read of that topic then into a new topic of a running cluster.`,
+With --topic it writes what consumers could read of that topic then into a new topic of a running cluster.
+With --metadata it restores only the metadata, for nodes that have their logs and have lost the directory raft.`,
 		Example: `  streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties
   streambus backup restore file:///mnt/backup --data-dir ./data --to 2026-05-01T12:00:00Z
   streambus backup restore file:///mnt/backup --topic orders:orders-before --to 3h -b broker1:9092`,
@@ -53,6 +55,7 @@ With --topic it writes what consumers could read of that topic then into a new t
 	f.StringVar(&r.to, "to", "", "restore what was there at this time: 2006-01-02T15:04:05Z, or a duration ago as 3h")
 	f.StringVar(&r.topic, "topic", "", "restore this topic alone, into the cluster at --bootstrap: NAME, or NAME:NEW under another name")
 	f.BoolVar(&r.dry, "dry-run", false, "only say what would be restored")
+	f.BoolVar(&r.metadata, "metadata", false, "restore only the newest metadata, beside the logs that the node has")
 	r.format = a.read(c)
 	c.RunE = r.run
 	return c
@@ -62,6 +65,9 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	f, err := r.format()
 	if err != nil {
 		return err
+	}
+	if r.metadata && (r.topic != "" || r.to != "") {
+		return usage(c, errors.New("--metadata goes with neither --topic nor --to: logs that older metadata lacks would be put in quarantine"))
 	}
 	cfg, _, err := r.node.load(c)
 	if err != nil {
@@ -101,6 +107,11 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, point backup.Point, cfg *config.Config) (cli.Printable, error) {
 	target := backup.Target{Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: cfg.List("log.dirs")}
 	result := &restoredNode{Cluster: catalog.Cluster, Node: target.NodeID, At: point.At, Gaps: []string{}}
+	if r.metadata {
+		found, err := catalog.RestoreMetadata(point, target, r.dry)
+		result.Topics, result.Partitions, result.metadata = found.Topics, found.Partitions, !r.dry
+		return result, err
+	}
 	if r.dry {
 		return result, nil
 	}
@@ -181,12 +192,18 @@ type restoredNode struct {
 	Tiered     int       `json:"tieredPartitions"`
 	Gaps       []string  `json:"gaps"`
 	took       time.Duration
+	metadata   bool // alone was restored
 }
 
 // WriteTable prints what is missing, and then a summary.
 func (r *restoredNode) WriteTable(w io.Writer) error {
 	for _, g := range r.Gaps {
 		fmt.Fprintln(w, g)
+	}
+	if r.metadata {
+		_, err := fmt.Fprintf(w, "node %d has the metadata of cluster %s as it was at %s, with %d topics. Restore the other nodes, then start them all\n",
+			r.Node, r.Cluster, r.At.Format(time.RFC3339), r.Topics)
+		return err
 	}
 	if r.took == 0 {
 		_, err := fmt.Fprintf(w, "node %d of cluster %s would be restored as it was at %s\n", r.Node, r.Cluster, r.At.Format(time.RFC3339))

@@ -110,7 +110,7 @@ streambus completion bash --help (or zsh, fish, powershell) says how.`,
 		newTopic(a), newPartition(a), newGroup(a), newTxn(a),
 		newACL(a), newUser(a), newToken(a), newQuota(a),
 		newProduce(a), newConsume(a),
-		newBench(a), newDoctor(a), newVerify(a), newBackup(a), newImport(a), newCert(a), newProfile(a), newTelemetry(a), newDebug(a), newVersion(a),
+		newBench(a), newDoctor(a), newVerify(a), newBackup(a), newImport(a), newLink(a), newCert(a), newProfile(a), newTelemetry(a), newDebug(a), newVersion(a),
 	)
 	root.AddGroup(&kafkaGroup)
 	root.AddCommand(newKafkaTools(a)...)

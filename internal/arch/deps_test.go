@@ -14,7 +14,7 @@ var modules = map[string]struct {
 }{
 	"github.com/twmb/franz-go/pkg/kmsg":       {nil, "the protocol's messages"},
 	"github.com/twmb/franz-go/pkg/kbin":       {nil, "the protocol's primitive types"},
-	"github.com/twmb/franz-go/pkg/kgo":        {[]string{"cli", "bench", "cmd/streambus", "admin"}, "a client: only the admin API speaks to its own node through one, as its users"},
+	"github.com/twmb/franz-go/pkg/kgo":        {[]string{"cli", "bench", "cmd/streambus", "admin", "link"}, "a client: the admin API speaks to its own node through one, as its users, and links to other clusters"},
 	"github.com/twmb/franz-go/pkg/kadm":       {[]string{"cli", "bench", "cmd/streambus"}, "an admin client"},
 	"github.com/twmb/franz-go/pkg/kerr":       {[]string{"cli", "bench", "cmd/streambus"}, "the client's error names; servers have kafkaproto.Error"},
 	"github.com/twmb/franz-go/pkg/sasl":       {[]string{"cli", "bench"}, "logging in, for clusters that ask for it"},

@@ -30,6 +30,8 @@ var Alerts = []Alert{
 		"If it goes on like this, the disk is full within a day. Lower retention, or move partitions to other brokers"},
 	{"StoreFails", "increase(streambus_tier_troubles_total[10m]) > 0", 15 * time.Minute,
 		"The object store does not take old records, so they stay on the disks. The node's log has the store's answer"},
+	{"LinkBehind", "streambus_link_lag_seconds > 60 or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", 5 * time.Minute,
+		"The copy of another cluster lacks something. `streambus link describe` says what"},
 	{"BackupLate", "time() - streambus_backup_last_timestamp_seconds > 300 and streambus_backup_last_timestamp_seconds > 0", 5 * time.Minute,
 		"The backup lacks the last records. The node's log has the store's answer"},
 	{"RecordsDamaged", "increase(streambus_log_corruptions_total[1h]) > 0", 0,

@@ -274,6 +274,18 @@ var Sections = []Section{
 		{Name: "streambus_backup_failures_total", Kind: counter,
 			Meaning: "Rounds that are not whole in the store. The next one has what they lack"},
 	}},
+	{"Links", []Metric{
+		{Name: "streambus_link_lag_records", Kind: gauge, Labels: []string{"link"},
+			Meaning: "Records that the source of a [link](link.md) has told of, and the mirrors led by this node lack"},
+		{Name: "streambus_link_lag_seconds", Kind: gauge, Labels: []string{"link"},
+			Meaning: "What the source had committed so long ago is in all of them. Up to 0.5 when nothing is written"},
+		{Name: "streambus_link_stalled_partitions", Kind: gauge, Labels: []string{"link"},
+			Meaning: "Partitions that are not being copied. `streambus link describe` says why"},
+		{Name: "streambus_link_problems", Kind: gauge, Labels: []string{"link"},
+			Meaning: "Reasons why topics, configs, ACLs, quotas or offsets are not copied"},
+		{Name: "streambus_link_bytes_total", Kind: counter, Labels: []string{"link"},
+			Meaning: "Bytes of records that this node has fetched from the source"},
+	}},
 	{"Series", []Metric{
 		{Name: "streambus_metrics_summed_topics", Kind: gauge,
 			Meaning: "Topics of this node without series of their own"},

@@ -45,6 +45,11 @@ groups:
         for: 15m
         annotations:
           summary: "The object store does not take old records, so they stay on the disks. The node's log has the store's answer"
+      - alert: StreambusLinkBehind
+        expr: "streambus_link_lag_seconds > 60 or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0"
+        for: 5m
+        annotations:
+          summary: "The copy of another cluster lacks something. streambus link describe says what"
       - alert: StreambusBackupLate
         expr: "time() - streambus_backup_last_timestamp_seconds > 300 and streambus_backup_last_timestamp_seconds > 0"
         for: 5m

@@ -1,0 +1,41 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
+
+// RestoreMetadata gives a node that has its logs, and has lost the directory raft, the metadata of a point. It is done on all nodes, which then
+// found the quorum anew. No log is changed. With dryRun it only checks.
+func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, err error) {
+	dir := o.Dirs[0]
+	names, err := o.Env.FS.List(filepath.Join(dir, "raft"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Restored{}, err
+	}
+	if len(names) > 0 {
+		return Restored{}, fmt.Errorf("%s has metadata: if it is beyond repair, stop all nodes and move raft away from there on each", dir)
+	}
+	if _, err := o.Env.FS.ReadFile(filepath.Join(dir, "meta.properties")); err != nil {
+		return Restored{}, fmt.Errorf("%s is no data directory: %w", dir, err)
+	}
+	d, err := log.OpenDirectory(o.Env, dir, o.NodeID)
+	if err != nil {
+		return Restored{}, err
+	}
+	defer func() { err = errors.Join(err, d.Close()) }()
+	if d.ClusterID() != c.Cluster {
+		return Restored{}, fmt.Errorf("%s belongs to cluster %s, and the backup to %s", dir, d.ClusterID(), c.Cluster)
+	}
+	image, err := p.image.Restored(controller.RestoreOptions{ProducerID: producerIDs(c.Cluster, kafkaproto.Timestamp(p.At.UnixMilli()))})
+	if err == nil && !dryRun {
+		err = writeImage(o.Env.FS, dir, image)
+	}
+	return Restored{At: p.At, Topics: p.image.NumTopics(), Partitions: p.image.NumPartitions()}, err
+}

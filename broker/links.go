@@ -1,0 +1,45 @@
+package broker
+
+// Requests about links travel in a tagged field of DescribeCluster, so that they need no other port, login or API key.
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/audit"
+)
+
+// Links is what the broker needs of package link.
+type Links interface {
+	// Serve answers a request about links. Before it does anything it calls authorize with the operation on the cluster that the request needs, and
+	// with words for the audit log.
+	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error) ([]byte, error)
+	// AskSource sends Metadata or FindCoordinator to the cluster that takes the writes, within a bounded time.
+	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
+}
+
+func serveLinks(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterResponse) {
+	changed := ""
+	answer, err := s.links.Serve(s.ctx, body, func(need kmsg.ACLOperation, what string) error {
+		err := r.authorize(right{need, kmsg.ACLResourceTypeCluster}, theCluster)
+		if err == nil && need == kmsg.ACLOperationAlter {
+			changed = what
+		}
+		return err
+	})
+	resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
+	resp.UnknownTags.Set(kafkaproto.TagLink, answer)
+	if changed != "" && s.audit != nil {
+		e := r.event(audit.Changed)
+		if e.API, e.Resource = "Link", changed; err != nil {
+			e.Code = kafkaproto.ErrorForCode(resp.ErrorCode).Name
+		}
+		s.audit.Note(e)
+	}
+	r.reply(resp)
+}
+
+// CreateOffsetsTopic creates the topic of the group coordinators if it is missing.
+func CreateOffsetsTopic(s *Server) { s.coordinatorTopic(kafkaproto.OffsetsTopic) }

@@ -1,0 +1,206 @@
+package broker
+
+// A standby is a cluster that copies all of another one, and sends its clients there (controller.Image.Standby).
+//
+//   - Metadata and FindCoordinator are answered by the other cluster, with its own broker ids. To a client, the brokers have new addresses.
+//   - Other requests are refused, and their connection is closed. Clients keep a connection for each broker id, and Java's looks at the address
+//     only when it connects.
+//   - No client may learn a leader epoch of the standby. They are higher than those of the other cluster, whose metadata the client would
+//     ignore from then on.
+//   - While the writes move from one cluster to the other, requests wait.
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/security/nodes"
+)
+
+// seesStandby tells whether a request is served by a standby itself: those of its nodes, its admin API, links, and the command line. This is no
+// right: all of them are authorized as always, and partitions refuse their writes.
+func seesStandby(r *request) bool {
+	id := textOf(r.header.ClientID)
+	if node, ok := strings.CutPrefix(id, "broker-"); ok {
+		_, err := strconv.Atoi(node)
+		return err == nil
+	}
+	return r.conn.known || r.principal.Type == nodes.PrincipalType || id == kafkaproto.CommandLineClient || id == kafkaproto.LinkClient
+}
+
+// sentOn returns the link by which a request's client is sent to another cluster, or nil.
+func sentOn(r *request, image *controller.Image) *controller.Link {
+	if l := image.Standby(); l != nil && !seesStandby(r) {
+		return l
+	}
+	return nil
+}
+
+// isLinkedWith tells whether clients go between this cluster and that one. They may learn an address of one while they still know the id of the
+// other, and must not be told to bootstrap again for that (KIP-1242).
+func isLinkedWith(image *controller.Image, cluster string) bool {
+	return slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Standby && l.Peer == cluster })
+}
+
+// standbyPause is how often a request that waits looks whether the writes have moved.
+const standbyPause = 5 * time.Millisecond
+
+// refusedByStandby returns true if it has answered a request that is not in the order of answers yet. It blocks the connection's reader while the
+// writes move.
+func refusedByStandby(r *request) bool {
+	c, s := r.conn, r.conn.s
+	switch kmsg.Key(r.header.Key) {
+	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.DescribeCluster, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry:
+		return false
+	case kmsg.InitProducerID: // ids are unique in both clusters, and Java's producer asks its bootstrap broker for one
+		if r.req.(*kmsg.InitProducerIDRequest).TransactionalID == nil {
+			return false
+		}
+	}
+	if seesStandby(r) {
+		return false
+	}
+	c.mu.Lock()
+	c.startWriterLocked()
+	c.mu.Unlock()
+	if s.catchUp != nil {
+		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
+	}
+	l := s.quorum.Image().Standby()
+	for ; l != nil && l.State != controller.LinkFollowing && r.wait(nil); l = s.quorum.Image().Standby() {
+		<-s.env.Clock.NewTimer(standbyPause).C()
+	}
+	if key := kmsg.Key(r.header.Key); l == nil || key == kmsg.Metadata || key == kmsg.FindCoordinator {
+		return false
+	}
+	c.enqueue(r)
+	if resp := standbyRefusal(r.req); resp != nil {
+		r.reply(resp)
+	} else {
+		r.noReply()
+	}
+	c.drain()
+	return true
+}
+
+// standbyRefusal is the answer after which a client looks for the right broker; nil where there is none, and the closed connection must do.
+func standbyRefusal(req kmsg.Request) kmsg.Response {
+	switch kmsg.Key(req.Key()) {
+	case kmsg.Produce, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers:
+		if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {
+			return nil
+		}
+		return errorResponse(req, kafkaproto.ErrNotLeaderOrFollower)
+	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions:
+		return errorResponse(req, kafkaproto.ErrNotController)
+	case kmsg.Fetch:
+		resp := errorResponse(req, kafkaproto.ErrNotLeaderOrFollower).(*kmsg.FetchResponse)
+		if resp.ErrorCode = 0; req.(*kmsg.FetchRequest).SessionEpoch > 0 {
+			resp.ErrorCode, resp.Topics = kafkaproto.ErrFetchSessionIDNotFound.Num, nil
+		}
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				t.Partitions[i].HighWatermark, t.Partitions[i].RecordBatches = -1, []byte{}
+			}
+		}
+		return resp
+	case kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup, kmsg.DescribeGroups,
+		kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat,
+		kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn, kmsg.TxnOffsetCommit:
+		return errorResponse(req, kafkaproto.ErrNotCoordinator)
+	}
+	return nil
+}
+
+// explainMirror replaces the error of a write to a mirror, unless the client will find the leader by trying again.
+func explainMirror(r *request, err error) error {
+	if !errors.Is(err, partition.ErrMirror) {
+		return err
+	}
+	links := r.conn.s.quorum.Image().Links()
+	if len(links) == 1 && links[0].Standby && (links[0].State != controller.LinkFollowing || !seesStandby(r)) {
+		return err
+	}
+	return partition.ErrMirrorExplained
+}
+
+// metadataOfSource answers Metadata with what the other cluster says, less what the client may not see here. It creates no topic there.
+func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
+	ask := kmsg.NewPtrMetadataRequest()
+	if !asksForAll(req) {
+		ask.Topics = req.Topics
+	}
+	answer, err := r.conn.s.links.AskSource(r.ctx, image.Standby().Name, ask)
+	resp, ok := answer.(*kmsg.MetadataResponse)
+	if err != nil || !ok {
+		return metadataWithoutLeaders(r, req, image)
+	}
+	out := kmsg.NewPtrMetadataResponse()
+	out.Brokers, out.ClusterID, out.ControllerID = resp.Brokers, resp.ClusterID, resp.ControllerID
+	for _, t := range resp.Topics {
+		switch {
+		case t.Topic == nil || r.may(describeTopic, *t.Topic):
+			out.Topics = append(out.Topics, t)
+		case slices.ContainsFunc(req.Topics, func(asked kmsg.MetadataRequestTopic) bool { return textOf(asked.Topic) == *t.Topic }):
+			out.Topics = append(out.Topics, describer{}.missing(kafkaproto.TopicID{}, t.Topic, kafkaproto.ErrTopicAuthorizationFailed))
+		case !asksForAll(req):
+			out.Topics = append(out.Topics, describer{}.missing(t.TopicID, nil, kafkaproto.ErrTopicAuthorizationFailed))
+		}
+	}
+	return out
+}
+
+// metadataWithoutLeaders has clients ask this cluster again, until the other one answers or this one is promoted.
+func metadataWithoutLeaders(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
+	m := describer{topology: topologyFor(r.conn, image)}
+	resp := kmsg.NewPtrMetadataResponse()
+	resp.Brokers, resp.ClusterID = m.brokers(nil), kmsg.StringPtr(image.ClusterID())
+	for _, t := range req.Topics {
+		resp.Topics = append(resp.Topics, m.missing(t.TopicID, t.Topic, kafkaproto.ErrLeaderNotAvailable))
+	}
+	if asksForAll(req) {
+		for t := range image.Topics() {
+			if r.may(describeTopic, t.Name) {
+				resp.Topics = append(resp.Topics, m.missing(t.ID, &t.Name, kafkaproto.ErrLeaderNotAvailable))
+			}
+		}
+	}
+	return resp
+}
+
+var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, whose coordinators do not run: ask the cluster that it follows")
+
+// unknownBroker is added to the id of a coordinator for franz-go. It ignores the address, and would come back here for good if it only commits or
+// ends a transaction. An id that it does not know makes it ask for metadata, and then the other cluster for the coordinator.
+const unknownBroker = 1_000_000
+
+// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the answer.
+func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
+	l := r.conn.s.quorum.Image().Standby()
+	c = coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: kafkaproto.ErrCoordinatorNotAvailable}
+	switch {
+	case l == nil:
+		return c, false
+	case seesStandby(r):
+		c.err, c.withMessage = errNoCoordinators, true
+		return c, l.Paired
+	}
+	ask := kmsg.NewPtrFindCoordinatorRequest()
+	ask.CoordinatorType, ask.CoordinatorKeys = kind, []string{key}
+	answer, err := r.conn.s.links.AskSource(r.ctx, l.Name, ask)
+	if resp, ok := answer.(*kmsg.FindCoordinatorResponse); err == nil && ok && len(resp.Coordinators) == 1 && resp.Coordinators[0].ErrorCode == 0 {
+		found := &resp.Coordinators[0]
+		c = coordinator{id: found.NodeID, at: controller.Listener{Host: found.Host, Port: found.Port}}
+		if r.conn.software == "kgo" {
+			c.id += unknownBroker
+		}
+	}
+	return c, true
+}

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/cli"
+)
+
+func newLink(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "link",
+		Short: "Copy a running cluster into this one, and move the clients",
+		Long: `A link copies the topics of Apache Kafka or StreamBus byte for byte, at the same offsets, with their configs, the offsets of groups, ACLs and
+quotas. The copies are mirrors: they take no writes until a switch or a promotion. -b names the cluster that copies.`,
+		Example: `  streambus link create old --from kafka-1:9092
+  streambus link describe old
+  streambus link switch old`,
+	}
+	c.AddCommand(newLinkCreate(a), newLinkDescribe(a), newLinkSwitch(a), newLinkPromote(a), newLinkDelete(a), newLinkUsers(a))
+	group(c)
+	return c
+}
+
+// askLink completes a command that sends r, with its argument as the link's name. complete may be nil.
+func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() error) *cobra.Command {
+	if c.ValidArgsFunction == nil {
+		c.ValidArgsFunction = cobra.NoFileCompletions
+	}
+	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
+		r.Op, r.Name = c.Name(), strings.Join(args, "")
+		if complete != nil {
+			if err := complete(); err != nil {
+				return nil, err
+			}
+		}
+		answer, err := cli.AskLink(ctx, a.target(), *r)
+		if err != nil {
+			return nil, err
+		}
+		return answer, nil
+	})
+}
+
+// changeLink is askLink for a command that changes something.
+func (a *app) changeLink(c *cobra.Command, r *cli.LinkRequest, complete func() error) *cobra.Command {
+	c.Args = takes(1, 1)
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "let the broker check everything and change nothing")
+	return a.askLink(c, r, complete)
+}
+
+// linkAccess adds the flags --NAME and --NAME-profile. The result reads them, and returns nil if neither is given.
+func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*cli.LinkAccess, error) {
+	addresses := c.Flags().StringSlice(name, nil, "addresses "+what+", host:port")
+	profile := c.Flags().String(name+"-profile", "", "profile with the addresses, TLS and login "+what)
+	_ = c.RegisterFlagCompletionFunc(name+"-profile", a.profileNames)
+	return func() (*cli.LinkAccess, error) {
+		var t cli.Target
+		if *profile != "" {
+			profiles, err := a.loadProfiles()
+			if err != nil {
+				return nil, err
+			}
+			p, err := profiles.Get(*profile)
+			if err != nil {
+				return nil, err
+			}
+			t = p.Target()
+		}
+		if len(*addresses) > 0 {
+			t.Bootstrap = *addresses
+		} else if *profile == "" {
+			return nil, nil
+		}
+		return t.LinkAccess()
+	}
+}
+
+func newLinkCreate(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Begin to copy another cluster",
+		Long: `Without filters, --rename and --readable this cluster becomes a standby: it sends its clients to the source. With --back, and StreamBus as the
+source, the two are paired: link switch then moves running clients there and back. The brokers keep the credentials, and never show them.`,
+		Example: `  streambus link create old --from kafka-1:9092
+  streambus link create eu --from-profile eu --topics 'orders.*' --rename eu. --bandwidth 50000000
+  streambus link create regions --from east-1:9092 --back west-1:9092 -b west-1:9092`,
+	}
+	r := &cli.LinkRequest{}
+	source, back := a.linkAccess(c, "from", "of the source"), a.linkAccess(c, "back", "by which the source reaches this cluster")
+	f, s := c.Flags(), &r.Settings
+	f.StringVar(&s.Topics, "topics", "", "only topics whose whole names match this regular expression")
+	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "no topics whose whole names match this one")
+	f.StringVar(&s.Groups, "groups", "", "only offsets of groups whose whole names match this regular expression")
+	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "no offsets of groups whose whole names match this one")
+	f.StringVar(&s.Rename, "rename", "", "put this prefix before the names of topics")
+	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
+	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
+	f.Int16Var(&s.Replicas, "replicas", 0, "replicas of new mirrors; 0: as at the source, but no more than there are brokers")
+	f.BoolVar(&s.Readable, "readable", false, "serve consumers here, and send no client to the source")
+	f.BoolVar(&r.Force, "replace", false, "give an existing link these settings and credentials; its mirrors stay")
+	return a.changeLink(c, r, func() (err error) {
+		if r.Source, err = source(); err != nil {
+			return err
+		}
+		if r.Source == nil {
+			return usage(c, errors.New("name the source with --from or --from-profile"))
+		}
+		r.Back, err = back()
+		return err
+	})
+}
+
+func newLinkDescribe(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "describe [NAME]",
+		Short: "Show how far links are behind, and what is not being copied",
+		Example: `  streambus link describe
+  streambus link describe old --partitions -o json`,
+		Args: takes(0, 1),
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().BoolVar(&r.Partitions, "partitions", false, "show every partition, not only those that are not being copied")
+	return a.askLink(c, r, nil)
+}
+
+func newLinkSwitch(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "switch NAME",
+		Short: "Move the writes to this cluster without losing a record",
+		Long: `Of paired clusters, the source lets its clients wait, hands over when all is copied, and follows from then on. The same command on the other
+cluster switches back. Any other source can't be made to wait: stop its producers and consumers first.`,
+		Example: `  streambus link switch regions -b west-1:9092`,
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "refuse if the copy is more records behind")
+	hold := c.Flags().Duration("hold", 5*time.Second, "give up if the last records are not copied in this time; at most 20s")
+	return a.changeLink(c, r, func() error {
+		r.HoldMillis = hold.Milliseconds()
+		return nil
+	})
+}
+
+func newLinkPromote(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "promote NAME",
+		Short: "Take writes here because the source is lost",
+		Long: `The mirrors become topics with what they have. Open transactions are aborted. A paired source that comes back follows this cluster, and keeps
+the records that only it has in TOPIC.lost.`,
+		Example: `  streambus link promote regions --dry-run
+  streambus link promote regions`,
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().BoolVar(&r.Force, "force", false, "although the source answers")
+	return a.changeLink(c, r, nil)
+}
+
+func newLinkDelete(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:     "delete NAME",
+		Short:   "Forget a link and its credentials",
+		Long:    `After a switch or a promotion the topics stay. A link that still follows can be deleted only with its mirrors. The other cluster is not changed.`,
+		Example: `  streambus link delete old`,
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().BoolVar(&r.Force, "delete-mirrors", false, "delete the mirrors too, with their records")
+	return a.changeLink(c, r, nil)
+}

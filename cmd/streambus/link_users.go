@@ -1,0 +1,45 @@
+package main
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/takeover"
+)
+
+func newLinkUsers(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "users PATH",
+		Short: "Let the SCRAM users of Apache Kafka log in here with their passwords",
+		Long: `No request of Kafka tells the keys of its users, so a link can't copy them. They are in its metadata: PATH is a snapshot, the newest file that
+ends in .checkpoint in the directory __cluster_metadata-0 of one of its nodes. It is only read.`,
+		Example:           `  streambus link users 00000000000000007228-0000000001.checkpoint`,
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+	}
+	r := &cli.LinkRequest{}
+	c.Flags().BoolVar(&r.Force, "replace", false, "also for users who have a password here")
+	return a.changeLink(c, r, func() error {
+		m, err := readKafkaMetadata(r.Name)
+		if err != nil {
+			return fmt.Errorf("%s: %w", r.Name, err)
+		}
+		for u, keys := range m.Users() {
+			r.Users = append(r.Users, cli.LinkUser{
+				Name: u.Name, Mechanism: int8(u.Mechanism), Iterations: keys.Iterations,
+				Salt: keys.Salt, StoredKey: []byte(keys.StoredKey.Reveal()), ServerKey: []byte(keys.ServerKey.Reveal()),
+			})
+		}
+		return nil
+	})
+}
+
+func readKafkaMetadata(path string) (*takeover.Metadata, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return takeover.ReadMetadataSnapshot(data)
+}

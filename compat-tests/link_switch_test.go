@@ -1,0 +1,193 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// fewCoordinators keeps the logs few that every switch waits for.
+var fewCoordinators = []string{"--set", "offsets.topic.num.partitions=6", "--set", "transaction.state.log.num.partitions=3"}
+
+func pairWith(t testing.TB, source, standby system, flags string) {
+	t.Helper()
+	mustAt(t, standby, fmt.Sprintf("link create pair --from %s --back %s %s", source.bootstrap(), standby.bootstrap(), flags))
+}
+
+// awaitInSync is cluster.whole for a standby.
+func awaitInSync(t testing.TB, c *cluster) {
+	t.Helper()
+	eventually(t, wholeWithin, "all replicas are in sync", func() bool {
+		out, _ := commandAt(c, "cluster describe")
+		return strings.Contains(squeeze(out), "under-replicated 0")
+	})
+}
+
+// linkRounds is how often something is done: 30 times in full, or as LINK_ROUNDS says.
+func linkRounds() int {
+	rounds := 1
+	if full {
+		rounds = 30
+	}
+	fmt.Sscan(os.Getenv("LINK_ROUNDS"), &rounds)
+	return rounds
+}
+
+// Clients know the first cluster alone. None may see an error, each record is in the log once, and no member reads one again.
+func TestClientsGoOnThroughSwitches(t *testing.T) {
+	notKafka(t)
+	a, b := startThree(t, scenarioFlags...), startThree(t, scenarioFlags...)
+	clients := []string{"franz-go", "kafka-clients-4.4.0", "confluent-kafka"}
+	if full {
+		clients = rollingClients
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var loads []*rollingLoad
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for _, name := range clients {
+		loads = append(loads, newRollingLoad(t, a, clientNamed(t, name)))
+	}
+	for _, l := range loads {
+		running.Go(func() { l.run(ctx) })
+	}
+	progress := func(when string) (longest time.Duration) {
+		began := time.Now()
+		var all sync.WaitGroup
+		for _, l := range loads {
+			all.Go(func() { l.waitProgress(when, 2) })
+		}
+		all.Wait()
+		return time.Since(began)
+	}
+	createTopic(t, a, "payments", 1)
+	pairWith(t, a, b, "")
+	// After REBOOTSTRAP_REQUIRED on its coordinator's connection, the consumer of Java 4.4.0 never uses that connection again, nor closes it.
+	hello := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: "test", ClientSoftwareVersion: "1", ClusterID: kmsg.StringPtr(describeLink(t, a).Peer), NodeID: 1}
+	if code := openWire(t, a.node(1).addr).must(t, hello).(*kmsg.ApiVersionsResponse).ErrorCode; code != 0 {
+		t.Errorf("a client that knows the other cluster's id gets error %d", code)
+	}
+	progress("at first")
+	for _, l := range loads {
+		l.mu.Lock()
+		l.slowest = 0
+		l.mu.Unlock()
+	}
+	switches := 2 * linkRounds()
+	for n := range switches {
+		open := beginWord(t, a, "payments", "across")
+		said := mustAt(t, []*cluster{b, a}[n%2], "link switch pair --hold 20s")
+		t.Logf("%s; all have written and read twice more after %v", strings.TrimSpace(said), progress(fmt.Sprint("after switch ", n)).Round(time.Millisecond))
+		endWord(t, open, kgo.TryCommit)
+		open.Close()
+	}
+	for _, l := range loads {
+		close(l.enough)
+	}
+	for _, l := range loads {
+		l.waitEnd()
+		l.check()
+		// kafka-go begins a new generation, at the committed offsets, whenever its coordinator moves.
+		if name := l.client.Name; full && l.again() > 0 && ends[name] == "" && !staleStarts[name] && name != "kafka-go" {
+			t.Errorf("%s has read %d records twice", l.client.Name, l.again())
+		}
+		awaitSame(t, a, b, "", l.topic, rollingPartitions)
+	}
+	if got, want := firstWords(t, a, "payments", 1), fmt.Sprintf("map[across:%d]", switches); got != want {
+		t.Errorf("the transactions have left %s, want %s", got, want)
+	}
+}
+
+// Nodes of both clusters die under a load, and then the cluster that drives a switch.
+func TestALinkOutlivesFailovers(t *testing.T) {
+	notKafka(t)
+	t.Parallel()
+	a, b := startThree(t, fewCoordinators...), startThree(t, fewCoordinators...)
+	createTopic(t, a, "orders", 6)
+	refusedAt(t, b, "link create pair --from "+a.bootstrap()+" --back "+a.bootstrap(), "--back leads to cluster")
+	pairWith(t, a, b, "")
+	stop := writeAtRate(t, a, "orders", 50)
+	for id := int32(1); id <= 2; id++ {
+		killAll(a.node(id), b.node(id))
+		writeWords(t, a, "orders", 6, "meanwhile", 60)
+		awaitCopied(t, b)
+		startAll(t, a.node(id), b.node(id))
+		a.whole()
+		awaitInSync(t, b)
+	}
+	stop()
+	awaitSame(t, a, b, "", "orders", 6)
+	refusedAt(t, a, "link switch pair", "is leading here")
+
+	pairWith(t, a, b, "--replace --bandwidth 10000")
+	writeWords(t, a, "orders", 1, strings.Repeat("x", 1000), 3000, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(2048))
+	refusedAt(t, b, "link switch pair --hold 200ms", "the source takes writes again")
+	var switching sync.WaitGroup
+	switching.Go(func() { refusedAt(t, b, "link switch pair --hold 6s", "") })
+	awaitSaid(t, a, "link describe", "holding", true)
+	killAll(b.nodes...)
+	switching.Wait()
+	writeWords(t, a, "orders", 6, "after the deadline", 60)
+	startAll(t, b.nodes...)
+	pairWith(t, a, b, "--replace")
+	awaitCopied(t, b)
+	mustAt(t, b, "link switch pair --hold 20s")
+	writeWords(t, a, "orders", 6, "there", 60)
+	awaitSame(t, b, a, "", "orders", 6)
+}
+
+func TestASourceThatComesBackGivesWay(t *testing.T) {
+	notKafka(t)
+	t.Parallel()
+	a, b := startThree(t, fewCoordinators...), startThree(t, fewCoordinators...)
+	createTopic(t, a, "orders", 3)
+	writeWords(t, a, "orders", 3, "copied", 30)
+	open := beginWord(t, a, "orders", "open")
+	commitAt(t, openClient(t, a), "ahead", "orders", 1000)
+	pairWith(t, a, b, "")
+	awaitCopied(t, b)
+	killAll(b.nodes...)
+	writeWords(t, a, "orders", 3, "missing", 21)
+	endWord(t, beginWord(t, a, "orders", "aborted"), kgo.TryAbort)
+	eventually(t, linkWithin, "the marker is written", func() bool { return endOffsets(t, a, "orders", 3)[0] == 20 })
+	createTopic(t, a, "late", 1)
+	killAll(a.nodes...)
+	startAll(t, b.nodes...)
+	awaitInSync(t, b)
+
+	awaitSaid(t, b, "link promote pair --dry-run", "aborted in orders-0", true)
+	t.Log(mustAt(t, b, "link promote pair"))
+	writeWords(t, b, "orders", 3, "promoted", 9)
+	awaitCommit(t, openClient(t, b), "ahead", "orders", 12) // ten records, and the transaction with its marker
+
+	startAll(t, a.nodes...)
+	for _, node := range a.nodes {
+		if _, code, err := openWire(t, node.addr).produce("orders", 0, recordBatch([]byte("split"))); err == nil && code == 0 {
+			t.Error("the old source takes a write")
+		}
+	}
+	writeWords(t, a, "orders", 3, "sent-on", 3)
+	awaitSame(t, b, a, "", "orders", 3)
+	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
+		t.Error("the transaction that was aborted commits")
+	}
+	awaitSaid(t, a, "link describe", "the source does not have the topic: late", true)
+	mustAt(t, a, "topic delete late")
+	mustAt(t, a, "link switch pair --hold 20s")
+	endWord(t, beginWord(t, b, "orders", "back"), kgo.TryCommit)
+	for topic, want := range map[string]string{"orders": "map[back:1 copied:30 promoted:9 sent-on:3]", "orders.lost": "map[missing:21]"} {
+		if got := firstWords(t, a, topic, 3); got != want {
+			t.Errorf("%s has %s, want %s", topic, got, want)
+		}
+	}
+	awaitSame(t, a, b, "", "orders", 3)
+	a.verify()
+}

@@ -1,0 +1,189 @@
+package controller
+
+import (
+	"math"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// AlterLink creates, changes or deletes a link. What a new state means for the topics is decided in the same batch. Answered with nil.
+// Errors: INVALID_UPDATE_VERSION if the link has changed since it was read; INVALID_REQUEST.
+//
+//	from       to         the topics
+//	following  leading    mirrors become topics: the copy is complete
+//	following  promoting  the same for a copy that may lack records: open transactions are to be aborted
+//	promoting  leading    stay as they are
+//	leading    holding    become mirrors within their leader epochs, so that what was appended is still acknowledged
+//	holding    leading    become topics again
+//	any other  following  become mirrors, with leader epochs above those of the other cluster
+//	following  none       mirrors are deleted
+type AlterLink struct {
+	// Link is what it is to be, with the Version that it has now: 0 for a new one. Without a State it is deleted.
+	Link Link
+	// PeerEpoch is the highest leader epoch of the other cluster, when this one begins to follow.
+	PeerEpoch kafkaproto.LeaderEpoch
+	// Copied is of how many partitions the other cluster has all records, when this one hands over. -1: the other one was promoted.
+	Copied       int32
+	ValidateOnly bool
+	Seed         uint64
+}
+
+func (AlterLink) command() {}
+
+// Randomize fills in the seed of producer ids.
+func (c AlterLink) Randomize(read func([]byte)) Command {
+	if c.Seed == 0 {
+		c.Seed = randomSeed(read)
+	}
+	return c
+}
+
+func codeAlterLink(c *coder, v *AlterLink) {
+	codeLink(c, &v.Link)
+	c.int32((*int32)(&v.PeerEpoch))
+	c.int32(&v.Copied)
+	c.bool(&v.ValidateOnly)
+	c.uvarint(&v.Seed)
+}
+
+const maxLinks = 64
+
+// ProducerIDStride divides the producer ids of clusters. With its first link a cluster goes on at a random multiple of it: copied logs know
+// the ids of the source, and would drop the first records of a new producer with such an id as repeated ones.
+const ProducerIDStride = 1 << 40
+
+// linkDecision is a Step about a link.
+type linkDecision struct{ *decision }
+
+func (d linkDecision) alter(c AlterLink) error {
+	next, old := c.Link, d.img.Link(c.Link.Name)
+	if old == nil {
+		old = &Link{}
+	}
+	if old.Version != next.Version {
+		return kafkaproto.ErrInvalidUpdateVersion.With("link %s has changed meanwhile", next.Name)
+	}
+	if err := d.check(old, &next); err != nil {
+		return err
+	}
+	next.Version++
+	d.emit(&LinkChanged{next})
+	if old.State == "" && next.State == LinkFollowing && d.img.nextProducerID < ProducerIDStride {
+		d.emit(&ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: int64(2+c.Seed%(1<<20)) * ProducerIDStride})
+	}
+	err := d.turnTopics(old.State, &c)
+	if c.ValidateOnly {
+		d.events = nil
+	}
+	return err
+}
+
+func (d linkDecision) check(old, next *Link) error {
+	invalid := kafkaproto.ErrInvalidRequest.With
+	switch {
+	case ValidateTopicName(next.Name) != nil:
+		return invalid("the name of a link has 1 to 249 letters, digits, '.', '_' and '-'")
+	case next.State == "":
+		return nil
+	case next.Peer == d.img.clusterID:
+		return invalid("the other cluster has the id of this one, %s: a cluster can't copy itself", next.Peer)
+	case old.State == "" && len(d.img.links) >= maxLinks:
+		return invalid("a cluster has at most %d links", maxLinks)
+	}
+	for _, l := range d.img.links {
+		if l.Name != next.Name && (l.Standby || next.Standby) {
+			return invalid("cluster %s has the link %s: a link that sends clients on must be the only one", d.img.clusterID, l.Name)
+		}
+	}
+	if !next.Standby || old.Standby || next.State != LinkFollowing {
+		return nil
+	}
+	for t := range d.img.Topics() {
+		if !t.Internal && !t.KeepsLost() && t.MirroredBy() != next.Name {
+			return invalid("this cluster has topics of its own, such as %s, so it can't send all clients to the source: use --readable", t.Name)
+		}
+	}
+	return nil
+}
+
+func (d linkDecision) turnTopics(from LinkState, c *AlterLink) error {
+	l := &c.Link
+	switch to := l.State; {
+	case from == to, from == "" && (to == LinkFollowing || to == LinkLeading), from == LinkPromoting && to == LinkLeading, from == LinkLeading && to == "":
+	case from == LinkFollowing && to == "":
+		d.eachMirror(l, func(t *Topic) { d.emit(&TopicDeleted{ID: t.ID}) })
+	case from == LinkFollowing && to == LinkPromoting:
+		return d.promote(l)
+	case to == LinkLeading:
+		d.eachMirror(l, func(t *Topic) { d.turn(t, Origin{}, 0) })
+	case l.Paired && from == LinkLeading && to == LinkHolding:
+		for t := range d.img.Topics() {
+			if !t.KeepsLost() {
+				d.emit(&OriginChanged{t.ID, Origin{Link: l.Name, SourceID: t.ID}})
+			}
+		}
+	case l.Paired && to == LinkFollowing:
+		return d.follow(c)
+	default:
+		return kafkaproto.ErrInvalidRequest.With("link %s is %s", l.Name, from)
+	}
+	return nil
+}
+
+func (d linkDecision) eachMirror(l *Link, do func(*Topic)) {
+	for t := range d.img.Topics() {
+		if t.MirroredBy() == l.Name {
+			do(t)
+		}
+	}
+}
+
+// promote drops the copy of the transaction coordinators' topic. It may be ahead of other logs or behind them, so a producer that went on with
+// it could commit half a transaction.
+func (d linkDecision) promote(l *Link) error {
+	epoch, err := epochAbove(d.img.HighestLeaderEpoch(), MirrorEpochGap)
+	d.eachMirror(l, func(t *Topic) {
+		if t.Name == kafkaproto.TransactionsTopic {
+			d.emit(&TopicDeleted{ID: t.ID})
+		} else {
+			d.turn(t, Origin{PromotedAt: epoch}, epoch)
+		}
+	})
+	return err
+}
+
+func (d linkDecision) follow(c *AlterLink) error {
+	epoch, err := epochAbove(c.PeerEpoch, MirrorEpochGap)
+	partitions, held := 0, true
+	for t := range d.img.Topics() {
+		if !t.KeepsLost() {
+			partitions, held = partitions+len(t.Partitions), held && t.MirroredBy() != ""
+			d.turn(t, Origin{Link: c.Link.Name, SourceID: t.ID, Via: []string{c.Link.Peer}}, epoch)
+		}
+	}
+	if c.Copied >= 0 && (!held || partitions != int(c.Copied)) {
+		return kafkaproto.ErrInvalidRequest.With("%d partitions were copied, and the source has %d: topics were created meanwhile, or the link may not describe all", c.Copied, partitions)
+	}
+	return err
+}
+
+// turn gives a topic another origin, and each partition a new leader epoch that is not below least.
+func (d linkDecision) turn(t *Topic, o Origin, least kafkaproto.LeaderEpoch) {
+	d.emit(&OriginChanged{t.ID, o})
+	for _, p := range t.Partitions {
+		d.beginEpoch(t.ID, *p, max(p.LeaderEpoch+1, least))
+	}
+}
+
+func (d linkDecision) beginEpoch(topic kafkaproto.TopicID, p Partition, epoch kafkaproto.LeaderEpoch) {
+	p.LeaderEpoch, p.PartitionEpoch = epoch, p.PartitionEpoch+1
+	d.emit(&PartitionChanged{Topic: topic, Partition: p})
+}
+
+// epochAbove adds a gap to an epoch, if that leaves room for elections.
+func epochAbove(epoch, gap kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, error) {
+	if epoch > math.MaxInt32-gap-firstMirrorEpochGap {
+		return 0, kafkaproto.ErrInvalidRequest.With("there is no room for leader epochs above %d", epoch)
+	}
+	return max(epoch, 0) + gap, nil
+}

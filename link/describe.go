@@ -1,0 +1,211 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/partition"
+)
+
+// report is what a broker says of a link, or all brokers together.
+type report struct {
+	Partitions []partitionReport `json:"partitions"`
+	Problems   []string          `json:"problems,omitempty"`
+	Events     []string          `json:"events,omitempty"`
+	silent     error             // of brokers that have not answered
+}
+
+type partitionReport struct {
+	cli.LinkPartition
+	Next      int64             `json:"next"` // the log end offset; -1: no leader has told
+	LastEpoch int32             `json:"last_epoch"`
+	Open      []openTransaction `json:"open,omitempty"`
+}
+
+type openTransaction struct {
+	Producer int64 `json:"producer"`
+	First    int64 `json:"first"`
+}
+
+func (p *partitionReport) place() place { return place{p.Topic, p.Partition} }
+
+func (r *report) byPlace() map[place]*partitionReport {
+	all := make(map[place]*partitionReport, len(r.Partitions))
+	for i := range r.Partitions {
+		all[r.Partitions[i].place()] = &r.Partitions[i]
+	}
+	return all
+}
+
+func (r *report) lag() (lag cli.LinkLag) {
+	for i := range r.Partitions {
+		lag.Add(&r.Partitions[i].LinkPartition)
+	}
+	return lag
+}
+
+// reported returns the topics that reports are about: the mirrors, which during a promotion are topics like all others.
+func reported(image *controller.Image, link string) []*controller.Topic {
+	if l := image.Link(link); l != nil && l.State == controller.LinkPromoting {
+		return slices.Collect(image.Topics())
+	}
+	return mirrorsOf(image, link)
+}
+
+func unknownPartition(at place, why string) partitionReport {
+	return partitionReport{Next: -1, LinkPartition: cli.LinkPartition{
+		Topic: at.Topic, Partition: at.Partition, End: -1, SourceEnd: -1, SecondsBehind: -1, State: cli.LinkWaiting, Error: why,
+	}}
+}
+
+// report answers gather.
+func (s *Service) report(ctx context.Context, r *request) (any, error) {
+	l, run, err := s.find(ctx, r.Name)
+	if err != nil {
+		return nil, err
+	}
+	return run.ownReport(l), nil
+}
+
+// ownReport tells of the partitions that this node leads.
+func (r *running) ownReport(l *controller.Link) report {
+	out, endsOf := report{Problems: r.problems.all()}, partition.Mirror.Ends
+	if l.State == controller.LinkHolding {
+		endsOf = partition.Mirror.FinalEnds
+	}
+	r.eachLed(reported(r.Quorum.Image(), l.Name), func(_ *controller.Topic, at place, m partition.Mirror) {
+		ends, err := endsOf(m)
+		if err != nil {
+			return
+		}
+		p := unknownPartition(at, "the link is "+string(l.State))
+		p.End, p.Next, p.LastEpoch = int64(ends.High), int64(ends.Next), int32(ends.LastEpoch)
+		for _, open := range m.OpenTransactions() {
+			p.Open = append(p.Open, openTransaction{int64(open.ID), int64(open.TxnStart)})
+		}
+		r.copier.addProgress(m, &p.LinkPartition)
+		out.Partitions = append(out.Partitions, p)
+	})
+	r.copier.mu.Lock()
+	defer r.copier.mu.Unlock()
+	out.Events = slices.Clone(r.copier.events)
+	return out
+}
+
+func (c *copier) addProgress(led partition.Mirror, p *cli.LinkPartition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := c.mirrors[led.P.ID()]
+	if m == nil || m.Mirror != led {
+		return
+	}
+	p.SourceEnd, p.RecordsBehind = int64(m.sourceEnd), max(0, int64(m.sourceEnd)-p.End)
+	if at := m.complete(); !at.IsZero() {
+		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
+	}
+	if m.err == nil {
+		p.State, p.Error = cli.LinkCopying, ""
+	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stopped{}) {
+		p.State = cli.LinkStopped
+	}
+}
+
+// unfencedBrokers are those that may lead partitions now.
+func unfencedBrokers(image *controller.Image) (ids []int32) {
+	for b := range image.Brokers() {
+		if !b.Fenced {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
+// gather asks all brokers. The result has every partition once, in order.
+func (s *source) gather(ctx context.Context) *report {
+	image, all := s.Quorum.Image(), &report{}
+	var mu sync.Mutex
+	inParallel(unfencedBrokers(image), partitionsAtOnce, func(id int32) {
+		r, err := callNode[report](ctx, s, id, opReport, request{})
+		mu.Lock()
+		defer mu.Unlock()
+		all.Partitions, all.silent = append(all.Partitions, r.Partitions...), errors.Join(all.silent, err)
+		all.Problems, all.Events = append(all.Problems, r.Problems...), append(all.Events, r.Events...)
+	})
+	told := all.byPlace()
+	all.Partitions = nil
+	for _, t := range reported(image, s.opened.Name) {
+		for _, part := range t.Partitions {
+			at := place{t.Name, int32(part.ID)}
+			p := told[at]
+			if p == nil {
+				p = new(unknownPartition(at, fmt.Sprintf("its leader in cluster %s (%d) does not serve it", image.ClusterID(), part.Leader)))
+			}
+			all.Partitions = append(all.Partitions, *p)
+		}
+	}
+	return all
+}
+
+func (s *Service) describe(ctx context.Context, r *request) (any, error) {
+	names := []string{r.Name}
+	if r.Name == "" {
+		names = nil
+		for _, l := range s.Quorum.Image().Links() {
+			names = append(names, l.Name)
+		}
+	}
+	if len(names) == 0 {
+		return done(r, "this cluster has no link"), nil
+	}
+	answer := &cli.LinkAnswer{}
+	for _, name := range names {
+		l, run, err := s.find(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		answer.Links = append(answer.Links, run.status(ctx, l, r.Partitions))
+	}
+	return answer, nil
+}
+
+func (s *source) status(ctx context.Context, l *controller.Link, everyPartition bool) cli.LinkStatus {
+	all := s.gather(ctx)
+	sorted := func(lines []string) []string {
+		return append([]string{}, slices.Compact(slices.Sorted(slices.Values(lines)))...)
+	}
+	out := cli.LinkStatus{
+		Name: l.Name, State: string(l.State), Mode: modeOf(l), Epoch: l.Epoch, Peer: l.Peer, Settings: s.LinkSettings, LinkLag: all.lag(),
+		Details: []cli.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.silent)...)), Events: sorted(all.Events),
+	}
+	for _, p := range all.Partitions {
+		if everyPartition || p.State != cli.LinkCopying && len(out.Details) < mostLines {
+			out.Details = append(out.Details, p.LinkPartition)
+		}
+	}
+	return out
+}
+
+func modeOf(l *controller.Link) string {
+	switch {
+	case l.Paired:
+		return "paired"
+	case l.Standby:
+		return "standby"
+	}
+	return "readable"
+}
+
+// Figures tells metrics of each link: of the partitions that this node leads, the bytes that it has fetched, and the problems that it knows.
+func (s *Service) Figures(tell func(link string, lag cli.LinkLag, bytes int64, problems int)) {
+	for _, l := range s.Quorum.Image().Links() {
+		if r := s.runningFor(l); r != nil {
+			own := r.ownReport(l)
+			tell(l.Name, own.lag(), r.copier.bytes.Load(), len(own.Problems))
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// lane fetches from one broker of the source, as a consumer with a fetch session (KIP-227): a request names only what has changed. It reads
+// uncommitted, so it gets every batch below the high watermark, with the markers of transactions.
+type lane struct {
+	*copier
+	id     int32
+	broker kmsg.Requestor
+	wake   chan struct{}
+
+	// copier.mu guards these.
+	joining, leaving []*mirror
+	askedAt          time.Time // when the last request was sent whose answer is in the logs
+
+	// Of the goroutine in run, by the ids at the source.
+	members, changed, removed map[kafkaproto.TopicPartition]*mirror
+	starting                  map[kafkaproto.TopicPartition]*mirror // whose log start offset is below the source's
+	session, sessionEpoch     int32
+}
+
+// The size of a fetch, and how long the source may wait for records.
+const (
+	fetchBytes     = 16 << 20
+	partitionBytes = 4 << 20
+	fetchWait      = 250 * time.Millisecond
+)
+
+// partitionsAtOnce is how many logs a lane changes at a time. They share writes and syncs.
+const partitionsAtOnce = 64
+
+func newLane(c *copier, id int32) *lane {
+	type set = map[kafkaproto.TopicPartition]*mirror
+	return &lane{
+		copier: c, id: id, broker: bounded{c.client.Broker(int(id))}, wake: make(chan struct{}, 1),
+		members: set{}, changed: set{}, removed: set{}, starting: set{},
+	}
+}
+
+func (m *mirror) key() kafkaproto.TopicPartition {
+	return kafkaproto.TopicPartition{Topic: m.sourceID, Partition: kafkaproto.PartitionID(m.Partition)}
+}
+
+func (l *lane) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		if l.updateMembers(); len(l.members) == 0 {
+			l.sessionEpoch = 0
+			l.wait(ctx, time.Hour, l.wake)
+			continue
+		}
+		if err := l.fetch(ctx); err != nil {
+			l.sessionEpoch = 0
+			for _, m := range l.members {
+				l.giveBack(m, fmt.Errorf("broker %d of the source: %w", l.id, err))
+			}
+		}
+	}
+}
+
+func (l *lane) updateMembers() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.joining {
+		l.members[m.key()], l.changed[m.key()] = m, m
+		delete(l.removed, m.key())
+		delete(l.starting, m.key())
+	}
+	for _, m := range l.leaving {
+		l.remove(m)
+	}
+	l.joining, l.leaving = nil, nil
+}
+
+func (l *lane) remove(m *mirror) {
+	if key := m.key(); l.members[key] == m {
+		delete(l.members, key)
+		delete(l.changed, key)
+		delete(l.starting, key)
+		l.removed[key] = m
+	}
+}
+
+func (l *lane) giveBack(m *mirror, err error) {
+	l.remove(m)
+	l.failed(m, err)
+}
+
+func (l *lane) request() *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(fetchWait.Milliseconds()), 1, fetchBytes
+	if l.Bandwidth > 0 {
+		req.MaxBytes = int32(min(fetchBytes, l.Bandwidth/4))
+	}
+	if req.SessionID, req.SessionEpoch = l.session, l.sessionEpoch; l.sessionEpoch == 0 {
+		maps.Copy(l.changed, l.members)
+		clear(l.removed)
+	}
+	index := map[kafkaproto.TopicID]int{}
+	for _, m := range l.changed {
+		i, ok := index[m.sourceID]
+		if !ok {
+			i, index[m.sourceID] = len(req.Topics), len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: m.sourceID})
+		}
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes = m.Partition, m.sourceEpoch, partitionBytes
+		p.FetchOffset, p.LastFetchedEpoch = int64(m.from), int32(m.lastEpoch)
+		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
+	}
+	for _, m := range l.removed {
+		req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{TopicID: m.sourceID, Partitions: []int32{m.Partition}})
+	}
+	clear(l.changed)
+	clear(l.removed)
+	return req
+}
+
+// fetched is the answer for one mirror.
+type fetched struct {
+	*kmsg.FetchResponseTopicPartition
+	m   *mirror
+	err error
+}
+
+// fetch sends one request, and returns when its answer is in the logs.
+func (l *lane) fetch(ctx context.Context) error {
+	askedAt := l.now()
+	resp, err := l.request().RequestWith(ctx, l.broker)
+	switch {
+	case err != nil:
+		return err
+	case resp.ErrorCode != 0:
+		return kafkaproto.ErrorForCode(resp.ErrorCode)
+	case resp.Version < firstFetchVersion:
+		return kafkaproto.ErrUnsupportedVersion
+	}
+	if l.session, l.sessionEpoch = resp.SessionID, max(l.sessionEpoch+1, 1); resp.SessionID == 0 {
+		l.sessionEpoch = 0 // the source has no room for a session
+	}
+	answers, bytes := l.answersIn(resp)
+	inParallel(answers, partitionsAtOnce, func(f *fetched) { f.err = l.take(ctx, f, askedAt) })
+	for _, f := range answers {
+		if f.err != nil {
+			l.giveBack(f.m, f.err)
+		} else {
+			l.changed[f.m.key()], l.starting[f.m.key()] = f.m, f.m
+		}
+	}
+	l.followStarts()
+	if resp.ThrottleMillis == 0 { // else the answer is empty whatever there is
+		l.mu.Lock()
+		l.askedAt = askedAt
+		l.mu.Unlock()
+	}
+	if pause := l.pace(bytes, askedAt); pause > 0 {
+		l.sleep(ctx, pause)
+	}
+	return nil
+}
+
+// answersIn returns at most one answer for each member, and the bytes of their records.
+func (l *lane) answersIn(resp *kmsg.FetchResponse) (answers []*fetched, bytes int) {
+	seen := map[*mirror]bool{}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if m := l.members[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]; m != nil && !seen[m] {
+				answers, bytes, seen[m] = append(answers, &fetched{FetchResponseTopicPartition: p, m: m}), bytes+len(p.RecordBatches), true
+			}
+		}
+	}
+	return answers, bytes
+}

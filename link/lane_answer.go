@@ -1,0 +1,117 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/replication"
+)
+
+// take does what the answer for a mirror asks for.
+func (l *lane) take(ctx context.Context, f *fetched, askedAt time.Time) error {
+	m, parting := f.m, f.DivergingEpoch
+	switch {
+	case f.ErrorCode == kafkaproto.ErrOffsetOutOfRange.Num:
+		return l.outOfRange(ctx, m)
+	case f.ErrorCode != 0:
+		return l.refusal(f.ErrorCode, "Read", "--topic "+l.sourceName(m.Topic))
+	case parting.Epoch >= 0 && parting.EndOffset >= 0:
+		return l.diverged(ctx, m, m.CommonEnd(replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(parting.Epoch), End: kafkaproto.Offset(parting.EndOffset)}))
+	case len(f.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(f.RecordBatches).Magic() < 2:
+		return stopped{fmt.Errorf("offset %d has the message format of Kafka before 0.11, which a link does not copy", m.from)}
+	}
+	last, err := m.Append(f.RecordBatches, m.from)
+	if err == nil && last != nil {
+		err = m.fromEnd()
+	}
+	if err != nil {
+		return err
+	}
+	m.sourceStart = kafkaproto.Offset(f.LogStartOffset)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m.completeAt = m.complete()
+	m.err, m.failures, m.sourceEnd = nil, 0, kafkaproto.Offset(f.HighWatermark)
+	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {
+		m.completeAt = askedAt
+	} else if last != nil {
+		if written := time.UnixMilli(int64(last.MaxTimestamp())); last.MaxTimestamp() > 0 && written.After(m.completeAt) && written.Before(askedAt) {
+			m.completeAt = written
+		}
+	}
+	return nil
+}
+
+// followStarts moves log start offsets to the source's, but not above what is committed here.
+func (l *lane) followStarts() {
+	type move struct {
+		m   *mirror
+		to  kafkaproto.Offset
+		err error
+	}
+	var moves []*move
+	for key, m := range l.starting {
+		ends, err := m.Ends()
+		to := min(m.sourceStart, ends.High)
+		if ends.Start == ends.Next && m.caughtUp { // the source has no records either; only this lane changes caughtUp now
+			to = m.sourceStart
+		}
+		if err != nil || m.sourceStart <= ends.Start {
+			delete(l.starting, key)
+		} else if to > ends.Start {
+			moves = append(moves, &move{m: m, to: to})
+		}
+	}
+	inParallel(moves, partitionsAtOnce, func(v *move) { v.err = v.m.AdvanceStart(v.to) })
+	for _, v := range moves {
+		if v.err != nil {
+			l.giveBack(v.m, v.err)
+		}
+	}
+}
+
+// outOfRange goes on at the source's log start offset, if that is the reason. The mirror first drops what it has, as the source did: it must not
+// keep a transaction open whose marker lies in the gap.
+func (l *lane) outOfRange(ctx context.Context, m *mirror) error {
+	start, err := l.askStart(ctx, m)
+	if err != nil {
+		return err
+	}
+	ends, err := m.Ends()
+	switch {
+	case err != nil:
+		return err
+	case start <= m.from:
+		return stopped{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, and does not say where the two part", m.from, m.lastEpoch)}
+	case ends.Local < ends.Next:
+		if err := m.Cut(ends.Local); err != nil {
+			return err
+		}
+		l.note(m, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied; the mirror begins at %d, as the source does", ends.Next, start-1, start))
+		return errCut
+	}
+	m.from, m.lastEpoch = start, kafkaproto.NoLeaderEpoch
+	return m.AdvanceStart(ends.Next) // an object store may have more
+}
+
+func (l *lane) askStart(ctx context.Context, m *mirror) (kafkaproto.Offset, error) {
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = m.Partition, m.sourceEpoch, partition.EarliestTimestamp
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.sourceName(m.Topic), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	resp, err := req.RequestWith(ctx, l.broker)
+	if err != nil {
+		return 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, errors.New("the source does not say where its log starts")
+	}
+	row := resp.Topics[0].Partitions[0]
+	return kafkaproto.Offset(row.Offset), l.refusal(row.ErrorCode, "Describe", "--topic "+l.sourceName(m.Topic))
+}

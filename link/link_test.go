@@ -1,0 +1,90 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/security"
+)
+
+func TestAPartialLinkGivesRightsOnlyOnWhatItCopies(t *testing.T) {
+	s, err := newSettings(cli.LinkSettings{Rename: "eu.", Groups: "billing|audit"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
+	const topic, group = kmsg.ACLResourceTypeTopic, kmsg.ACLResourceTypeGroup
+	for a, want := range map[security.ACL]string{
+		{Resource: topic, Name: "*", Pattern: literal}:                                         "eu.orders eu.users",
+		{Resource: topic, Name: "ord", Pattern: prefixed}:                                      "eu.orders",
+		{Resource: topic, Name: "ord", Pattern: literal}:                                       "",
+		{Resource: group, Name: "billing", Pattern: literal}:                                   "billing",
+		{Resource: group, Name: "billing-2", Pattern: literal}:                                 "",
+		{Resource: group, Name: "billing", Pattern: prefixed}:                                  "",
+		{Resource: group, Name: "*", Pattern: literal, Permission: kmsg.ACLPermissionTypeDeny}: "*",
+		{Resource: kmsg.ACLResourceTypeCluster, Name: security.TheCluster, Pattern: literal}:   "",
+	} {
+		var names []string
+		for _, local := range s.localACLs(a, []*controller.Topic{{Name: "eu.orders"}, {Name: "eu.users"}}) {
+			if names = append(names, local.Name); local.Pattern != literal {
+				t.Errorf("%v becomes %v", &a, &local)
+			}
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%v is for %q, want %q", &a, got, want)
+		}
+	}
+}
+
+// Another leader may have a shorter tail, or read it in other parts. TOPIC.lost knows repeated batches only if they are the same.
+func TestALostTailIsTheSameHoweverItIsRead(t *testing.T) {
+	var batches [][]byte
+	for i := range 3 {
+		b := kafkaproto.NewBuilder()
+		b.BaseOffset, b.LeaderEpoch, b.ProducerID, b.Transactional = kafkaproto.Offset(100+10*i), 3, kafkaproto.ProducerID(i), i > 0
+		b.Append(kafkaproto.Record{Value: fmt.Append(nil, "v", i)})
+		batch, _ := b.Batch()
+		batches = append(batches, batch)
+	}
+	whole := tail{from: 100, aborted: []log.AbortedTxn{{Producer: 1, First: 110, Last: 130}}}
+	inParts := whole
+	all, err := whole.rewrite(slices.Concat(batches...))
+	var parts []byte
+	var got []string
+	for _, b := range batches {
+		part, _ := inParts.rewrite(b)
+		if parts = append(parts, part...); len(part) > 0 {
+			err = errors.Join(err, kafkaproto.Records(part, func(r kafkaproto.Record) error {
+				got = append(got, fmt.Sprintf("%d %s %s", kafkaproto.Batch(part).LastSequence(), r.Value, r.Headers))
+				return nil
+			}))
+		}
+	}
+	want := []string{"0 v0 [{streambus.lost.offset 100}]", "20 v2 [{streambus.lost.offset 120} {streambus.lost.transaction 2}]"}
+	if err != nil || !slices.Equal(all, parts) || !slices.Equal(got, want) {
+		t.Errorf("%v; the same bytes: %v; records %q", err, slices.Equal(all, parts), got)
+	}
+}
+
+// The Service has no parts, so it panics if it does anything.
+func FuzzNothingIsDoneWithoutTheRight(f *testing.F) {
+	for op := range operations() {
+		f.Add([]byte(`{"op":"` + op + `","name":"l","source":{"password":"secret"}}`))
+	}
+	f.Add([]byte(`{"op":"secret`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		_, err := (&Service{}).Serve(t.Context(), body, func(kmsg.ACLOperation, string) error { return kafkaproto.ErrClusterAuthorizationFailed })
+		if !errors.Is(err, errUnreadable) && !errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed) {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,232 @@
+package link
+
+// A mirror has records that its source lacks after an unclean election there, or when it was the source itself and the other cluster was promoted.
+// They were acknowledged to somebody, so they go to the same partition of TOPIC.lost before the mirror is cut.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition"
+)
+
+const (
+	lostSuffix = ".lost"
+	// offsetHeader has the offset that a record had; transactionHeader the producer id of one that was part of a transaction.
+	offsetHeader      = "streambus.lost.offset"
+	transactionHeader = "streambus.lost.transaction"
+	lostBytes         = 512 << 10 // read at a time
+)
+
+// lostBatches are for a partition of TOPIC.lost. Their producer id stands for the cut, and their sequence numbers are distances from it. So what is
+// sent twice, also by the next leader of the mirror, is appended once.
+type lostBatches struct {
+	place
+	Batches []byte `json:"batches"`
+}
+
+// diverged keeps the records from an offset on, and cuts them off.
+func (c *copier) diverged(ctx context.Context, m *mirror, from kafkaproto.Offset) error {
+	ends, err := m.Ends()
+	switch {
+	case err != nil:
+		return err
+	case from < ends.Local || from >= ends.Next || ends.Next-from > math.MaxInt32:
+		return stopped{fmt.Errorf("the source has other records from offset %d on, where this log (%d to %d on disk) can't be cut: the topic is copied anew when %s is deleted here",
+			from, ends.Local, ends.Next, m.Topic)}
+	}
+	kept := 0
+	if !kafkaproto.InternalTopic(m.Topic) {
+		if kept, err = c.keep(ctx, m, from, ends.Next); err != nil {
+			return fmt.Errorf("keeping offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
+		}
+	}
+	if err := m.Cut(from); err != nil {
+		return err
+	}
+	if kept > 0 {
+		c.note(m, fmt.Sprintf("the source lacks offsets %d to %d; their %d records are in %s", from, ends.Next-1, kept, m.Topic+lostSuffix))
+	}
+	return errCut
+}
+
+// keep returns when the records between two offsets are committed in TOPIC.lost.
+func (c *copier) keep(ctx context.Context, m *mirror, from, to kafkaproto.Offset) (records int, err error) {
+	t := tail{topic: m.sourceID, from: from}
+	for at := from; at < to; {
+		read, err := m.P.ReadLog(m.Epoch, at, lostBytes, nil)
+		if err != nil {
+			return 0, err
+		}
+		batches, err := read.Append(nil)
+		next := read.Next
+		read.Release()
+		if err == nil && next <= at {
+			err = fmt.Errorf("nothing can be read at offset %d", at)
+		}
+		if err == nil {
+			t.aborted, err = m.Aborted(at, next)
+		}
+		if err == nil {
+			batches, err = t.rewrite(batches)
+		}
+		if err == nil && len(batches) > 0 {
+			err = c.sendLost(ctx, m, batches)
+		}
+		if at = next; err != nil {
+			return 0, err
+		}
+	}
+	return t.records, nil
+}
+
+// tail turns the batches behind a cut into those for TOPIC.lost.
+type tail struct {
+	topic    kafkaproto.TopicID
+	from     kafkaproto.Offset
+	aborted  []log.AbortedTxn
+	producer kafkaproto.ProducerID
+	records  int
+}
+
+// rewrite leaves out markers, and the records of aborted transactions.
+func (t *tail) rewrite(batches []byte) (out []byte, err error) {
+	for len(batches) > 0 && err == nil {
+		var b kafkaproto.Batch
+		if b, batches, err = kafkaproto.NextBatch(batches); err != nil {
+			break
+		}
+		if t.producer == 0 {
+			t.from = min(t.from, b.BaseOffset()) // a cut takes whole batches
+			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch()) | 1<<62)
+		}
+		aborted := b.IsTransactional() && slices.ContainsFunc(t.aborted, func(a log.AbortedTxn) bool {
+			return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
+		})
+		if !aborted && !b.IsControl() && b.NumRecords() > 0 {
+			out, err = t.appendBatch(out, b)
+		}
+	}
+	return out, err
+}
+
+func (t *tail) appendBatch(out []byte, b kafkaproto.Batch) ([]byte, error) {
+	if err := b.CheckCRC(); err != nil {
+		return nil, err
+	}
+	to := kafkaproto.NewBuilder()
+	to.Codec, to.ProducerID, to.ProducerEpoch, to.BaseSequence = b.Codec(), t.producer, 0, int32(b.NextOffset()-t.from)-b.NumRecords()
+	err := kafkaproto.Records(b, func(r kafkaproto.Record) error {
+		r.Headers = append(slices.Clip(r.Headers), kafkaproto.Header{Key: offsetHeader, Value: strconv.AppendInt(nil, int64(r.Offset), 10)})
+		if b.IsTransactional() {
+			r.Headers = append(r.Headers, kafkaproto.Header{Key: transactionHeader, Value: strconv.AppendInt(nil, int64(b.ProducerID()), 10)})
+		}
+		to.Append(r)
+		return nil
+	})
+	if t.records += to.Count(); err != nil {
+		return nil, err
+	}
+	return to.AppendBatch(out)
+}
+
+func (c *copier) sendLost(ctx context.Context, m *mirror, batches []byte) error {
+	t, err := c.lostTopic(ctx, m)
+	if err == nil {
+		_, err = callNode[any](ctx, c.source, t.Partitions[m.Partition].Leader, opKeep, request{Lost: &lostBatches{place{t.Name, m.Partition}, batches}})
+	}
+	return err
+}
+
+// lostTopic returns TOPIC.lost. It creates it, or gives it the mirror's partition.
+func (c *copier) lostTopic(ctx context.Context, m *mirror) (*controller.Topic, error) {
+	image := c.Quorum.Image()
+	of, ok := image.TopicByID(m.P.ID().Topic)
+	if !ok {
+		return nil, kafkaproto.ErrUnknownTopicID
+	}
+	want := controller.MirrorTopic{
+		Name: m.Topic + lostSuffix, Origin: controller.Origin{Lost: true}, Epochs: make([]int32, len(of.Partitions)), Replicas: int16(len(of.Partitions[0].Replicas)),
+		Configs: configChanges(nil, map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "message.timestamp.type": "CreateTime"}),
+	}
+	switch t, exists := image.Topic(want.Name); {
+	case !exists:
+		c.Env.Rand.Read(want.ID[1:])
+	case !t.KeepsLost():
+		return nil, stopped{errors.New("another topic has that name")}
+	case int(m.Partition) < len(t.Partitions):
+		return t, nil
+	default:
+		want.ID = t.ID
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	defer cancel()
+	err := c.mirrorTopics(ctx, []controller.MirrorTopic{want})
+	if t, ok := c.Quorum.Image().Topic(want.Name); ok && t.KeepsLost() && int(m.Partition) < len(t.Partitions) {
+		return t, nil // perhaps by another partition
+	}
+	return nil, errors.Join(errors.New("it can't be created"), err)
+}
+
+// keepLost answers sendLost when the batches are committed.
+func (s *Service) keepLost(ctx context.Context, r *request) (any, error) {
+	if r.Lost == nil {
+		return nil, errUnreadable
+	}
+	t, ok := s.Quorum.Image().Topic(r.Lost.Topic)
+	if !ok || !t.KeepsLost() {
+		return nil, kafkaproto.ErrUnknownTopicOrPartition
+	}
+	p, err := s.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(r.Lost.Partition)})
+	if err != nil {
+		return nil, err
+	}
+	epoch, err := p.Epoch()
+	if err == nil {
+		err = s.appendLost(p, epoch, r.Lost.Batches)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.retry(ctx, nodeTime/2, func() error {
+		ends, err := partition.Mirror{P: p, Epoch: epoch}.Ends()
+		if err == nil && ends.High < ends.Next {
+			err = kafkaproto.ErrNotEnoughReplicasAfterAppend
+		}
+		return err
+	})
+}
+
+// appendLost writes the batches that the partition does not have yet.
+func (s *Service) appendLost(p *partition.Partition, epoch kafkaproto.LeaderEpoch, batches []byte) error {
+	s.keeping.Lock()
+	defer s.keeping.Unlock()
+	producers, err := p.Producers()
+	var missing []byte
+	for len(batches) > 0 && err == nil {
+		var b kafkaproto.Batch
+		if b, batches, err = kafkaproto.NextBatch(batches); err == nil {
+			err = b.CheckCRC()
+		}
+		if err == nil && !slices.ContainsFunc(producers, func(has log.ProducerState) bool {
+			return has.ID == b.ProducerID() && has.LastSequence >= b.LastSequence()
+		}) {
+			missing = append(missing, b...)
+		}
+	}
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	written := make(chan error, 1)
+	if _, _, err := p.AppendRecords(partition.CoordinatorAppend{Records: missing, Epoch: epoch, Written: func(err error) { written <- err }}); err != nil {
+		return err
+	}
+	return <-written
+}

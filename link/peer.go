@@ -1,0 +1,128 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// peerState is what StreamBus tells a link beyond Kafka's protocol. Of Apache Kafka it is empty.
+type peerState struct {
+	Cluster string `json:"cluster"`
+	Index   uint64 `json:"index"` // of its metadata
+	// State and Epoch are those of its link with the same name to the cluster that asks; empty without one.
+	State controller.LinkState `json:"state,omitempty"`
+	Epoch int32                `json:"epoch,omitempty"`
+
+	// The rest is told only if details are asked for.
+	LeaderEpoch kafkaproto.LeaderEpoch `json:"leader_epoch,omitempty"` // the highest
+	Seen        []int64                `json:"seen,omitempty"`
+	Via         map[string][]string    `json:"via,omitempty"` // controller.Origin.Via of its mirrors
+	Lost        []string               `json:"lost,omitempty"`
+	Internal    []string               `json:"internal,omitempty"`
+}
+
+func (s *source) askPeer(ctx context.Context, details bool) (*peerState, error) {
+	other := &peerState{}
+	switch err := s.callPeer(ctx, opPeer, request{LinkRequest: cli.LinkRequest{Partitions: details}}, other); {
+	case errors.Is(err, cli.ErrNoLinks):
+		return other, nil
+	case err != nil:
+		return nil, err
+	}
+	return other, s.checkCluster(other.Cluster)
+}
+
+// tellPeer answers askPeer.
+func (s *Service) tellPeer(_ context.Context, r *request) (any, error) {
+	image := s.Quorum.Image()
+	out := peerState{Cluster: image.ClusterID(), Index: image.LastIndex()}
+	l := image.Link(r.Name)
+	if l == nil || !l.Paired || l.Peer != r.Caller {
+		l = &controller.Link{}
+	}
+	if out.State, out.Epoch = l.State, l.Epoch; !r.Partitions {
+		return out, nil
+	}
+	out.LeaderEpoch, out.Seen, out.Via = image.HighestLeaderEpoch(), l.Seen, map[string][]string{}
+	for t := range image.Topics() {
+		switch {
+		case t.Internal:
+			out.Internal = append(out.Internal, t.Name)
+		case t.KeepsLost():
+			out.Lost = append(out.Lost, t.Name)
+		case t.MirroredBy() != "":
+			out.Via[t.Name] = t.Origin.Via
+		}
+	}
+	return out, nil
+}
+
+// peerTime limits a question about the state of the other cluster.
+const peerTime = 3 * time.Second
+
+// syncState finishes what a command has left half done, and what the other cluster of a pair has decided.
+func (s *source) syncState(ctx context.Context, l *controller.Link) error {
+	switch {
+	case l.State == controller.LinkPromoting:
+		return s.finishPromotion(ctx)
+	case l.State == controller.LinkHolding && s.now().UnixMilli() > l.Deadline:
+		s.Logger.Warn("a switch has not ended in time: this cluster takes writes again", "link", l.Name)
+		return s.alter(ctx, turned(l, controller.LinkLeading, l.Epoch))
+	case l.State == controller.LinkHolding || !l.Paired:
+		return nil
+	}
+	return s.followEpoch(ctx, l)
+}
+
+// followEpoch takes the role that the other cluster leaves to this one, if that has the higher epoch: it has handed over, or was promoted.
+func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
+	limited, cancel := context.WithTimeout(ctx, peerTime)
+	defer cancel()
+	other, err := s.askPeer(limited, false)
+	if err == nil && other.Epoch > l.Epoch {
+		other, err = s.askPeer(limited, true)
+	}
+	switch {
+	case err != nil:
+		return err
+	case other.State == "":
+		return fmt.Errorf("cluster %s has no link %s to this one", l.Peer, l.Name)
+	case other.Epoch <= l.Epoch:
+		return nil
+	case other.State == controller.LinkFollowing:
+		err = s.alter(ctx, turned(l, controller.LinkLeading, other.Epoch))
+	default:
+		s.Logger.Warn("the other cluster was promoted: this one takes no writes, and follows it", "link", l.Name, "epoch", other.Epoch)
+		c := turned(l, controller.LinkFollowing, other.Epoch)
+		c.PeerEpoch, c.Copied, c.Link.Seen = other.LeaderEpoch, -1, other.Seen
+		err = s.alter(ctx, c)
+	}
+	if errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) { // another broker was faster
+		s.CatchUp(ctx)
+		return nil
+	}
+	return err
+}
+
+// AskPeers finds out whether the other cluster of a pair was promoted while this node was away. A node calls it before it serves clients. If there is
+// no answer the node serves all the same: the loss of a standby must not stop the cluster that it copies.
+func (s *Service) AskPeers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	defer cancel()
+	for _, l := range s.Quorum.Image().Links() {
+		if !l.Paired || l.State == controller.LinkFollowing {
+			continue
+		}
+		src := s.openSource(l)
+		if err := src.followEpoch(ctx, l); err != nil {
+			s.Logger.Warn("it is not known whether the other cluster was promoted", "link", l.Name, "error", err)
+		}
+		src.close()
+	}
+}

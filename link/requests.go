@@ -1,0 +1,188 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/peer"
+)
+
+// request is what the command line, the other cluster, or another node of this one asks. It is JSON, which neighbouring releases must understand:
+// fields may be added, and none is renamed.
+type request struct {
+	cli.LinkRequest
+
+	Caller    string                 `json:"caller,omitempty"`  // the id of the other cluster
+	Version   int64                  `json:"version,omitempty"` // of the link that holds
+	PeerEpoch kafkaproto.LeaderEpoch `json:"peer_epoch,omitempty"`
+	Copied    int32                  `json:"copied,omitempty"`
+	Seen      []int64                `json:"seen,omitempty"`
+
+	Index   uint64              `json:"index,omitempty"`   // of the metadata that the asking node has; the other one waits for it
+	Offsets map[string][]offset `json:"offsets,omitempty"` // by group
+	Ends    []offset            `json:"ends,omitempty"`
+	Lost    *lostBatches        `json:"lost,omitempty"`
+}
+
+// place names a partition as this cluster does.
+type place struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+func (p place) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// offset is a position in a partition.
+type offset struct {
+	place
+	Offset   int64  `json:"offset"`
+	Epoch    int32  `json:"epoch"`
+	Metadata string `json:"metadata,omitempty"`
+}
+
+func (o offset) commit(topic kafkaproto.TopicID) groups.CommitOffset {
+	return groups.CommitOffset{
+		Topic: o.Topic, TopicID: topic, Partition: kafkaproto.PartitionID(o.Partition),
+		Offset: kafkaproto.Offset(o.Offset), LeaderEpoch: kafkaproto.LeaderEpoch(o.Epoch), Metadata: &o.Metadata,
+	}
+}
+
+// Requests of the other cluster, and of other nodes.
+const (
+	opPeer     = "peer"
+	opPair     = "pair"
+	opHold     = "hold"
+	opRelease  = "release"
+	opHandOver = "hand-over"
+
+	opReport = "report"
+	opCommit = "commit"
+	opLimit  = "limit"
+	opKeep   = "keep"
+)
+
+// operation is a kind of request: the right on the cluster that it needs, and what answers it.
+type operation struct {
+	needs  kmsg.ACLOperation
+	answer func(*Service, context.Context, *request) (any, error)
+}
+
+func operations() map[string]operation {
+	const describe, alter, node = kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction
+	return map[string]operation{
+		"create":   {alter, (*Service).create},
+		"describe": {describe, (*Service).describe},
+		"switch":   {alter, (*Service).switchHere},
+		"promote":  {alter, (*Service).promote},
+		"delete":   {alter, (*Service).delete},
+		"users":    {alter, (*Service).users},
+		opPeer:     {describe, (*Service).tellPeer},
+		opPair:     {alter, (*Service).pair},
+		opHold:     {alter, (*Service).hold},
+		opRelease:  {alter, (*Service).release},
+		opHandOver: {alter, (*Service).handOver},
+		opReport:   {node, (*Service).report},
+		opCommit:   {node, (*Service).commitOffsets},
+		opLimit:    {node, (*Service).limitOffsets},
+		opKeep:     {node, (*Service).keepLost},
+	}
+}
+
+// Limits of a request.
+const (
+	requestTime = time.Minute
+	nodeTime    = 10 * time.Second
+)
+
+// Serve implements broker.Links.
+func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.ACLOperation, string) error) ([]byte, error) {
+	var head struct { // the rest is read only for who has the right
+		Op, Name string
+		DryRun   bool `json:"dry_run"`
+	}
+	err := json.Unmarshal(body, &head)
+	op, known := operations()[head.Op]
+	if err != nil || !known {
+		return nil, errUnreadable
+	}
+	what := fmt.Sprintf("%s %.249s", head.Op, head.Name)
+	if head.DryRun {
+		what += " --dry-run"
+	}
+	if err := authorize(op.needs, what); err != nil {
+		return nil, err
+	}
+	var r request
+	if json.Unmarshal(body, &r) != nil {
+		return nil, errUnreadable
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	defer cancel()
+	if r.Index == 0 || r.Index > s.Quorum.Image().LastIndex() {
+		s.CatchUp(ctx)
+	}
+	var answer any
+	if err = s.awaitIndex(ctx, r.Index); err == nil {
+		answer, err = op.answer(s, ctx, &r)
+	}
+	if err != nil {
+		return nil, withCode(err)
+	}
+	return json.Marshal(answer)
+}
+
+// errUnreadable has nothing of the request, which may have secrets.
+var errUnreadable = kafkaproto.ErrInvalidRequest.With("this release does not know such a request about links")
+
+// withCode returns an error whose whole text reaches the client.
+func withCode(err error) error {
+	kind := kafkaproto.ErrorForCode(kafkaproto.Code(err))
+	if m := kafkaproto.Message(err); m != nil && err.Error() == kind.Name+": "+*m && !kind.Retriable {
+		return err
+	}
+	return kafkaproto.ErrInvalidRequest.With("%s", summary(lines(err)))
+}
+
+// node sends requests to a broker of this cluster.
+type node struct {
+	peers *peer.Pool
+	id    int32
+}
+
+// Request implements kmsg.Requestor.
+func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return n.peers.Do(ctx, n.id, peer.LinksLane, req)
+}
+
+// callNode sends a request about this link to a broker of this cluster, which may be this one.
+func callNode[A any](ctx context.Context, s *source, id int32, op string, r request) (answer A, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	defer cancel()
+	r.Op, r.Name, r.Index = op, s.opened.Name, s.Quorum.Image().LastIndex()
+	if id == s.NodeID {
+		var value any
+		value, err = operations()[op].answer(s.Service, ctx, &r)
+		answer, _ = value.(A)
+	} else {
+		err = cli.CallLink(ctx, node{s.Peers, id}, r, &answer)
+	}
+	if err != nil {
+		err = fmt.Errorf("broker %d: %w", id, err)
+	}
+	return answer, err
+}
+
+// done is the answer to a command that changes something: what was done, or in a dry run would be.
+func done(r *request, notes ...string) *cli.LinkAnswer {
+	if r.DryRun {
+		notes = append([]string{"dry run: nothing was changed. Without --dry-run:"}, notes...)
+	}
+	return &cli.LinkAnswer{Notes: notes}
+}

@@ -1,0 +1,67 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+)
+
+// settings are cli.LinkSettings that were checked.
+type settings struct {
+	cli.LinkSettings
+	topics, groups filter
+}
+
+// filter selects names. A nil expression includes all, or excludes none.
+type filter struct{ include, exclude *regexp.Regexp }
+
+func (f filter) selects(name string) bool {
+	return (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
+}
+
+// leastBandwidth keeps the pause after a batch of 1 MB below two minutes.
+const leastBandwidth = 10_000
+
+func newSettings(given cli.LinkSettings) (settings, error) {
+	var errs []error
+	compile := func(text string) *regexp.Regexp {
+		if _, err := regexp.Compile(text); err != nil || text == "" {
+			errs = append(errs, err)
+			return nil
+		}
+		whole, err := regexp.Compile(`^(?:` + text + `)$`)
+		errs = append(errs, err)
+		return whole
+	}
+	s := settings{given, filter{compile(given.Topics), compile(given.ExcludeTopics)}, filter{compile(given.Groups), compile(given.ExcludeGroups)}}
+	for _, part := range s.Skip {
+		if !slices.Contains(cli.LinkParts, part) {
+			errs = append(errs, fmt.Errorf("--skip takes %s, not %q", strings.Join(cli.LinkParts, ", "), part))
+		}
+	}
+	if controller.ValidateTopicName(s.Rename+"x") != nil {
+		errs = append(errs, fmt.Errorf("no topic's name can begin with %q", s.Rename))
+	}
+	if s.Bandwidth != 0 && s.Bandwidth < leastBandwidth {
+		errs = append(errs, fmt.Errorf("--bandwidth is 0 or at least %d bytes per second", leastBandwidth))
+	}
+	if s.Replicas < 0 {
+		errs = append(errs, errors.New("--replicas is negative"))
+	}
+	return s, errors.Join(errs...)
+}
+
+func (s *settings) copies(part string) bool { return !slices.Contains(s.Skip, part) }
+
+// whole tells whether all topics and groups are selected, under their own names.
+func (s *settings) whole() bool {
+	return s.topics == filter{} && s.groups == filter{} && s.Rename == ""
+}
+
+// sourceName is what the source calls a mirror.
+func (s *settings) sourceName(mirror string) string { return strings.TrimPrefix(mirror, s.Rename) }

@@ -1,0 +1,198 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// source is the connection to the other cluster of a link, whichever of the two takes the writes.
+type source struct {
+	*Service
+	settings
+	opened controller.Link // as it was then: its state may have changed since
+	user   string
+	client *kgo.Client
+	err    error // why there is no client
+}
+
+// openSource does not connect yet.
+func (s *Service) openSource(l *controller.Link) *source {
+	src := &source{Service: s, opened: *l}
+	src.err = src.open()
+	return src
+}
+
+func (s *source) open() (err error) {
+	if err := json.Unmarshal([]byte(s.opened.Settings), &s.LinkSettings); err != nil {
+		return err
+	}
+	if s.settings, err = newSettings(s.LinkSettings); err != nil {
+		return err
+	}
+	var access cli.LinkAccess
+	if json.Unmarshal([]byte(s.opened.Secret.Reveal()), &access) != nil {
+		return errors.New("the link has no credentials, as after a restore from a backup without a key: give them with `link create --replace`")
+	}
+	opts, err := access.Options()
+	if err != nil {
+		return err
+	}
+	s.user = cmp.Or(access.User, "NAME")
+	s.client, err = kgo.NewClient(append(opts, kgo.RequestRetries(3), kgo.DisableClientMetrics(),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))...)
+	return err
+}
+
+func (s *source) close() {
+	if s.client != nil {
+		s.client.Close()
+	}
+}
+
+func (s *source) isFor(l *controller.Link) bool {
+	return l.Settings == s.opened.Settings && l.Secret.Equal(s.opened.Secret) && l.Peer == s.opened.Peer && l.Paired == s.opened.Paired
+}
+
+// Request implements kmsg.Requestor for any broker of the source.
+func (s *source) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if s.err != nil {
+		return nil, s.err
+	}
+	resp, err := bounded{s.client}.Request(ctx, req)
+	if err != nil {
+		err = fmt.Errorf("no answer from %s: %w", strings.Join(s.From, ","), err)
+	}
+	return resp, err
+}
+
+// bounded returns from a request when its context ends. kgo does not while it waits for the first answer on a connection.
+type bounded struct{ to kmsg.Requestor }
+
+// Request implements kmsg.Requestor.
+func (b bounded) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return await[kmsg.Response](ctx, func(done func(any, error)) {
+		go func() { done(b.to.Request(ctx, req)) }()
+	})
+}
+
+// await starts something that calls back once, and returns its result.
+func await[A any](ctx context.Context, start func(done func(any, error))) (none A, _ error) {
+	var value A
+	ended := make(chan error, 1)
+	start(func(v any, err error) {
+		value, _ = v.(A)
+		ended <- err
+	})
+	select {
+	case err := <-ended:
+		return value, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}
+
+// metadata asks for topics by their names at the source; nil asks for all.
+func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataResponse, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	if req.IncludeTopicAuthorizedOperations = names == nil; names != nil {
+		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
+	}
+	for i := range names {
+		req.Topics[i].Topic = &names[i]
+	}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return resp, s.checkCluster(textOf(resp.ClusterID))
+}
+
+// checkCluster refuses another cluster at the source's address.
+func (s *source) checkCluster(id string) error {
+	if want := s.opened.Peer; want != "" && id != want {
+		return stopped{fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want)}
+	}
+	return nil
+}
+
+// stopped is an error that does not pass by itself.
+type stopped struct{ error }
+
+// denied names the ACL that the link's user lacks. resource is as `kafka-acls` takes it.
+func (s *source) denied(operation, resource string) error {
+	return stopped{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
+		strings.Join(s.From, ","), s.user, operation, resource)}
+}
+
+// refusal is the error for a code in the source's answer, nil for 0.
+func (s *source) refusal(code int16, operation, resource string) error {
+	switch err := kafkaproto.ErrorForCode(code); err {
+	case nil:
+		return nil
+	case kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrClusterAuthorizationFailed:
+		return s.denied(operation, resource)
+	default:
+		return fmt.Errorf("the source answers %w", err)
+	}
+}
+
+// callPeer sends a request about this link to the other cluster.
+func (s *source) callPeer(ctx context.Context, op string, r request, answer any) error {
+	r.Op, r.Name, r.Caller = op, s.opened.Name, s.Quorum.Image().ClusterID()
+	err := cli.CallLink(ctx, s, r, answer)
+	switch kind, text := cli.BrokerError(err); {
+	case kind == nil:
+		return err
+	case kind.Code != kafkaproto.ErrClusterAuthorizationFailed.Num:
+		return fmt.Errorf("the other cluster says: %s", text)
+	case op == opPeer:
+		return s.denied("Describe", "--cluster")
+	}
+	return s.denied("Alter", "--cluster")
+}
+
+// forwardTime limits how long a client of a standby waits for the other cluster.
+const forwardTime = time.Second
+
+var errBothStandby = errors.New("the other cluster serves no clients either")
+
+// AskSource implements broker.Links.
+func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) (resp kmsg.Response, err error) {
+	// A request that is cancelled closes the connection that others share, so it goes on when its client hangs up.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forwardTime)
+	defer cancel()
+	_, r, err := s.find(ctx, name)
+	for err == nil {
+		resp, err = r.Request(ctx, req)
+		m, ok := resp.(*kmsg.MetadataResponse)
+		if err != nil || !ok {
+			break
+		}
+		if _, standby := kafkaproto.Tagged(&m.UnknownTags, kafkaproto.TagStandby); !standby {
+			return m, r.checkCluster(textOf(m.ClusterID))
+		}
+		if s.Quorum.Image().Standby() == nil || !s.sleep(ctx, 10*time.Millisecond) { // in a switch both are standbys for a moment
+			err = errBothStandby
+		}
+	}
+	return resp, err
+}
+
+func textOf(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

@@ -1,0 +1,94 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/partition"
+)
+
+// idleTime is how long no log of a source may have grown for its producers to count as stopped.
+const idleTime = time.Second
+
+// switchFromIdle is the switch from a source that can't be made to wait. It is a promotion after the proof that nothing is missing.
+func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *request, within time.Duration) (any, error) {
+	ends, err := s.readEnds(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.sleep(ctx, idleTime)
+	if err := s.checkIdle(ctx, ends); err != nil {
+		return nil, err
+	}
+	if err := s.awaitEnds(ctx, ends, within); err != nil {
+		return nil, err
+	}
+	offsets := offsetSync{source: s}
+	if err := s.retry(ctx, within, func() error { return offsets.sync(ctx, l) }); err != nil {
+		return nil, err
+	}
+	if err := s.checkIdle(ctx, ends); err != nil {
+		return nil, err
+	}
+	notes := []string{fmt.Sprintf("%d partitions of link %s take writes here, and have all records of the source, which is not copied any more", len(ends), l.Name)}
+	if l.Standby {
+		notes = append(notes, lines(s.checkUsers(ctx))...)
+	}
+	return done(r, append(notes, s.gather(ctx).abortedNotes()...)...), s.takeWrites(ctx, r.DryRun)
+}
+
+// checkIdle refuses a source whose logs don't end where they did.
+func (s *source) checkIdle(ctx context.Context, before []offset) error {
+	now, err := s.readEnds(ctx)
+	if err != nil || slices.Equal(now, before) {
+		return err
+	}
+	for i, end := range before[:min(len(before), len(now))] {
+		if now[i].place == end.place && now[i].Offset != end.Offset {
+			return fmt.Errorf("the source still takes records, %d in %s just now: stop its producers first. Only paired clusters make them wait", now[i].Offset-end.Offset, end.place)
+		}
+	}
+	return errors.New("the source has got new partitions just now: try again")
+}
+
+// readEnds returns the source's high watermarks of all mirrors, in their order.
+func (s *source) readEnds(ctx context.Context) ([]offset, error) {
+	var ends []offset
+	req := kmsg.NewPtrListOffsetsRequest()
+	for _, t := range mirrorsOf(s.Quorum.Image(), s.opened.Name) {
+		asked := kmsg.ListOffsetsRequestTopic{Topic: s.sourceName(t.Name)}
+		for _, part := range t.Partitions {
+			asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(part.ID), CurrentLeaderEpoch: -1, Timestamp: partition.LatestTimestamp})
+			ends = append(ends, offset{place: place{t.Name, int32(part.ID)}, Epoch: -1})
+		}
+		req.Topics = append(req.Topics, asked)
+	}
+	if len(ends) == 0 {
+		return nil, nil
+	}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	told := map[place]int64{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				told[place{s.Rename + t.Topic, p.Partition}] = p.Offset
+			}
+		}
+	}
+	for i := range ends {
+		var ok bool
+		if ends[i].Offset, ok = told[ends[i].place]; !ok {
+			return nil, fmt.Errorf("the source does not say where %s ends", ends[i].place)
+		}
+	}
+	return ends, nil
+}

@@ -1,0 +1,105 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+)
+
+// The pauses between two looks at the other cluster.
+const (
+	stateInterval    = 500 * time.Millisecond
+	offsetsInterval  = 400 * time.Millisecond
+	metadataInterval = 5 * time.Second
+)
+
+// repeat does work again and again while this broker is the active one with the lowest id, and keeps its last error for describe.
+func (r *running) repeat(ctx context.Context, what string, pause time.Duration, work func(context.Context, *controller.Link) error) {
+	for goOn := true; goOn; goOn = r.sleep(ctx, pause) {
+		var err error
+		image := r.Quorum.Image()
+		if l, active := image.Link(r.opened.Name), activeBrokers(image); l != nil && len(active) > 0 && active[0] == r.NodeID {
+			limited, cancel := context.WithTimeout(ctx, requestTime)
+			err = work(limited, l)
+			cancel()
+		}
+		if r.problems.set(what, lines(err)) && ctx.Err() == nil {
+			r.Logger.Warn("a link does not copy everything", "link", r.opened.Name, "of", what, "error", summary(lines(err)))
+		}
+	}
+}
+
+func activeBrokers(image *controller.Image) (ids []int32) {
+	for b := range image.Brokers() {
+		if b.Active() {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
+// syncMetadata copies topics, configs, ACLs and quotas.
+func (s *source) syncMetadata(ctx context.Context, l *controller.Link) error {
+	if l.State != controller.LinkFollowing {
+		return nil
+	}
+	p, err := s.planTopics(ctx)
+	if errors.Is(err, errBothStandby) {
+		return nil // syncState ends that
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(append(p.refused, s.applyTopics(ctx, p), s.syncRules(ctx))...)
+}
+
+// problems are the last errors of each kind of work.
+type problems struct {
+	mu sync.Mutex
+	of map[string][]string
+}
+
+// set returns true if the work had no problem before, and has one now.
+func (p *problems) set(work string, lines []string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.of == nil {
+		p.of = map[string][]string{}
+	}
+	began := len(p.of[work]) == 0 && len(lines) > 0
+	p.of[work] = lines
+	return began
+}
+
+func (p *problems) all() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Concat(slices.Collect(maps.Values(p.of))...)
+}
+
+// mostLines limits lists that people read.
+const mostLines = 20
+
+// lines returns the first of the errors that are joined in err.
+func lines(err error) []string {
+	if err == nil {
+		return nil
+	}
+	return firstLines(strings.Split(err.Error(), "\n"))
+}
+
+func firstLines(all []string) []string {
+	if len(all) > mostLines {
+		return append(slices.Clone(all[:mostLines]), fmt.Sprintf("and %d more", len(all)-mostLines))
+	}
+	return all
+}
+
+func summary(lines []string) string { return strings.Join(lines, "; ") }

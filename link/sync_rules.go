@@ -1,0 +1,229 @@
+package link
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
+)
+
+// rules are the source's ACLs and quotas, as this cluster is to have them.
+type rules struct {
+	acls   []security.ACL
+	quotas map[quota]float64
+}
+
+type quota struct {
+	entity security.QuotaEntity
+	kind   security.QuotaKind
+}
+
+// hashOf is stored in controller.Link.Seen, so the texts that it gets must not change.
+func hashOf(format string, values ...any) int64 {
+	sum := sha256.Sum256(fmt.Appendf(nil, format, values...))
+	return int64(binary.BigEndian.Uint64(sum[:]) >> 1)
+}
+
+func hashOfACL(a *security.ACL) int64 {
+	return hashOf("%d %q %d %q %q %d %d", a.Resource, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission)
+}
+
+func (q quota) hash() int64 {
+	e := q.entity
+	return hashOf("%s %t %q %t %q %t %q", q.kind, e.User.Given, e.User.Name, e.ClientID.Given, e.ClientID.Name, e.IP.Given, e.IP.Name)
+}
+
+func (s *source) readRules(ctx context.Context) (r rules, err error) {
+	var quotasErr error
+	if s.copies("acls") {
+		r.acls, err = s.readACLs(ctx)
+	}
+	if s.copies("quotas") {
+		r.quotas, quotasErr = s.readQuotas(ctx)
+	}
+	return r, errors.Join(about("ACLs (or --skip acls)", err), about("quotas (or --skip quotas)", quotasErr))
+}
+
+func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) {
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
+	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil || resp.ErrorCode == kafkaproto.ErrSecurityDisabled.Num {
+		return nil, err
+	}
+	mirrors := mirrorsOf(s.Quorum.Image(), s.opened.Name)
+	for _, r := range resp.Resources {
+		for _, a := range r.ACLs {
+			acls = append(acls, s.localACLs(security.ACL{
+				Resource: r.ResourceType, Name: r.ResourceName, Pattern: r.ResourcePatternType,
+				Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.PermissionType,
+			}, mirrors)...)
+		}
+	}
+	return acls, s.refusal(resp.ErrorCode, "Describe", "--cluster")
+}
+
+// localACLs returns what an ACL of the source becomes here. A link that copies a part of the source gives nobody a right on anything else: an ACL
+// for many topics becomes one for each mirror, and one for many groups is left out, unless it denies.
+func (s *settings) localACLs(a security.ACL, mirrors []*controller.Topic) (local []security.ACL) {
+	prefixed := a.Pattern == kmsg.ACLResourcePatternTypePrefixed
+	switch {
+	case s.whole():
+		return []security.ACL{a}
+	case a.Resource == kmsg.ACLResourceTypeGroup && s.copies("groups"):
+		if many := prefixed || a.MatchesAllNames(); many && a.Permission == kmsg.ACLPermissionTypeDeny || !many && s.groups.selects(a.Name) {
+			return []security.ACL{a}
+		}
+	case a.Resource == kmsg.ACLResourceTypeTopic:
+		for _, t := range mirrors {
+			if name := s.sourceName(t.Name); a.MatchesAllNames() || name == a.Name || prefixed && strings.HasPrefix(name, a.Name) {
+				one := a
+				one.Name, one.Pattern = t.Name, kmsg.ACLResourcePatternTypeLiteral
+				local = append(local, one)
+			}
+		}
+	}
+	return local
+}
+
+func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
+	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	quotas := map[quota]float64{}
+	for _, entry := range resp.Entries {
+		var e security.QuotaEntity
+		parts, known := map[string]*security.QuotaName{"user": &e.User, "client-id": &e.ClientID, "ip": &e.IP}, true
+		for _, p := range entry.Entity {
+			if known = known && parts[p.Type] != nil; known {
+				*parts[p.Type] = security.Named(textOf(p.Name))
+			}
+		}
+		for _, v := range entry.Values {
+			if kind, err := security.ValidateQuota(e, v.Key, v.Value); known && err == nil {
+				quotas[quota{e, kind}] = v.Value
+			}
+		}
+	}
+	return quotas, s.refusal(resp.ErrorCode, "DescribeConfigs", "--cluster")
+}
+
+// syncRules adds what the source has, and removes what it had. ACLs and quotas that were only ever here stay. The link notes a rule before it is
+// added, and forgets it after it is removed, so that a crash leaves none behind.
+func (s *source) syncRules(ctx context.Context) error {
+	before := s.following()
+	r, err := s.readRules(ctx)
+	l := s.following()
+	if err != nil || l == nil || before == nil || l.Epoch != before.Epoch {
+		return err
+	}
+	var seen []int64
+	for i := range r.acls {
+		seen = append(seen, hashOfACL(&r.acls[i]))
+	}
+	for q := range r.quotas {
+		seen = append(seen, q.hash())
+	}
+	seen = sortedSet(seen)
+	gone := func(hash int64) bool {
+		_, had := slices.BinarySearch(l.Seen, hash)
+		_, has := slices.BinarySearch(seen, hash)
+		return had && !has
+	}
+	if err := s.noteSeen(ctx, sortedSet(slices.Concat(seen, l.Seen))); err != nil {
+		return err
+	}
+	if err := errors.Join(s.applyACLs(ctx, r.acls, gone), s.applyQuotas(ctx, r.quotas, gone)); err != nil {
+		return err
+	}
+	return s.noteSeen(ctx, seen)
+}
+
+func sortedSet(hashes []int64) []int64 {
+	slices.Sort(hashes)
+	return slices.Compact(hashes)
+}
+
+func (s *source) noteSeen(ctx context.Context, seen []int64) error {
+	return s.retry(ctx, stateInterval, func() error {
+		l := s.following()
+		if l == nil || slices.Equal(l.Seen, seen) {
+			return nil
+		}
+		c := controller.AlterLink{Link: *l}
+		c.Link.Seen = seen
+		return s.alter(ctx, c)
+	})
+}
+
+// rulesAtOnce is how many ACLs or quotas one command changes.
+const rulesAtOnce = 1000
+
+func (s *source) applyACLs(ctx context.Context, acls []security.ACL, gone func(int64) bool) error {
+	var errs []error
+	have := s.Quorum.Image().Rules()
+	acls = slices.DeleteFunc(acls, func(a security.ACL) bool { return have.Has(&a) })
+	slices.SortStableFunc(acls, func(a, b security.ACL) int { return int(a.Permission - b.Permission) }) // those that deny first
+	for some := range slices.Chunk(acls, rulesAtOnce) {
+		answers, err := submit[[]controller.CreateACLAnswer](ctx, s.Service, controller.CreateACLs{ACLs: some})
+		if err != nil {
+			return err
+		}
+		for i, a := range answers {
+			errs = append(errs, about(some[i].String(), a.Err))
+		}
+	}
+	var filters []security.Filter
+	for a := range have.All() {
+		if s.copies("acls") && gone(hashOfACL(a)) {
+			filters = append(filters, security.Filter{
+				Resource: a.Resource, Name: new(a.Name), Pattern: a.Pattern, Principal: new(a.Principal), Host: new(a.Host), Operation: a.Operation, Permission: a.Permission,
+			})
+		}
+	}
+	for some := range slices.Chunk(filters, rulesAtOnce) {
+		_, err := s.Quorum.Submit(ctx, controller.DeleteACLs{Filters: some})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (s *source) applyQuotas(ctx context.Context, quotas map[quota]float64, gone func(int64) bool) error {
+	have, changes := s.Quorum.Image().Quotas(), map[security.QuotaEntity][]controller.QuotaValue{}
+	for q, value := range quotas {
+		if have.Limit(q.kind, q.entity) != value {
+			changes[q.entity] = append(changes[q.entity], controller.QuotaValue{Name: q.kind.String(), Value: value})
+		}
+	}
+	for e, limits := range have.All() {
+		for kind := range limits {
+			if s.copies("quotas") && gone(quota{e, kind}.hash()) {
+				changes[e] = append(changes[e], controller.QuotaValue{Name: kind.String(), Remove: true})
+			}
+		}
+	}
+	var entities []controller.AlterQuota
+	for e, values := range changes {
+		entities = append(entities, controller.AlterQuota{Entity: e, Changes: values})
+	}
+	var errs []error
+	for some := range slices.Chunk(entities, rulesAtOnce) {
+		answers, err := submit[[]controller.AlterQuotasAnswer](ctx, s.Service, controller.AlterQuotas{Entities: some})
+		errs = append(errs, err)
+		for _, a := range answers {
+			errs = append(errs, about(a.Entity.String(), a.Err))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,23 @@
+package node
+
+import (
+	"context"
+
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/link"
+)
+
+// newLinks makes the broker's part of links to other clusters.
+func newLinks(n *Node) *link.Service {
+	return link.New(link.Options{
+		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
+		Peers: n.peers, CatchUp: n.catchUp, CreateOffsetsTopic: func() { broker.CreateOffsetsTopic(n.server) },
+	})
+}
+
+// startLinks is called when the server is made, and before it accepts clients.
+func startLinks(ctx context.Context, n *Node, links *link.Service) {
+	links.AskPeers(ctx)
+	n.running.Go(func() { links.Run(n.ending) })
+	n.metrics.WatchLinks(links.Figures)
+}

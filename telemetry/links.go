@@ -1,0 +1,43 @@
+package telemetry
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/streambus/streambus/cli"
+)
+
+// LinkFigures calls tell for each link, with the figures of this node.
+type LinkFigures func(tell func(link string, lag cli.LinkLag, bytes int64, problems int))
+
+// WatchLinks has each scrape tell of the links.
+func (m *Metrics) WatchLinks(figures LinkFigures) { m.registry.MustRegister(figures) }
+
+func linkDesc(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, []string{"link"}, nil)
+}
+
+var (
+	linkRecordsDesc  = linkDesc("streambus_link_lag_records", "Records that the source has told of, and the mirrors led by this node lack.")
+	linkSecondsDesc  = linkDesc("streambus_link_lag_seconds", "What the source had committed so long ago is in all mirrors led by this node.")
+	linkStalledDesc  = linkDesc("streambus_link_stalled_partitions", "Partitions of mirrors led by this node that are not being copied.")
+	linkProblemsDesc = linkDesc("streambus_link_problems", "Reasons why topics, configs, ACLs, quotas or offsets are not copied.")
+	linkBytesDesc    = linkDesc("streambus_link_bytes_total", "Bytes of records that this node has fetched from the source.")
+)
+
+// Describe implements prometheus.Collector.
+func (LinkFigures) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{linkRecordsDesc, linkSecondsDesc, linkStalledDesc, linkProblemsDesc, linkBytesDesc} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (figures LinkFigures) Collect(ch chan<- prometheus.Metric) {
+	figures(func(link string, lag cli.LinkLag, bytes int64, problems int) {
+		ch <- prometheus.MustNewConstMetric(linkRecordsDesc, prometheus.GaugeValue, float64(lag.RecordsBehind), link)
+		ch <- prometheus.MustNewConstMetric(linkSecondsDesc, prometheus.GaugeValue, lag.SecondsBehind, link)
+		ch <- prometheus.MustNewConstMetric(linkStalledDesc, prometheus.GaugeValue, float64(lag.Stalled), link)
+		ch <- prometheus.MustNewConstMetric(linkProblemsDesc, prometheus.GaugeValue, float64(problems), link)
+		ch <- prometheus.MustNewConstMetric(linkBytesDesc, prometheus.CounterValue, float64(bytes), link)
+	})
+}
