@@ -66,6 +66,23 @@ func TestDeletedRecordsGiveTheirRoomBackThoughNothingIsWritten(t *testing.T) {
 	}
 }
 
+// Every file keeps records of another log, so none can be unlinked. The size of the directory must fall all the same, and compaction must know.
+func TestADeletedLogCountsNoMoreThoughNothingIsWritten(t *testing.T) {
+	e := newWorld(t).open(nil)
+	gone, stays := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+	for range 2 * e.opts.FileBytes / 1000 {
+		mustAppend(t, gone, spec{size: 1000})
+		mustAppend(t, stays, spec{size: 1000})
+		must(t, e.sealActive())
+	}
+	before := e.Stats().Size
+	must(t, e.DeleteLogs(gone.ID()))
+	must(t, e.keep.reclaim())
+	if size := e.Stats().Size; size != before/2 {
+		t.Errorf("the directory has %d bytes, and had %d", size, before)
+	}
+}
+
 // Between the record that files are about to go and their removal many others may be begun: those name them still.
 func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 	w := newWorld(t)

@@ -313,7 +313,8 @@ func (m *maintenance) reclaim() error {
 	return m.unlinkDead()
 }
 
-// mayFree tells whether sealing the active file may make another file dead.
+// mayFree tells whether sealing the active file may make another file dead, or tell the index of a whole file's worth of dead bytes: sizes and
+// compaction go by what it knows.
 func (m *maintenance) mayFree() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -325,9 +326,11 @@ func (m *maintenance) mayFree() bool {
 	m.uncounted = false
 	s := &m.e.seal
 	s.mu.Lock()
+	all := int64(0)
 	for id, dead := range m.dead {
-		if info := s.infos[id]; info != nil && info.live > 0 && dead >= info.live {
-			free = true
+		if info := s.infos[id]; info != nil && info.live > 0 {
+			all += dead
+			free = free || dead >= info.live || all >= m.e.opts.FileBytes
 		}
 	}
 	s.mu.Unlock()
