@@ -14,8 +14,8 @@ import (
 // Links is what the broker needs of package link.
 type Links interface {
 	// Serve answers a request about links. Before it does anything it calls authorize with the operation on the cluster that the request needs, and
-	// with words for the audit log.
-	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error) ([]byte, error)
+	// with words for the audit log. mayAlterUser says why the client may not set a user's credentials.
+	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error, mayAlterUser func(name string) error) ([]byte, error)
 	// AskSource sends Metadata or FindCoordinator to the cluster that takes the writes, within a bounded time.
 	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 }
@@ -28,7 +28,7 @@ func serveLinks(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterRe
 			changed = what
 		}
 		return err
-	})
+	}, r.mayAlterCredentialsOf)
 	resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 	resp.UnknownTags.Set(kafkaproto.TagLink, answer)
 	if changed != "" && s.audit != nil {

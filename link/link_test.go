@@ -82,9 +82,19 @@ func FuzzNothingIsDoneWithoutTheRight(f *testing.F) {
 	}
 	f.Add([]byte(`{"op":"secret`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		_, err := (&Service{}).Serve(t.Context(), body, func(kmsg.ACLOperation, string) error { return kafkaproto.ErrClusterAuthorizationFailed })
+		_, err := (&Service{}).Serve(t.Context(), body, func(kmsg.ACLOperation, string) error { return kafkaproto.ErrClusterAuthorizationFailed }, nil)
 		if !errors.Is(err, errUnreadable) && !errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed) {
 			t.Error(err)
 		}
 	})
+}
+
+// Whoever may alter the cluster could otherwise become a superuser.
+func TestNoUserIsTakenOverIfOneMayNotBeChanged(t *testing.T) {
+	refusals := map[string]error{"root": kafkaproto.ErrClusterAuthorizationFailed}
+	_, err := (&Service{}).Serve(t.Context(), []byte(`{"op":"users","users":[{"name":"bob"},{"name":"root"}]}`),
+		func(kmsg.ACLOperation, string) error { return nil }, func(name string) error { return refusals[name] })
+	if !errors.Is(err, refusals["root"]) {
+		t.Error(err)
+	}
 }

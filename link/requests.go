@@ -102,7 +102,7 @@ const (
 )
 
 // Serve implements broker.Links.
-func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.ACLOperation, string) error) ([]byte, error) {
+func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.ACLOperation, string) error, mayAlterUser func(string) error) ([]byte, error) {
 	var head struct { // the rest is read only for who has the right
 		Op, Name string
 		DryRun   bool `json:"dry_run"`
@@ -122,6 +122,11 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	var r request
 	if json.Unmarshal(body, &r) != nil {
 		return nil, errUnreadable
+	}
+	for _, u := range r.Users {
+		if err := mayAlterUser(u.Name); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
