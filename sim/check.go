@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,6 +20,7 @@ type checks struct {
 	powered  int // power failures
 	acks     int // acknowledged records
 	read     int // records that consumers were shown
+	progress int // records that members of consumer groups (KIP-848) have committed
 	stored   int // records that only the object store had in the end
 	parts    map[kafkaproto.TopicPartition]*partHistory
 	lastTold map[groupPart]*commitHistory
@@ -152,29 +154,26 @@ func (c *checks) all() (out []kafkaproto.TopicPartition) {
 	return out
 }
 
-// metadata checks what a batch of the controller's events has changed.
-func (c *checks) metadata(old, next *controller.Image, changes controller.Changes) {
+// metadata checks a batch of the controller, event by event: a replica may join the ISR and be elected in the same batch.
+func (c *checks) metadata(old, next *controller.Image, events []controller.Event, changes controller.Changes) {
 	if changes.Features {
 		c.releases(next)
 	}
-	for _, id := range changes.Topics {
-		t, ok := next.TopicByID(id)
+	latest := map[kafkaproto.TopicPartition]*controller.Partition{}
+	for _, e := range events {
+		change, ok := e.(*controller.PartitionChanged)
 		if !ok {
 			continue
 		}
-		before, _ := old.TopicByID(id)
-		for i, p := range t.Partitions {
-			if before != nil && i < len(before.Partitions) {
-				c.changed(kafkaproto.TopicPartition{Topic: id, Partition: p.ID}, before.Partitions[i], p)
-			}
+		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: change.Partition.ID}
+		if before, known := old.Partition(id); known {
+			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
 		}
+		latest[id] = &change.Partition
 	}
 }
 
 func (c *checks) changed(id kafkaproto.TopicPartition, old, p *controller.Partition) {
-	if old == p {
-		return
-	}
 	h := c.part(id)
 	switch {
 	case p.LeaderEpoch < old.LeaderEpoch, p.PartitionEpoch < old.PartitionEpoch:

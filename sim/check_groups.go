@@ -60,6 +60,9 @@ func (c *checks) commitAcked(g *group, id kafkaproto.TopicPartition, at kafkapro
 	if at < h.acked && !c.offsetsWaived(g) && c.part(id).waived == "" {
 		c.fail("group %s: the offset committed of %s goes back from %d to %d", g.name, c.s.name(id), h.acked, at)
 	}
+	if g.newer {
+		c.progress += int(max(at-h.acked, 0))
+	}
 	h.acked = max(h.acked, at)
 }
 

@@ -207,7 +207,7 @@ func (m *member) fetchOffsets(of []kafkaproto.TopicPartition, done func(error)) 
 		done(nil)
 		return
 	}
-	in := groups.OffsetFetch{Group: m.g.name, RequireStable: true}
+	in := groups.OffsetFetch{Group: m.g.name, MemberEpoch: -1, RequireStable: true}
 	for _, id := range of {
 		in.Topics = append(in.Topics, groups.OffsetFetchTopic{Topic: m.s.topicName(id), Partitions: []kafkaproto.PartitionID{id.Partition}})
 	}

@@ -212,7 +212,8 @@ func (q *quorum) apply(data []byte, term uint64) error {
 		q.s.check.fail("a committed batch can't be applied: %v", err)
 		return err
 	}
-	q.s.check.metadata(q.image, next, changes)
+	batch, _ := controller.DecodeBatch(data) // ApplyBatch has read it
+	q.s.check.metadata(q.image, next, batch.Events, changes)
 	q.image = next
 	q.log = append(q.log, committed{q.index, next, changes})
 	q.tellAll()

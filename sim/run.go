@@ -22,6 +22,7 @@ type Result struct {
 	Faults   int
 	Acked    int // acknowledged records
 	Read     int // records that consumers were shown
+	Progress int // records that members of consumer groups (KIP-848) have committed
 	Stored   int // records that only the object store had in the end
 	Length   time.Duration
 	// Disturbed says that a step took so long, in real time, that Go may have taken the processor away from a goroutine in the
@@ -75,7 +76,7 @@ func runPlan(o Options, p plan) Result {
 func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
-		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Length: s.now(),
+		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
 		Disturbed: s.slowest >= slice,
 	}
 }

@@ -69,10 +69,14 @@ func few(n int) int {
 
 // The seeds of every test run.
 func TestPromisesAreKept(t *testing.T) {
-	var acked, faults, stored int
+	var acked, faults, stored, progress int
 	for seed := range uint64(few(48)) {
 		r := run(t, Options{Seed: 1 + seed})
 		acked, faults, stored = acked+r.Acked, faults+r.Faults, stored+r.Stored
+		progress += r.Progress
+	}
+	if progress < 50*few(48) {
+		t.Errorf("members of consumer groups have committed only %d records", progress)
 	}
 	if acked < 500*few(48) || faults < 4*few(48) || stored < 100*few(48) {
 		t.Errorf("only %d records were acknowledged, with %d faults, and %d left the disks for the store: the seeds show nothing", acked, faults, stored)
