@@ -216,7 +216,7 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 		}
 		seen[r.name] = true
 		for _, side := range r.sides {
-			if _, ok := subjectOf(side); !ok && side != "" && side != syncLoop && side != fewPartitions {
+			if _, ok := subjectOf(side); !ok && side != "" && side != syncLoop && side != fewPartitions && side != kafkaPort {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}

@@ -43,6 +43,7 @@ var reads = []struct {
 	{v1.TopicServiceDescribePartitionsProcedure, `{"topic":"orders"}`, "topics/orders/partitions", "partitions", "partition describe orders", `"replicas"`},
 	{v1.TopicServiceListProducersProcedure, `{"topic":"orders"}`, "topics/orders/producers", "producers", "partition producers orders", "producerId"},
 	{v1.RecordServiceReadProcedure, `{"topic":"orders"}`, "topics/orders/records", "record", "consume orders --until-end", "hello"},
+	{v1.RecordServiceReadBatchesProcedure, `{"topic":"orders"}`, "topics/orders/batches", "batch", "", "hello"},
 	{v1.GroupServiceListGroupsProcedure, `{}`, "groups", "groups", "group list", "streams"},
 	{v1.GroupServiceDescribeGroupsProcedure, `{"groups":["consumer","share","streams","classic"]}`, "groups/classic?groups=consumer&groups=share&groups=streams", "groups",
 		"group describe consumer share streams classic", "logEnd"},

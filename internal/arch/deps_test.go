@@ -31,7 +31,7 @@ var modules = map[string]struct {
 	"github.com/zeebo/xxh3":                   {[]string{"groups/topics"}, "the hash that Kafka has in the records of groups"},
 	"github.com/twmb/avro":                    {[]string{"admin/schemas"}, "values of Avro; 1.3 MB of the binary"},
 	"google.golang.org/protobuf":              {[]string{"telemetry", "admin"}, "the wire format of what clients push, and of the admin API"},
-	"connectrpc.com/connect":                  {[]string{"admin", "examples"}, "gRPC, gRPC-Web and Connect for the admin API"},
+	"connectrpc.com/connect":                  {[]string{"admin", "examples", "bench"}, "gRPC, gRPC-Web and Connect for the admin API"},
 	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "admin/schemas"}, "reads .proto files without protoc; 2 MB of the binary"},
 	"github.com/HdrHistogram/hdrhistogram-go": {[]string{"bench"}, "latency percentiles"},
 	"software.sslmate.com/src/go-pkcs12":      {[]string{"cli"}, "writing stores that Java reads"},
