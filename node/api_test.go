@@ -213,8 +213,10 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 	}
 	guesser.expect("GET /v1/topics", "", 403, "wait for")
 	admin.expect("GET /v1/topics", "", 403, "wait for") // nobody finds out that this was the right one
-	if refused := metricSum(t, []*Node{n}, "streambus_admin_refused_total"); refused != 2+mostGuesses {
-		t.Errorf("a host, an origin and %d passwords are counted as %v", mostGuesses, refused)
+	for reason, want := range map[string]float64{"host": 1, "origin": 1, "password": mostGuesses} {
+		if got := metricSum(t, []*Node{n}, `streambus_admin_refused_total{reason="`+reason+`"}`); got != want {
+			t.Errorf("%v refusals are counted for the %s, want %v", got, reason, want)
+		}
 	}
 	n.entrances.audit.Close()
 	log, err := n.o.Env.FS.ReadFile("audit.log")
