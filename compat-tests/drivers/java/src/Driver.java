@@ -271,7 +271,7 @@ public final class Driver {
         return one("records", records);
     }
 
-    private Map<String, Object> join(Request r) {
+    private Map<String, Object> join(Request r) throws IOException {
         if (member != null) {
             throw new IllegalStateException("one membership per driver");
         }
@@ -299,7 +299,7 @@ public final class Driver {
         for (Object topic : r.list("topics")) {
             topics.add((String) topic);
         }
-        member = new Member(consumer(more), topics);
+        member = new Member(consumer(more), topics, brokerAssigns && libraryVersion().startsWith("3."));
         return none();
     }
 

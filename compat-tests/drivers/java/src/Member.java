@@ -28,6 +28,8 @@ final class Member implements ConsumerRebalanceListener, Runnable {
     private final LinkedBlockingQueue<FutureTask<?>> jobs = new LinkedBlockingQueue<>();
     private final Thread thread = new Thread(this, "member");
     private volatile boolean left;
+    /** Before 4.0 the consumer of KIP-848 may reset a new partition without asking for its committed offset (KAFKA-17066). */
+    private final boolean seeks;
 
     // Of the thread alone, as everything below: requests are jobs.
     private final Set<TopicPartition> assignment = new HashSet<>();
@@ -36,7 +38,8 @@ final class Member implements ConsumerRebalanceListener, Runnable {
     private int rebalances;
     private String failure;
 
-    Member(Consumer<byte[], byte[]> consumer, List<String> topics) {
+    Member(Consumer<byte[], byte[]> consumer, List<String> topics, boolean seeks) {
+        this.seeks = seeks;
         this.consumer = consumer;
         consumer.subscribe(topics, this);
         thread.setDaemon(true);
@@ -76,6 +79,12 @@ final class Member implements ConsumerRebalanceListener, Runnable {
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
         assignment.addAll(partitions);
         rebalances++;
+        for (TopicPartition p : partitions) {
+            OffsetAndMetadata committed = seeks ? Calls.committed(consumer, p) : null;
+            if (committed != null) {
+                consumer.seek(p, committed.offset());
+            }
+        }
     }
 
     /** What came from these partitions is forgotten: whoever holds them next begins at what is committed. */
