@@ -185,13 +185,15 @@ func TestTheConsoleShowsATopicThatThousandsOfGroupsRead(t *testing.T) {
 	}
 }
 
-// A text that no record has is known to be absent when all were looked at: with COMPAT_FULL a million records of 1 KB within 10 s.
+// A text that no record has is known to be absent when all were looked at: with COMPAT_FULL a million records of 1 KB within 10 s,
+// and a producer's p99 is at most doubled meanwhile.
 func TestTheConsoleKnowsThatATextIsAbsent(t *testing.T) {
 	notKafka(t)
 	_, _, _, records := consoleSizes()
 	b := startBroker(t)
 	b.call("POST", "/v1/topics", `{"topic":"orders","partitions":3}`)
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(100_000))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(100_000),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,19 +209,38 @@ func TestTheConsoleKnowsThatATextIsAbsent(t *testing.T) {
 	if err := client.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	resp, err := http.Get(fmt.Sprintf("http://%s/topics/orders/stream?filter=absent&back=true&at=0:0-%d,1:0-%d,2:0-%d", b.admin, records, records, records))
-	if err != nil {
-		t.Fatal(err)
+	search := func() {
+		began := time.Now()
+		resp, err := http.Get(fmt.Sprintf("http://%s/topics/orders/stream?filter=absent&back=true&at=0:0-%d,1:0-%d,2:0-%d", b.admin, records, records, records))
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer resp.Body.Close()
+		events, err := io.ReadAll(resp.Body)
+		took := time.Since(began)
+		if err != nil || !strings.Contains(string(events), `"found":0`) || !strings.Contains(string(events), `"state":"done"`) {
+			t.Errorf("%v: %s", err, events)
+		}
+		if t.Logf("%d records in %v", records, took.Round(time.Millisecond)); full && took > 10*time.Second {
+			t.Errorf("it took %v", took)
+		}
 	}
-	defer resp.Body.Close()
-	events, err := io.ReadAll(resp.Body)
-	took := time.Since(began)
-	if err != nil || !strings.Contains(string(events), `"found":0`) || !strings.Contains(string(events), `"state":"done"`) {
-		t.Fatalf("%v: %s", err, events)
+	if search(); !full {
+		return
 	}
-	t.Logf("%d records in %v", records, took.Round(time.Millisecond))
-	if full && took > 10*time.Second {
-		t.Errorf("it took %v", took)
+	n := neighbour{t: t, addr: b.addr, lasts: 4 * time.Second, rounds: 5}
+	ratio := n.compare(func(over <-chan struct{}) {
+		for !t.Failed() {
+			select {
+			case <-over:
+				return
+			default:
+				search()
+			}
+		}
+	})
+	if t.Logf("a producer's p99 is %.2f times what it is alone", ratio); ratio > 2 {
+		t.Fail()
 	}
 }

@@ -31,7 +31,7 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 	for _, topic := range []string{"dead", "orders", "payments"} {
 		u.must("POST /v1/topics", `{"topic":"`+topic+`"}`)
 	}
-	const records = 1300 // three batches
+	const records = 15_000 // a third of them name no topic that exists
 	want := map[string][]string{}
 	var lines strings.Builder
 	for i := range records {
@@ -42,11 +42,11 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 	u.must("POST /v1/records?topic=dead", lines.String())
 	u.expect("GET /topics/dead/replay", "", 200, "<option>from</option>")
 	plan := u.must("GET /topics/dead/replay?header=from", "")
-	if !strings.Contains(plan, "Write 867 records") || !strings.Contains(plan, "no such topic") {
+	if !strings.Contains(plan, "Write 10\u202f000 records") || !strings.Contains(plan, "no such topic") {
 		t.Fatalf("the plan is %s", plan)
 	}
 	status, answer := u.post("/topics/dead/replay", fieldsOf(plan)...)
-	u.expectPage(status, answer, 200, "Done: 867 records written, each once", "go on from here")
+	u.expectPage(status, answer, 200, "Done: 10\u202f000 records written, each once", "go on from here")
 	status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...) // somebody loads the page again
 	u.expectPage(status, answer, 400, "carried out already")
 	for _, topic := range []string{"orders", "payments"} {
