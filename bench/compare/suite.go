@@ -394,10 +394,10 @@ func (u *suite) remove(ctx context.Context, side, topic string) error {
 	}
 }
 
-// diskBytes is what the files below dir take on disk. Files that go meanwhile don't count.
+// diskBytes is what the files below dir take on disk. Files that go meanwhile don't count, nor those that StreamBus keeps to write them again.
 func diskBytes(dir string) (sum int64, err error) {
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil {
+		if err != nil || filepath.Ext(d.Name()) == ".spare" {
 			return ignoreGone(err)
 		}
 		info, err := d.Info()
