@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -48,7 +50,20 @@ func startConsole(t *testing.T) (b *broker, browser context.Context) {
 }
 
 func startBrowser(t *testing.T) context.Context {
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(t.TempDir()),
+	// The browser's children outlive it for a moment, and write to the profile while that is removed.
+	profile := t.TempDir()
+	var browser *exec.Cmd
+	inOwnGroup := chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
+		browser, cmd.SysProcAttr = cmd, cmp.Or(dieWithParent(), &syscall.SysProcAttr{})
+		cmd.SysProcAttr.Setpgid = true
+	})
+	t.Cleanup(func() {
+		if browser != nil && browser.Process != nil {
+			_ = syscall.Kill(-browser.Process.Pid, syscall.SIGKILL)
+		}
+		eventually(t, time.Minute, "the browser's profile is removed", func() bool { return os.RemoveAll(profile) == nil })
+	})
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(profile), inOwnGroup,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900))
 	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)
