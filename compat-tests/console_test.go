@@ -193,16 +193,18 @@ func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
 			t.Fatalf("%s: %v on %s", what, err, page)
 		}
 	}
-	palette := func(text, link string) chromedp.Tasks {
+	// Enter is pressed before the answers to the last letters have come: it must not go to what fewer letters have found.
+	const slowAnswers = `{ const fetch = window.fetch; window.fetch = (...args) => new Promise((go) => setTimeout(go, 200)).then(() => fetch(...args)); }`
+	palette := func(text string) chromedp.Tasks {
 		return chromedp.Tasks{
 			chromedp.WaitVisible("[data-jump]"), // the script has run
-			chromedp.KeyEvent("k", chromedp.KeyModifiers(2)), chromedp.WaitVisible("dialog input"), chromedp.KeyEvent(text),
-			chromedp.WaitVisible(`dialog a[href="` + link + `"]`), chromedp.KeyEvent(kb.Enter),
+			chromedp.Evaluate(slowAnswers, nil),
+			chromedp.KeyEvent("k", chromedp.KeyModifiers(2)), chromedp.WaitVisible("dialog input"), chromedp.KeyEvent(text + kb.Enter),
 		}
 	}
-	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments", "/topics/payments"), shows("k1"))
+	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments"), shows("k1"))
 	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
-	step("to the group", palette("billing", "/group?name=billing"), shows("Reset offsets"))
+	step("to the group", palette("billing"), shows("Reset offsets"))
 	step("to the plan of a reset", chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("reads 1 again"))
 	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("lag 1"))
 }

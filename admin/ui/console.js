@@ -246,12 +246,14 @@ function jump() {
       return item;
     }));
   };
-  input.addEventListener("input", show);
-  dialog.addEventListener("keydown", (event) => {
+  let shown = null;
+  input.addEventListener("input", () => { shown = show(); });
+  dialog.addEventListener("keydown", async (event) => {
     const links = all("a", list);
     const at = links.indexOf(document.activeElement);
     if (event.key === "Enter" && document.activeElement === input) {
-      links[0]?.click();
+      await shown; // the list may still be that of fewer letters
+      list.querySelector("a")?.click();
     } else if (event.key === "ArrowDown" || event.key === "ArrowUp") {
       event.preventDefault();
       (links[at + (event.key === "ArrowDown" ? 1 : -1)] || input).focus();
@@ -261,7 +263,7 @@ function jump() {
   dialog.append(input, list);
   document.body.append(dialog);
   dialog.showModal();
-  show();
+  shown = show();
 }
 
 function help() {
