@@ -19,6 +19,12 @@ const imageName, imageTag = "streambus/streambus", "7.6.0"
 // engineFolder is set in the process that runWithEngine starts.
 const engineFolder = "COMPAT_ENGINE"
 
+// goContainers is the program of Go's module, in that folder.
+const goContainers = "go-containers"
+
+// ownNetwork prepares the network of that process. Ports that are chosen by chance lie above those that compose files publish, such as 39092.
+const ownNetwork = `ip link set lo up && echo 50000 60999 >/proc/sys/net/ipv4/ip_local_port_range`
+
 // runWithEngine runs the calling test once more, in a process that has a network, processes and mounts of its own: a container engine there touches
 // nothing of this machine, its containers' ports are nobody else's, and all ends with the process, however that ends.
 func runWithEngine(t *testing.T) {
@@ -31,12 +37,20 @@ func runWithEngine(t *testing.T) {
 	}
 	dir := memoryDir(t)
 	layOutImage(t, dir)
+	for _, args := range [][]string{ // here, where modules can be fetched
+		{"-C", "drivers/containers/go", "build", "-o", filepath.Join(dir, goContainers), "."},
+		{"-C", "drivers/go", "mod", "download"},
+	} {
+		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+			t.Fatalf("go %s: %v\n%s", args, err, out)
+		}
+	}
 	only := flag.Lookup("test.run").Value.String()
 	if !strings.HasPrefix(only, t.Name()+"/") {
 		only = "^" + t.Name() + "$"
 	}
 	again := exec.Command("unshare", "--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child",
-		"sh", "-c", `mount -t tmpfs none /run && ip link set lo up && "$@"; exit $?`, "sh", os.Args[0], "-test.v", "-test.timeout=10m", "-test.run="+only)
+		"sh", "-c", `mount -t tmpfs none /run && `+ownNetwork+` && "$@"; exit $?`, "sh", os.Args[0], "-test.v", "-test.timeout=10m", "-test.run="+only)
 	again.Env = append(os.Environ(), engineFolder+"="+dir, "STREAMBUS_BIN="+program,
 		"DOCKER_HOST=unix://"+filepath.Join(dir, "docker.sock"), "DOCKER_CONFIG="+dir, "DOCKER_BUILDKIT=0",
 		"TESTCONTAINERS_RYUK_DISABLED=true", "TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1")

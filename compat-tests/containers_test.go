@@ -78,7 +78,7 @@ const startsWithin = time.Second
 // startTheImage starts it in each of the modes, and may have a client use it. It returns the modes in which that took longer than startsWithin.
 func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool) (late []string) {
 	t.Helper()
-	command := exec.Command(m.program(t), slices.Concat([]string{m.language, m.image}, modes)...)
+	command := exec.Command(m.program(), slices.Concat([]string{m.language, m.image}, modes)...)
 	home, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
@@ -126,18 +126,11 @@ func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool)
 }
 
 // program is what starts the language's program.
-func (m module) program(t *testing.T) string {
-	t.Helper()
+func (m module) program() string {
 	if m.language != "go" {
 		return "drivers/containers/run"
 	}
-	path := filepath.Join(os.Getenv(engineFolder), "go-containers")
-	build := exec.Command("go", "build", "-o", path, ".")
-	build.Dir = "drivers/containers/go"
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return path
+	return filepath.Join(os.Getenv(engineFolder), goContainers)
 }
 
 // writesAndReads has a client create a topic, write a record and read it.

@@ -83,8 +83,10 @@ var leftOutOfCommands = regexp.MustCompile(`(?m)^\t(exit|ToolRunner\$Exited: exi
 // reaches tries what is not Kafka's but stands in health checks.
 func (e *engine) reaches() {
 	e.t.Helper()
+	if said := e.execute("tools", strings.Fields("cub kafka-ready -b localhost:9092 1 60"), ""); said.code != 0 { // the others do not wait for the start
+		e.t.Fatalf("cub kafka-ready: exit code %d\n%s%s", said.code, said.out, said.err)
+	}
 	for command, code := range map[string]int{
-		"cub kafka-ready -b localhost:9092 1 20":     0,
 		"cub kafka-ready -b localhost:9092 2 1":      1,
 		"nc -z localhost 9092":                       0,
 		"nc -z localhost 9095":                       1,
