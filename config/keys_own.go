@@ -70,6 +70,8 @@ var ownKeys = []Key{
 		Doc: "How long an object stays in the store after its log has lost it. Who still reads it may finish."},
 	{Name: "remote.log.storage.cache.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "How much of what was read from the store stays on this disk; -1 is a twentieth of it, at most 10 GiB."},
+	{Name: "remote.log.storage.read.back", Type: Boolean, Default: "true", Meaning: Own,
+		Doc: "A leader reads and checks each object once before its disk gives the records up. false: only its footer, for stores whose traffic costs money."},
 	{Name: "remote.log.storage.url", Type: String, NoDefault: true, Valid: notEmpty{}, Meaning: Own,
 		Doc: "Where tiered logs go: s3://bucket/prefix, gs://, azblob:// or file:///path. Credentials come from the environment."},
 	{Name: "rest.listener", Type: String, NoDefault: true, Meaning: Own,

@@ -23,6 +23,7 @@ type maintenance struct {
 	stop     chan struct{}
 	done     chan struct{}
 	retained time.Time
+	checks   storeChecks
 
 	mu        sync.Mutex
 	dead      map[uint32]int64 // by file, the bytes that became dead since the last seal and still count as live in the index
@@ -63,7 +64,9 @@ func (m *maintenance) run() {
 func (m *maintenance) tick() {
 	m.checkDisk()
 	m.e.seal.retry()
-	if now := m.e.env.Clock.Now(); now.Sub(m.retained) >= m.e.opts.RetentionInterval {
+	now := m.e.env.Clock.Now()
+	m.retainChecked(now)
+	if now.Sub(m.retained) >= m.e.opts.RetentionInterval {
 		m.retained = now
 		m.retain(now)
 	}
@@ -108,7 +111,9 @@ func (m *maintenance) setFull(full bool, free uint64) {
 // Retain applies retention, expires producers and quarantined logs, and unlinks files without live records. The engine does the same by
 // itself at every RetentionInterval.
 func (e *Engine) Retain() error {
-	e.keep.retain(e.env.Clock.Now())
+	now := e.env.Clock.Now()
+	e.keep.retainChecked(now)
+	e.keep.retain(now)
 	return e.keep.reclaim()
 }
 
@@ -121,17 +126,8 @@ func (m *maintenance) retain(now time.Time) {
 			expired = append(expired, l.id)
 			continue
 		}
-		if start < 0 {
-			continue
-		}
-		m.noteRuns(l.id, 0, start)
-		body = appendStart(body, l.id, start, nil)
-		if m.e.opts.Events.Retained != nil {
-			m.e.opts.Events.Retained(l.id, start)
-		}
-		if len(body) >= mergeBytes {
-			m.push(body)
-			body = nil
+		if start >= 0 && !m.checks.begin(l, start) {
+			body = m.moveStart(body, l, start)
 		}
 	}
 	m.push(body)
@@ -140,6 +136,20 @@ func (m *maintenance) retain(now time.Time) {
 			m.e.trouble("delete quarantined logs", err)
 		}
 	}
+}
+
+// moveStart adds the record of a log's new start to those that the caller will push. If there are many, it pushes them itself.
+func (m *maintenance) moveStart(body []byte, l *Log, start offset) []byte {
+	m.noteRuns(l.id, 0, start)
+	body = appendStart(body, l.id, start, nil)
+	if m.e.opts.Events.Retained != nil {
+		m.e.opts.Events.Retained(l.id, start)
+	}
+	if len(body) < mergeBytes {
+		return body
+	}
+	m.push(body)
+	return nil
 }
 
 func (m *maintenance) push(body []byte) {

@@ -121,7 +121,8 @@ type LogConfig struct {
 	RetentionBytes int64         // below 0: no limit
 	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
 	Tiered  bool
-	Compact bool // cleanup.policy has compact
+	Store   StoreChecker // of Tiered: it is asked before retention deletes. May be nil
+	Compact bool         // cleanup.policy has compact
 	// SegmentBytes, SegmentTime and SegmentJitter say where Kafka would begin a new segment. Retention deletes whole segments, and the last
 	// segment is not compacted by key, like Kafka's active one. Below or equal 0: no limit.
 	SegmentBytes  int64

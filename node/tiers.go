@@ -89,7 +89,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
-		Events: n.metrics.TierEvents(),
+		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(),
 	})
 	if err == nil {
 		n.running.Go(func() { sweepStore(n) })

@@ -184,6 +184,9 @@ func (s *step) newSettings(name string) *topic {
 	if err != nil && s.m.events.BadConfig != nil {
 		s.m.events.BadConfig(name, err)
 	}
+	if settings.log.Tiered && s.m.carrier != nil {
+		settings.log.Store = storeChecker{s.m}
+	}
 	if len(overrides) == 0 {
 		s.defaults = settings
 	}

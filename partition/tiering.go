@@ -151,6 +151,15 @@ func (t *tiering) Arrived() {
 // Traffic implements carrier.Source.
 func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.store }
 
+// storeChecker has the carrier check objects before retention deletes their records here. Only the leader reads them whole: it keeps its records until then.
+type storeChecker struct{ m *Manager }
+
+// CheckStored implements log.StoreChecker.
+func (s storeChecker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(bool)) {
+	p, err := s.m.Partition(l.ID())
+	s.m.carrier.Check(l, from, to, err == nil && p.tiering.Load() != nil, done)
+}
+
 // readCold reads what only the store has. If that is on its way, the answer is empty, and the waiters fire when it has come.
 func readCold(p *Partition, r *ReadRequest, bound kafkaproto.Offset, res *ReadResult) {
 	t := p.tiering.Load()

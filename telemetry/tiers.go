@@ -17,6 +17,7 @@ type storeMetrics struct {
 	requests, bytes    *prometheus.CounterVec
 	seconds            prometheus.Histogram
 	uploaded, troubles prometheus.Counter
+	replaced           prometheus.Counter
 }
 
 func newStoreMetrics(r *prometheus.Registry) storeMetrics {
@@ -26,6 +27,7 @@ func newStoreMetrics(r *prometheus.Registry) storeMetrics {
 		seconds:  histogram(r, "streambus_store_request_seconds", "Time of each request to the object store.", seconds),
 		uploaded: counter(r, "streambus_tier_uploaded_bytes_total", "Bytes of logs that the object store has got."),
 		troubles: counter(r, "streambus_tier_troubles_total", "Work on tiered logs that failed and is tried again."),
+		replaced: counter(r, "streambus_tier_replaced_objects_total", "Objects that were lost or damaged in the store, and have been uploaded again."),
 	}
 }
 
@@ -73,6 +75,10 @@ func (m *Metrics) TierEvents() carrier.Events {
 		},
 		Stopped: func(id kafkaproto.TopicPartition, err error) {
 			m.log.Error("a log is not uploaded any more", "log", id.String(), "error", err)
+		},
+		Replaced: func(id kafkaproto.TopicPartition, why error) {
+			m.store.replaced.Inc()
+			m.log.Warn("an object has been uploaded again", "log", id.String(), "because", why)
 		},
 		Uploaded: func(_ kafkaproto.TopicPartition, bytes int64) { m.store.uploaded.Add(float64(bytes)) },
 	}

@@ -243,9 +243,41 @@ func FuzzManifest(f *testing.F) {
 		}
 		got.Find(got.Start)
 		got.FindTime(0, got.Start)
-		got.agrees(Local{End: got.Next(), Epochs: got.Epochs})
+		got.Agrees(Local{End: got.Next(), Epochs: got.Epochs})
 		got.expired(1000, Retention{0, 0}, 0)
 		got.cut(got.Start, 0)
 		got.trim(0)
 	})
+}
+
+// The manifest has the sizes of an object, so one that replaces it must have them too, whatever has become of the producers.
+func TestAReplacementHasTheSizesOfTheLostObject(t *testing.T) {
+	object, lost := testObject(t, 30, 1000)
+	batches := object[HeaderSize : lost.Size-lost.Footer]
+	again := func(batches []byte, producers int) ([]byte, error) {
+		b := NewBuilder(Header{Log: testLog, First: 100, Next: 130, Incarnation: Incarnation{9}, Epoch: 3})
+		for len(batches) > 0 {
+			batch, rest, _ := kafkaproto.NextBatch(batches)
+			if err := b.Add(batch); err != nil {
+				t.Fatal(err)
+			}
+			batches = rest
+		}
+		_, footer, err := b.FinishAs(&lost, []EpochStart{{3, 100}}, nil, make([]Producer, producers))
+		return footer, err
+	}
+	for producers := range 5 {
+		footer, err := again(batches, producers)
+		if err != nil || len(footer) != int(lost.Footer) {
+			t.Fatalf("%d producers: a footer of %d bytes, %v", producers, len(footer), err)
+		}
+		f, err := DecodeFooter(footer)
+		if err != nil || len(f.Producers) != min(producers, 2) || f.Check(0, object[:f.End]) != nil {
+			t.Errorf("%d producers: %+v, %v", producers, f, err)
+		}
+	}
+	_, fewer, _ := kafkaproto.NextBatch(batches)
+	if _, err := again(fewer, 0); err == nil {
+		t.Error("an object without the first batch takes the place of the lost one")
+	}
 }

@@ -21,10 +21,10 @@ func endOf(epochs []EpochStart, i int, end kafkaproto.Offset) kafkaproto.Offset 
 	return end
 }
 
-// agrees returns the offset up to which the tier's records are the log's own, as far as the log can tell: of what lies below its start it knows
+// Agrees returns the offset up to which the tier's records are the log's own, as far as the log can tell: of what lies below its start it knows
 // nothing. It is at most m.Next, and at most the log's end. The rule is that of a follower and its leader (KIP-101, KIP-279): two logs that both
 // have records of a leader epoch are the same up to where the first of them leaves it.
-func (m *Manifest) agrees(l Local) kafkaproto.Offset {
+func (m *Manifest) Agrees(l Local) kafkaproto.Offset {
 	next := m.Next()
 	i, j := len(m.Epochs)-1, len(l.Epochs)-1
 	for i >= 0 && j >= 0 {

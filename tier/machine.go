@@ -223,7 +223,7 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 
 // compare holds a former leader's manifest against the log.
 func (m *Machine) compare(now kafkaproto.Timestamp) {
-	agreed, next := m.m.agrees(m.local), m.m.Next()
+	agreed, next := m.m.Agrees(m.local), m.m.Next()
 	switch {
 	case next <= agreed:
 	case agreed == m.local.End && !m.led:

@@ -19,7 +19,7 @@ func LogPrefix(log kafkaproto.TopicPartition) string {
 	return fmt.Sprintf(LogFolder+"%s/%d/", hex.EncodeToString(log.Topic[:]), log.Partition)
 }
 
-// Name is that of an object or a page, below LogPrefix. None is ever written twice: Random differs for each.
+// Name is that of an object or a page, below LogPrefix. None is ever used for other records: Random differs for each.
 type Name struct {
 	First  kafkaproto.Offset      // of its range
 	Epoch  kafkaproto.LeaderEpoch // of the leader that wrote it

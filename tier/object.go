@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -112,6 +113,7 @@ type Footer struct {
 	Epochs      []EpochStart      // all that the log has below Next
 	Aborted     []Aborted         // in the order of First
 	Producers   []Producer
+	Padding     int // bytes behind the tables; see Builder.FinishAs
 }
 
 // Sizes of the entries of a footer's tables.
@@ -123,9 +125,13 @@ const (
 	producerSize = 46
 )
 
+func (f *Footer) size() int {
+	return footerFixed + len(f.Index)*indexSize + len(f.Sums)*4 + len(f.Epochs)*epochSize + len(f.Aborted)*abortedSize + len(f.Producers)*producerSize + f.Padding
+}
+
 // Encode returns the footer. Its last 8 bytes are its length and the CRC.
 func (f *Footer) Encode() ([]byte, error) {
-	size := footerFixed + len(f.Index)*indexSize + len(f.Sums)*4 + len(f.Epochs)*epochSize + len(f.Aborted)*abortedSize + len(f.Producers)*producerSize
+	size := f.size()
 	if size > LongestFooter {
 		return nil, fmt.Errorf("%w: the footer would have %d bytes, for %d aborted transactions and %d producers; %d may be", ErrTooLarge, size, len(f.Aborted), len(f.Producers), LongestFooter)
 	}
@@ -161,6 +167,7 @@ func (f *Footer) Encode() ([]byte, error) {
 		putInt(w, p.LastTimestamp)
 		putInt(w, p.TxnStart)
 	}
+	w.b = append(w.b, make([]byte, f.Padding)...)
 	w.u32(uint32(size))
 	w.sum()
 	return w.b, nil
@@ -195,7 +202,8 @@ func DecodeFooter(b []byte) (*Footer, error) {
 	for i, size := range []int{indexSize, 4, epochSize, abortedSize, producerSize} {
 		counts[i] = r.count(size)
 	}
-	if total := counts[0]*indexSize + counts[1]*4 + counts[2]*epochSize + counts[3]*abortedSize + counts[4]*producerSize; r.short || total+4 != len(r.b) {
+	tables := counts[0]*indexSize + counts[1]*4 + counts[2]*epochSize + counts[3]*abortedSize + counts[4]*producerSize
+	if f.Padding = len(r.b) - tables - 4; r.short || f.Padding < 0 || bytes.Count(r.b[tables:len(r.b)-4], []byte{0}) != f.Padding {
 		return nil, fmt.Errorf("%w: the footer's tables and its length contradict each other", ErrDamaged)
 	}
 	f.Index = make([]IndexEntry, counts[0])
@@ -219,7 +227,6 @@ func DecodeFooter(b []byte) (*Footer, error) {
 			LastTimestamp: getInt[kafkaproto.Timestamp](r), TxnStart: getInt[kafkaproto.Offset](r),
 		}
 	}
-	r.u32() // the length, which was checked
 	return f, f.check()
 }
 
@@ -353,10 +360,32 @@ func (b *Builder) bytes(p []byte) {
 
 // Finish returns what stands before and behind the batches, and the entry of the manifest but for its Name.
 func (b *Builder) Finish(epochs []EpochStart, aborted []Aborted, producers []Producer) (header, footer []byte, o Object, err error) {
+	b.fill(epochs, aborted, producers)
+	return b.encode()
+}
+
+// FinishAs is Finish for an object that takes the place of a lost one. It gets the same sizes, so the manifest stays as it is. Producers that have written
+// since then are not in the footer any more, and zeros take their room. Where a follower knows more producers than the leader did, the last are left out.
+func (b *Builder) FinishAs(lost *Object, epochs []EpochStart, aborted []Aborted, producers []Producer) (header, footer []byte, err error) {
+	b.fill(epochs, aborted, nil)
+	room := int(lost.Footer) - b.f.size()
+	if b.f.End != lost.Size-lost.Footer || room < 0 {
+		return nil, nil, fmt.Errorf("the records here would make an object of %d bytes, and the lost one had %d", int(b.f.End)+b.f.size(), lost.Size)
+	}
+	b.f.Producers = producers[:min(len(producers), room/producerSize)]
+	b.f.Padding = room - len(b.f.Producers)*producerSize
+	header, footer, _, err = b.encode()
+	return header, footer, err
+}
+
+func (b *Builder) fill(epochs []EpochStart, aborted []Aborted, producers []Producer) {
 	if b.size%ChunkSize != 0 {
 		b.f.Sums, b.sum = append(b.f.Sums, b.sum), 0
 	}
 	b.f.End, b.f.Epochs, b.f.Aborted, b.f.Producers = uint32(b.size), epochs, aborted, producers
+}
+
+func (b *Builder) encode() (header, footer []byte, o Object, err error) {
 	if err := b.f.check(); err != nil {
 		return nil, nil, Object{}, fmt.Errorf("object of %d to %d: its batches or leader epochs do not fit: %w", b.f.First, b.f.Next-1, err)
 	}

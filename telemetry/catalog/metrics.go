@@ -267,6 +267,8 @@ var Sections = []Section{
 			Meaning: "Bytes of complete segments that the store has not got yet"},
 		{Name: "streambus_tier_troubles_total", Kind: counter,
 			Meaning: "Work on tiered logs that failed and is tried again. The node's log names it"},
+		{Name: "streambus_tier_replaced_objects_total", Kind: counter,
+			Meaning: "Objects that were lost or damaged in the store, and have been uploaded again"},
 		{Name: "streambus_backup_last_timestamp_seconds", Kind: gauge,
 			Meaning: "Up to when the [backup](tiers.md#backup) has everything of this node, as Unix time; 0 without one"},
 		{Name: "streambus_backup_bytes_total", Kind: counter,

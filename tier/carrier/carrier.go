@@ -30,7 +30,9 @@ type Options struct {
 	DeleteDelay time.Duration
 	// RetentionInterval is how often retention looks at what the store has.
 	RetentionInterval time.Duration
-	Events            Events
+	// ReadBack: before a leader's disk gives records up, all of their objects is read and checked, not only the footers.
+	ReadBack bool
+	Events   Events
 }
 
 // Events are called when something happens that an operator may want to know. Each may be nil; none may block.
@@ -41,6 +43,8 @@ type Events struct {
 	Stopped func(id kafkaproto.TopicPartition, err error)
 	// Uploaded: an object with that many bytes is in the store.
 	Uploaded func(id kafkaproto.TopicPartition, bytes int64)
+	// Replaced: an object was lost or damaged, as why says, and has been uploaded again.
+	Replaced func(id kafkaproto.TopicPartition, why error)
 }
 
 // tendInterval is how often a Lead looks whether there is something to upload.

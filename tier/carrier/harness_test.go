@@ -80,6 +80,7 @@ func (w *world) begin() {
 	c, err := New(Options{
 		Env: w.env(), Store: w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1}), ClusterID: "abcdefghijklmnopqrstuv", Dir: "/data/cold", CacheBytes: 8 << 20,
 		Limits: Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Minute, RetentionInterval: time.Minute,
+		ReadBack: true,
 		Events: Events{
 			Failed:  func(_ kafkaproto.TopicPartition, what string, err error) { w.note(what + ": " + err.Error()) },
 			Stopped: func(_ kafkaproto.TopicPartition, err error) { w.note("stopped: " + err.Error()) },

@@ -78,11 +78,12 @@ const evenBurst = 5 * time.Millisecond
 // even is the content of an upload that is read at Options.EvenRate, together with all others.
 type even struct {
 	objstore.Content
-	l *Lead
+	ctx  context.Context
+	pace *pace
 }
 
 func (e even) ReadAt(p []byte, off int64) (int, error) {
-	if err := e.l.c.evenPace.take(e.l.ctx, int64(len(p))); err != nil {
+	if err := e.pace.take(e.ctx, int64(len(p))); err != nil {
 		return 0, err
 	}
 	return e.Content.ReadAt(p, off)

@@ -3,8 +3,6 @@ package carrier
 import (
 	"bytes"
 	"errors"
-	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,14 +20,13 @@ func (l *Lead) readManifest() (tier.Input, error) {
 	if err != nil {
 		return nil, err
 	}
-	local := l.local()
+	local := localOf(l.src.Log())
 	l.end.Store(int64(local.End))
 	return tier.ManifestRead{Data: data, Version: string(version), Local: local}, nil
 }
 
-// local describes the log as it is now.
-func (l *Lead) local() tier.Local {
-	lg := l.src.Log()
+// localOf describes a log as it is now.
+func localOf(lg *log.Log) tier.Local {
 	ends := lg.Ends()
 	return tier.Local{Start: ends.Start, End: ends.Next, Epochs: epochsOf(lg, ends.Next)}
 }
@@ -115,51 +112,23 @@ func (l *Lead) list() (tier.Input, error) {
 	return in, nil
 }
 
-// upload puts a range of the log into the store as one object. Its batches go from the log's files to the socket.
+// upload puts a range of the log into the store as one object.
 func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	lg := l.src.Log()
-	ends := lg.Ends()
-	from := max(a.Name.First, ends.Local)
-	if from >= a.Next || ends.Written < a.Next {
+	if ends := lg.Ends(); ends.Local >= a.Next || ends.Written < a.Next {
 		return nil, ErrMoved // its records were deleted, or cut off
 	}
-	reads, err := readRange(lg, from, a.Next)
-	defer func() {
-		for _, r := range reads {
-			r.Release()
-		}
-	}()
+	d, err := l.c.draft(l.ctx, lg, a.Name, a.Next)
+	defer d.release()
 	if err != nil {
 		return nil, err
 	}
-	b := tier.NewBuilder(tier.Header{Log: l.id, First: a.Name.First, Next: a.Next, Incarnation: l.c.incarnation, Epoch: l.epoch})
-	parts := []objstore.Content{nil} // the header takes the first place
-	for _, r := range reads {
-		for _, s := range r.Spans {
-			if err := l.c.evenPace.take(l.ctx, int64(s.Len)); err != nil {
-				return nil, err
-			}
-			if err := eachBatch(s, b.Add); err != nil {
-				return nil, err
-			}
-			parts = append(parts, io.NewSectionReader(s.File, s.Pos, int64(s.Len)))
-		}
-	}
-	aborted, err := lg.Aborted(a.Name.First, a.Next)
+	header, footer, o, err := d.builder.Finish(d.epochs, d.aborted, d.producers)
 	if err != nil {
 		return nil, err
 	}
-	epochs := epochsOf(lg, a.Next)
-	header, footer, o, err := b.Finish(epochs, abortedOf(aborted), producersOf(lg, a.Next))
-	if err != nil {
-		return nil, err
-	}
-	parts[0] = bytes.NewReader(header)
 	o.Name = a.Name
-	if err := l.c.copyPace.take(l.ctx, int64(o.Size)); err != nil {
-		return nil, err
-	}
-	_, err = l.c.o.Store.Put(l.ctx, l.path(a.Name.String()), even{objstore.Join(append(parts, bytes.NewReader(footer))...), l}, objstore.Absent)
+	err = d.put(header, footer, objstore.Absent)
 	if errors.Is(err, objstore.ErrConflict) {
 		o, err = l.describe(a.Name)
 	}
@@ -172,7 +141,7 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 			l.c.o.Events.Uploaded(l.id, int64(o.Size))
 		}
 	}
-	return tier.ObjectPut{Object: o, Epochs: epochs}, err
+	return tier.ObjectPut{Object: o, Epochs: d.epochs}, err
 }
 
 // describe returns the manifest's entry for an object that is there: an earlier try has made it, and got no answer. That one may have another footer, as
@@ -209,43 +178,4 @@ func (l *Lead) describe(name tier.Name) (tier.Object, error) {
 		o.Latest = max(o.Latest, e.Latest)
 	}
 	return o, nil
-}
-
-// readRange finds the batches between two offsets. The caller releases the reads, after an error too.
-func readRange(lg *log.Log, from, to kafkaproto.Offset) (reads []*log.Read, err error) {
-	for from < to {
-		r, err := lg.Read(log.ReadRequest{From: from, UpTo: to, MaxBytes: tier.LongestObject, MinOneBatch: true})
-		if err != nil {
-			return reads, err
-		}
-		reads = append(reads, r)
-		if r.Next <= from {
-			break // what follows are offsets without records
-		}
-		from = r.Next
-	}
-	return reads, nil
-}
-
-func abortedOf(txns []log.AbortedTxn) []tier.Aborted {
-	out := make([]tier.Aborted, len(txns))
-	for i, t := range txns {
-		out[i] = tier.Aborted(t)
-	}
-	return out
-}
-
-// producersOf returns the producers as they were at an offset, without those that have written since: a replica that begins there learns of them from
-// the records behind it.
-func producersOf(lg *log.Log, at kafkaproto.Offset) []tier.Producer {
-	var out []tier.Producer
-	for _, p := range lg.Producers() {
-		if p.LastOffset >= 0 && p.LastOffset < at {
-			out = append(out, tier.Producer{
-				ID: p.ID, Epoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch, LastSequence: p.LastSequence, LastOffset: p.LastOffset,
-				OffsetDelta: p.OffsetDelta, LastTimestamp: p.LastTimestamp, TxnStart: kafkaproto.NoOffset,
-			})
-		}
-	}
-	return slices.Clip(out)
 }

@@ -1,0 +1,72 @@
+package log
+
+import (
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// StoreChecker looks whether the object store still has records that it once got. Retention asks before it deletes them from this disk, which is the last
+// moment at which they can be uploaded again. Implementations must be comparable.
+type StoreChecker interface {
+	// CheckStored does not wait. It calls done once, from any goroutine: with true if the disk may give up the offsets from up to but not including to.
+	CheckStored(l *Log, from, to kafkaproto.Offset, done func(bool))
+}
+
+// storeChecks are the questions that retention has asked. A log has one at a time.
+type storeChecks struct {
+	mu      sync.Mutex
+	running map[*Log]bool
+	passed  []passedCheck
+}
+
+type passedCheck struct {
+	l  *Log
+	to offset
+}
+
+// begin asks whether the log may start there. It returns false if there is nobody to ask.
+func (s *storeChecks) begin(l *Log, start offset) bool {
+	l.mu.Lock()
+	checker, from := l.cfg.Store, l.start
+	l.mu.Unlock()
+	if checker == nil {
+		return false
+	}
+	s.mu.Lock()
+	asked := s.running[l]
+	if s.running == nil {
+		s.running = map[*Log]bool{}
+	}
+	s.running[l] = true
+	s.mu.Unlock()
+	if !asked {
+		checker.CheckStored(l, from, start, func(ok bool) { s.end(l, start, ok) })
+	}
+	return true
+}
+
+func (s *storeChecks) end(l *Log, to offset, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if delete(s.running, l); ok {
+		s.passed = append(s.passed, passedCheck{l, to})
+	}
+}
+
+// retainChecked deletes what has passed its check, as far as retention still wants that.
+func (m *maintenance) retainChecked(now time.Time) {
+	m.checks.mu.Lock()
+	passed := m.checks.passed
+	m.checks.passed = nil
+	m.checks.mu.Unlock()
+	var body []byte
+	for _, c := range passed {
+		start, _ := m.newStart(c.l, now)
+		if start = min(start, c.to); start > c.l.Ends().Local {
+			body = m.moveStart(body, c.l, start)
+		}
+	}
+	m.push(body)
+}

@@ -1,0 +1,123 @@
+package carrier
+
+// Objects can be deleted or damaged in the store behind the cluster's back. As long as a disk has their records, nobody reads them, and nothing is lost. So each
+// replica checks an object right before its retention deletes the records, and uploads it again if need be. The new object has the name, the batches and the
+// sizes of the old one. That is why a follower can do it too, without a word to the leader: the manifest does not change.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
+)
+
+// Check checks the objects that have offsets from up to but not including to, in the background. leads says that this node leads the log. done gets false if the
+// disk must keep the records, because the store is known to lack them. A store that does not answer is believed: the disk needs its room most then.
+func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(bool)) {
+	c.copiers.run(func() {
+		err := c.check(lg, from, to, leads && c.o.ReadBack)
+		if f := c.o.Events.Failed; err != nil && f != nil && c.ctx.Err() == nil {
+			f(lg.ID(), "check what the disk gives up", err)
+		}
+		done(!errors.Is(err, tier.ErrDamaged) && c.ctx.Err() == nil)
+	})
+}
+
+func (c *Carrier) check(lg *log.Log, from, to kafkaproto.Offset, whole bool) error {
+	id := lg.ID()
+	data, _, err := c.get(c.ctx, id, tier.ManifestName)
+	if err != nil {
+		return err
+	}
+	m, err := tier.DecodeManifest(data)
+	if err != nil {
+		return fmt.Errorf("the manifest: %w", err)
+	}
+	for from = max(from, m.Start); from < to; {
+		o, err := c.object(c.ctx, id, m, from)
+		if err != nil {
+			return err
+		}
+		if o == nil {
+			return fmt.Errorf("%w: the manifest ends before offset %d", tier.ErrDamaged, from)
+		}
+		if o.First >= to {
+			break
+		}
+		version, err := c.checkObject(id, o, whole)
+		if errors.Is(err, tier.ErrDamaged) {
+			err = c.replace(lg, m, o, version, fmt.Errorf("%s with offsets %d to %d: %w", o.Name, o.First, o.Next-1, err))
+		}
+		if err != nil {
+			return err
+		}
+		from = o.Next
+	}
+	return nil
+}
+
+// checkObject returns tier.ErrDamaged if the object is not there or not intact, and then the version to replace.
+func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whole bool) (objstore.Version, error) {
+	path := c.path(id, o.Name.String())
+	var data bytes.Buffer
+	found, err := c.o.Store.Get(c.ctx, path, int64(o.Size-o.Footer), int64(o.Footer), &data)
+	if errors.Is(err, objstore.ErrRange) { // it is too short, and the answer does not tell its version
+		found, err = c.o.Store.Get(c.ctx, path, 0, -1, io.Discard)
+	}
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return objstore.Absent, fmt.Errorf("%w: there is no such object", tier.ErrDamaged)
+	case err != nil:
+		return objstore.Absent, err
+	case found.Size != int64(o.Size):
+		return found.Version, fmt.Errorf("%w: it has %d bytes of %d", tier.ErrDamaged, found.Size, o.Size)
+	}
+	f, err := tier.DecodeFooter(data.Bytes())
+	for at := uint32(0); whole && err == nil && at < f.End; at += chunksAtOnce * tier.ChunkSize {
+		size := int64(min(f.End-at, chunksAtOnce*tier.ChunkSize))
+		data.Reset()
+		data.Grow(int(size) + bytes.MinRead)
+		if err = c.evenPace.take(c.ctx, size); err == nil {
+			_, err = c.o.Store.Get(c.ctx, path, int64(at), size, &data)
+		}
+		if err == nil {
+			err = f.Check(at, data.Bytes())
+		}
+	}
+	return found.Version, err
+}
+
+// replace uploads an object again. If that fails, the error has damage, which says what is wrong with the old one.
+func (c *Carrier) replace(lg *log.Log, m *tier.Manifest, o *tier.Object, version objstore.Version, damage error) error {
+	if err := c.uploadAgain(lg, m, o, version); err != nil {
+		return fmt.Errorf("%w; the disk keeps its records, because they could not be uploaded again: %w", damage, err)
+	}
+	if f := c.o.Events.Replaced; f != nil {
+		f(lg.ID(), damage)
+	}
+	return nil
+}
+
+func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, version objstore.Version) error {
+	if m.Incarnation != c.incarnation {
+		return tier.ErrForeign
+	}
+	if m.Agrees(localOf(lg)) < o.Next {
+		return errors.New("this replica does not have all of them")
+	}
+	d, err := c.draft(c.ctx, lg, o.Name, o.Next)
+	defer d.release()
+	if err != nil {
+		return err
+	}
+	header, footer, err := d.builder.FinishAs(o, d.epochs, d.aborted, d.producers)
+	if err != nil {
+		return err
+	}
+	return d.put(header, footer, version) // if another replica was first, the next check passes
+}

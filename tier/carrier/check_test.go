@@ -1,0 +1,108 @@
+package carrier
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/objstore"
+)
+
+// checker is the partition's part of a check.
+type checker struct {
+	w     *world
+	leads bool
+}
+
+func (c checker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(bool)) {
+	c.w.c.Check(l, from, to, c.leads, done)
+}
+
+// uploadedWorld has six objects, whose records the disk still has.
+func uploadedWorld(t *testing.T) (w *world, objects []string) {
+	w = newWorld(t)
+	w.log.SetConfig(log.LogConfig{SegmentBytes: segmentBytes, Tiered: true})
+	w.fill(20 << 20)
+	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
+	return w, w.bucket.Names("")[:6]
+}
+
+func (w *world) retainWithChecks(leads bool) {
+	w.log.SetConfig(log.LogConfig{SegmentBytes: segmentBytes, Delete: true, RetentionTime: -1, Tiered: true, Store: checker{w, leads}})
+	must(w.t, w.engine.Retain())
+}
+
+func (w *world) hasNoted(text string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.errors, func(e string) bool { return strings.Contains(e, text) })
+}
+
+func TestLostAndDamagedObjectsAreUploadedAgain(t *testing.T) {
+	flip := func(at func(size int) int) func([]byte) []byte {
+		return func(b []byte) []byte {
+			b[at(len(b))] ^= 4
+			return b
+		}
+	}
+	harms := []func([]byte) []byte{
+		func([]byte) []byte { return nil },
+		func(b []byte) []byte { return b[:100] },
+		func(b []byte) []byte { return b[:len(b)-1] },
+		func(b []byte) []byte { return append(b, 0) },
+		flip(func(size int) int { return size - 100 }),
+		flip(func(size int) int { return size / 2 }), // only the leader finds this one
+	}
+	for _, leads := range []bool{true, false} {
+		w, objects := uploadedWorld(t)
+		for i, harm := range harms {
+			if leads || i < len(harms)-1 {
+				w.bucket.Poke(objects[i], harm(bytes.Clone(w.bucket.Peek(objects[i]))))
+			}
+		}
+		w.retainWithChecks(leads)
+		w.eventually("the disk has given the records up", func() bool { return w.log.Ends().Local == w.tieredEnd() })
+		v, err := Verify(t.Context(), w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1}), true, func(int64) {})
+		if err != nil || len(v.Problems) > 0 || v.Unnamed > 0 {
+			t.Errorf("leads %v: %+v, %v", leads, v, err)
+		}
+		if got, _ := w.read(0, 1<<20); len(got) < 17<<20 || !bytes.Equal(got, w.all[:len(got)]) {
+			t.Errorf("leads %v: the %d bytes in the store are not the log", leads, len(got))
+		}
+	}
+}
+
+func TestADiskKeepsWhatCannotBeUploadedAgain(t *testing.T) {
+	w, objects := uploadedWorld(t)
+	w.bucket.Poke(objects[2], nil)
+	w.bucket.SetFaults(func(call, _ string) (f objstore.Fault) {
+		if call == "put" {
+			f.Status = 403
+		}
+		return f
+	})
+	w.retainWithChecks(true)
+	w.eventually("the loss is named", func() bool { return w.hasNoted("there is no such object; the disk keeps its records") })
+	must(t, w.engine.Retain())
+	if local := w.log.Ends().Local; local != 0 {
+		t.Fatalf("the disk has given up the records below %d", local)
+	}
+	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{} })
+	w.eventually("the disk has given the records up", func() bool {
+		must(t, w.engine.Retain())
+		return w.log.Ends().Local == w.tieredEnd()
+	})
+	if w.bucket.Peek(objects[2]) == nil {
+		t.Error("the object is not back")
+	}
+}
+
+func TestAStoreThatDoesNotAnswerDoesNotFillTheDiskWithWhatItHas(t *testing.T) {
+	w, _ := uploadedWorld(t)
+	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Status: 503} })
+	w.retainWithChecks(true)
+	w.eventually("the disk has given the records up", func() bool { return w.log.Ends().Local == w.tieredEnd() })
+}
