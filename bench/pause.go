@@ -6,7 +6,8 @@ const (
 	// longestNap bounds how late the end of a load is noticed.
 	longestNap = 20 * time.Millisecond
 	// brink is how long before its time a pause stops sleeping: a thread is woken about a tenth of a millisecond late, which is a
-	// fifth of what a record takes through a broker and would be counted as the broker's.
+	// fifth of what a record takes through a broker and would be counted as the broker's. The rest of the time it keeps the processor: whoever got it
+	// instead, even a process of the lowest priority, would keep it for milliseconds.
 	brink = 100 * time.Microsecond
 	// brinkShare bounds it as a share of the time between two requests, so that the load leaves the processors to the brokers.
 	brinkShare = 8
@@ -36,8 +37,6 @@ func (p pacer) until(due time.Duration) bool {
 			return true
 		case wait > p.brink:
 			nap(min(wait-p.brink, longestNap))
-		default:
-			yield()
 		}
 	}
 }

@@ -12,6 +12,3 @@ func nap(d time.Duration) {
 	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, 1, 0)
 	_ = syscall.Nanosleep(&ts, nil) // an early end is noticed by who looks at the clock
 }
-
-// yield lets another thread have the processor, if one waits for it.
-func yield() { _, _, _ = syscall.RawSyscall(syscall.SYS_SCHED_YIELD, 0, 0, 0) }

@@ -2,11 +2,6 @@
 
 package bench
 
-import (
-	"runtime"
-	"time"
-)
+import "time"
 
 func nap(d time.Duration) { time.Sleep(d) }
-
-func yield() { runtime.Gosched() }
