@@ -6,6 +6,8 @@ import (
 	"net"
 	"runtime/debug"
 	"time"
+
+	"github.com/streambus/streambus/security/certs"
 )
 
 // Serve accepts connections until l is closed, by Drain, by Close or by the caller. It blocks. listenerName is Kafka's name of the
@@ -24,7 +26,11 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 	defer s.running.Done()
 	var failures int
 	var rate connectionRate
+	options := s.listenerOptions[listenerName]
 	for {
+		if options != nil && options.TLS != nil {
+			certs.AwaitTurn()
+		}
 		nc, err := l.Accept()
 		if err == nil {
 			failures = 0

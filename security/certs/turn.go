@@ -9,6 +9,13 @@ import (
 // are thousands that could go on, and each request of the others would wait behind them. Handshakes that wait for their client have no place.
 var turns = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1))
 
+// AwaitTurn returns when the handshakes that can go on now have had their turn. A listener calls it before it accepts the next connection: so
+// clients wait in the kernel's queue, where they cost neither memory nor time, and those that have begun are finished first.
+func AwaitTurn() {
+	turns <- struct{}{}
+	<-turns
+}
+
 // Handshake does the handshake of a connection that Accept has returned, in turn with others.
 func Handshake(c *tls.Conn) error {
 	s, ok := c.NetConn().(*socket)
