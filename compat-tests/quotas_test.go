@@ -32,12 +32,9 @@ var quotaLevels = []struct {
 // its quota.
 func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
 	// A client may use up the quota of ten windows of a second at once, and up to that of one more before the first window is forgotten, eleven
-	// seconds after its last request. Then it goes on with as much again. So the twelfth second's share is let through after twelve seconds, however
-	// slow the machine is; eleven would be let through at any time from the first second on.
-	seconds := 12
-	if full {
-		seconds = 36
-	}
+	// seconds after its last request. Then it goes on with as much again. So the twelfth second's share is let through after twelve seconds; eleven would be
+	// let through at any time from the first second on. A JVM that has just started can be more than a second late, so one such round is too short.
+	const seconds = 3 * 12
 	needJava(t)
 	var programs, names []string
 	var limits []float64
