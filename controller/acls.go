@@ -102,13 +102,12 @@ func (d securityDecision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
 		if answers[i].Err = f.Validate(); answers[i].Err != nil {
 			continue
 		}
-		it := d.img.acls.Root().Iterator()
-		for key, a, ok := it.Next(); ok; key, a, ok = it.Next() {
+		for key, a := range d.img.acls.Scan {
 			if !f.Matches(a) {
 				continue
 			}
 			answers[i].Deleted = append(answers[i].Deleted, *a)
-			if id := [16]byte(key); !removed[id] {
+			if id := [16]byte([]byte(key)); !removed[id] {
 				removed[id] = true
 				d.emit(&ACLRemoved{ID: id})
 			}
@@ -121,19 +120,19 @@ func (d securityDecision) deleteACLs(c DeleteACLs) ([]DeleteACLsAnswer, error) {
 }
 
 func (b *builder) addACL(e *ACLAdded) error {
-	if _, ok := b.img.acls.Get(e.ID[:]); ok || b.img.rules.Has(&e.ACL) {
+	if _, ok := b.img.acls.Get(string(e.ID[:])); ok || b.img.rules.Has(&e.ACL) {
 		return fmt.Errorf("%w: ACL %x exists", ErrMisfit, e.ID)
 	}
-	b.img.acls, _, _ = b.img.acls.Insert(e.ID[:], &e.ACL)
+	b.img.acls.Set(string(e.ID[:]), &e.ACL)
 	b.img.rules = b.img.rules.With(&e.ACL)
 	return nil
 }
 
 func (b *builder) removeACL(e *ACLRemoved) error {
-	next, a, ok := b.img.acls.Delete(e.ID[:])
+	a, ok := b.img.acls.Delete(string(e.ID[:]))
 	if !ok {
 		return fmt.Errorf("%w: no ACL %x", ErrMisfit, e.ID)
 	}
-	b.img.acls, b.img.rules = next, b.img.rules.Without(a)
+	b.img.rules = b.img.rules.Without(a)
 	return nil
 }

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"iter"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -19,11 +17,11 @@ type Image struct {
 	clusterID string
 	lastIndex uint64
 
-	topicsByName *iradix.Tree[*Topic]
-	topicsByID   *iradix.Tree[*Topic]
-	unifiedNames *iradix.Tree[string] // names that hold '.' or '_' (names.go, unifiedKey)
-	brokers      *iradix.Tree[*Broker]
-	configs      *iradix.Tree[map[string]string]
+	topicsByName table[*Topic]
+	topicsByID   table[*Topic]
+	unifiedNames table[string] // names that hold '.' or '_' (names.go, unifiedKey)
+	brokers      table[*Broker]
+	configs      table[map[string]string]
 	partitions   int
 
 	features      map[string]int16
@@ -32,10 +30,10 @@ type Image struct {
 	lastBrokerEpoch int64
 	nextProducerID  int64
 
-	acls   *iradix.Tree[*security.ACL] // by id
-	rules  *security.Rules             // the same ACLs, for decisions
-	scram  *iradix.Tree[*security.ScramCredential]
-	tokens *iradix.Tree[*DelegationToken]
+	acls   table[*security.ACL] // by id
+	rules  *security.Rules      // the same ACLs, for decisions
+	scram  table[*security.ScramCredential]
+	tokens table[*DelegationToken]
 	quotas *security.Quotas
 
 	links []*Link // by name
@@ -108,20 +106,7 @@ type ConfigResource struct {
 }
 
 // NewImage is the empty image that every cluster starts from.
-func NewImage() *Image {
-	return &Image{
-		topicsByName: iradix.New[*Topic](),
-		topicsByID:   iradix.New[*Topic](),
-		unifiedNames: iradix.New[string](),
-		brokers:      iradix.New[*Broker](),
-		configs:      iradix.New[map[string]string](),
-		acls:         iradix.New[*security.ACL](),
-		rules:        &security.Rules{},
-		scram:        iradix.New[*security.ScramCredential](),
-		tokens:       iradix.New[*DelegationToken](),
-		quotas:       &security.Quotas{},
-	}
-}
+func NewImage() *Image { return &Image{rules: &security.Rules{}, quotas: &security.Quotas{}} }
 
 // ClusterID returns the cluster's id, or "" before the first leader has created the cluster. It is 22 characters of base64url, unless an
 // operator chose it.
@@ -134,10 +119,12 @@ func (img *Image) LastIndex() uint64 { return img.lastIndex }
 func (img *Image) NextProducerID() int64 { return img.nextProducerID }
 
 // Topic finds a topic by name.
-func (img *Image) Topic(name string) (*Topic, bool) { return img.topicsByName.Get([]byte(name)) }
+func (img *Image) Topic(name string) (*Topic, bool) { return img.topicsByName.Get(name) }
 
 // TopicByID finds a topic by id.
-func (img *Image) TopicByID(id kafkaproto.TopicID) (*Topic, bool) { return img.topicsByID.Get(id[:]) }
+func (img *Image) TopicByID(id kafkaproto.TopicID) (*Topic, bool) {
+	return img.topicsByID.Get(string(id[:]))
+}
 
 // Partition finds a partition by its topic's id and its own.
 func (img *Image) Partition(id kafkaproto.TopicPartition) (*Partition, bool) {
@@ -149,18 +136,17 @@ func (img *Image) Partition(id kafkaproto.TopicPartition) (*Partition, bool) {
 }
 
 // Topics iterates over all topics, sorted by name.
-func (img *Image) Topics() iter.Seq[*Topic] { return values(img.topicsByName) }
+func (img *Image) Topics() iter.Seq[*Topic] { return img.topicsByName.values() }
 
 // TopicNames returns a function that returns the next topic's name, in order, until there is none. Unlike Topics it can be gone through in
 // parts.
 func (img *Image) TopicNames() func() (string, bool) {
-	it := img.topicsByName.Root().Iterator()
+	it := img.topicsByName.Iter()
 	return func() (string, bool) {
-		_, t, ok := it.Next()
-		if !ok {
+		if !it.Next() {
 			return "", false
 		}
-		return t.Name, true
+		return it.Key(), true
 	}
 }
 
@@ -174,7 +160,7 @@ func (img *Image) NumPartitions() int { return img.partitions }
 func (img *Image) Broker(id int32) (*Broker, bool) { return img.brokers.Get(brokerKey(id)) }
 
 // Brokers iterates over the registered brokers, including fenced ones, sorted by id.
-func (img *Image) Brokers() iter.Seq[*Broker] { return values(img.brokers) }
+func (img *Image) Brokers() iter.Seq[*Broker] { return img.brokers.values() }
 
 // Active returns true if the broker is registered and may lead partitions.
 func (img *Image) Active(id int32) bool {
@@ -191,11 +177,8 @@ func (img *Image) Config(kind ConfigKind, name string) map[string]string {
 // ConfigNames iterates over the names of the resources of a kind that have dynamic configs, sorted.
 func (img *Image) ConfigNames(kind ConfigKind) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		it := img.configs.Root().Iterator()
-		it.SeekPrefix([]byte{byte(kind)})
-		for {
-			key, _, ok := it.Next()
-			if !ok || !yield(string(key[1:])) {
+		for key := range img.configs.withPrefix(configKey(ConfigResource{Kind: kind})) {
+			if !yield(key[1:]) {
 				return
 			}
 		}
@@ -211,18 +194,8 @@ func (img *Image) level() int16 { return img.features[StreambusVersion] }
 // FeaturesEpoch rises whenever a finalized feature changes. It is -1 before any is finalized.
 func (img *Image) FeaturesEpoch() int64 { return img.featuresEpoch - 1 }
 
-func values[T any](t *iradix.Tree[T]) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		it := t.Root().Iterator()
-		for {
-			_, v, ok := it.Next()
-			if !ok || !yield(v) {
-				return
-			}
-		}
-	}
+func brokerKey(id int32) string {
+	return string(binary.BigEndian.AppendUint32(make([]byte, 0, 4), uint32(id)))
 }
 
-func brokerKey(id int32) []byte { return binary.BigEndian.AppendUint32(nil, uint32(id)) }
-
-func configKey(r ConfigResource) []byte { return append([]byte{byte(r.Kind)}, r.Name...) }
+func configKey(r ConfigResource) string { return string([]byte{byte(r.Kind)}) + r.Name }

@@ -36,15 +36,15 @@ func hasCollisionChars(name string) bool { return strings.ContainsAny(name, "._"
 // unifiedPrefix begins the keys of all topics whose metrics would have the same name. It ends in a byte that no name has.
 func unifiedPrefix(name string) string { return strings.ReplaceAll(name, ".", "_") + "\x00" }
 
-func unifiedKey(name string) []byte { return []byte(unifiedPrefix(name) + name) }
+func unifiedKey(name string) string { return unifiedPrefix(name) + name }
 
 // collidesWith finds a topic whose name differs from this one in '.' and '_' alone.
 func (img *Image) collidesWith(name string) (other string, ok bool) {
 	if !hasCollisionChars(name) {
 		return "", false
 	}
-	topics := img.unifiedNames.Root().Iterator()
-	topics.SeekPrefix([]byte(unifiedPrefix(name)))
-	_, other, ok = topics.Next()
-	return other, ok
+	for _, other := range img.unifiedNames.withPrefix(unifiedPrefix(name)) {
+		return other, true
+	}
+	return "", false
 }

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
@@ -46,11 +44,6 @@ func (img *Image) Replay(events []Event) (*Image, Changes, error) {
 // builder makes the next image. It copies each topic and each map of configs once, before the first change to it.
 type builder struct {
 	img            Image
-	topicsByName   *iradix.Txn[*Topic]
-	topicsByID     *iradix.Txn[*Topic]
-	unifiedNames   *iradix.Txn[string]
-	brokers        *iradix.Txn[*Broker]
-	configs        *iradix.Txn[map[string]string]
 	changedTopics  map[kafkaproto.TopicID]*Topic
 	changedConfigs map[ConfigResource]map[string]string
 	featuresCopied bool
@@ -60,17 +53,19 @@ type builder struct {
 }
 
 func newBuilder(img *Image) *builder {
-	return &builder{
+	b := &builder{
 		img:            *img,
-		topicsByName:   img.topicsByName.Txn(),
-		topicsByID:     img.topicsByID.Txn(),
-		unifiedNames:   img.unifiedNames.Txn(),
-		brokers:        img.brokers.Txn(),
-		configs:        img.configs.Txn(),
 		changedTopics:  map[kafkaproto.TopicID]*Topic{},
 		changedConfigs: map[ConfigResource]map[string]string{},
 		changedBrokers: map[int32]bool{},
 	}
+	next := &b.img
+	for _, t := range []interface{ detach() }{
+		&next.topicsByName, &next.topicsByID, &next.unifiedNames, &next.brokers, &next.configs, &next.acls, &next.scram, &next.tokens,
+	} {
+		t.detach()
+	}
+	return b
 }
 
 func (b *builder) finish() (*Image, Changes, error) {
@@ -81,14 +76,9 @@ func (b *builder) finish() (*Image, Changes, error) {
 	}
 	for r, m := range b.changedConfigs {
 		if len(m) == 0 {
-			b.configs.Delete(configKey(r))
+			b.img.configs.Delete(configKey(r))
 		}
 	}
-	b.img.topicsByName = b.topicsByName.Commit()
-	b.img.topicsByID = b.topicsByID.Commit()
-	b.img.unifiedNames = b.unifiedNames.Commit()
-	b.img.brokers = b.brokers.Commit()
-	b.img.configs = b.configs.Commit()
 	if len(b.changedQuotas) > 0 {
 		b.img.quotas = b.img.quotas.With(b.changedQuotas)
 	}
@@ -116,13 +106,13 @@ func (b *builder) apply(e Event) error {
 		return b.deleteTopic(e)
 	case *BrokerRegistered:
 		broker := e.Broker
-		b.brokers.Insert(brokerKey(broker.ID), &broker)
+		b.img.brokers.Set(brokerKey(broker.ID), &broker)
 		b.img.lastBrokerEpoch = max(b.img.lastBrokerEpoch, broker.Epoch)
 		b.brokerChanged(broker.ID)
 	case *BrokerChanged:
 		return b.changeBroker(e)
 	case *BrokerUnregistered:
-		b.brokers.Delete(brokerKey(e.ID))
+		b.img.brokers.Delete(brokerKey(e.ID))
 		b.img.lastBrokerEpoch = max(b.img.lastBrokerEpoch, e.Epoch)
 		b.brokerChanged(e.ID)
 	case *ConfigChanged:
@@ -170,16 +160,16 @@ func (b *builder) feature(e *FeatureChanged) {
 }
 
 func (b *builder) createTopic(e *TopicCreated) error {
-	if _, ok := b.topicsByID.Get(e.ID[:]); ok {
+	if _, ok := b.img.topicsByID.Get(string(e.ID[:])); ok {
 		return fmt.Errorf("%w: topic %s exists", ErrMisfit, e.ID)
 	}
-	if _, ok := b.topicsByName.Get([]byte(e.Name)); ok {
+	if _, ok := b.img.topicsByName.Get(e.Name); ok {
 		return fmt.Errorf("%w: topic %q exists", ErrMisfit, e.Name)
 	}
 	t := &Topic{Name: e.Name, ID: e.ID, Internal: kafkaproto.InternalTopic(e.Name)}
 	b.insertTopic(t)
 	if hasCollisionChars(t.Name) {
-		b.unifiedNames.Insert(unifiedKey(t.Name), t.Name)
+		b.img.unifiedNames.Set(unifiedKey(t.Name), t.Name)
 	}
 	return nil
 }
@@ -189,8 +179,8 @@ func (b *builder) insertTopic(t *Topic) {
 		b.changes.Topics = append(b.changes.Topics, t.ID)
 	}
 	b.changedTopics[t.ID] = t
-	b.topicsByName.Insert([]byte(t.Name), t)
-	b.topicsByID.Insert(t.ID[:], t)
+	b.img.topicsByName.Set(t.Name, t)
+	b.img.topicsByID.Set(string(t.ID[:]), t)
 }
 
 func (b *builder) changePartition(e *PartitionChanged) error {
@@ -216,7 +206,7 @@ func (b *builder) topicToChange(id kafkaproto.TopicID) (*Topic, error) {
 	if t := b.changedTopics[id]; t != nil {
 		return t, nil
 	}
-	old, ok := b.topicsByID.Get(id[:])
+	old, ok := b.img.topicsByID.Get(string(id[:]))
 	if !ok {
 		return nil, fmt.Errorf("%w: no topic %s", ErrMisfit, id)
 	}
@@ -227,7 +217,7 @@ func (b *builder) topicToChange(id kafkaproto.TopicID) (*Topic, error) {
 }
 
 func (b *builder) deleteTopic(e *TopicDeleted) error {
-	t, ok := b.topicsByID.Get(e.ID[:])
+	t, ok := b.img.topicsByID.Get(string(e.ID[:]))
 	if !ok {
 		return fmt.Errorf("%w: no topic %s", ErrMisfit, e.ID)
 	}
@@ -235,28 +225,28 @@ func (b *builder) deleteTopic(e *TopicDeleted) error {
 		b.changes.Topics = append(b.changes.Topics, e.ID)
 	}
 	b.changedTopics[e.ID] = nil
-	b.topicsByID.Delete(e.ID[:])
-	b.topicsByName.Delete([]byte(t.Name))
+	b.img.topicsByID.Delete(string(e.ID[:]))
+	b.img.topicsByName.Delete(t.Name)
 	if hasCollisionChars(t.Name) {
-		b.unifiedNames.Delete(unifiedKey(t.Name))
+		b.img.unifiedNames.Delete(unifiedKey(t.Name))
 	}
 	b.img.partitions -= len(t.Partitions)
 	r := ConfigResource{TopicConfig, t.Name}
 	delete(b.changedConfigs, r)
-	if _, had := b.configs.Delete(configKey(r)); had {
+	if _, had := b.img.configs.Delete(configKey(r)); had {
 		b.changes.Configs = append(b.changes.Configs, r)
 	}
 	return nil
 }
 
 func (b *builder) changeBroker(e *BrokerChanged) error {
-	old, ok := b.brokers.Get(brokerKey(e.ID))
+	old, ok := b.img.brokers.Get(brokerKey(e.ID))
 	if !ok || old.Epoch != e.Epoch {
 		return fmt.Errorf("%w: no broker %d of epoch %d", ErrMisfit, e.ID, e.Epoch)
 	}
 	broker := *old
 	broker.Fenced, broker.ShuttingDown = e.Fenced, e.ShuttingDown
-	b.brokers.Insert(brokerKey(e.ID), &broker)
+	b.img.brokers.Set(brokerKey(e.ID), &broker)
 	b.brokerChanged(e.ID)
 	return nil
 }
@@ -272,13 +262,13 @@ func (b *builder) config(e *ConfigChanged) {
 	r := e.Resource
 	own, ok := b.changedConfigs[r]
 	if !ok {
-		old, _ := b.configs.Get(configKey(r))
+		old, _ := b.img.configs.Get(configKey(r))
 		own = maps.Clone(old)
 		if own == nil {
 			own = map[string]string{}
 		}
 		b.changedConfigs[r] = own
-		b.configs.Insert(configKey(r), own)
+		b.img.configs.Set(configKey(r), own)
 		b.changes.Configs = append(b.changes.Configs, r)
 	}
 	if e.Value == nil {

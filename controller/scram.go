@@ -84,10 +84,9 @@ func (img *Image) ScramCredential(name string, m security.ScramMechanism) *secur
 // ScramCredentials iterates over all credentials, by user.
 func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredential] {
 	return func(yield func(ScramUser, *security.ScramCredential) bool) {
-		it := img.scram.Root().Iterator()
-		for key, credential, ok := it.Next(); ok; key, credential, ok = it.Next() {
+		for key, credential := range img.scram.Scan {
 			end := len(key) - 2
-			if !yield(ScramUser{string(key[:end]), security.ScramMechanism(key[end+1])}, credential) {
+			if !yield(ScramUser{key[:end], security.ScramMechanism(key[end+1])}, credential) {
 				return
 			}
 		}
@@ -95,7 +94,7 @@ func (img *Image) ScramCredentials() iter.Seq2[ScramUser, *security.ScramCredent
 }
 
 // scramKey has a zero byte behind the name, so that the credentials of a user stand side by side.
-func scramKey(u ScramUser) []byte { return append([]byte(u.Name), 0, byte(u.Mechanism)) }
+func scramKey(u ScramUser) string { return u.Name + string([]byte{0, byte(u.Mechanism)}) }
 
 // alterScram makes all changes that are valid. As in Kafka, a user who is named twice keeps all his credentials.
 func (d securityDecision) alterScram(c AlterScramCredentials) []AlterScramAnswer {
@@ -148,14 +147,12 @@ func checkScramUser(u ScramUser) error {
 }
 
 func (b *builder) setScram(e *ScramSet) {
-	b.img.scram, _, _ = b.img.scram.Insert(scramKey(e.User), &e.Credential)
+	b.img.scram.Set(scramKey(e.User), &e.Credential)
 }
 
 func (b *builder) removeScram(e *ScramRemoved) error {
-	next, _, ok := b.img.scram.Delete(scramKey(e.User))
-	if !ok {
+	if _, ok := b.img.scram.Delete(scramKey(e.User)); !ok {
 		return fmt.Errorf("%w: user %s has no credential for %v", ErrMisfit, e.User.Name, e.User.Mechanism)
 	}
-	b.img.scram = next
 	return nil
 }

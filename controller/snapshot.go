@@ -92,9 +92,8 @@ func (img *Image) addEvents(s *snapshotWriter) {
 		}
 		s.flush(false)
 	}
-	it := img.configs.Root().Iterator()
-	for key, m, ok := it.Next(); ok; key, m, ok = it.Next() {
-		r := ConfigResource{Kind: ConfigKind(key[0]), Name: string(key[1:])}
+	for key, m := range img.configs.Scan {
+		r := ConfigResource{Kind: ConfigKind(key[0]), Name: key[1:]}
 		for _, name := range slices.Sorted(maps.Keys(m)) {
 			value := m[name]
 			s.add(&ConfigChanged{Resource: r, Key: name, Value: &value})
@@ -107,9 +106,8 @@ func (img *Image) addEvents(s *snapshotWriter) {
 
 // addSecurityEvents adds those about ACLs, credentials, tokens and quotas.
 func (img *Image) addSecurityEvents(s *snapshotWriter) {
-	it := img.acls.Root().Iterator()
-	for id, a, ok := it.Next(); ok; id, a, ok = it.Next() {
-		s.add(&ACLAdded{ID: [16]byte(id), ACL: *a})
+	for id, a := range img.acls.Scan {
+		s.add(&ACLAdded{ID: [16]byte([]byte(id)), ACL: *a})
 		s.flush(false)
 	}
 	if s.secrets {

@@ -90,12 +90,12 @@ func codeToken(c *coder, t *DelegationToken) {
 
 // Token returns a delegation token, or nil. It may have expired since.
 func (img *Image) Token(id string) *DelegationToken {
-	t, _ := img.tokens.Get([]byte(id))
+	t, _ := img.tokens.Get(id)
 	return t
 }
 
 // Tokens iterates over the delegation tokens, by id.
-func (img *Image) Tokens() iter.Seq[*DelegationToken] { return values(img.tokens) }
+func (img *Image) Tokens() iter.Seq[*DelegationToken] { return img.tokens.values() }
 
 // Randomize fills in the id.
 func (c CreateToken) Randomize(read func([]byte)) Command {
@@ -190,14 +190,12 @@ func (d securityDecision) tokensTimer() {
 }
 
 func (b *builder) changeToken(e *TokenChanged) {
-	b.img.tokens, _, _ = b.img.tokens.Insert([]byte(e.Token.ID), &e.Token)
+	b.img.tokens.Set(e.Token.ID, &e.Token)
 }
 
 func (b *builder) removeToken(e *TokenRemoved) error {
-	next, _, ok := b.img.tokens.Delete([]byte(e.ID))
-	if !ok {
+	if _, ok := b.img.tokens.Delete(e.ID); !ok {
 		return fmt.Errorf("%w: no delegation token %s", ErrMisfit, e.ID)
 	}
-	b.img.tokens = next
 	return nil
 }
