@@ -213,6 +213,7 @@ func (e *Engine) addLog(id tp) *Log {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.logs[id] = l
+	e.sorted.outdate()
 	return l
 }
 
@@ -221,6 +222,7 @@ func (e *Engine) removeLog(l *Log) {
 	defer e.mu.Unlock()
 	if e.logs[l.id] == l {
 		delete(e.logs, l.id)
+		e.sorted.outdate()
 	}
 }
 

@@ -89,6 +89,7 @@ func (e *Engine) openIndex(ids, sorted []uint32) (engineState, error) {
 func (e *Engine) rebuildIndex(reason error) error {
 	e.recovery.Rebuilt = true
 	clear(e.logs)
+	e.sorted.outdate()
 	clear(e.seal.infos)
 	if err := e.dropIndex(reason); err != nil {
 		return err
@@ -146,6 +147,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 			return false, err
 		}
 		e.logs[id] = e.logOf(id, &m)
+		e.sorted.outdate()
 		return true, nil
 	})
 	if err != nil {

@@ -60,6 +60,7 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 			continue
 		}
 		e.logs[l.id] = e.logOf(l.id, &l.meta)
+		e.sorted.outdate()
 		b.set(logKey(nil, keyMeta, l.id), l.meta.encode())
 		b.set(logKey(nil, keyState, l.id), l.state)
 		aborted := l.aborted
