@@ -20,7 +20,7 @@ VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h)
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-11s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
 	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat)"
 
 .PHONY: run
@@ -101,6 +101,11 @@ sim-bugs: ## Plant known bugs one after the other and see that the simulated clu
 bench: build ## Measure the figures to be reached beside a ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
 	@go build -o bin/ ./bench/ceiling ./bench/compare
 	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
+
+.PHONY: bench-growth
+bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)
+	@go build -o bin/ ./bench/compare
+	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
 .PHONY: bench-go
 bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)

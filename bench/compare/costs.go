@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/bench"
 )
@@ -53,16 +52,21 @@ var authorizingCommand = streambusCommand("--set", "log.flush.policy=never", "--
 
 // addACLs makes 10,000: 100 users may use the topics of 100 prefixes. The load's user and prefix are among them.
 func addACLs(ctx context.Context, p place) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(p.address(0)))
+	admin, err := p.admin()
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer admin.Close()
 	users, prefixes := []string{"User:ANONYMOUS"}, []string{"round-"}
 	for i := range 99 {
 		users, prefixes = append(users, fmt.Sprintf("User:team%d", i)), append(prefixes, fmt.Sprintf("team%d-", i))
 	}
-	made, err := kadm.NewClient(client).CreateACLs(ctx, kadm.NewACLs().Allow(users...).Topics(prefixes...).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll))
+	return allow(ctx, admin, users, prefixes)
+}
+
+// allow lets each user do everything with the topics of each prefix.
+func allow(ctx context.Context, admin *kadm.Client, users, prefixes []string) error {
+	made, err := admin.CreateACLs(ctx, kadm.NewACLs().Allow(users...).Topics(prefixes...).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll))
 	for _, acl := range made {
 		err = cmp.Or(err, acl.Err)
 	}

@@ -6,7 +6,7 @@
 // directory and settings; compare stops it and removes its data. Maven downloads Kafka's jars once, into a cache directory.
 //
 // Read this file first, then subject.go (who is compared), round.go (with what load), report.go (the table); for -targets
-// suite.go (how rows are run), rows.go (which there are), targets.go (the table).
+// suite.go (how rows are run), rows.go (which there are), targets.go (the table); for -growth (`make bench-growth`) growth.go.
 package main
 
 import (
@@ -54,6 +54,7 @@ func main() {
 	plan := fullPlan
 	var subjects string
 	targets := flag.Bool("targets", false, "go through the figures that StreamBus is to reach; what follows marked so belongs to it")
+	growth := flag.String("growth", "", "print how costs grow with the causes that this regular expression finds, of "+strings.Join(causeNames(), ", "))
 	flag.StringVar(&subjects, "subjects", strings.Join(subjectNames(), ","), "what to compare, of "+strings.Join(subjectNames(), ", "))
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
 	flag.StringVar(&s.before, "before", "", "-targets: the binary of an earlier build, to compare with instead of Kafka and the ceilings")
@@ -75,9 +76,12 @@ func main() {
 	s.subjects = strings.Split(subjects, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if *targets {
+	switch {
+	case *growth != "":
+		err = s.growth(ctx, *growth, causes)
+	case *targets:
 		err = s.targets(ctx, plan)
-	} else {
+	default:
 		err = run(ctx, s)
 	}
 	if err != nil {

@@ -17,6 +17,7 @@ const (
 	gbSec       = "GB/s"
 	p50         = "p50"
 	p99         = "p99"
+	p999        = "p99.9"
 )
 
 // onlySide stands for StreamBus in a row without others: a process of the round's own.
@@ -28,7 +29,8 @@ func allRows() []row {
 		bulkNever, bulkAlways, smallAlways, smallNever, fetchLarge, fetchSmall, e2ePlain, e2eNever, e2eAlways,
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
 		secureProduce, secureFetch, secureLogins, aclsProduce, aclsFetch, tracesSome, tracesAll,
-		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead,
+		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead, coldRead,
+		besideCompaction, besideUploads, besideNewReplica, besideRebalances,
 	}
 }
 
@@ -137,7 +139,7 @@ func loadValues(r *bench.Result) values {
 		}
 	}
 	if r.Latency != nil {
-		v[p50], v[p99] = float64(r.Latency.P50)/1e3, float64(r.Latency.P99)/1e3
+		v[p50], v[p99], v[p999] = float64(r.Latency.P50)/1e3, float64(r.Latency.P99)/1e3, float64(r.Latency.P999)/1e3
 	}
 	return v
 }

@@ -14,6 +14,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/streambus/streambus/bench"
 )
 
@@ -33,6 +36,16 @@ type place struct {
 }
 
 func (p place) address(i int) string { return "127.0.0.1:" + strconv.Itoa(p.ports[i]) }
+
+// client connects to the broker of the place. The caller closes it.
+func (p place) client(options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(options, kgo.SeedBrokers(p.address(0)))...)
+}
+
+// admin is client for the requests of operators.
+func (p place) admin() (*kadm.Client, error) {
+	return kadm.NewOptClient(kgo.SeedBrokers(p.address(0)))
+}
 
 var subjects = map[string]subject{
 	"kafka": {
@@ -64,6 +77,7 @@ var measures = map[string]subject{
 		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
 	},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
+	withStore:      {title: "StreamBus with an object store", command: tieringCommand},
 	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
 	withAllTraces:  {title: "StreamBus with traces", command: tracingCommand("1")},
 	ourSecure:      {title: "StreamBus with TLS and logins", command: secureStreamBus},
@@ -160,32 +174,26 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 	if !ok {
 		return nil, fmt.Errorf("unknown subject %q", name)
 	}
+	r, err := s.startNew(ctx, subject)
+	if err == nil && isSecure(name) {
+		r.secured = s.identity.client
+	}
+	return r, err
+}
+
+// startNew starts a subject in a new place.
+func (s settings) startNew(ctx context.Context, subject subject) (*running, error) {
 	p, err := newPlace(s.dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &running{place: p, ended: make(chan struct{})}
 	if subject.prepare != nil {
 		if err := subject.prepare(ctx, s, p); err != nil {
 			return nil, errors.Join(err, os.RemoveAll(p.dir))
 		}
 	}
-	if isSecure(name) {
-		r.secured = s.identity.client
-	}
-	r.cmd = subject.command(s, p)
-	log, err := os.Create(filepath.Join(p.dir, "log"))
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(p.dir))
-	}
-	defer log.Close()
-	r.cmd.Stdout, r.cmd.Stderr = log, log
-	r.started = time.Now()
-	if err := r.cmd.Start(); err != nil {
-		return nil, errors.Join(err, os.RemoveAll(p.dir))
-	}
-	go func() { _ = r.cmd.Wait(); close(r.ended) }()
-	if err := r.await(ctx); err != nil {
+	r := &running{place: p}
+	if err := r.exec(ctx, subject.command(s, p)); err != nil {
 		return nil, err
 	}
 	if subject.started != nil {
@@ -194,6 +202,24 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 		}
 	}
 	return r, nil
+}
+
+// exec starts the broker's process and waits until its port is open. After an error its place is gone.
+func (r *running) exec(ctx context.Context, cmd *exec.Cmd) error {
+	log, err := os.Create(filepath.Join(r.place.dir, "log"))
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(r.place.dir))
+	}
+	defer log.Close()
+	cmd.Stdout, cmd.Stderr = log, log
+	started := time.Now()
+	if err := cmd.Start(); err != nil {
+		return errors.Join(err, os.RemoveAll(r.place.dir))
+	}
+	ended := make(chan struct{})
+	r.cmd, r.started, r.ended = cmd, started, ended
+	go func() { _ = cmd.Wait(); close(ended) }()
+	return r.await(ctx)
 }
 
 func (r *running) pid() int { return r.cmd.Process.Pid }

@@ -24,6 +24,7 @@ type plan struct {
 	kafkaWarmUp time.Duration // of a row's load that Kafka has before the row's first round, at least
 	rowTimeout  time.Duration
 	many        int32         // partitions of the row that is about their number
+	members     int           // of the group that rebalances
 	spread      int32         // partitions of the rows that are about compaction
 	rest        time.Duration // after a load, until memory is read
 	idle        time.Duration // after a start, until memory is read
@@ -33,7 +34,7 @@ type plan struct {
 
 var fullPlan = plan{
 	pairs: 5, size: 2_000_000_000, kafka: true, kafkaWarmUp: 20 * time.Second, rowTimeout: 15 * time.Minute,
-	many: 10_000, spread: 1000, rest: 30 * time.Second, idle: settle, quiet: 5 * time.Second, warmUp: 2 * time.Second,
+	many: 10_000, members: 1000, spread: 1000, rest: 30 * time.Second, idle: settle, quiet: 5 * time.Second, warmUp: 2 * time.Second,
 }
 
 // The columns of the table.

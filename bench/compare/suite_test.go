@@ -19,16 +19,11 @@ func TestEveryRowIsMeasured(t *testing.T) {
 		t.Skip("no /proc")
 	}
 	s, log := testSettings(t)
-	bin := t.TempDir()
-	for pkg, binary := range map[string]*string{"cmd/streambus": &s.streambus, "bench/ceiling": &s.ceiling} {
-		*binary = filepath.Join(bin, filepath.Base(pkg))
-		if err := s.tool(t.Context(), "", "go", "build", "-o", *binary, "github.com/streambus/streambus/"+pkg); err != nil {
-			t.Fatal(err, log)
-		}
-	}
+	s.streambus, s.ceiling = built(t, s, "cmd/streambus"), built(t, s, "bench/ceiling")
 	p := fullPlan
 	p.pairs, p.size, p.kafka, p.rowTimeout = 1, 2_000_000, false, time.Minute
 	p.many, p.spread, p.rest, p.idle, p.quiet, p.warmUp = 50, 30, time.Millisecond, time.Millisecond, 20*time.Millisecond, 50*time.Millisecond
+	p.members = 5
 	rows := slices.DeleteFunc(allRows(), func(r row) bool { return strings.HasPrefix(r.name, "txn-") })
 	var names []string
 	for _, r := range rows {
@@ -62,6 +57,16 @@ func TestEveryRowIsMeasured(t *testing.T) {
 			t.Errorf("still running: %s", strings.ReplaceAll(string(text), "\x00", " "))
 		}
 	}
+}
+
+// built builds a program of this checkout.
+func built(t *testing.T, s settings, pkg string) string {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), filepath.Base(pkg))
+	if err := s.tool(t.Context(), "", "go", "build", "-o", binary, "github.com/streambus/streambus/"+pkg); err != nil {
+		t.Fatal(err, s.log)
+	}
+	return binary
 }
 
 // hasFigure looks for the figure, with a value of each side of the row that was measured, below the row's title.
@@ -216,7 +221,7 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 		}
 		seen[r.name] = true
 		for _, side := range r.sides {
-			if _, ok := subjectOf(side); !ok && side != "" && side != syncLoop && side != fewPartitions && side != kafkaPort {
+			if _, ok := subjectOf(side); !ok && !slices.Contains([]string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk}, side) {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}

@@ -1,0 +1,210 @@
+package main
+
+// How costs grow. A cause is something that a broker can have many of. For 1, 10 and 100 times its unit, a new broker goes through the cause's steps, and each
+// step's time, CPU time and memory are noted. A cost that grows with the square of its cause is 100 times as high in the last column as in the one before; one
+// that grows as its cause does, 10 times.
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/bench"
+)
+
+// cause is something that a broker can have many of.
+type cause struct {
+	name    string
+	unit    int // how many are 1 x
+	command func(settings, place) *exec.Cmd
+	steps   []step
+}
+
+// step is a piece of work whose costs are measured.
+type step struct {
+	name string
+	do   func(context.Context, *trial) error
+}
+
+// trial is a broker that goes through the steps of a cause with so many.
+type trial struct {
+	*running
+	count   int
+	client  *kgo.Client
+	admin   *kadm.Client
+	restart func() *exec.Cmd
+	open    []io.Closer // until the end of the trial
+}
+
+var factors = [...]int{1, 10, 100}
+
+// cost is that of a step: ms of time and of the broker's CPU, and the MB by which the broker's own memory is above that of an empty one afterwards.
+type cost [3]float64
+
+var (
+	costNames = [len(cost{})]string{"time", "CPU", "memory"}
+	// costFloors are what can't be told from chance: CPU time comes in ticks of 10 ms, and the collector decides when memory is free.
+	costFloors = cost{50, 50, 10}
+)
+
+// mostGrowth is the factor that a cost may grow by for ten times the cause. What is above ten is for trees that get deeper and tables that leave the caches.
+const mostGrowth = 15
+
+// tooFast names the costs that grow faster than their cause between the last two columns.
+func tooFast(costs [len(factors)]cost) (names []string) {
+	for i, name := range costNames {
+		if costs[2][i] > mostGrowth*max(costs[1][i], costFloors[i]) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// growth writes the table. As with -targets, the error is about what could not be measured.
+func (s settings) growth(ctx context.Context, names string, all []cause) error {
+	wanted, err := regexp.Compile(names)
+	if err != nil {
+		return fmt.Errorf("causes: %w", err)
+	}
+	chosen := slices.DeleteFunc(slices.Clone(all), func(c cause) bool { return !wanted.MatchString(c.name) })
+	if len(chosen) == 0 {
+		return fmt.Errorf("no cause is called %q (there are %s)", names, strings.Join(causeNames(), ", "))
+	}
+	s.subjects = []string{"streambus"}
+	if err := s.provide(ctx); err != nil {
+		return err
+	}
+	return s.write(func(out io.Writer) (failed error) {
+		w := bufio.NewWriter(out)
+		fmt.Fprintf(w, "%s\n\nTime and the broker's CPU time in ms, and the MB that it has more than an empty one afterwards.\n\n", machine(s.dir))
+		fmt.Fprintln(w, "| cause | step | 1 x | 10 x | 100 x | grows faster |\n|---|---|---|---|---|---|")
+		for _, c := range chosen {
+			failed = errors.Join(failed, s.writeCause(ctx, w, c), w.Flush())
+		}
+		return failed
+	})
+}
+
+func (s settings) writeCause(ctx context.Context, w io.Writer, c cause) error {
+	costs := make([][len(factors)]cost, len(c.steps))
+	for column, factor := range factors {
+		found, err := s.try(ctx, c, c.unit*factor)
+		if err != nil {
+			return fmt.Errorf("%d %s: %w", c.unit*factor, c.name, err)
+		}
+		for i := range found {
+			costs[i][column] = found[i]
+		}
+	}
+	title := thousands(float64(c.unit)) + " " + c.name
+	for i, step := range c.steps {
+		fmt.Fprintf(w, "| %s | %s |", title, step.name)
+		for _, x := range costs[i] {
+			fmt.Fprintf(w, " %.0f, %.0f, %.0f |", x[0], x[1], max(x[2], 0))
+		}
+		fmt.Fprintf(w, " %s |\n", strings.Join(tooFast(costs[i]), ", "))
+		title = ""
+	}
+	return nil
+}
+
+// try has a new broker go through the steps.
+func (s settings) try(ctx context.Context, c cause, count int) (costs []cost, err error) {
+	b, err := s.startNew(ctx, subject{command: c.command})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, b.stop(err != nil)); syscall.Sync() }()
+	t := &trial{running: b, count: count, restart: func() *exec.Cmd { return c.command(s, b.place) }}
+	if err := t.connect(ctx); err != nil {
+		return nil, err
+	}
+	defer t.close()
+	empty, err := bench.Memory(b.pid())
+	if err != nil {
+		return nil, err
+	}
+	for _, step := range c.steps {
+		x, err := t.measure(ctx, step, empty.Anonymous)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", step.name, err)
+		}
+		costs = append(costs, x)
+	}
+	return costs, nil
+}
+
+func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) {
+	pid := t.pid()
+	before, err := bench.CPUTime(pid)
+	if err != nil {
+		return cost{}, err
+	}
+	began := time.Now()
+	if err := s.do(ctx, t); err != nil {
+		return cost{}, err
+	}
+	took := time.Since(began)
+	if t.pid() != pid {
+		before, took = 0, time.Since(t.started)
+	}
+	after, err := bench.CPUTime(t.pid())
+	if err != nil {
+		return cost{}, err
+	}
+	memory, err := bench.Memory(t.pid())
+	if err != nil {
+		return cost{}, err
+	}
+	return cost{took.Seconds() * 1e3, (after - before).Seconds() * 1e3, mb(memory.Anonymous - empty)}, nil
+}
+
+// connect returns when the broker has answered a request.
+func (t *trial) connect(ctx context.Context) (err error) {
+	t.client, err = t.place.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequestTimeoutOverhead(time.Minute))
+	if err != nil {
+		return err
+	}
+	t.admin = kadm.NewClient(t.client)
+	t.admin.SetTimeoutMillis(120_000)
+	_, err = t.ask(ctx, kmsg.NewPtrApiVersionsRequest())
+	return err
+}
+
+// ask sends one request as it is.
+func (t *trial) ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return t.client.SeedBrokers()[0].Request(ctx, req)
+}
+
+func (t *trial) close() {
+	t.client.Close()
+	for _, c := range t.open {
+		_ = c.Close()
+	}
+	t.open = nil
+}
+
+// startAfterKill is a step of several causes.
+var startAfterKill = step{"start after kill -9", func(ctx context.Context, t *trial) error {
+	t.close()
+	if err := t.cmd.Process.Kill(); err != nil {
+		return err
+	}
+	<-t.ended
+	if err := t.exec(ctx, t.restart()); err != nil {
+		return err
+	}
+	return t.connect(ctx)
+}}
