@@ -1,6 +1,7 @@
 package log
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -66,4 +67,35 @@ func TestATruncationOfAnEmptyEpochIsFoundByARecovery(t *testing.T) {
 	}
 	e = w.on(w.mem.CrashClone(vfs.CrashCloneCfg{})).open(nil)
 	knowsEpochs(t, "after the crash", mustLog(t, e, topic(1, 0)), 1, 1)
+}
+
+// A leader that wrote nothing follows another one, which has records of an earlier epoch where its own was to begin. Nothing has to be truncated.
+func TestRecordsOfAnEarlierEpochReplaceAnEpochWithoutRecords(t *testing.T) {
+	for name, c := range map[string]struct {
+		epoch kafkaproto.LeaderEpoch
+		base  offset
+		want  []EpochStart
+	}{
+		"of the last record":         {1, 1, []EpochStart{{1, 0}, {4, 2}}},
+		"between the two":            {2, 1, []EpochStart{{1, 0}, {2, 1}, {4, 2}}},
+		"behind compacted offsets":   {2, 5, []EpochStart{{1, 0}, {2, 5}, {4, 6}}},
+		"the same, which then stays": {3, 1, []EpochStart{{1, 0}, {3, 1}, {4, 2}}},
+	} {
+		w := newWorld(t)
+		e := w.open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{leader: 1})
+		l.AssignEpoch(3, 1)
+		mustAppend(t, l, spec{follower: true, base: c.base, leader: c.epoch})
+		knowsEpochs(t, name, l, c.epoch, c.epoch)
+		mustAppend(t, l, spec{follower: true, base: c.base + 1, leader: 4})
+		flush(t, e)
+		for when, l := range map[string]*Log{
+			"at once": l, "after a crash": mustLog(t, w.crashed(false).open(nil), topic(1, 0)), "without the index": mustLog(t, w.crashed(true).open(nil), topic(1, 0)),
+		} {
+			if got := Carry(l).Epochs(); !slices.Equal(got, c.want) {
+				t.Errorf("%s, %s: the epochs are %v, want %v", name, when, got, c.want)
+			}
+		}
+	}
 }

@@ -47,6 +47,7 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 		return fmt.Errorf("%w: log %s: frame of offsets %d-%d behind end %d", ErrCorrupt, l.id, h.first, h.last, l.written)
 	}
 	l.unsealed.add(entryOf(h))
+	end := l.written
 	l.written = h.last + 1
 	for _, piece := range pieces {
 		for len(piece) > 0 {
@@ -54,15 +55,20 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 			if err != nil {
 				return err
 			}
-			l.publishBatch(b)
-			piece = rest
+			l.publishBatch(b, end)
+			piece, end = rest, b.NextOffset()
 		}
 	}
 	return nil
 }
 
-// publishBatch updates the leader epochs and the producers.
-func (l *Log) publishBatch(b kafkaproto.Batch) {
+// publishBatch updates the leader epochs and the producers. end is where the log ended before the batch.
+func (l *Log) publishBatch(b kafkaproto.Batch, end offset) {
+	// This replica has led without writing anything, and now gets records of an earlier epoch from its leader. They must not count as those of its own.
+	if latest, start := l.state.epochs.latest(); start >= end && b.PartitionLeaderEpoch() >= 0 && b.PartitionLeaderEpoch() < latest {
+		l.state.epochs = l.state.epochs.truncate(end)
+		l.changes.state = true
+	}
 	if epoch, _ := l.state.epochs.latest(); b.PartitionLeaderEpoch() > epoch {
 		l.state.epochs = l.state.epochs.assign(b.PartitionLeaderEpoch(), b.BaseOffset())
 		l.changes.state = true
