@@ -10,7 +10,8 @@ import (
 // Local is what a leader's own log has.
 type Local struct {
 	Start, End kafkaproto.Offset
-	Epochs     []EpochStart // of its records
+	OnDisk     kafkaproto.Offset // what lies below it is in the store alone
+	Epochs     []EpochStart      // of its records
 }
 
 // endOf returns where the epoch at i ends.

@@ -221,9 +221,9 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 	return found, nil
 }
 
-// compare holds a former leader's manifest against the log.
+// compare holds a former leader's manifest against the log. What has left the disk is never cut, whatever the leader epochs say: nobody could upload it again.
 func (m *Machine) compare(now kafkaproto.Timestamp) {
-	agreed, next := m.m.Agrees(m.local), m.m.Next()
+	agreed, next := max(m.m.Agrees(m.local), m.local.OnDisk), m.m.Next()
 	switch {
 	case next <= agreed:
 	case agreed == m.local.End && !m.led:

@@ -378,3 +378,20 @@ func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
 		}
 	}
 }
+
+// Two replicas may disagree about the epochs of the same records. The store must keep what the new leader's disk has given up.
+func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
+	w := newWorld(t)
+	w.fill(20 << 20)
+	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
+	must(t, w.engine.Retain())
+	stored, _ := log.Carry(w.log).Tiered()
+	must(t, log.Carry(w.log).Take(stored, []log.EpochStart{{Epoch: 1, Start: 0}, {Epoch: 2, Start: 500}}))
+	w.epoch = 3
+	w.begin()
+	w.fill(30 << 20)
+	w.eventually("the new leader has uploaded", func() bool { return w.tieredEnd() > 2600 })
+	if got, _ := w.read(0, 1<<20); !bytes.Equal(got, w.all[:len(got)]) {
+		t.Errorf("the %d bytes in the store are not the log", len(got))
+	}
+}

@@ -28,7 +28,7 @@ func (l *Lead) readManifest() (tier.Input, error) {
 // localOf describes a log as it is now.
 func localOf(lg *log.Log) tier.Local {
 	ends := lg.Ends()
-	return tier.Local{Start: ends.Start, End: ends.Next, Epochs: epochsOf(lg, ends.Next)}
+	return tier.Local{Start: ends.Start, End: ends.Next, OnDisk: ends.Local, Epochs: epochsOf(lg, ends.Next)}
 }
 
 // epochsOf returns the leader epochs of the records below an offset.
