@@ -2,6 +2,7 @@ package shares
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
 
@@ -61,6 +62,17 @@ func overlay(list []Batch, b Batch) []Batch {
 	}
 	add(next, b.Last, b)
 	return slices.Replace(list, from, to, parts...)
+}
+
+// countDone counts the records that the group does not need any more.
+func countDone(list []Batch) int32 {
+	n := int64(0)
+	for _, b := range list {
+		if b.State.Done() {
+			n += int64(b.Last-b.First) + 1
+		}
+	}
+	return int32(min(n, math.MaxInt32))
 }
 
 // later compares what two batches say of a record that is in both.

@@ -145,8 +145,21 @@ func (m *Machine) store(in *Write) error {
 	if err := m.exists(&in.Key); err != nil {
 		return err
 	}
-	m.add(p, &update{epoch: p.epoch, leaderEpoch: p.leaderEpoch, Change: in.Change})
+	m.add(p, &update{epoch: p.epoch, leaderEpoch: p.leaderEpoch, Change: p.forward(in.Change)})
 	return nil
+}
+
+// forward keeps a change from moving the start back, as it would in Kafka. Nothing is known any more of the records before the start, so those that were
+// accepted would come again. Such a change is one that arrives late, or that follows a write whose answer was lost.
+func (p *partition) forward(c Change) Change {
+	if c.Start == kafkaproto.NoOffset || c.Start >= p.Start {
+		return c
+	}
+	c.Start = p.Start
+	if c.CompleteCount != -1 {
+		c.CompleteCount = countDone(merge(p.Batches, c.Batches, c.Start))
+	}
+	return c
 }
 
 // add writes an update, or a snapshot if there have been enough updates.

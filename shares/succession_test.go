@@ -28,6 +28,18 @@ func ask(m *shares.Machine, input any) (any, error) {
 	return reply.Value, reply.Err
 }
 
+// coordinator has a state that begins at 0.
+func coordinator(t *testing.T) *shares.Machine {
+	m := shares.New(0, shares.Metadata{
+		Options: shares.Options{UpdatesPerSnapshot: 3}, Partitions: func(kafkaproto.TopicID) int32 { return 1 },
+	})
+	m.Loaded(now)
+	if _, err := ask(m, shares.Initialize{Key: key}); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
 // lead begins a leadership, which goes on with what the coordinator knows.
 func lead(t *testing.T, m *shares.Machine, epoch int32) *leader {
 	state, err := ask(m, shares.Read{Key: key, LeaderEpoch: epoch})
@@ -49,28 +61,40 @@ func (l *leader) take(member string) kafkaproto.Offset {
 	return got[0].First
 }
 
-// accept has a member accept records, and returns what it is told.
-func (l *leader) accept(member string, first, last kafkaproto.Offset) error {
+// say takes a member's answer for records, and returns the write that makes it count.
+func (l *leader) say(member string, what delivery.AckType, first, last kafkaproto.Offset) shares.Write {
 	l.t.Helper()
-	if _, err := l.d.Acknowledge(now, member, []delivery.Ack{{First: first, Last: last, Types: []delivery.AckType{delivery.Accept}}}); err != nil {
+	if _, err := l.d.Acknowledge(now, member, []delivery.Ack{{First: first, Last: last, Types: []delivery.AckType{what}}}); err != nil {
 		l.t.Fatal(err)
 	}
 	change, _ := l.d.TakeWrite()
-	_, err := ask(l.m, shares.Write{Key: key, Change: change, LeaderEpoch: l.epoch})
+	return shares.Write{Key: key, Change: change, LeaderEpoch: l.epoch}
+}
+
+// store has a write stored, and returns what the member is told.
+func (l *leader) store(w shares.Write) error {
+	_, err := ask(l.m, w)
 	l.d.Written(now, err == nil)
 	return err
+}
+
+// accept has a member accept records, and returns what it is told.
+func (l *leader) accept(member string, first, last kafkaproto.Offset) error {
+	l.t.Helper()
+	return l.store(l.say(member, delivery.Accept, first, last))
+}
+
+func (l *leader) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
 }
 
 // A leader that was replaced without hearing of it goes on with what it knew. If the coordinator stored that, its member would be told that 6 to 9 are done.
 // The next write of the new leader, which has given them to somebody else, takes that back, and the third leader gives them again.
 func TestAMemberOfAFormerLeaderIsNotToldThatItsRecordsAreDone(t *testing.T) {
-	m := shares.New(0, shares.Metadata{
-		Options: shares.Options{UpdatesPerSnapshot: 3}, Partitions: func(kafkaproto.TopicID) int32 { return 1 },
-	})
-	m.Loaded(now)
-	if _, err := ask(m, shares.Initialize{Key: key}); err != nil {
-		t.Fatal(err)
-	}
+	m := coordinator(t)
 	former := lead(t, m, 1)
 	former.take("a")
 	second := lead(t, m, 2)
@@ -84,5 +108,59 @@ func TestAMemberOfAFormerLeaderIsNotToldThatItsRecordsAreDone(t *testing.T) {
 	}
 	if from := lead(t, m, 3).take("c"); from != 6 || !errors.Is(told, kafkaproto.ErrFencedLeaderEpoch) {
 		t.Errorf("the third leader goes on at %d, and the first one's member was told %v", from, told)
+	}
+}
+
+// A write is stored, but its answer is lost. The leader takes it back, and so its next write begins earlier than the coordinator's state, which has forgotten
+// that 1 to 4 are done.
+func TestAWriteWhoseAnswerIsLostBringsNoAcceptedRecordBack(t *testing.T) {
+	m := coordinator(t)
+	l := lead(t, m, 1)
+	l.take("a")
+	l.must(l.accept("a", 1, 4))
+	_, err := ask(m, l.say("a", delivery.Accept, 0, 0))
+	l.must(err)
+	l.d.Written(now, false)
+	l.must(l.accept("a", 7, 8))
+	if from := lead(t, m, 2).take("b"); from != 5 {
+		t.Errorf("the next leader goes on at %d", from)
+	}
+	if got, _ := ask(m, shares.Summarize{Key: key}); got.(shares.Summary).CompleteCount != 2 {
+		t.Errorf("7 and 8 are done behind the start, and the summary is %+v", got)
+	}
+}
+
+// A write is sent twice, and the first one arrives after later ones.
+func TestAWriteThatComesLateBringsNoAcceptedRecordBack(t *testing.T) {
+	m := coordinator(t)
+	l := lead(t, m, 1)
+	l.take("a")
+	late := l.say("a", delivery.Accept, 0, 1)
+	l.must(l.store(late))
+	l.must(l.accept("a", 2, 5))
+	_, err := ask(m, late)
+	l.must(err)
+	if from := lead(t, m, 2).take("b"); from != 6 {
+		t.Errorf("the next leader goes on at %d", from)
+	}
+}
+
+// Records are given up when their last lock ends. A member that accepts them late is told that they are done, but not before that is stored.
+func TestRecordsThatWereGivenUpAreNotCalledDoneBeforeThatIsStored(t *testing.T) {
+	m := coordinator(t)
+	l := lead(t, m, 1)
+	l.d.SetOptions(delivery.Options{MaxDeliveries: 1, MaxInFlight: 100, LockFor: time.Minute})
+	l.take("a")
+	l.d.Expire(now.Add(time.Hour))
+	l.d.TakeWrite()
+	l.d.Written(now, false)
+	acks := []delivery.Ack{{First: 0, Last: 9, Types: []delivery.AckType{delivery.Accept}}}
+	if write, err := l.d.Acknowledge(now, "a", acks); write == 0 || err != nil {
+		t.Fatalf("the member waits for write %d, and is told %v", write, err)
+	}
+	change, _ := l.d.TakeWrite()
+	l.must(l.store(shares.Write{Key: key, Change: change, LeaderEpoch: l.epoch}))
+	if write, err := l.d.Acknowledge(now, "a", acks); change.Start != 10 || write != 0 || err != nil {
+		t.Errorf("the start %d is stored; the member then waits for write %d, and is told %v", change.Start, write, err)
 	}
 }

@@ -35,6 +35,9 @@ func (d *Delivery) Acknowledge(now time.Time, member string, acks []Ack) (write 
 		}
 	}
 	for i := range acks {
+		if max(acks[i].First, d.storedStart) <= min(acks[i].Last, d.start-1) { // given up, but the next leader would not know
+			d.unstored, write = true, d.round
+		}
 		for a := acks[i]; a.First <= a.Last; {
 			run := a.run()
 			if d.apply(now, run, a.Types[0]) {

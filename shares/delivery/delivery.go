@@ -29,6 +29,8 @@ type Delivery struct {
 	batches  []shares.Batch
 	round    int64 // number of the write that they go with
 	writing  bool  // the one before is under way
+	// The start that the last write has, and that of the last one that was stored.
+	sentStart, storedStart kafkaproto.Offset
 }
 
 // span is a run of records.
@@ -46,7 +48,7 @@ type span struct {
 
 // New goes on from a state. Start must be known.
 func New(o Options, state *shares.State) *Delivery {
-	d := &Delivery{o: o, start: state.Start, end: state.Start, round: 1}
+	d := &Delivery{o: o, start: state.Start, end: state.Start, round: 1, storedStart: state.Start}
 	for _, b := range state.Batches {
 		if b.First = max(b.First, d.end); b.First > b.Last {
 			continue

@@ -47,7 +47,7 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 			c.Batches = append(c.Batches, b)
 		}
 	}
-	d.batches, d.unstored, d.writing = d.batches[:0], false, true
+	d.batches, d.unstored, d.writing, d.sentStart = d.batches[:0], false, true, c.Start
 	d.round++
 	return c, true
 }
@@ -55,7 +55,9 @@ func (d *Delivery) TakeWrite() (c shares.Change, ok bool) {
 // Written tells what became of the write. If it failed, members still have what they acknowledged with it. It returns the write's number.
 func (d *Delivery) Written(now time.Time, ok bool) int64 {
 	write := d.round - 1
-	d.writing = false
+	if d.writing = false; ok {
+		d.storedStart = d.sentStart
+	}
 	for i := range d.spans {
 		s := &d.spans[i]
 		if s.write != write {
