@@ -1,6 +1,8 @@
 package kafkaproto
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"strconv"
@@ -44,6 +46,11 @@ const (
 
 func (tp TopicPartition) String() string {
 	return tp.Topic.String() + "-" + strconv.Itoa(int(tp.Partition))
+}
+
+// Compare puts partitions into an order that does not depend on chance.
+func (tp TopicPartition) Compare(other TopicPartition) int {
+	return cmp.Or(bytes.Compare(tp.Topic[:], other.Topic[:]), cmp.Compare(tp.Partition, other.Partition))
 }
 
 // String is the uuid as Kafka prints it: 22 characters of base64url without padding.

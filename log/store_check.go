@@ -10,8 +10,8 @@ import (
 // StoreChecker looks whether the object store still has records that it once got. Retention asks before it deletes them from this disk, which is the last
 // moment at which they can be uploaded again. Implementations must be comparable.
 type StoreChecker interface {
-	// CheckStored does not wait. It calls done once, from any goroutine: with true if the disk may give up the offsets from up to but not including to.
-	CheckStored(l *Log, from, to kafkaproto.Offset, done func(bool))
+	// CheckStored does not wait. It calls done once, from any goroutine: with the offset, between from and to, below which the disk may give its records up.
+	CheckStored(l *Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset))
 }
 
 // storeChecks are the questions that retention has asked. A log has one at a time.
@@ -42,17 +42,16 @@ func (s *storeChecks) begin(l *Log, start offset) bool {
 	s.running[l] = true
 	s.mu.Unlock()
 	if !asked {
-		checker.CheckStored(l, from, start, func(ok bool) { s.end(l, start, ok) })
+		checker.CheckStored(l, from, start, func(passed offset) { s.end(l, passed) })
 	}
 	return true
 }
 
-func (s *storeChecks) end(l *Log, to offset, ok bool) {
+func (s *storeChecks) end(l *Log, to offset) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.running, l); ok {
-		s.passed = append(s.passed, passedCheck{l, to})
-	}
+	delete(s.running, l)
+	s.passed = append(s.passed, passedCheck{l, to})
 }
 
 // retainChecked deletes what has passed its check, as far as retention still wants that.

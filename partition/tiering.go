@@ -155,7 +155,7 @@ func (t *tiering) Traffic() *carrier.Traffic { return &t.p.topic.Load().traffic.
 type storeChecker struct{ m *Manager }
 
 // CheckStored implements log.StoreChecker.
-func (s storeChecker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(bool)) {
+func (s storeChecker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset)) {
 	p, err := s.m.Partition(l.ID())
 	s.m.carrier.Check(l, from, to, err == nil && p.tiering.Load() != nil, done)
 }

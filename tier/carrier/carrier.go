@@ -3,6 +3,7 @@ package carrier
 import (
 	"context"
 	"encoding/base64"
+	"slices"
 	"sync"
 	"time"
 
@@ -132,6 +133,7 @@ func (c *Carrier) tend() {
 		leads = append(leads, l)
 	}
 	c.mu.Unlock()
+	slices.SortFunc(leads, func(a, b *Lead) int { return a.id.Compare(b.id) }) // so that a seed of the simulator is one run
 	for _, l := range leads {
 		l.tend()
 	}

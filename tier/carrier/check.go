@@ -16,35 +16,42 @@ import (
 	"github.com/streambus/streambus/tier"
 )
 
-// Check checks the objects that have offsets from up to but not including to, in the background. leads says that this node leads the log. done gets false if the
-// disk must keep the records, because the store is known to lack them. A store that does not answer is believed: the disk needs its room most then.
-func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(bool)) {
+// Check checks the objects that have offsets from up to but not including to, in the background. leads says that this node leads the log. done gets the offset
+// below which the disk may give its records up: that of the first object that has not passed. But a store that does not answer for the very first one is believed:
+// the disk needs its room most then.
+func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.copiers.run(func() {
-		err := c.check(lg, from, to, leads && c.o.ReadBack)
-		if f := c.o.Events.Failed; err != nil && f != nil && c.ctx.Err() == nil {
-			f(lg.ID(), "check what the disk gives up", err)
+		passed, err := c.check(lg, from, to, leads && c.o.ReadBack)
+		if err != nil && c.ctx.Err() == nil {
+			if f := c.o.Events.Failed; f != nil {
+				f(lg.ID(), "check what the disk gives up", err)
+			}
+			if passed == from && !errors.Is(err, tier.ErrDamaged) {
+				passed = to
+			}
 		}
-		done(!errors.Is(err, tier.ErrDamaged) && c.ctx.Err() == nil)
+		done(passed)
 	})
 }
 
-func (c *Carrier) check(lg *log.Log, from, to kafkaproto.Offset, whole bool) error {
+// check returns how far it got, also with an error.
+func (c *Carrier) check(lg *log.Log, from, to kafkaproto.Offset, whole bool) (kafkaproto.Offset, error) {
 	id := lg.ID()
 	data, _, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
-		return err
+		return from, err
 	}
 	m, err := tier.DecodeManifest(data)
 	if err != nil {
-		return fmt.Errorf("the manifest: %w", err)
+		return from, fmt.Errorf("the manifest: %w", err)
 	}
 	for from = max(from, m.Start); from < to; {
 		o, err := c.object(c.ctx, id, m, from)
 		if err != nil {
-			return err
+			return from, err
 		}
 		if o == nil {
-			return fmt.Errorf("%w: the manifest ends before offset %d", tier.ErrDamaged, from)
+			return from, fmt.Errorf("%w: the manifest ends before offset %d", tier.ErrDamaged, from)
 		}
 		if o.First >= to {
 			break
@@ -54,11 +61,11 @@ func (c *Carrier) check(lg *log.Log, from, to kafkaproto.Offset, whole bool) err
 			err = c.replace(lg, m, o, version, fmt.Errorf("%s with offsets %d to %d: %w", o.Name, o.First, o.Next-1, err))
 		}
 		if err != nil {
-			return err
+			return from, err
 		}
 		from = o.Next
 	}
-	return nil
+	return to, nil
 }
 
 // checkObject returns tier.ErrDamaged if the object is not there or not intact, and then the version to replace.

@@ -17,7 +17,7 @@ type checker struct {
 	leads bool
 }
 
-func (c checker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(bool)) {
+func (c checker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset)) {
 	c.w.c.Check(l, from, to, c.leads, done)
 }
 
@@ -86,8 +86,9 @@ func TestADiskKeepsWhatCannotBeUploadedAgain(t *testing.T) {
 	})
 	w.retainWithChecks(true)
 	w.eventually("the loss is named", func() bool { return w.hasNoted("there is no such object; the disk keeps its records") })
+	w.eventually("the disk has given up what is before", func() bool { return w.log.Ends().Local > 0 })
 	must(t, w.engine.Retain())
-	if local := w.log.Ends().Local; local != 0 {
+	if local := w.log.Ends().Local; local >= w.tieredEnd() {
 		t.Fatalf("the disk has given up the records below %d", local)
 	}
 	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{} })
@@ -105,4 +106,23 @@ func TestAStoreThatDoesNotAnswerDoesNotFillTheDiskWithWhatItHas(t *testing.T) {
 	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Status: 503} })
 	w.retainWithChecks(true)
 	w.eventually("the disk has given the records up", func() bool { return w.log.Ends().Local == w.tieredEnd() })
+}
+
+func TestOneFailedRequestLeavesNoLaterObjectUnchecked(t *testing.T) {
+	w, objects := uploadedWorld(t)
+	w.bucket.Poke(objects[4], nil)
+	w.bucket.SetFaults(func(_, name string) (f objstore.Fault) {
+		if name == objects[2] && !w.hasNoted("check what the disk gives up") {
+			f.Status = 503
+		}
+		return f
+	})
+	w.retainWithChecks(true)
+	w.eventually("the disk has given the records up", func() bool {
+		must(t, w.engine.Retain())
+		return w.log.Ends().Local == w.tieredEnd()
+	})
+	if failed := w.hasNoted("check what the disk gives up"); !failed || w.bucket.Peek(objects[4]) == nil {
+		t.Errorf("a request has failed: %v; the lost object is not back", failed)
+	}
 }
