@@ -95,7 +95,7 @@ func (s *Server) sizes(d *partition.Dir, image *controller.Image, asked []kmsg.D
 				continue
 			}
 			if here.Dir() == d {
-				topic.Partitions = append(topic.Partitions, replicaIn(int32(i), here.Status()))
+				topic.Partitions = append(topic.Partitions, replicaIn(int32(i), here.Status(), here.Size()))
 			} else if to, size, lag, ok := here.Moving(); ok && to == d {
 				future := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 				future.Partition, future.Size, future.OffsetLag, future.IsFuture = int32(i), size, lag, true
@@ -119,16 +119,20 @@ func (s *Server) sizes(d *partition.Dir, image *controller.Image, asked []kmsg.D
 	for i := range asked {
 		partitions, left := wanted[asked[i].Topic]
 		if t, ok := image.Topic(asked[i].Topic); ok && left {
-			add(t, func(n int32) bool { return slices.Contains(partitions, n) })
+			slices.Sort(partitions)
+			add(t, func(n int32) bool {
+				_, found := slices.BinarySearch(partitions, n)
+				return found
+			})
 		}
 		delete(wanted, asked[i].Topic) // named twice, it is answered once
 	}
 	return out
 }
 
-func replicaIn(n int32, at partition.Status) kmsg.DescribeLogDirsResponseDirTopicPartition {
+func replicaIn(n int32, at partition.Status, size int64) kmsg.DescribeLogDirsResponseDirTopicPartition {
 	p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-	p.Partition, p.Size, p.OffsetLag = n, at.Size, max(0, int64(at.HighWatermark-at.End))
+	p.Partition, p.Size, p.OffsetLag = n, size, max(0, int64(at.HighWatermark-at.End))
 	p.UnknownTags.Set(kafkaproto.TagReplicaWritten, binary.BigEndian.AppendUint64(nil, uint64(at.Written)))
 	p.UnknownTags.Set(kafkaproto.TagReplicaFlushed, binary.BigEndian.AppendUint64(nil, uint64(at.Flushed)))
 	return p

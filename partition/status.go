@@ -16,7 +16,6 @@ type Status struct {
 	Leader        int32 // -1: none
 	LeaderEpoch   kafkaproto.LeaderEpoch
 	Leading       bool  // by this node
-	Size          int64 // bytes; finding it reads the index
 	Err           error // why this replica serves no requests; nil if it does
 }
 
@@ -27,7 +26,7 @@ func (p *Partition) Status() Status {
 	return Status{
 		HighWatermark: v.high, LastStable: p.lastStable(v.high), Start: ends.Start, End: ends.Next,
 		Written: ends.Written, Flushed: ends.Flushed, Leader: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
-		Leading: v.err == nil, Size: p.log().Size(), Err: v.err,
+		Leading: v.err == nil, Err: v.err,
 	}
 }
 

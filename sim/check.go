@@ -103,17 +103,8 @@ func (c *checks) order() []*partHistory {
 	for _, h := range c.parts {
 		out = append(out, h)
 	}
-	slices.SortFunc(out, func(a, b *partHistory) int { return compareIDs(a.id, b.id) })
+	slices.SortFunc(out, func(a, b *partHistory) int { return a.id.Compare(b.id) })
 	return out
-}
-
-func compareIDs(a, b kafkaproto.TopicPartition) int {
-	for i := range a.Topic {
-		if a.Topic[i] != b.Topic[i] {
-			return int(a.Topic[i]) - int(b.Topic[i])
-		}
-	}
-	return int(a.Partition) - int(b.Partition)
 }
 
 // waive notes that a partition may lose records from now on, for a reason that its configuration allows.

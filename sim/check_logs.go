@@ -52,6 +52,7 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 		}
 		at = r.offset + 1
 		c.compareCommitted(h, r, l)
+		c.compareEpoch(id, r, l)
 	})
 	if err != nil {
 		c.s.note("check", "%s at node %d: %v", c.s.name(id), l.n.id, err)
@@ -61,6 +62,19 @@ func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkapro
 		c.fail("%s: node %d ends at %d, below its high watermark %d", c.s.name(id), l.n.id, at, high)
 	}
 	h.compared[l] = at
+}
+
+// compareEpoch checks that a replica's table of leader epochs says of a record what its batch says. Followers, consumers and the tiers cut by that table.
+func (c *checks) compareEpoch(id kafkaproto.TopicPartition, r record, l *process) {
+	log, ok := l.engine.Log(id)
+	if !ok || c.failed() {
+		return
+	}
+	epoch, end := log.EndOfEpoch(r.epoch)
+	_, begin := log.EndOfEpoch(r.epoch - 1)
+	if (epoch != r.epoch || r.offset < begin || r.offset >= end) && r.offset >= log.Ends().Local {
+		c.fail("%s: offset %d is of epoch %d, but node %d has epoch %d from %d to %d", c.s.name(id), r.offset, r.epoch, l.n.id, epoch, begin, end)
+	}
 }
 
 // compareCommitted checks that a committed record is the same in all replicas.
