@@ -93,12 +93,7 @@ func (f *fetch) throttled() bool {
 	if millis == 0 {
 		return false
 	}
-	for p := f.session.first; p != nil; p = p.next {
-		if p.result.Read != nil {
-			p.result.Read.Release()
-		}
-		p.result = partition.ReadResult{}
-	}
+	f.releaseReads()
 	resp := kafkaproto.FetchResponse{ThrottleMillis: millis, SessionID: f.session.id}
 	if f.session.id == noSession {
 		f.r.conn.storeSessionless(f.session)

@@ -60,14 +60,10 @@ func (f *fetch) answerOrWait() {
 		return
 	}
 	f.waiter = f.newWaiter()
-	for p := f.session.first; p != nil; p = p.next {
-		if p.part != nil {
-			p.part.Wait(f.waiter)
-			f.waiting = append(f.waiting, p.part)
-		}
-	}
+	f.session.waits++
+	f.session.rests.setWake(f.waiter)
 	f.timer = f.s.env.Clock.AfterFunc(f.wait, f.answerNow)
-	// Records that came after the first readAll and before Wait did not call the waiter, so the partitions are read once more.
+	// This readAll registers the waiter. It also finds the records that have come since the first one.
 	if f.readAll() {
 		f.finish(false)
 		return
@@ -117,9 +113,10 @@ func (f *fetch) answerNow() {
 	f.finish(true)
 }
 
-// readAll reads every partition, and says whether that is enough for an answer: min.bytes, or something urgent.
+// readAll reads every partition that does not rest, and says whether that is enough for an answer: min.bytes, or something urgent.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
+	f.session.rouseFor(f.asker(), f.session.image != image, f.s.env.Clock, f.s.limits.longestRest)
 	if f.session.image != image {
 		f.session.image = image
 		for p := f.session.first; p != nil; p = p.next {
@@ -127,19 +124,30 @@ func (f *fetch) readAll() bool {
 		}
 	}
 	left, bytes, urgent, anyKnown := f.maxBytes, 0, false, false
-	for p := f.session.first; p != nil; p = p.next {
+	for next := f.session.first; next != nil; {
+		p := next
+		next = p.next
 		n := f.read(p, left, bytes == 0)
 		bytes += n
 		left = max(left-n, 0)
 		if !f.hasRead {
 			p.unknownAtFirst = f.replica < 0 && isUnknown(p.result.Err)
 		}
+		if f.session.settle(p) {
+			p.unknownAtFirst = false
+			continue
+		}
 		anyKnown = anyKnown || !p.unknownAtFirst
 		urgent = urgent || p.urgent()
 		f.wantsHigh = f.wantsHigh || p.knownHigh != kafkaproto.AnyHighWatermark
 	}
 	f.hasRead = true
-	return urgent || !anyKnown || bytes >= f.minBytes
+	return urgent || !anyKnown && f.session.rests.resting == 0 || bytes >= f.minBytes
+}
+
+// asker lets nothing rest for a consumer that followers may serve: where it should read changes without a word to waiters.
+func (f *fetch) asker() asker {
+	return asker{f.replica, f.brokerEpoch, f.readCommitted, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= fewestToRest}
 }
 
 // urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
@@ -172,6 +180,11 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 			return 0
 		}
 		p.part = part
+	}
+	if f.waiter != nil && p.waitedIn != f.session.waits {
+		p.waitedIn = f.session.waits
+		p.part.Wait(f.waiter)
+		f.waiting = append(f.waiting, p.part)
 	}
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: min(max(p.maxBytes, 0), left), MinOneBatch: first, ReadCommitted: f.readCommitted,
@@ -216,10 +229,7 @@ func failedRead(err error) partition.ReadResult {
 // releaseReads releases what readAll has read, if it is not sent.
 func (f *fetch) releaseReads() {
 	for p := f.session.first; p != nil; p = p.next {
-		if p.result.Read != nil {
-			p.result.Read.Release()
-		}
-		p.result = partition.ReadResult{}
+		p.dropResult()
 	}
 }
 
@@ -230,7 +240,8 @@ func (f *fetch) finish(mayBlock bool) {
 		p.Unwait(f.waiter)
 	}
 	f.waiting = nil
-	if f.timer != nil {
+	if f.waiter != nil {
+		f.session.rests.setWake(nil)
 		f.timer.Stop()
 	}
 	f.answer(mayBlock)

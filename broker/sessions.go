@@ -51,6 +51,17 @@ type sessionPartition struct {
 	result         partition.ReadResult // of the current fetch
 	unknownAtFirst bool                 // the partition was unknown when the current fetch came; see isUnknown
 	lastNamed      uint32               // fetchSession.fullFetches when a request named it last
+	waitedIn       uint32               // fetchSession.waits when a fetch waited for it last
+	rest           *rest                // nil: it has no waiter of its own (fetch_rest.go)
+	resting        bool                 // it is not in the list
+}
+
+// dropResult releases what was read and is not sent.
+func (p *sessionPartition) dropResult() {
+	if p.result.Read != nil {
+		p.result.Read.Release()
+	}
+	p.result = partition.ReadResult{}
 }
 
 // forgetSent makes the next answer name the partition again. A follower may ask for another offset of a partition before the answer to its
@@ -60,7 +71,7 @@ func (p *sessionPartition) forgetSent() {
 }
 
 // fetchSession is a list of partitions in the order in which they are read. Partitions with records in an answer move to the end of the
-// list. So every partition gets its turn, even if each answer is full after a few of them.
+// list. So every partition gets its turn, even if each answer is full after a few of them. Partitions that rest are not in the list.
 //
 // The partitions belong to the current fetch. There is only one: sessionCache.beginFetch returns the previous one, and the caller ends it.
 //
@@ -75,6 +86,8 @@ type fetchSession struct {
 	image       *controller.Image // the metadata in which the partitions' part was looked up
 	fullFetches uint32            // counts the requests that named all partitions
 	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
+	waits       uint32            // counts the fetches that have waited
+	rests       rests
 
 	// Guarded by sessionCache.mu.
 	epoch    int32
@@ -95,6 +108,7 @@ func (f *fetchSession) key(id kafkaproto.TopicID, name string, partition int32) 
 // put returns the partition with this key, which it adds if it is missing.
 func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	if p := f.partitions[key]; p != nil {
+		f.rouse(p)
 		return p
 	}
 	p := &sessionPartition{key: key, knownHigh: kafkaproto.AnyHighWatermark}
@@ -107,6 +121,8 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 func (f *fetchSession) remove(key sessionKey) {
 	if p := f.partitions[key]; p != nil {
 		delete(f.partitions, key)
+		p.endRest()
+		f.rouse(p)
 		f.unlink(p)
 	}
 }
@@ -199,8 +215,15 @@ func (c *sessionCache) size() int {
 // drop ends a session.
 func (c *sessionCache) drop(id int32) {
 	c.mu.Lock()
-	delete(c.sessions, id)
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	if s := c.sessions[id]; s != nil {
+		c.remove(s)
+	}
+}
+
+func (c *sessionCache) remove(s *fetchSession) {
+	delete(c.sessions, s.id)
+	s.rests.close()
 }
 
 // beginFetch finds the session that an incremental fetch names, checks and raises its epoch, and makes f its current fetch. The previous
@@ -267,9 +290,9 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 	}
 	switch {
 	case longestIdle != nil && now.Sub(longestIdle.used) > sessionIdle:
-		delete(c.sessions, longestIdle.id)
+		c.remove(longestIdle)
 	case leastValuable != nil && leastValuable.evictedBefore(s):
-		delete(c.sessions, leastValuable.id)
+		c.remove(leastValuable)
 	default:
 		return false
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -82,8 +83,9 @@ func (s *inSync) canChange() bool {
 	return len(s.isr.Members()) < len(s.replicas) || s.isr.Pending() != nil
 }
 
-// reportFollower records from a follower's fetch how far its log reaches. epoch is the leader epoch in which the fetch was checked.
-func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) {
+// reportFollower records from a follower's fetch how far its log reaches, and returns whether it is in the ISR. epoch is the leader epoch in which
+// the fetch was checked.
+func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) (member bool) {
 	ends := replication.Ends{Written: r.Offset, Flushed: r.FlushedEnd}
 	p.mu.Lock()
 	moved := false
@@ -93,10 +95,12 @@ func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch,
 			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
 			moved = p.propose() || moved
+			member = p.insync != nil && slices.Contains(p.insync.isr.Members(), r.ReplicaID)
 		}
 	}
 	res.HighWatermark = p.leader.HighWatermark()
 	p.unlockAndNotify(moved)
+	return member
 }
 
 // fetched reports a fetch to the ISR. After an error the fetch must not count for anything. p.mu is held.

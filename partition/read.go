@@ -55,6 +55,9 @@ type ReadResult struct {
 	LeaderEpoch   kafkaproto.LeaderEpoch
 	Redirected    bool // the consumer should read from the broker Preferred (nearest.go)
 	Preferred     int32
+	// AtEnd says that the leader has nothing more for the reader, and that a follower is in the ISR. Until a Waiter fires, the same read
+	// will only tell the leader that the follower is still there.
+	AtEnd bool
 }
 
 // Read reads batches from an offset on: for consumers up to the high watermark, with ReadCommitted up to the last
@@ -95,15 +98,18 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 	switch {
 	case follower:
 		bound, res.TieredEnd = ends.Written, tieredEnd(p.log())
-		if p.reportFollower(&r, v.metadataLeader.epoch, &res); res.Err != nil {
+		member := p.reportFollower(&r, v.metadataLeader.epoch, &res)
+		if res.Err != nil {
 			return res
 		}
+		res.AtEnd = member && r.Offset >= bound
 		return p.readForFollower(&r, bound, res)
 	case r.Near != nil && sendToFollower(p, &r, &res):
 		return res
 	case r.ReadCommitted:
 		bound = res.LastStable
 	}
+	res.AtEnd = r.Offset >= bound
 	p.readUpTo(&r, bound, &res)
 	return res
 }

@@ -12,6 +12,7 @@ type Waiter struct {
 	idle    atomic.Bool // fired, and not armed since
 	replica bool        // it waits for written bytes
 	high    bool        // it waits for the high watermark
+	oneTime bool        // the partition forgets it when it fires
 	call    func()
 }
 
@@ -26,6 +27,12 @@ func NewReplicaWaiter(fire func()) *Waiter { return &Waiter{call: fire, replica:
 // NewServingReplicaWaiter is NewReplicaWaiter for a follower that has consumers: it also fires when the high watermark has moved.
 func NewServingReplicaWaiter(fire func()) *Waiter {
 	return &Waiter{call: fire, replica: true, high: true}
+}
+
+// NewOneTimeWaiter makes a waiter for one partition, which needs no Unwait once it has fired. It fires when the high watermark has moved, and
+// for a follower also when new bytes are written.
+func NewOneTimeWaiter(fire func(), follower bool) *Waiter {
+	return &Waiter{call: fire, replica: follower, high: true, oneTime: true}
 }
 
 // Arm lets the waiter fire again.
@@ -58,11 +65,14 @@ func (p *Partition) Wait(w *Waiter) {
 func (p *Partition) Unwait(w *Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.Index(p.waiters, w)
-	if i < 0 {
-		return
+	if i := slices.Index(p.waiters, w); i >= 0 {
+		removeWaiter(p, i)
 	}
-	if w.replica {
+}
+
+// removeWaiter puts the last waiter in the place of another. p.mu is held.
+func removeWaiter(p *Partition, i int) {
+	if p.waiters[i].replica {
 		p.replicas--
 	}
 	last := len(p.waiters) - 1
@@ -75,9 +85,13 @@ func (p *Partition) Unwait(w *Waiter) {
 
 // disarmWaiters returns the armed waiters of consumers, of followers or of both, and disarms them. The caller fires them. p.mu is held.
 func (p *Partition) disarmWaiters(consumers, replicas bool) (wake []*Waiter) {
-	for _, w := range p.waiters {
+	for i := 0; i < len(p.waiters); i++ {
+		w := p.waiters[i]
 		if (w.replica && replicas || w.high && consumers) && w.idle.CompareAndSwap(false, true) {
-			wake = append(wake, w)
+			if wake = append(wake, w); w.oneTime {
+				removeWaiter(p, i)
+				i--
+			}
 		}
 	}
 	return wake

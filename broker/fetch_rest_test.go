@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+)
+
+const restingPartitions = 2 * fewestToRest
+
+// restingSession is a consumer's session over all partitions of topic t, which are empty at first.
+type restingSession struct {
+	b         *testBroker
+	c         *client
+	topic     *controller.Topic
+	id, epoch int32
+}
+
+func openRestingSession(t *testing.T) *restingSession {
+	b := startBroker(t, withConfig("replica.lag.time.max.ms=3600000"))
+	s := &restingSession{b: b, c: b.dial(), topic: b.createTopic("t", restingPartitions)}
+	s.id = b.openFetchSession(s.c, 12, restingPartitions).SessionID
+	s.idle()
+	if n := s.session().rests.resting; n != restingPartitions {
+		t.Fatalf("%d partitions rest", n)
+	}
+	return s
+}
+
+// session may be looked at while no fetch is under way.
+func (s *restingSession) session() *fetchSession {
+	c := &s.b.server.sessions
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sessions[s.id]
+}
+
+func (s *restingSession) next(waitMillis int32) *kmsg.FetchRequest {
+	s.epoch++
+	req := sessionFetch(12, s.id, s.epoch)
+	req.MaxWaitMillis = waitMillis
+	return req
+}
+
+// idle sends a fetch that waits in vain.
+func (s *restingSession) idle() {
+	s.b.t.Helper()
+	if got := partitionsIn(ask[*kmsg.FetchResponse](s.c, s.next(1))); len(got) > 0 {
+		s.b.t.Fatalf("nothing is new, and the answer names %v", got)
+	}
+}
+
+// Each record is written before the fetch, while it comes, or while it waits. No timer would end that wait, nor does a turn come soon enough for
+// 500 of them.
+func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
+	s := openRestingSession(t)
+	producer, dice := s.b.dial(), rand.New(rand.NewPCG(1, 2))
+	var ends [restingPartitions]int64
+	last := int32(0)
+	for i := range 500 {
+		n, when := int32(dice.IntN(restingPartitions)), dice.IntN(3)
+		req := s.next(60_000)
+		addFetch(req, "t", s.topic.ID, last, ends[last])
+		if when == 0 {
+			producer.mustProduce("t", n, fmt.Sprint(i))
+		}
+		sent := s.c.send(req)
+		if when == 1 {
+			s.b.waits(1)
+		}
+		if i%50 == 0 {
+			s.b.createTopic(fmt.Sprint("other", i), 1)
+		}
+		if when > 0 {
+			producer.mustProduce("t", n, fmt.Sprint(i))
+		}
+		p := fetched(t, s.c.receive(sent, req).(*kmsg.FetchResponse))
+		if got := valuesIn(t, p.RecordBatches); p.Partition != n || !slices.Equal(got, []string{fmt.Sprint(i)}) {
+			t.Fatalf("record %d went to partition %d; partition %d has %v", i, n, p.Partition, got)
+		}
+		ends[n]++
+		last = n
+	}
+	if n := s.session().rests.resting; n < restingPartitions-10 {
+		t.Errorf("only %d partitions rest", n)
+	}
+}
+
+func TestARestingPartitionIsReadWhenARequestNamesIt(t *testing.T) {
+	s := openRestingSession(t)
+	req := s.next(60_000)
+	addFetch(req, "t", s.topic.ID, 7, 1)
+	if p := fetched(t, ask[*kmsg.FetchResponse](s.c, req)); p.Partition != 7 || p.ErrorCode != 1 {
+		t.Errorf("an offset behind the end gets %+v", p)
+	}
+}
+
+func TestARestingPartitionThatIsForgottenStaysAway(t *testing.T) {
+	s := openRestingSession(t)
+	req := s.next(1)
+	req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{7}}}
+	ask[*kmsg.FetchResponse](s.c, req)
+	s.b.dial().mustProduce("t", 7, "a")
+	s.b.createTopic("other", 1)
+	s.idle()
+	if n := s.session().rests.resting; n != restingPartitions-1 {
+		t.Errorf("%d partitions rest", n)
+	}
+}
+
+func TestTheTopicOfRestingPartitionsIsDeletedAndMadeAnew(t *testing.T) {
+	s := openRestingSession(t)
+	s.b.deleteTopic("t")
+	resp := ask[*kmsg.FetchResponse](s.c, s.next(60_000))
+	if got := partitionsIn(resp); len(got) != restingPartitions || resp.Topics[0].Partitions[0].ErrorCode != 3 {
+		t.Fatalf("got %+v", resp)
+	}
+	s.b.createTopic("t", restingPartitions)
+	ask[*kmsg.FetchResponse](s.c, s.next(1)) // says that the errors are over
+	s.idle()
+	s.b.dial().mustProduce("t", 7, "new")
+	if p := fetched(t, ask[*kmsg.FetchResponse](s.c, s.next(60_000))); !slices.Equal(valuesIn(t, p.RecordBatches), []string{"new"}) {
+		t.Errorf("got %+v", p)
+	}
+}
+
+func TestASessionThatEndsLeavesNoWaiters(t *testing.T) {
+	s := openRestingSession(t)
+	session := s.session()
+	ask[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, finalEpoch))
+	s.b.dial().mustProduce("t", 7, "a")
+	session.rests.mu.Lock()
+	defer session.rests.mu.Unlock()
+	if len(session.rests.fired) > 0 {
+		t.Error("a waiter of the session has fired")
+	}
+}
+
+// stoppedClock is for code that only asks the time.
+type stoppedClock struct {
+	env.Clock
+	now time.Time
+}
+
+func (c *stoppedClock) Now() time.Time { return c.now }
+
+// A leader takes a follower for slow whose fetches it has not seen for a partition.
+func TestRestingPartitionsAreReadInTurns(t *testing.T) {
+	f := openRestingSession(t).session()
+	clock := &stoppedClock{now: f.rests.lastTurn}
+	for turn := range restTurns + 1 {
+		f.rouseFor(f.rests.asker, false, clock, restTurns*time.Second)
+		if want := restingPartitions - turn*restingPartitions/restTurns; f.rests.resting != want {
+			t.Errorf("after %d s %d partitions rest, want %d", turn, f.rests.resting, want)
+		}
+		clock.now = clock.now.Add(time.Second)
+	}
+}
