@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -111,12 +112,17 @@ type osFile struct {
 	closed  atomic.Bool
 }
 
+// openOS does without os.OpenFile, which takes five more system calls to learn that a file can't be polled.
 func openOS(name string, flags int) (File, error) {
-	f, err := os.OpenFile(name, flags, 0o644)
-	if err != nil {
-		return nil, err
+	for {
+		fd, err := syscall.Open(name, flags|syscall.O_CLOEXEC, 0o644)
+		if err == nil {
+			return &osFile{f: os.NewFile(uintptr(fd), name)}, nil
+		}
+		if err != syscall.EINTR {
+			return nil, &os.PathError{Op: "open", Path: name, Err: err}
+		}
 	}
-	return &osFile{f: f}, nil
 }
 
 func (f *osFile) Name() string { return f.f.Name() }
