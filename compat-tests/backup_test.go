@@ -38,7 +38,7 @@ func TestABackupBringsAClusterBack(t *testing.T) {
 	over, end := context.WithCancel(t.Context())
 	var working sync.WaitGroup
 	acked := newAcked()
-	working.Go(func() { sendOrders(over, t, c, acked) })
+	working.Go(func() { sendOrders(over, t, c, acked, 2*time.Millisecond) })
 	for i := range 3 {
 		working.Go(func() { copyOrders(over, t, c, i) })
 	}
@@ -122,7 +122,7 @@ func (a *acked) judge(t *testing.T, c *cluster, before time.Time) {
 	}
 }
 
-func sendOrders(over context.Context, t *testing.T, c *cluster, a *acked) {
+func sendOrders(over context.Context, t *testing.T, c *cluster, a *acked, pause time.Duration) {
 	client := openClient(t, c, append(backSoon, kgo.DefaultProduceTopic(backupOrders), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	for n := 0; over.Err() == nil; n++ {
 		r := kgo.StringRecord(strconv.Itoa(n))
@@ -135,7 +135,7 @@ func sendOrders(over context.Context, t *testing.T, c *cluster, a *acked) {
 		latest := kgo.KeyStringRecord(strconv.Itoa(n%100), strconv.Itoa(n))
 		latest.Topic = "latest"
 		client.Produce(over, latest, nil)
-		time.Sleep(2 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }
 

@@ -1,8 +1,10 @@
 package compat
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -18,7 +20,8 @@ import (
 
 // TestImportOfManySegments: Kafka makes the topics, and the test writes 50,000 segments into their directories, and one of 1 GiB. IMPORT_GB
 // is the size of the former together. They lie on a file system of their own, which is mounted anew to empty its caches. DURATION is for how
-// long StreamBus is then written to.
+// long StreamBus is then written to. On a disk that is too small, IMPORT_SPARSE=1 has the records of the former be a megabyte of zeros each, which
+// take no room.
 func TestImportOfManySegments(t *testing.T) {
 	if needLinux(t); !full || os.Getuid() != 0 {
 		t.Skip("make compat-full does it, as root")
@@ -28,16 +31,20 @@ func TestImportOfManySegments(t *testing.T) {
 	noError(t, err)
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("DURATION"), "1m"))
 	noError(t, err)
+	one, sparse := recordBatch(randomBytes(4100)), os.Getenv("IMPORT_SPARSE") != ""
+	small := one
+	if sparse {
+		small = recordBatch(make([]byte, 1e6-100))
+	}
 	disk, emptyCaches := diskWithOwnCaches(t, int64(gb+gb/10+4)<<30)
 	s := newSiteOn(t, disk, "log.retention.check.interval.ms=5000")
 	startKafka(s)
 	createTopic(t, s.kafka, "many", partitions)
 	createTopic(t, s.kafka, "large", 1)
 	s.kafka.stop()
-	one := recordBatch(randomBytes(4100))
-	each, inLarge := gb*1e9/partitions/segments/len(one), 1<<30/len(one)
+	each, inLarge := gb*1e9/partitions/segments/len(small), 1<<30/len(one)
 	for p := range partitions {
-		writeSegments(t, filepath.Join(s.dirs[0], fmt.Sprint("many-", p)), segments, each, one)
+		writeSegments(t, filepath.Join(s.dirs[0], fmt.Sprint("many-", p)), segments, each, small)
 	}
 	writeSegments(t, filepath.Join(s.dirs[0], "large-0"), 1, inLarge, one)
 	files := s.filesOfKafka()
@@ -66,7 +73,7 @@ func TestImportOfManySegments(t *testing.T) {
 		t.Error("want 10 s, 100 MB and 0.5 s at most")
 	}
 
-	half := fmt.Sprint(segments / 2 * each * len(one))
+	half := fmt.Sprint(segments / 2 * each * len(small))
 	_, err = kadm.NewClient(openClient(t, s.bus)).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.bytes", Value: &half}}, "many")
 	noError(t, err)
 	written := 0
@@ -82,9 +89,9 @@ func TestImportOfManySegments(t *testing.T) {
 	sameLines(t, "Kafka's files", files, s.filesOfKafka())
 }
 
-func diskWithOwnCaches(t *testing.T, bytes int64) (disk string, emptyCaches func()) {
+func diskWithOwnCaches(t *testing.T, size int64) (disk string, emptyCaches func()) {
 	disk, image := t.TempDir(), filepath.Join(t.TempDir(), "image")
-	if err := mountExt4(disk, image, bytes); err != nil {
+	if err := mountExt4(disk, image, size); err != nil {
 		leaveOut(t, "mount ext4: %v", err)
 	}
 	t.Cleanup(func() { noError(t, unmount(disk)) })
@@ -101,7 +108,7 @@ func writeSegments(t *testing.T, dir string, segments, batches int, one []byte) 
 	data, none := slices.Repeat(one, batches), make([]byte, 4)
 	noProducers := append(be.AppendUint32([]byte{0, 1}, checksum(none)), none...)
 	write := func(offset int, suffix string, data []byte) {
-		noError(t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d%s", offset, suffix)), data, 0o644))
+		writeWithHoles(t, filepath.Join(dir, fmt.Sprintf("%020d%s", offset, suffix)), data)
 	}
 	for base := 0; base < segments*batches; base += batches {
 		var index []byte
@@ -115,6 +122,26 @@ func writeSegments(t *testing.T, dir string, segments, batches int, one []byte) 
 		write(base, ".timeindex", slices.Concat(one[35:43], none))
 		write(base+batches, ".snapshot", noProducers)
 	}
+}
+
+// writeWithHoles leaves out the blocks that are all zeros.
+func writeWithHoles(t *testing.T, path string, data []byte) {
+	file, err := os.Create(path)
+	noError(t, err)
+	var zeros [4096]byte
+	from := 0 // of what is not written yet
+	for at := 0; at+len(zeros) < len(data); at += len(zeros) {
+		if !bytes.Equal(data[at:at+len(zeros)], zeros[:]) {
+			continue
+		}
+		if from < at {
+			_, err = file.WriteAt(data[from:at], int64(from))
+			noError(t, err)
+		}
+		from = at + len(zeros)
+	}
+	_, err = file.WriteAt(data[from:], int64(from))
+	noError(t, errors.Join(err, file.Close()))
 }
 
 func timeFetch(t *testing.T, w *wire, topic string, partition int32, offset int) time.Duration {

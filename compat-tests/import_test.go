@@ -249,9 +249,9 @@ func workAfterImport(s *site, c *cluster, x *toolbox) {
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer end()
-	working.Go(func() { sendOrders(over, t, c, newAcked()) })
+	length := runTime(t, time.Second)
+	working.Go(func() { sendOrders(over, t, c, newAcked(), max(2*time.Millisecond, length/200_000)) }) // all records are compared in memory
 	working.Go(func() { copyOrders(over, t, c, 0) })
-	time.Sleep(runTime(t, time.Second))
 	eventually(t, 2*time.Minute, "orders are copied, and compaction has removed a tombstone", func() bool {
 		for r := range records(t, c, "latest", endOffsets(t, c, "latest", 1)) {
 			if string(r.Key) == "150" {
@@ -260,6 +260,8 @@ func workAfterImport(s *site, c *cluster, x *toolbox) {
 		}
 		return endOffsets(t, c, backupPairs, backupOutputs)[0] > 100
 	})
+	x.run(t, tool(configCommand+"--alter --topic latest --add-config segment.ms=60000")) // ten compactions a second take half of a core
+	time.Sleep(length)
 	writeTransactions(t, s.bus, "after").Close()
 }
 
