@@ -23,7 +23,7 @@ type ConsumeOptions struct {
 	ReadCommitted bool
 	End           End                   // the last records to read, with UntilEnd
 	Ranges        map[int32]OffsetRange // if there are any, exactly these offsets, whatever the fields above say
-	// Began is called once, with what will be read of each partition; nil: not called.
+	// Began is called once, with what will be read of each partition. It may raise the starts. nil: not called.
 	Began func(map[int32]OffsetRange)
 
 	Output        Format // Text (by Template), Table, JSON or YAML
@@ -88,6 +88,9 @@ func ReadRecords(ctx context.Context, t Target, o ConsumeOptions, to RecordSink)
 			ranges[p] = OffsetRange{s.start, s.end}
 		}
 		o.Began(ranges)
+		for p, s := range spans {
+			spans[p] = span{ranges[p].Start, s.end}
+		}
 	}
 	c := &consumption{o: o, admin: admin, spans: spans, to: to}
 	if c.finished() {

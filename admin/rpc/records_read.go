@@ -72,6 +72,9 @@ func read(ctx context.Context, req *v1.ReadRequest, out readSender) error {
 		if req.Announce {
 			_ = r.tell(false) // if that can't be sent, nothing else can
 		}
+		if len(filter) > 0 && !req.Follow && !req.ReadCommitted {
+			r.skim(target(ctx).Client, req.Topic)
+		}
 	}
 	_, err = cli.ReadRecords(ctx, target(ctx), o, r)
 	if err != nil && !errors.Is(err, errEnough) {

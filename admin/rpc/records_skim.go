@@ -1,0 +1,180 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Most searches find nothing in most records. A Kafka client makes garbage of every byte that it reads, and reads ahead on all processors: in a
+// broker's process that delays the broker's clients. So a search first skims: it fetches one answer at a time into one buffer, looks at the records
+// where they lie, and pauses. At the first record that matches, or at any error, the client reads the rest.
+
+const (
+	fewestToSkim = 1000 // offsets of a partition
+	skimBytes    = 256 << 10
+	skimTime     = 5 * time.Second // for one answer
+	longestPause = 2 * time.Millisecond
+)
+
+var errMatch = errors.New("a record matches")
+
+type skimmer struct {
+	stream *readStream
+	topic  string
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	conns  map[string]net.Conn // by address
+	buffer []byte
+	record kgo.Record
+}
+
+// skim moves the starts of the remaining ranges over records that the filter does not let through. The partitions take turns.
+func (r *readStream) skim(client *kgo.Client, topic string) {
+	var left []int32
+	for p, its := range r.remaining {
+		if its.End-its.Start >= fewestToSkim {
+			left = append(left, p)
+		}
+	}
+	if len(left) == 0 {
+		return
+	}
+	leaders := leadersOf(r.ctx, client, topic)
+	s := skimmer{stream: r, topic: topic, conns: map[string]net.Conn{}}
+	s.dial = client.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	defer s.close()
+	for len(left) > 0 {
+		for _, p := range left {
+			began := time.Now()
+			if leaders[p] == "" || s.step(leaders[p], p) != nil || r.tellInTime() != nil || r.ctx.Err() != nil {
+				return
+			}
+			time.Sleep(min(time.Since(began), longestPause))
+		}
+		left = slices.DeleteFunc(left, func(p int32) bool { return r.remaining[p].Start >= r.remaining[p].End })
+	}
+}
+
+// leadersOf returns the addresses of those leaders of a topic's partitions that are known.
+func leadersOf(ctx context.Context, client *kgo.Client, topic string) map[int32]string {
+	meta, _ := kadm.NewClient(client).Metadata(ctx, topic)
+	addresses, leaders := map[int32]string{}, map[int32]string{}
+	for _, b := range meta.Brokers {
+		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	for n, p := range meta.Topics[topic].Partitions {
+		leaders[n] = addresses[p.Leader]
+	}
+	return leaders
+}
+
+// step looks at the records of one answer.
+func (s *skimmer) step(leader string, partition int32) error {
+	its := s.stream.remaining[partition]
+	batches, err := s.fetch(leader, partition, its.Start)
+	from := its.Start
+	for err == nil && len(batches) > 0 && its.Start < its.End {
+		var b kafkaproto.Batch
+		if b, batches, err = kafkaproto.NextBatch(batches); err == nil {
+			err = s.pass(b, &its)
+		}
+	}
+	if s.stream.remaining[partition] = its; its.Start == from {
+		return cmp.Or(err, io.ErrNoProgress)
+	}
+	return err
+}
+
+// pass moves the start of a range behind a batch, or to its first record that matches.
+func (s *skimmer) pass(b kafkaproto.Batch, its *cli.OffsetRange) error {
+	err := b.CheckCRC()
+	if err == nil && !b.IsControl() {
+		err = kafkaproto.Records(b, func(r kafkaproto.Record) error {
+			if at := int64(r.Offset); at < its.Start || at >= its.End {
+				return nil
+			}
+			s.record.Key, s.record.Value, s.record.Headers = r.Key, r.Value, s.record.Headers[:0]
+			for _, h := range r.Headers {
+				s.record.Headers = append(s.record.Headers, kgo.RecordHeader(h))
+			}
+			if s.stream.filter.matches(&s.record) {
+				return errMatch
+			}
+			s.stream.looked++
+			its.Start = int64(r.Offset) + 1
+			return nil
+		})
+	}
+	if err == nil {
+		its.Start = min(max(its.Start, int64(b.NextOffset())), its.End)
+	}
+	return err
+}
+
+// fetch returns batches that are valid until the next call.
+func (s *skimmer) fetch(leader string, partition int32, offset int64) ([]byte, error) {
+	conn := s.conns[leader]
+	if conn == nil {
+		var err error
+		if conn, err = s.dial(s.stream.ctx, "tcp", leader); err != nil {
+			return nil, err
+		}
+		s.conns[leader] = conn
+	}
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, skimBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.MaxBytes = 11, skimBytes // the last version without tagged fields in its headers
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	resp := kmsg.FetchResponse{Version: req.Version}
+	body, err := s.exchange(conn, req)
+	if err == nil {
+		err = resp.ReadFrom(body)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
+		return nil, fmt.Errorf("no partition in an answer with error %d", resp.ErrorCode)
+	}
+	got := &resp.Topics[0].Partitions[0]
+	return got.RecordBatches, kerr.ErrorForCode(got.ErrorCode)
+}
+
+// exchange returns the body of the answer to a request.
+func (s *skimmer) exchange(conn net.Conn, req kmsg.Request) ([]byte, error) {
+	_ = conn.SetDeadline(time.Now().Add(skimTime)) // it fails only on a closed connection, like the write
+	s.buffer = kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientName)).AppendRequest(s.buffer[:0], req, 0)
+	if _, err := conn.Write(s.buffer); err != nil {
+		return nil, err
+	}
+	head := s.buffer[:8] // size and correlation id
+	if _, err := io.ReadFull(conn, head); err != nil {
+		return nil, err
+	}
+	size := max(int(int32(binary.BigEndian.Uint32(head)))-4, 0)
+	s.buffer = slices.Grow(s.buffer[:0], size)[:size]
+	_, err := io.ReadFull(conn, s.buffer)
+	return s.buffer, err
+}
+
+func (s *skimmer) close() {
+	for _, conn := range s.conns {
+		conn.Close()
+	}
+}
