@@ -240,6 +240,9 @@ func (c *ClusterDescription) addControllers() {
 
 // node returns the index of a node, or -1.
 func (c *ClusterDescription) node(id int32) int {
+	if i := int(id) - 1; i >= 0 && i < len(c.Nodes) && c.Nodes[i].ID == id { // most clusters count from 1
+		return i
+	}
 	i, ok := sort.Find(len(c.Nodes), func(i int) int { return cmp.Compare(id, c.Nodes[i].ID) })
 	if !ok {
 		return -1
@@ -255,13 +258,14 @@ func (c *ClusterDescription) insert(n NodeDescription) {
 // count adds a partition to the totals, and to those in trouble.
 func (c *ClusterDescription) count(topic string, p *kmsg.MetadataResponseTopicPartition) {
 	for _, id := range p.Replicas {
-		if c.node(id) < 0 {
+		i := c.node(id)
+		if i < 0 {
 			c.insert(NodeDescription{ID: id, Roles: []string{}, State: nodeMissing})
+			i = c.node(id)
 		}
-		c.Nodes[c.node(id)].Replicas++
-	}
-	if i := c.node(p.Leader); i >= 0 {
-		c.Nodes[i].Leaders++
+		if c.Nodes[i].Replicas++; id == p.Leader {
+			c.Nodes[i].Leaders++
+		}
 	}
 	c.Totals.Partitions++
 	c.Totals.Replicas += len(p.Replicas)

@@ -26,6 +26,7 @@ type DescribeGroupsOptions struct {
 	Groups []string
 	All    bool // every classic, consumer and streams group; excludes Groups
 	View   GroupView
+	Topic  string // with the view of offsets: only the groups that read this topic, and only its partitions
 	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then.
 	CountOffsets bool
 }
@@ -113,7 +114,10 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 		}
 	}
 	if o.View == GroupOffsets {
-		err = errors.Join(err, addLag(ctx, admin, list))
+		err = errors.Join(err, addLag(ctx, admin, list, o.Topic))
+		if o.Topic != "" {
+			list = list.thatRead(o.Topic)
+		}
 		if !o.CountOffsets {
 			countUnread(ctx, client, list)
 		}

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // addLag adds the partitions of groups: their committed offsets (OffsetFetch), the ends of their logs (ListOffsets), and the members
-// that they are assigned to.
-func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions) error {
+// that they are assigned to. If a topic is named, others may be left out.
+func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions, topic string) error {
 	var list, shares []*GroupDescription
 	for i := range groups {
 		if groups[i].Type == shareGroupType {
@@ -19,10 +21,19 @@ func addLag(ctx context.Context, admin *kadm.Client, groups GroupDescriptions) e
 			list = append(list, &groups[i])
 		}
 	}
-	return errors.Join(addCommitted(ctx, admin, list), addShareOffsets(ctx, admin, shares))
+	return errors.Join(addCommitted(ctx, admin, list, topic), addShareOffsets(ctx, admin, shares))
 }
 
-func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescription) error {
+// thatRead keeps the groups that have partitions of a topic, with these alone.
+func (l GroupDescriptions) thatRead(topic string) GroupDescriptions {
+	for i := range l {
+		l[i].Partitions = slices.DeleteFunc(l[i].Partitions, func(p GroupPartition) bool { return p.Topic != topic })
+		l[i].addUp()
+	}
+	return slices.DeleteFunc(l, func(g GroupDescription) bool { return len(g.Partitions) == 0 })
+}
+
+func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescription, topic string) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -45,6 +56,7 @@ func addCommitted(ctx context.Context, admin *kadm.Client, list []*GroupDescript
 				owned[i][p] = nil
 			}
 		})
+		maps.DeleteFunc(owned[i], func(p topicPartition, _ *GroupMember) bool { return topic != "" && p.topic != topic })
 		all = append(all, sortedKeys(owned[i])...)
 	}
 	ends, err := endOffsets(ctx, admin, topicsOf(all))

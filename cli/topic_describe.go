@@ -102,6 +102,15 @@ func offsetCell(v *int64) string {
 // DescribeTopics describes the named topics, or all that are not internal. If some fail, it returns the others and an error that joins
 // the reasons.
 func DescribeTopics(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
+	return describeTopics(ctx, t, names, addOffsets, addConfigs)
+}
+
+// DescribeTopicsWithoutConfigs is DescribeTopics, but faster: a broker can't be asked for the configs that are set, only for all.
+func DescribeTopicsWithoutConfigs(ctx context.Context, t Target, names []string) (TopicDescriptions, error) {
+	return describeTopics(ctx, t, names, addOffsets)
+}
+
+func describeTopics(ctx context.Context, t Target, names []string, parts ...func(context.Context, *kadm.Client, TopicDescriptions)) (TopicDescriptions, error) {
 	admin, done, err := t.admin(ctx)
 	if err != nil {
 		return nil, err
@@ -127,8 +136,9 @@ func DescribeTopics(ctx context.Context, t Target, names []string) (TopicDescrip
 		}
 		list = append(list, describeTopic(d))
 	}
-	addOffsets(ctx, admin, list)
-	addConfigs(ctx, admin, list)
+	for _, add := range parts {
+		add(ctx, admin, list)
+	}
 	return list, errors.Join(errs...)
 }
 

@@ -55,7 +55,7 @@ func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroups
 	default:
 		return nil, invalid("view %.40q is not known (allowed: offsets, members, state)", req.View)
 	}
-	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: req.Groups, View: view})
+	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: req.Groups, View: view, Topic: req.Topic})
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}

@@ -73,25 +73,29 @@ func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) stri
 	case size == 0:
 		size = defaultPage
 	}
-	slices.SortFunc(rows, func(a, b T) int { return compare(by(&a), by(&b), name(&a), name(&b)) })
+	sorted := make([]*T, len(rows))
+	for i := range rows {
+		sorted[i] = &rows[i]
+	}
+	slices.SortFunc(sorted, func(a, b *T) int { return compare(by(a), by(b), name(a), name(b)) })
 	list := listOf(req)
 	if text := req.GetPageToken(); text != "" {
 		last, err := parseToken(text, list)
 		if err != nil {
 			return nil, "", err
 		}
-		first := slices.IndexFunc(rows, func(r T) bool { return compare(by(&r), last.Last, name(&r), last.Name) > 0 })
-		if first < 0 {
-			first = len(rows)
-		}
-		rows = rows[first:]
+		sorted = slices.DeleteFunc(sorted, func(r *T) bool { return compare(by(r), last.Last, name(r), last.Name) <= 0 })
 	}
-	if len(rows) <= size {
-		return rows, "", nil
+	page := make([]T, min(size, len(sorted)))
+	for i := range page {
+		page[i] = *sorted[i]
 	}
-	last := &rows[size-1]
+	if len(sorted) <= size {
+		return page, "", nil
+	}
+	last := &page[size-1]
 	token, err := json.Marshal(pageToken{list, by(last), name(last)})
-	return rows[:size], base64.RawURLEncoding.EncodeToString(token), err
+	return page, base64.RawURLEncoding.EncodeToString(token), err
 }
 
 func parseToken(text string, list uint64) (t pageToken, err error) {

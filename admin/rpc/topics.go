@@ -36,7 +36,11 @@ func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRe
 	if err := checkNames("topics", req.Topics); err != nil {
 		return nil, err
 	}
-	list, err := cli.DescribeTopics(ctx, target(ctx), req.Topics)
+	describe := cli.DescribeTopics
+	if req.WithoutConfigs {
+		describe = cli.DescribeTopicsWithoutConfigs
+	}
+	list, err := describe(ctx, target(ctx), req.Topics)
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}

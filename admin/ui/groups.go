@@ -30,7 +30,7 @@ func groups(v *visit) error {
 	}
 	v.errors(found.Errors)
 	names := namesOf(found.Groups)
-	details, err := v.describeGroups(names)
+	details, err := v.describeGroups(names, "")
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func group(v *visit) error {
 	name := v.get("name")
 	v.Title = "Group " + name
 	v.Command, v.Curl = command("group", "describe", given(name)), v.curl("/v1/groups"+segment(name))
-	found, err := v.describeGroups([]string{name})
+	found, err := v.describeGroups([]string{name}, "")
 	if err != nil {
 		return err
 	}

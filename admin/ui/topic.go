@@ -134,7 +134,7 @@ func topicGroups(v *visit) error {
 	if found.NextPageToken != "" {
 		list.Table.Empty = fmt.Sprintf("None of these %d groups reads this topic.", groupsAtOnce)
 	}
-	details, err := v.describeGroups(namesOf(found.Groups))
+	details, err := v.describeGroups(namesOf(found.Groups), name)
 	if err != nil {
 		return err
 	}
@@ -143,17 +143,9 @@ func topicGroups(v *visit) error {
 		if g == nil {
 			continue
 		}
-		partitions, lag := 0, int64(0)
-		for _, p := range g.Partitions {
-			if p.Topic == name {
-				partitions, lag = partitions+1, lag+p.GetLag()
-			}
-		}
-		if partitions > 0 {
-			list.Table.Rows = append(list.Table.Rows, []cell{
-				{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), text(g.State), number(g.MemberCount), number(partitions), number(lag),
-			})
-		}
+		list.Table.Rows = append(list.Table.Rows, []cell{
+			{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), text(g.State), number(g.MemberCount), number(len(g.Partitions)), number(g.GetTotalLag()),
+		})
 	}
 	return nil
 }
@@ -166,12 +158,12 @@ func namesOf(groups []*v1.Group) []string {
 	return names
 }
 
-// describeGroups returns groups by their names, with their members and offsets.
-func (v *visit) describeGroups(names []string) (map[string]*v1.GroupDescription, error) {
+// describeGroups returns groups by their names, with their members and offsets. If a topic is named, it returns those that read it.
+func (v *visit) describeGroups(names []string, topic string) (map[string]*v1.GroupDescription, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := ask[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: names})
+	found, err := ask[*v1.DescribeGroupsResponse](v, v1.GroupServiceDescribeGroupsProcedure, &v1.DescribeGroupsRequest{Groups: names, Topic: topic})
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func (v *visit) describe(names []string) (map[string]*v1.TopicDescription, error
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: names})
+	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: names, WithoutConfigs: true})
 	if err != nil {
 		return nil, err
 	}

@@ -254,7 +254,9 @@ type DescribeGroupsRequest struct {
 	// At most 1,000.
 	Groups []string `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// offsets (the default), members or state.
-	View          string `protobuf:"bytes,2,opt,name=view,proto3" json:"view,omitempty"`
+	View string `protobuf:"bytes,2,opt,name=view,proto3" json:"view,omitempty"`
+	// With the view offsets: only the groups that read this topic, and only its partitions.
+	Topic         string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -299,6 +301,13 @@ func (x *DescribeGroupsRequest) GetGroups() []string {
 func (x *DescribeGroupsRequest) GetView() string {
 	if x != nil {
 		return x.View
+	}
+	return ""
+}
+
+func (x *DescribeGroupsRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
 	}
 	return ""
 }
@@ -1406,10 +1415,11 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12#\n" +
 	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12 \n" +
-	"\vcoordinator\x18\x05 \x01(\x05R\vcoordinator\"C\n" +
+	"\vcoordinator\x18\x05 \x01(\x05R\vcoordinator\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\tR\x04view\"}\n" +
+	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
+	"\x05topic\x18\x03 \x01(\tR\x05topic\"}\n" +
 	"\x16DescribeGroupsResponse\x126\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1e.streambus.v1.GroupDescriptionR\x06groups\x12+\n" +
 	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xd2\x03\n" +

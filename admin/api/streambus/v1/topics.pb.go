@@ -235,9 +235,11 @@ func (x *Topic) GetInternal() bool {
 type DescribeTopicsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 1,000.
-	Topics        []string `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Topics []string `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	// Leave the configs out, which is faster.
+	WithoutConfigs bool `protobuf:"varint,2,opt,name=without_configs,json=withoutConfigs,proto3" json:"without_configs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DescribeTopicsRequest) Reset() {
@@ -275,6 +277,13 @@ func (x *DescribeTopicsRequest) GetTopics() []string {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *DescribeTopicsRequest) GetWithoutConfigs() bool {
+	if x != nil {
+		return x.WithoutConfigs
+	}
+	return false
 }
 
 type DescribeTopicsResponse struct {
@@ -1921,9 +1930,10 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"partitions\x18\x03 \x01(\x05R\n" +
 	"partitions\x12-\n" +
 	"\x12replication_factor\x18\x04 \x01(\x05R\x11replicationFactor\x12\x1a\n" +
-	"\binternal\x18\x05 \x01(\bR\binternal\"/\n" +
+	"\binternal\x18\x05 \x01(\bR\binternal\"X\n" +
 	"\x15DescribeTopicsRequest\x12\x16\n" +
-	"\x06topics\x18\x01 \x03(\tR\x06topics\"}\n" +
+	"\x06topics\x18\x01 \x03(\tR\x06topics\x12'\n" +
+	"\x0fwithout_configs\x18\x02 \x01(\bR\x0ewithoutConfigs\"}\n" +
 	"\x16DescribeTopicsResponse\x126\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1e.streambus.v1.TopicDescriptionR\x06topics\x12+\n" +
 	"\x06errors\x18\x02 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xbd\x02\n" +
