@@ -180,7 +180,7 @@ func (r *restore) run(ctx context.Context) (err error) {
 	if err := r.fill(ctx); err != nil {
 		return err
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(r.open), log.CompareIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
 		if err := r.settle(r.open[id]); err != nil {
 			return fmt.Errorf("log %s of %s: %w", id, r.open[id].topic, err)
 		}

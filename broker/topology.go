@@ -14,8 +14,8 @@ type topology struct {
 	listener string
 	byID     bool     // the client came by ServeKnown
 	gateway  *Gateway // of the listener: the client reaches all brokers as one
-	// alive has what isAlive says of each broker, for who describes many partitions. nil: it looks into the image.
-	alive map[int32]bool
+	// alive has the brokers of which isAlive says so, in order, for who describes many partitions. nil: it looks into the image.
+	alive []int32
 }
 
 func topologyFor(c *conn, image *controller.Image) topology {
@@ -64,10 +64,13 @@ func (t topology) indexOfListener(b *controller.Broker) int {
 
 // forMany is the same topology for who describes many partitions.
 func (t topology) forMany() topology {
-	alive := map[int32]bool{}
+	alive := []int32{}
 	for b := range t.image.Brokers() {
-		alive[b.ID] = t.isAlive(b.ID)
+		if t.isAlive(b.ID) {
+			alive = append(alive, b.ID)
+		}
 	}
+	slices.Sort(alive)
 	t.alive = alive
 	return t
 }
@@ -75,7 +78,8 @@ func (t topology) forMany() topology {
 // isAlive says whether a broker is unfenced and has the client's listener.
 func (t topology) isAlive(id int32) bool {
 	if t.alive != nil {
-		return t.alive[id]
+		_, found := slices.BinarySearch(t.alive, id)
+		return found
 	}
 	b, ok := t.image.Broker(id)
 	return ok && !b.Fenced && t.reachable(b)
@@ -106,7 +110,7 @@ func (t topology) online(replicas []int32) []int32 {
 // leader returns a partition's leader, -1 if the client can't reach it. noListener says that the leader is registered but lacks the
 // client's listener. Clients get another error then, because that is a mistake in the configuration.
 func (t topology) leader(p *controller.Partition) (id int32, noListener bool) {
-	if t.alive[p.Leader] {
+	if t.alive != nil && t.isAlive(p.Leader) {
 		return t.target(p.Leader), false
 	}
 	b, ok := t.image.Broker(p.Leader)

@@ -48,7 +48,7 @@ func (tp TopicPartition) String() string {
 	return tp.Topic.String() + "-" + strconv.Itoa(int(tp.Partition))
 }
 
-// Compare puts partitions into an order that does not depend on chance.
+// Compare orders partitions by topic id and number, like the keys of the log's index.
 func (tp TopicPartition) Compare(other TopicPartition) int {
 	return cmp.Or(bytes.Compare(tp.Topic[:], other.Topic[:]), cmp.Compare(tp.Partition, other.Partition))
 }

@@ -252,7 +252,7 @@ func (e *Engine) all() []*Log {
 	}
 	out = slices.AppendSeq(make([]*Log, 0, len(e.logs)), maps.Values(e.logs))
 	e.mu.RUnlock()
-	slices.SortFunc(out, func(a, b *Log) int { return CompareIDs(a.id, b.id) })
+	slices.SortFunc(out, func(a, b *Log) int { return a.id.Compare(b.id) })
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.sorted.version == version {
@@ -329,7 +329,7 @@ func (e *Engine) Stats() Stats {
 		}
 		l.mu.Unlock()
 	}
-	slices.SortFunc(s.Quarantined, CompareIDs)
+	slices.SortFunc(s.Quarantined, kafkaproto.TopicPartition.Compare)
 	s.UnsealedFiles, s.LiveBytes = e.seal.stats()
 	s.Size += s.LiveBytes
 	s.QueuedBytes, s.UnsealedBytes = e.flow.inFlight.Load(), e.flow.unsealed.Load()

@@ -86,7 +86,7 @@ func Import(d *Directory, logs []ImportedLog, o ImportOptions) error {
 // planImport returns the table of an import, and the path of the segment for each of its files.
 func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, err error) {
 	t = &linkTable{}
-	logs = slices.SortedFunc(slices.Values(logs), func(a, b ImportedLog) int { return CompareIDs(a.ID, b.ID) })
+	logs = slices.SortedFunc(slices.Values(logs), func(a, b ImportedLog) int { return a.ID.Compare(b.ID) })
 	for i := range logs {
 		l := &logs[i]
 		if i > 0 && l.ID == logs[i-1].ID {

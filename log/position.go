@@ -30,14 +30,3 @@ func less(a, b tp) bool {
 	}
 	return uint32(a.Partition) < uint32(b.Partition)
 }
-
-// CompareIDs orders logs by topic id and partition, like the keys of the index.
-func CompareIDs(a, b kafkaproto.TopicPartition) int {
-	switch {
-	case less(a, b):
-		return -1
-	case less(b, a):
-		return 1
-	}
-	return 0
-}

@@ -334,7 +334,7 @@ func (s *sealer) takeCaptures(id uint32) []capture {
 	captures := s.captures[id]
 	delete(s.captures, id)
 	slices.SortStableFunc(captures, func(a, b capture) int {
-		if order := CompareIDs(a.log.id, b.log.id); order != 0 {
+		if order := a.log.id.Compare(b.log.id); order != 0 {
 			return order
 		}
 		// A log that was deleted and created again in one file has two captures, in any order. The deletion must come first: it removes

@@ -214,7 +214,7 @@ func (m *Manager) reportLostAgain() {
 		ids = append(ids, id)
 	}
 	if len(ids) > 0 {
-		slices.SortFunc(ids, log.CompareIDs)
+		slices.SortFunc(ids, kafkaproto.TopicPartition.Compare)
 		m.suspects.reportOffline(ids)
 	}
 }

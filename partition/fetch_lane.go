@@ -292,7 +292,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	full := r.session == 0
 	var topics fetchTopics
 	if full {
-		for _, id := range slices.SortedFunc(maps.Keys(r.all), log.CompareIDs) {
+		for _, id := range slices.SortedFunc(maps.Keys(r.all), kafkaproto.TopicPartition.Compare) {
 			r.addToRequest(&topics, r.all[id], now)
 		}
 	} else {

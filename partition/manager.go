@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +12,6 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
@@ -156,19 +156,11 @@ func (m *Manager) absent(id kafkaproto.TopicPartition) error {
 
 // Partitions returns all partitions of which this node has a replica, in order. Some may be deleted while the caller uses the list.
 func (m *Manager) Partitions() []*Partition {
-	all := m.unordered()
-	slices.SortFunc(all, func(a, b *Partition) int { return log.CompareIDs(a.id, b.id) })
-	return all
-}
-
-func compareTopics(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:]) }
-
-func (m *Manager) unordered() []*Partition {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var all []*Partition
-	for _, h := range m.topics {
-		for _, p := range h.partitions {
+	for _, id := range slices.SortedFunc(maps.Keys(m.topics), compareTopics) {
+		for _, p := range m.topics[id].partitions {
 			if p != nil {
 				all = append(all, p)
 			}
@@ -176,6 +168,8 @@ func (m *Manager) unordered() []*Partition {
 	}
 	return all
 }
+
+func compareTopics(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:]) }
 
 // Close ends leading and following. Requests that wait are answered with NOT_LEADER_OR_FOLLOWER, and Apply does nothing any more. The
 // engines stay open.

@@ -258,7 +258,7 @@ func (m *Manager) clearShadow(id kafkaproto.TopicPartition) error {
 
 // resumeMoves continues the moves that an earlier process has begun. applying is held.
 func (m *Manager) resumeMoves() {
-	for _, id := range slices.SortedFunc(maps.Keys(m.shadows), log.CompareIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(m.shadows), kafkaproto.TopicPartition.Compare) {
 		p, err := m.Partition(id)
 		if d := m.shadows[id]; err == nil && d.Failed() == nil && p.Dir() != d {
 			if err := m.resumeMove(p, d); err != nil && m.events.Offline != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 )
 
 // retryAfter is the pause before the engine tries again what it could not do, for example because the disk was full.
@@ -78,7 +77,7 @@ func (m *Manager) retry() {
 		return
 	}
 	s := newStep(m, m.image, controller.Changes{})
-	for _, id := range slices.SortedFunc(maps.Keys(u.placed), log.CompareIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(u.placed), kafkaproto.TopicPartition.Compare) {
 		if t, ok := m.image.TopicByID(id.Topic); ok {
 			s.topic(t)
 		}

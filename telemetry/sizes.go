@@ -17,12 +17,12 @@ const sizesBudget = 20 * time.Millisecond
 
 // logSizes serves the sizes of this node's logs, by partition and by directory.
 type logSizes struct {
-	partitions func() []storedLog // always in the same order
+	partitions func() []storedLog // in the order of their ids
 	budget     time.Duration
 
 	mu    sync.Mutex
-	sizes map[kafkaproto.TopicPartition]int64
-	next  int // index of the partition to begin with
+	known []sizedLog // what measure has returned last
+	next  int        // index of the partition to begin with
 }
 
 // storedLog has the methods of a partition that logSizes needs.
@@ -113,26 +113,22 @@ func (c *logSizes) measure() ([]sizedLog, bool) {
 	all := c.partitions()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	began := time.Now()
-	sizes := make(map[kafkaproto.TopicPartition]int64, len(all))
-	measured := 0
+	logs, known := make([]sizedLog, len(all)), c.known
+	for i, p := range all {
+		id := p.ID()
+		for len(known) > 0 && known[0].ID().Compare(id) < 0 {
+			known = known[1:]
+		}
+		if logs[i] = (sizedLog{p, -1}); len(known) > 0 && known[0].ID() == id {
+			logs[i].bytes, known = known[0].bytes, known[1:]
+		}
+	}
+	began, measured := time.Now(), 0
 	for ; measured < len(all) && (measured == 0 || time.Since(began) < c.budget); measured++ {
-		p := all[(c.next+measured)%len(all)]
-		sizes[p.ID()] = p.Size()
+		l := &logs[(c.next+measured)%len(all)]
+		l.bytes = l.Size()
 	}
 	c.next += measured
-	logs := make([]sizedLog, 0, len(all))
-	for _, p := range all {
-		bytes, ok := sizes[p.ID()]
-		if !ok {
-			if bytes, ok = c.sizes[p.ID()]; ok {
-				sizes[p.ID()] = bytes
-			}
-		}
-		if ok {
-			logs = append(logs, sizedLog{p, bytes})
-		}
-	}
-	c.sizes = sizes
-	return logs, len(logs) == len(all)
+	c.known = slices.DeleteFunc(logs, func(l sizedLog) bool { return l.bytes < 0 })
+	return c.known, len(c.known) == len(all)
 }
