@@ -15,9 +15,10 @@ import (
 //
 // A partition that a fetch finds quiet gets a waiter of its own. If the next read finds it quiet again, no change can have been missed, and it
 // rests. It is read again
-//   - when its waiter fires, which also wakes the fetch that waits;
-//   - when a request names it, the metadata changes, or the session is used in another way (see asker);
-//   - in its turn, once in limits.longestRest. A leader knows by these reads that a follower keeps up.
+//   - when its waiter fires, which also wakes the fetch that waits. It does so for records, another leader, and the partition's end;
+//   - when a request names it, or the session is used in another way (see asker);
+//   - in its turn, once in limits.longestRest. A leader knows by these reads that a follower keeps up. And a client learns that it has lost
+//     the right to read a topic in which nothing happens.
 
 const (
 	fewestToRest = 32 // in smaller sessions it does not pay
@@ -143,15 +144,15 @@ func (f *fetchSession) rouse(p *sessionPartition) {
 	}
 }
 
-// rouseFor precedes each round of reads. It rouses the partitions that the fetch has to read, all of them if the metadata is new.
-func (f *fetchSession) rouseFor(a asker, newImage bool, clock env.Clock, longest time.Duration) {
+// rouseFor precedes each round of reads. It rouses the partitions that the fetch has to read.
+func (f *fetchSession) rouseFor(a asker, clock env.Clock, longest time.Duration) {
 	s := &f.rests
 	other := s.asker != a
 	if s.asker = a; s.begun == 0 {
 		return
 	}
 	now, due := clock.Now(), restTurns
-	if !other && !newImage {
+	if !other {
 		due = int(min(now.Sub(s.lastTurn)/(longest/restTurns), restTurns))
 	}
 	if due == restTurns {
@@ -174,6 +175,7 @@ func (f *fetchSession) rouseFor(a asker, newImage bool, clock env.Clock, longest
 		if !r.over() {
 			f.rouse(r.p)
 			r.p.endRest()
+			r.p.part = nil // there may be a new topic of that name
 		}
 	}
 	for p := f.first; other && p != nil; p = p.next {

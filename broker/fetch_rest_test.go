@@ -75,9 +75,6 @@ func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
 		if when == 1 {
 			s.b.waits(1)
 		}
-		if i%50 == 0 {
-			s.b.createTopic(fmt.Sprint("other", i), 1)
-		}
 		if when > 0 {
 			producer.mustProduce("t", n, fmt.Sprint(i))
 		}
@@ -108,7 +105,6 @@ func TestARestingPartitionThatIsForgottenStaysAway(t *testing.T) {
 	req.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{7}}}
 	ask[*kmsg.FetchResponse](s.c, req)
 	s.b.dial().mustProduce("t", 7, "a")
-	s.b.createTopic("other", 1)
 	s.idle()
 	if n := s.session().rests.resting; n != restingPartitions-1 {
 		t.Errorf("%d partitions rest", n)
@@ -156,7 +152,7 @@ func TestRestingPartitionsAreReadInTurns(t *testing.T) {
 	f := openRestingSession(t).session()
 	clock := &stoppedClock{now: f.rests.lastTurn}
 	for turn := range restTurns + 1 {
-		f.rouseFor(f.rests.asker, false, clock, restTurns*time.Second)
+		f.rouseFor(f.rests.asker, clock, restTurns*time.Second)
 		if want := restingPartitions - turn*restingPartitions/restTurns; f.rests.resting != want {
 			t.Errorf("after %d s %d partitions rest, want %d", turn, f.rests.resting, want)
 		}

@@ -116,7 +116,7 @@ func (f *fetch) answerNow() {
 // readAll reads every partition that does not rest, and says whether that is enough for an answer: min.bytes, or something urgent.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
-	f.session.rouseFor(f.asker(), f.session.image != image, f.s.env.Clock, f.s.limits.longestRest)
+	f.session.rouseFor(f.asker(), f.s.env.Clock, f.s.limits.longestRest)
 	if f.session.image != image {
 		f.session.image = image
 		for p := f.session.first; p != nil; p = p.next {
