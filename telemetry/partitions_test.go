@@ -152,8 +152,8 @@ func TestSizesOfLogsAreFoundBitByBit(t *testing.T) {
 	expect(t, "\n"+string(c.read().write(nil, &selection{summed: map[string]bool{"orders": true}})),
 		`streambus_partition_log_bytes{topic="(other)",partition=""} 10`, `no streambus_partition_log_bytes{topic="orders"`)
 	logs = logs[3:]
-	if got, complete := c.measure(); len(got) != 1 || !complete || len(c.sizes) != 1 {
-		t.Errorf("after partitions have gone: %v, %v, %d kept", got, complete, len(c.sizes))
+	if got, complete := c.measure(); len(got) != 1 || !complete || len(c.known) != 1 {
+		t.Errorf("after partitions have gone: %v, %v, %d kept", got, complete, len(c.known))
 	}
 }
 

@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -72,13 +70,18 @@ func (r *readStream) skim(client *kgo.Client, topic string) {
 
 // leadersOf returns the addresses of those leaders of a topic's partitions that are known.
 func leadersOf(ctx context.Context, client *kgo.Client, topic string) map[int32]string {
-	meta, _ := kadm.NewClient(client).Metadata(ctx, topic)
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	meta, err := req.RequestWith(ctx, client)
+	if err != nil || len(meta.Topics) != 1 {
+		return nil
+	}
 	addresses, leaders := map[int32]string{}, map[int32]string{}
 	for _, b := range meta.Brokers {
 		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
-	for n, p := range meta.Topics[topic].Partitions {
-		leaders[n] = addresses[p.Leader]
+	for _, p := range meta.Topics[0].Partitions {
+		leaders[p.Partition] = addresses[p.Leader]
 	}
 	return leaders
 }
@@ -153,7 +156,10 @@ func (s *skimmer) fetch(leader string, partition int32, offset int64) ([]byte, e
 		return nil, fmt.Errorf("no partition in an answer with error %d", resp.ErrorCode)
 	}
 	got := &resp.Topics[0].Partitions[0]
-	return got.RecordBatches, kerr.ErrorForCode(got.ErrorCode)
+	if got.ErrorCode != 0 {
+		return nil, fmt.Errorf("error %d", got.ErrorCode)
+	}
+	return got.RecordBatches, nil
 }
 
 // exchange returns the body of the answer to a request.
