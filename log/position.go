@@ -22,11 +22,3 @@ func (p position) file() uint32 { return uint32(p >> 32) }
 func (p position) off() int64   { return int64(uint32(p)) }
 
 func (p position) String() string { return fmt.Sprintf("%d:%d", p.file(), p.off()) }
-
-// less orders logs like the keys of the index.
-func less(a, b tp) bool {
-	if a.Topic != b.Topic {
-		return string(a.Topic[:]) < string(b.Topic[:])
-	}
-	return uint32(a.Partition) < uint32(b.Partition)
-}

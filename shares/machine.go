@@ -149,7 +149,7 @@ func (m *Machine) store(in *Write) error {
 	return nil
 }
 
-// forward keeps a change from moving the start back, as it would in Kafka. Nothing is known any more of the records before the start, so those that were
+// forward keeps a change from moving the start back, which Kafka allows. Nothing is known any more of the records before the start, so those that were
 // accepted would come again. Such a change is one that arrives late, or that follows a write whose answer was lost.
 func (p *partition) forward(c Change) Change {
 	if c.Start == kafkaproto.NoOffset || c.Start >= p.Start {

@@ -3,10 +3,10 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -169,14 +169,13 @@ func (s *skimmer) exchange(conn net.Conn, req kmsg.Request) ([]byte, error) {
 	if _, err := conn.Write(s.buffer); err != nil {
 		return nil, err
 	}
-	head := s.buffer[:8] // size and correlation id
-	if _, err := io.ReadFull(conn, head); err != nil {
+	size, err := kafkaproto.ReadFrameSize(conn, math.MaxInt32)
+	if err != nil {
 		return nil, err
 	}
-	size := max(int(int32(binary.BigEndian.Uint32(head)))-4, 0)
 	s.buffer = slices.Grow(s.buffer[:0], size)[:size]
-	_, err := io.ReadFull(conn, s.buffer)
-	return s.buffer, err
+	_, err = io.ReadFull(conn, s.buffer)
+	return s.buffer[min(4, size):], err // without the correlation id
 }
 
 func (s *skimmer) close() {
