@@ -80,7 +80,41 @@ func TestTheConsoleOfALargeCluster(t *testing.T) {
 			t.Errorf("%s takes %v, and is painted after %v", path, p95, paint)
 		}
 	}
+	for _, path := range []string{"/topics", "/groups"} {
+		typed := typingIn(t, browser, "http://"+c.nodes[0].admin+path)
+		if t.Logf("%s shows what a typed letter finds after %v", path, typed.Round(time.Millisecond)); full && typed > 100*time.Millisecond {
+			t.Fail()
+		}
+	}
 }
+
+// typingIn returns how long it takes from a letter in a page's filter until the page has the new list: the median of seven.
+func typingIn(t *testing.T, browser context.Context, address string) time.Duration {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(browser, time.Minute)
+	defer cancel()
+	var times []float64
+	err := chromedp.Run(ctx, chromedp.Navigate(address), chromedp.Evaluate(`(async () => {
+		const [input, times] = [document.querySelector("[data-live]"), []];
+		for (const text of ["0", "00", "001", "0012", "001", "1", "12"]) {
+			const shown = new Promise((changed) => new MutationObserver(changed).observe(document.querySelector("main"), { childList: true }));
+			const began = performance.now();
+			input.value = text;
+			input.dispatchEvent(new Event("input", { bubbles: true }));
+			await shown;
+			times.push(performance.now() - began);
+			await new Promise((over) => setTimeout(over, 100));
+		}
+		return times;
+	})()`, &times, awaited))
+	if err != nil {
+		t.Fatalf("%s: %v", address, err)
+	}
+	slices.Sort(times)
+	return time.Duration(times[len(times)/2] * float64(time.Millisecond))
+}
+
+func awaited(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
 
 func startLargeCluster(t *testing.T) *cluster {
 	topics, groups, _, _ := consoleSizes()
@@ -126,8 +160,7 @@ func paintOf(t *testing.T, browser context.Context, address string) time.Duratio
 	for range 3 {
 		at := 0.0
 		err := chromedp.Run(ctx, chromedp.Navigate(address), chromedp.Evaluate(`new Promise((found) => new PerformanceObserver((list) =>
-			list.getEntriesByName("first-contentful-paint").forEach((e) => found(e.startTime))).observe({ type: "paint", buffered: true }))`, &at,
-			func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
+			list.getEntriesByName("first-contentful-paint").forEach((e) => found(e.startTime))).observe({ type: "paint", buffered: true }))`, &at, awaited))
 		if err != nil {
 			t.Fatalf("%s: %v", address, err)
 		}

@@ -41,7 +41,7 @@ function search(box) {
       body.append(rows.content);
       return;
     }
-    body.prepend(rows.content);
+    body.prepend(...rows.content.children); // without the line ends between them, which would stay when their rows go
     while (body.rows.length > mostRows) {
       body.deleteRow(-1);
     }
