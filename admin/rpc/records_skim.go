@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -28,6 +29,8 @@ const (
 	skimBytes    = 256 << 10
 	skimTime     = 5 * time.Second // for one answer
 	longestPause = 2 * time.Millisecond
+	recordCost   = 64       // bytes that take as long as an empty record
+	yieldBytes   = 32 << 10 // of records, after which others get the processor
 )
 
 var errMatch = errors.New("a record matches")
@@ -39,6 +42,7 @@ type skimmer struct {
 	conns  map[string]net.Conn // by address
 	buffer []byte
 	record kgo.Record
+	bytes  int // looked at since the last yield
 }
 
 // skim moves the starts of the remaining ranges over records that the filter does not let through. The partitions take turns.
@@ -117,6 +121,10 @@ func (s *skimmer) pass(b kafkaproto.Batch, its *cli.OffsetRange) error {
 			}
 			if s.stream.filter.matches(&s.record) {
 				return errMatch
+			}
+			if s.bytes += len(r.Key) + len(r.Value) + recordCost; s.bytes >= yieldBytes {
+				s.bytes = 0
+				env.Yield()
 			}
 			s.stream.looked++
 			its.Start = int64(r.Offset) + 1

@@ -213,3 +213,7 @@ func lockFile(name string) (io.Closer, error) {
 	}
 	return f, nil
 }
+
+// Yield lets threads run that wait for this one's processor. The kernel often wakes a thread on a busy processor, where it would wait for the next
+// tick, up to 4 ms: long work that is not urgent calls Yield every few dozen microseconds.
+func Yield() { _, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

@@ -35,3 +35,6 @@ func lockFile(name string) (io.Closer, error) { return vfs.Default.Lock(name) }
 
 // ReleaseCode does nothing on this system.
 func ReleaseCode() error { return nil }
+
+// Yield does nothing on this system.
+func Yield() {}
