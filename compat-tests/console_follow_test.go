@@ -149,9 +149,9 @@ func TestTheConsoleFollowsABusyTopic(t *testing.T) {
 			t.Fatalf("the page has counted %s of %d records", counted, records)
 		}
 	}
-	nodes := 0
-	if run("looking at the list", chromedp.Evaluate(`document.querySelector("tbody").childNodes.length`, &nodes)); nodes > 600 {
-		t.Errorf("the list has %d nodes for its 500 rows", nodes)
+	left := 0
+	if run("looking at the list", chromedp.Evaluate(`((list) => list.childNodes.length - list.rows.length)(document.querySelector("tbody"))`, &left)); left > 0 {
+		t.Errorf("the list has %d nodes that are no rows", left)
 	}
 	var slow []float64 // milliseconds, of clicks that took longer than 16
 	run("reading the times", chromedp.Evaluate(`clicks`, &slow))

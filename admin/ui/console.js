@@ -3,6 +3,7 @@
 "use strict";
 
 const mostRows = 500;
+const mostRowsInFlood = 100; // while rows come all the time: each picture costs the browser by the length of the list
 
 const all = (selector, root = document) => Array.from(root.querySelectorAll(selector));
 
@@ -42,7 +43,7 @@ function search(box) {
       return;
     }
     body.prepend(...rows.content.children); // without the line ends between them, which would stay when their rows go
-    while (body.rows.length > mostRows) {
+    while (body.rows.length > (update.flood ? mostRowsInFlood : mostRows)) {
       body.deleteRow(-1);
     }
   };

@@ -47,6 +47,7 @@ type search struct {
 	full     bool // there may be more
 	shown    int  // records that runBack has found
 	dropped  int  // records that came and had no place
+	flooded  bool // the last interval of following had such records
 	onUpdate func() error
 	explain  func(context.Context, *v1.Record) (key, value *viewOfBytes, problem error)
 }

@@ -16,14 +16,19 @@ import (
 // updateInterval is how often a script gets rows: a browser that shows each record as it comes has no time for anything else.
 const updateInterval = 250 * time.Millisecond
 
-// followedRows is how many rows of an interval a script gets. The others have left the list before anybody could read them.
-const followedRows = 100
+// followedRows is how many rows of an interval a script gets. The others have left the list before anybody could read them. Where there are more in
+// one interval after the other it gets floodRows, about a screen: to draw more would keep the page from answering clicks.
+const (
+	followedRows = 100
+	floodRows    = 20
+)
 
 // update is an event for the script of the page.
 type update struct {
 	Rows  string          `json:"rows"`  // HTML
 	Count int             `json:"count"` // of the rows
 	Below bool            `json:"below"` // the rows belong below the others
+	Flood bool            `json:"flood"` // see floodRows
 	Text  string          `json:"text"`
 	Share int             `json:"share"`
 	At    string          `json:"at"`    // the offsets that are left
@@ -91,6 +96,13 @@ func (s *search) update(ctx context.Context, state string, follows bool, looked,
 		for p, its := range s.left {
 			u.Next[p] = its.Start
 		}
+		if s.dropped > 0 {
+			u.Text += " · too many to show them all"
+		}
+		if u.Flood = s.flooded && s.dropped > 0; u.Flood {
+			s.records = s.records[:floodRows]
+		}
+		s.flooded, s.dropped = s.dropped > 0, 0
 	}
 	if u.Count = len(s.records); u.Count > 0 {
 		var text bytes.Buffer
