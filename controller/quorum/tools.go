@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"syscall"
 )
 
 // Kafka's tools with --bootstrap-controller (KIP-919) call the cluster listener, too. Their first bytes tell them from nodes.
@@ -38,6 +39,14 @@ type rereadConn struct {
 }
 
 func (c rereadConn) Read(b []byte) (int, error) { return c.in.Read(b) }
+
+// SyscallConn lets a broker send files to the connection without copying them.
+func (c rereadConn) SyscallConn() (syscall.RawConn, error) {
+	if socket, ok := c.Conn.(syscall.Conn); ok {
+		return socket.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
+}
 
 // muteConn sends nothing.
 type muteConn struct{ net.Conn }
