@@ -7,17 +7,24 @@ package main
 
 import (
 	"os"
+	"runtime"
 
 	"github.com/streambus/streambus/cli/kafkatools"
 	"github.com/streambus/streambus/internal/wakeful"
 )
 
+// main begins on the process's first thread. Only that one has the signal that a parent may have asked for at its own death, and a relaunch keeps
+// only the thread that calls it.
+func init() { runtime.LockOSThread() }
+
 func main() {
-	if tool, ok := kafkatools.Named(os.Args[0]); ok { // a link with the name of one of Kafka's tools
-		os.Exit(runKafkaTool(tool, os.Args[1:], stdio{os.Stdin, os.Stdout, os.Stderr}))
-	}
-	if runsLong(os.Args[1:]) {
+	tool, isTool := kafkatools.Named(os.Args[0]) // a link with the name of one of Kafka's tools
+	if !isTool && runsLong(os.Args[1:]) {
 		wakeful.Relaunch()
+	}
+	runtime.UnlockOSThread()
+	if isTool {
+		os.Exit(runKafkaTool(tool, os.Args[1:], stdio{os.Stdin, os.Stdout, os.Stderr}))
 	}
 	os.Exit(run(os.Args[1:], stdio{os.Stdin, os.Stdout, os.Stderr}))
 }
