@@ -5,6 +5,8 @@ import (
 	"crypto/rsa"
 	"io"
 	"runtime"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // signing has a place for each signature that may be made at the same time: on half of the processors. A signature is most of what a TLS
@@ -17,6 +19,7 @@ type patientKey struct{ crypto.Signer }
 func (k patientKey) Sign(rand io.Reader, digest []byte, o crypto.SignerOpts) ([]byte, error) {
 	signing <- struct{}{}
 	defer func() { <-signing }()
+	env.Yield()
 	return k.Signer.Sign(rand, digest, o)
 }
 

@@ -3,10 +3,13 @@ package certs
 import (
 	"crypto/tls"
 	"runtime"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // turns has a place for each handshake that may compute at the same time: on half of the processors. When all clients connect anew at once, there
 // are thousands that could go on, and each request of the others would wait behind them. Handshakes that wait for their client have no place.
+// Between their steps they yield, as one follows the other on the same thread.
 var turns = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1))
 
 // AwaitTurn returns when the handshakes that can go on now have had their turn. A listener calls it before it accepts the next connection: so
@@ -26,6 +29,7 @@ func Handshake(c *tls.Conn) error {
 	s.inTurn = true
 	defer func() {
 		s.inTurn = false
+		env.Yield()
 		<-turns
 	}()
 	return c.Handshake()
@@ -36,6 +40,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	if !s.inTurn {
 		return s.Conn.Read(b)
 	}
+	env.Yield()
 	<-turns
 	defer func() { turns <- struct{}{} }()
 	return s.Conn.Read(b)
