@@ -46,8 +46,11 @@ func handleMetadata(s *Server, r *request) {
 		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations,
 	}
 	if sentOn(r, m.image) != nil {
-		r.reply(metadataOfSource(r, req, m.image))
-		return
+		if resp := metadataOfSource(r, req, m.image); resp != nil {
+			r.reply(resp)
+			return
+		}
+		m.topology = topologyFor(r.conn, s.quorum.Image())
 	}
 	resp := kmsg.NewPtrMetadataResponse()
 	if m.image.Standby() != nil {

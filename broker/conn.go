@@ -70,6 +70,7 @@ type peer struct {
 	principal *security.Principal // of the next request
 	byToken   bool                // it logged in with a delegation token
 	subject   *subject            // see authorizer; nil before the first request
+	refusedAt time.Time           // when a standby first refused a request
 
 	software, softwareVersion string         // what ApiVersions named
 	clientID                  *string        // of the last request

@@ -3,8 +3,8 @@ package broker
 // A standby is a cluster that copies all of another one, and sends its clients there (controller.Image.Standby).
 //
 //   - Metadata and FindCoordinator are answered by the other cluster, with its own broker ids. To a client, the brokers have new addresses.
-//   - Other requests are refused, and their connection is closed. Clients keep a connection for each broker id, and Java's looks at the address
-//     only when it connects.
+//   - Other requests are refused, and their connection is closed unless the client leaves it. Clients keep a connection for each broker id, and
+//     those of Java and Python look at the address only when they connect.
 //   - No client may learn a leader epoch of the standby. They are higher than those of the other cluster, whose metadata the client would
 //     ignore from then on.
 //   - While the writes move from one cluster to the other, requests wait.
@@ -81,13 +81,39 @@ func refusedByStandby(r *request) bool {
 		return false
 	}
 	c.enqueue(r)
-	if resp := standbyRefusal(r.req); resp != nil {
-		r.reply(resp)
-	} else {
+	resp := standbyRefusal(r.req)
+	if resp == nil {
 		r.noReply()
+		c.drain()
+		return true
 	}
-	c.drain()
+	if produced, ok := resp.(*kmsg.ProduceResponse); ok && r.req.GetVersion() >= firstProduceWithLeaders {
+		addLeadersOfSource(r, produced)
+	}
+	r.reply(resp)
+	c.noteRefusal()
 	return true
+}
+
+const (
+	// javaMovesWithin lets Java's client ask for the new addresses on the connections that it has, or it would connect to the old ones again. It sends
+	// a request again after 100 ms.
+	javaMovesWithin = 60 * time.Millisecond
+	// othersMoveWithin is left to other clients. Most of them move by themselves, and kafkajs may stand for ten seconds if a connection ends under it.
+	othersMoveWithin = 250 * time.Millisecond
+)
+
+// noteRefusal closes the connection of a client that stays with it.
+func (c *conn) noteRefusal() {
+	clock := c.s.env.Clock
+	switch {
+	case c.refusedAt.IsZero():
+		if c.refusedAt = clock.Now(); c.software == "apache-kafka-java" {
+			clock.AfterFunc(javaMovesWithin, c.drain)
+		}
+	case clock.Now().Sub(c.refusedAt) >= othersMoveWithin:
+		c.drain()
+	}
 }
 
 // standbyRefusal is the answer after which a client looks for the right broker; nil where there is none, and the closed connection must do.
@@ -119,6 +145,42 @@ func standbyRefusal(req kmsg.Request) kmsg.Response {
 	return nil
 }
 
+const firstProduceWithLeaders = 10
+
+// addLeadersOfSource names the other cluster's leaders in a refusal (KIP-951). Without them franz-go waits until it may ask for metadata again, which
+// it does once in five seconds.
+func addLeadersOfSource(r *request, resp *kmsg.ProduceResponse) {
+	image := r.conn.s.quorum.Image()
+	ask, topics := kmsg.NewPtrMetadataRequest(), map[string]*kmsg.ProduceResponseTopic{}
+	for i, t := range resp.Topics {
+		if mirror, err := findTopic(image, sessionKey{byID: t.Topic == "", id: t.TopicID, name: t.Topic}); err == nil && topics[mirror.Name] == nil {
+			ask.Topics, topics[mirror.Name] = append(ask.Topics, kmsg.MetadataRequestTopic{Topic: &mirror.Name}), &resp.Topics[i]
+		}
+	}
+	if len(topics) == 0 || image.Standby() == nil {
+		return
+	}
+	source := metadataOfSource(r, ask, image)
+	if source == nil {
+		return
+	}
+	for _, b := range source.Brokers {
+		resp.Brokers = append(resp.Brokers, kmsg.ProduceResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
+	}
+	for _, t := range source.Topics {
+		leaders := map[int32]kmsg.ProduceResponseTopicPartitionCurrentLeader{}
+		for _, p := range t.Partitions {
+			leaders[p.Partition] = kmsg.ProduceResponseTopicPartitionCurrentLeader{LeaderID: p.Leader, LeaderEpoch: p.LeaderEpoch}
+		}
+		refused := topics[textOf(t.Topic)]
+		for i := 0; refused != nil && i < len(refused.Partitions); i++ {
+			if leader, ok := leaders[refused.Partitions[i].Partition]; ok && leader.LeaderID >= 0 {
+				refused.Partitions[i].CurrentLeader = leader
+			}
+		}
+	}
+}
+
 // explainMirror replaces the error of a write to a mirror, unless the client will find the leader by trying again.
 func explainMirror(r *request, err error) error {
 	if !errors.Is(err, partition.ErrMirror) {
@@ -131,7 +193,8 @@ func explainMirror(r *request, err error) error {
 	return partition.ErrMirrorExplained
 }
 
-// metadataOfSource answers Metadata with what the other cluster says, less what the client may not see here. It creates no topic there.
+// metadataOfSource answers Metadata with what the other cluster says, less what the client may not see here. It creates no topic there. It
+// returns nil if the writes have moved to this cluster meanwhile.
 func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
 	ask := kmsg.NewPtrMetadataRequest()
 	if !asksForAll(req) {
@@ -139,6 +202,9 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 	}
 	answer, err := r.conn.s.links.AskSource(r.ctx, image.Standby().Name, ask)
 	resp, ok := answer.(*kmsg.MetadataResponse)
+	if err != nil && r.conn.s.quorum.Image().Standby() == nil {
+		return nil
+	}
 	if err != nil || !ok {
 		return metadataWithoutLeaders(r, req, image)
 	}
@@ -173,34 +239,4 @@ func metadataWithoutLeaders(r *request, req *kmsg.MetadataRequest, image *contro
 		}
 	}
 	return resp
-}
-
-var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, whose coordinators do not run: ask the cluster that it follows")
-
-// unknownBroker is added to the id of a coordinator for franz-go. It ignores the address, and would come back here for good if it only commits or
-// ends a transaction. An id that it does not know makes it ask for metadata, and then the other cluster for the coordinator.
-const unknownBroker = 1_000_000
-
-// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the answer.
-func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
-	l := r.conn.s.quorum.Image().Standby()
-	c = coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: kafkaproto.ErrCoordinatorNotAvailable}
-	switch {
-	case l == nil:
-		return c, false
-	case seesStandby(r):
-		c.err, c.withMessage = errNoCoordinators, true
-		return c, l.Paired
-	}
-	ask := kmsg.NewPtrFindCoordinatorRequest()
-	ask.CoordinatorType, ask.CoordinatorKeys = kind, []string{key}
-	answer, err := r.conn.s.links.AskSource(r.ctx, l.Name, ask)
-	if resp, ok := answer.(*kmsg.FindCoordinatorResponse); err == nil && ok && len(resp.Coordinators) == 1 && resp.Coordinators[0].ErrorCode == 0 {
-		found := &resp.Coordinators[0]
-		c = coordinator{id: found.NodeID, at: controller.Listener{Host: found.Host, Port: found.Port}}
-		if r.conn.software == "kgo" {
-			c.id += unknownBroker
-		}
-	}
-	return c, true
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,7 +41,8 @@ func linkRounds() int {
 	return rounds
 }
 
-// Clients know the first cluster alone. None may see an error, each record is in the log once, and no member reads one again.
+// Clients know the first cluster alone. None may see an error, each record is in the log once, and no member reads one again. In full, a
+// switch stops a producer for less than a second and a member for less than five.
 func TestClientsGoOnThroughSwitches(t *testing.T) {
 	notKafka(t)
 	a, b := startThree(t, scenarioFlags...), startThree(t, scenarioFlags...)
@@ -57,16 +59,13 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		loads = append(loads, newRollingLoad(t, a, clientNamed(t, name)))
 	}
 	for _, l := range loads {
+		// kafkajs remembers the answers to a send by broker. If one broker refuses and all have new addresses, it sends all parts again as new records.
+		l.singly = l.client.Name == "kafkajs"
 		running.Go(func() { l.run(ctx) })
 	}
-	progress := func(when string) (longest time.Duration) {
-		began := time.Now()
-		var all sync.WaitGroup
-		for _, l := range loads {
-			all.Go(func() { l.waitProgress(when, 2) })
-		}
-		all.Wait()
-		return time.Since(began)
+	var steady steadyClients
+	if full {
+		steady = startSteadyClients(ctx, t, a, &running)
 	}
 	createTopic(t, a, "payments", 1)
 	pairWith(t, a, b, "")
@@ -75,7 +74,19 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 	if code := openWire(t, a.node(1).addr).must(t, hello).(*kmsg.ApiVersionsResponse).ErrorCode; code != 0 {
 		t.Errorf("a client that knows the other cluster's id gets error %d", code)
 	}
-	progress("at first")
+	write := produceRequest("payments", 0, recordBatch([]byte("refused")))
+	write.Version = 12
+	refusal := openWire(t, b.node(1).addr).must(t, write).(*kmsg.ProduceResponse)
+	if leader := refusal.Topics[0].Partitions[0].CurrentLeader.LeaderID; leader < 1 || !slices.ContainsFunc(refusal.Brokers, func(at kmsg.ProduceResponseBroker) bool {
+		return at.NodeID == leader && fmt.Sprint(at.Host, ":", at.Port) == a.node(leader).addr
+	}) {
+		t.Errorf("the standby does not name the leader: %+v", refusal)
+	}
+	for _, c := range []*cluster{a, b} {
+		w := openWire(t, c.node(2).addr)
+		running.Go(func() { watchPartitions(ctx, t, w, "payments") })
+	}
+	awaitProgress(loads, "at first")
 	for _, l := range loads {
 		l.mu.Lock()
 		l.slowest = 0
@@ -83,12 +94,18 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 	}
 	switches := 2 * linkRounds()
 	for n := range switches {
-		open := beginWord(t, a, "payments", "across")
+		if full {
+			restAll(loads, backOffForgotten-time.Second)
+			time.Sleep(500 * time.Millisecond) // so all are at work again
+		}
+		open, began := beginWord(t, a, "payments", "across"), time.Now()
 		said := mustAt(t, []*cluster{b, a}[n%2], "link switch pair --hold 20s")
-		t.Logf("%s; all have written and read twice more after %v", strings.TrimSpace(said), progress(fmt.Sprint("after switch ", n)).Round(time.Millisecond))
+		t.Logf("%s; %s", strings.TrimSpace(said), awaitProgress(loads, fmt.Sprint("after switch ", n)))
 		endWord(t, open, kgo.TryCommit)
 		open.Close()
+		steady.note(began)
 	}
+	steady.check(a)
 	for _, l := range loads {
 		close(l.enough)
 	}
@@ -103,6 +120,22 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 	}
 	if got, want := firstWords(t, a, "payments", 1), fmt.Sprintf("map[across:%d]", switches); got != want {
 		t.Errorf("the transactions have left %s, want %s", got, want)
+	}
+}
+
+// watchPartitions asks for a topic until ctx ends. kafka-go fails its sends after an answer without partitions, which only a cluster may give that has
+// waited in vain for the other one.
+func watchPartitions(ctx context.Context, t *testing.T, w *wire, topic string) {
+	for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		began := time.Now()
+		resp, err := w.ask(&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		if told := resp.(*kmsg.MetadataResponse).Topics[0]; len(told.Partitions) == 0 && time.Since(began) < time.Second {
+			t.Errorf("%s has no partitions, and error %d", topic, told.ErrorCode)
+		}
 	}
 }
 

@@ -106,6 +106,8 @@ type rollingLoad struct {
 	admin  *kadm.Client
 	enough chan struct{} // closed when nothing more is to be produced
 	ended  chan struct{} // closed when run has returned
+	singly bool          // each send goes to one partition
+	rest   sync.Mutex    // who holds it keeps the next round from beginning
 
 	mu       sync.Mutex
 	at       map[int][2]int64 // partition and offset of each acknowledged number, if the client tells; else -1
@@ -183,7 +185,9 @@ func (l *rollingLoad) run(ctx context.Context) {
 		if done {
 			return
 		}
+		l.rest.Lock()
 		time.Sleep(50 * time.Millisecond) // a load, not all that the machine can do
+		l.rest.Unlock()
 	}
 }
 
@@ -211,6 +215,9 @@ func (l *rollingLoad) produce(next *int) bool {
 	var records []sentRecord
 	for i := range 10 * rollingPartitions {
 		p := int32(i % rollingPartitions)
+		if l.singly {
+			p = int32(l.rounds % rollingPartitions)
+		}
 		records = append(records, sentRecord{Partition: &p, Key: []byte("k"), Value: strconv.AppendInt(nil, int64(*next+i), 10)})
 	}
 	if l.client.Name == "kcat" {

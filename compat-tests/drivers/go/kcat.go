@@ -61,7 +61,7 @@ func (k *kcat) flags(p producing) ([]string, error) {
 	default:
 		return nil, fmt.Errorf("codec %q: %w", p.codec, errUnsupported)
 	}
-	args := []string{"-P", "-t", p.topic, "-z", p.codec}
+	args := []string{"-P", "-E", "-t", p.topic, "-z", p.codec} // -E: go on when all connections have ended
 	if p.idempotent != nil {
 		args = append(args, "-X", fmt.Sprintf("enable.idempotence=%t", *p.idempotent))
 	}

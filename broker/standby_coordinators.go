@@ -1,0 +1,80 @@
+package broker
+
+// How the clients of a standby, and of a cluster that has just been one, find their coordinators. See standby.go.
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, whose coordinators do not run: ask the cluster that it follows")
+
+// unknownBroker is added to the id of a coordinator for franz-go. It ignores the address, and would come back here for good if it only commits or
+// ends a transaction. An id that it does not know makes it ask for metadata, and then the other cluster for the coordinator.
+const unknownBroker = 1_000_000
+
+// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the answer.
+func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
+	s := r.conn.s
+	l := s.quorum.Image().Standby()
+	c = coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}, err: kafkaproto.ErrCoordinatorNotAvailable}
+	switch {
+	case l == nil:
+		return c, false
+	case seesStandby(r):
+		c.err, c.withMessage = errNoCoordinators, true
+		return c, l.Paired
+	}
+	ask := kmsg.NewPtrFindCoordinatorRequest()
+	ask.CoordinatorType, ask.CoordinatorKeys = kind, []string{key}
+	for range switchTries {
+		answer, err := s.links.AskSource(r.ctx, l.Name, ask)
+		resp, ok := answer.(*kmsg.FindCoordinatorResponse)
+		switch {
+		case s.quorum.Image().Standby() == nil:
+			return c, false
+		case err != nil || !ok || len(resp.Coordinators) != 1:
+			return c, true
+		}
+		found := &resp.Coordinators[0]
+		if found.ErrorCode == 0 {
+			c = coordinator{id: found.NodeID, at: controller.Listener{Host: found.Host, Port: found.Port}}
+			if r.conn.software == "kgo" {
+				c.id += unknownBroker
+			}
+		}
+		if found.ErrorCode != kafkaproto.ErrPolicyViolation.Num || !r.wait(nil) {
+			break
+		}
+		<-s.env.Clock.NewTimer(standbyPause).C() // in a switch both clusters are standbys for a moment
+	}
+	return c, true
+}
+
+// switchTries is how often a request for a coordinator is tried at the end of a switch, with standbyPause between. After an error kafka-go forgets
+// its member id, and its group waits until the session of that id has ended.
+const switchTries = 200
+
+// joinAfterSwitch is askGroup for a JoinGroup. In a cluster of a pair it waits for a coordinator of this node that is just starting.
+func (s *Server) joinAfterSwitch(group string, input any, tries int, done func(any, error)) {
+	s.askGroup(group, input, func(value any, err error) {
+		starts := errors.Is(err, kafkaproto.ErrCoordinatorLoadInProgress) || errors.Is(err, kafkaproto.ErrNotCoordinator)
+		if !starts || tries == 0 || !s.coordinatesInPair(group) {
+			done(value, err)
+			return
+		}
+		s.env.Clock.AfterFunc(standbyPause, func() { s.joinAfterSwitch(group, input, tries-1, done) })
+	})
+}
+
+func (s *Server) coordinatesInPair(group string) bool {
+	image := s.quorum.Image()
+	topic, ok := image.Topic(kafkaproto.OffsetsTopic)
+	return ok && image.Standby() == nil && slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Paired }) &&
+		topic.Partitions[kafkaproto.CoordinatorPartition(group, int32(len(topic.Partitions)))].Leader == s.nodeID
+}

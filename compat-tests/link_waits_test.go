@@ -1,0 +1,128 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+// For how long a switch stops clients. Those of rollingLoad can't tell: they begin a producer for each send.
+
+// backOffForgotten is the time between two switches. librdkafka doubles its pause with each connection that it makes to a broker, until it has made
+// none for ten seconds; franz-go asks for metadata once in five.
+const backOffForgotten = 10 * time.Second
+
+// restAll keeps loads from sending for a while. Their members stay in their groups.
+func restAll(loads []*rollingLoad, d time.Duration) {
+	var resting sync.WaitGroup
+	for _, l := range loads {
+		resting.Go(func() {
+			l.rest.Lock()
+			defer l.rest.Unlock()
+			time.Sleep(d)
+		})
+	}
+	resting.Wait()
+}
+
+// awaitProgress returns when all have written and read twice more, and tells of the last one.
+func awaitProgress(loads []*rollingLoad, when string) (last string) {
+	began := time.Now()
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for _, l := range loads {
+		if ends[l.client.Name] != "" { // it may take half a minute to begin anew
+			continue
+		}
+		all.Go(func() {
+			l.waitProgress(when, 2)
+			mu.Lock()
+			defer mu.Unlock()
+			last = fmt.Sprintf("the last to go on was %s, after %v", l.client.Name, time.Since(began).Round(time.Millisecond))
+		})
+	}
+	all.Wait()
+	return last
+}
+
+const (
+	steadyTopic      = "steady"
+	steadyPartitions = 3
+)
+
+// steadyClient is a producer and a member of one library that run on.
+type steadyClient struct {
+	*load
+	member                 *driver
+	producerGaps, readGaps []time.Duration // the longest of each switch
+
+	mu      sync.Mutex
+	last    time.Time     // when the member has last read and committed
+	longest time.Duration // without that
+}
+
+type steadyClients []*steadyClient
+
+func startSteadyClients(ctx context.Context, t *testing.T, c *cluster, running *sync.WaitGroup) (all steadyClients) {
+	createTopic(t, c, steadyTopic, steadyPartitions)
+	for _, name := range loadClientNames {
+		s := &steadyClient{load: startLoad(t, c, name, name, steadyTopic, steadyPartitions, 60, 0), member: startDriver(t, c, clientNamed(t, name))}
+		s.member.must("join", fields{"group": name, "topics": []string{steadyTopic}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 10_000, "client_id": nil}, nil)
+		running.Go(func() { s.read(ctx) })
+		all = append(all, s)
+	}
+	return all
+}
+
+func (s *steadyClient) read(ctx context.Context) {
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		var got struct{ Records []sentRecord }
+		if s.member.ask("member", nil, &got) != nil || len(got.Records) == 0 || s.member.ask("member_commit", nil, nil) != nil {
+			continue
+		}
+		s.mu.Lock()
+		if !s.last.IsZero() {
+			s.longest = max(s.longest, time.Since(s.last))
+		}
+		s.last = time.Now()
+		s.mu.Unlock()
+	}
+}
+
+// note waits until all go on after a switch that began then.
+func (all steadyClients) note(began time.Time) {
+	since := time.Now()
+	for _, s := range all {
+		eventually(s.t, linkWithin, s.name+" writes, reads and commits", func() bool {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.last.After(since) && s.acked() > 0 && s.longestOfOne(since, time.Now(), steadyPartitions) < time.Since(since)/2
+		})
+		s.mu.Lock()
+		s.producerGaps = append(s.producerGaps, s.longestOfOne(began, s.acks[len(s.acks)-1].at, steadyPartitions))
+		s.readGaps, s.longest = append(s.readGaps, s.longest), 0
+		s.mu.Unlock()
+	}
+}
+
+// check ends the producers.
+func (all steadyClients) check(c *cluster) {
+	var loads []*load
+	for _, s := range all {
+		s.stop()
+		loads = append(loads, s.load)
+		slices.Sort(s.producerGaps)
+		slices.Sort(s.readGaps)
+		produce, read := slices.Max(s.producerGaps), slices.Max(s.readGaps)
+		s.t.Logf("%s: a producer waits %v, at most %v; a member %v, at most %v", s.name, middle(s.producerGaps), produce, middle(s.readGaps), read)
+		if produce >= time.Second || read >= 5*time.Second {
+			s.t.Errorf("%s: want less than 1 s and 5 s: %v, %v", s.name, s.producerGaps, s.readGaps)
+		}
+	}
+	if len(loads) > 0 {
+		checkTopic(c.t, c, steadyTopic, make([]int64, steadyPartitions), loads)
+	}
+}
