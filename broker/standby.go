@@ -91,7 +91,7 @@ func refusedByStandby(r *request) bool {
 		addLeadersOfSource(r, produced)
 	}
 	r.reply(resp)
-	c.noteRefusal()
+	noteRefusal(c)
 	return true
 }
 
@@ -104,7 +104,7 @@ const (
 )
 
 // noteRefusal closes the connection of a client that stays with it.
-func (c *conn) noteRefusal() {
+func noteRefusal(c *conn) {
 	clock := c.s.env.Clock
 	switch {
 	case c.refusedAt.IsZero():
