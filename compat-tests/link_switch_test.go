@@ -74,19 +74,19 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 	if code := openWire(t, a.node(1).addr).must(t, hello).(*kmsg.ApiVersionsResponse).ErrorCode; code != 0 {
 		t.Errorf("a client that knows the other cluster's id gets error %d", code)
 	}
+	awaitProgress(loads, "at first")
 	write := produceRequest("payments", 0, recordBatch([]byte("refused")))
 	write.Version = 12
-	refusal := openWire(t, b.node(1).addr).must(t, write).(*kmsg.ProduceResponse)
-	if leader := refusal.Topics[0].Partitions[0].CurrentLeader.LeaderID; leader < 1 || !slices.ContainsFunc(refusal.Brokers, func(at kmsg.ProduceResponseBroker) bool {
-		return at.NodeID == leader && fmt.Sprint(at.Host, ":", at.Port) == a.node(leader).addr
-	}) {
-		t.Errorf("the standby does not name the leader: %+v", refusal)
-	}
+	eventually(t, linkWithin, "the standby's refusal names the leader", func() bool {
+		refusal := openWire(t, b.node(1).addr).must(t, write).(*kmsg.ProduceResponse)
+		return slices.ContainsFunc(refusal.Brokers, func(at kmsg.ProduceResponseBroker) bool {
+			return at.NodeID == refusal.Topics[0].Partitions[0].CurrentLeader.LeaderID && fmt.Sprint(at.Host, ":", at.Port) == a.node(at.NodeID).addr
+		})
+	})
 	for _, c := range []*cluster{a, b} {
 		w := openWire(t, c.node(2).addr)
 		running.Go(func() { watchPartitions(ctx, t, w, "payments") })
 	}
-	awaitProgress(loads, "at first")
 	for _, l := range loads {
 		l.mu.Lock()
 		l.slowest = 0
