@@ -321,7 +321,7 @@ func (p *produce) countAnswered() {
 	if p.unanswered.Add(-1) > 0 {
 		return
 	}
-	if p.req.Version >= 10 {
+	if p.req.Version >= firstProduceWithLeaders {
 		p.addLeaders()
 	}
 	p.resp.ThrottleMillis = p.r.throttle(p.r.use(security.ProducerByteRate, float64(p.r.bytesIn)))
