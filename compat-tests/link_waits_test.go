@@ -34,9 +34,6 @@ func awaitProgress(loads []*rollingLoad, when string) (last string) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, l := range loads {
-		if ends[l.client.Name] != "" { // it may take half a minute to begin anew
-			continue
-		}
 		all.Go(func() {
 			l.waitProgress(when, 2)
 			mu.Lock()
