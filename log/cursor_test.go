@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"reflect"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -48,16 +49,25 @@ func countReads(w *world, reads *int, failing *int) {
 
 // A reader with a cursor gets what one without gets, whatever it asks for, and also when a read in between has failed.
 func TestACursorChangesNothing(t *testing.T) {
+	t.Run("in memory", func(t *testing.T) { compareWithCursor(t, nil, 30, 12) })
+	t.Run("in the index", func(t *testing.T) { compareWithCursor(t, compacting, 400, 3) })
+}
+
+func compareWithCursor(t *testing.T, options func(*Options), frames, batches int) {
 	w := newWorld(t)
-	e := w.open(nil)
+	e := w.open(options)
 	l := mustLog(t, e, topic(1, 0))
-	end := manyBatches(t, l, 30, 12)
+	end := manyBatches(t, l, frames, batches)
+	flush(t, e)
+	if err := e.seal.wait(position(e.write.at.Load()).file() - 1); err != nil {
+		t.Fatal(err)
+	}
 	reads, failing := 0, 0
 	countReads(w, &reads, &failing)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var cursor Cursor
 	from := offset(0)
-	failed := 0
+	failed, lookedAhead := 0, 0
 	for range 5000 {
 		r := ReadRequest{From: from, UpTo: end, MaxBytes: 1 + rnd.IntN(1200), MinOneBatch: rnd.IntN(4) > 0}
 		if rnd.IntN(3) == 0 {
@@ -85,12 +95,51 @@ func TestACursorChangesNothing(t *testing.T) {
 		from = got.Next
 		got.Release()
 		plain.Release()
+		if cursor.ahead != nil && len(cursor.ahead.entries) > 1 {
+			lookedAhead++
+		}
 		if from == end || rnd.IntN(50) == 0 {
 			from = offset(rnd.IntN(int(end)))
 		}
 	}
 	if failed == 0 {
 		t.Error("no read has failed")
+	}
+	if options != nil && lookedAhead < 1000 {
+		t.Errorf("the cursor had entries of the index after %d reads only", lookedAhead)
+	}
+}
+
+// What compaction by key has removed must not be read with a cursor from before, though its file is still there: of an aborted transaction,
+// the log forgets that it was aborted.
+func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
+	w := newWorld(t)
+	e := w.open(compacting)
+	l, err := e.CreateLog(topic(1, 0), byKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 60 {
+		write(t, l, w.clock.Now(), "key", strings.Repeat("x", 900))
+	}
+	if err := e.sealActive(); err != nil {
+		t.Fatal(err)
+	}
+	next := func(from offset, cursor *Cursor) offset {
+		r, err := l.Read(ReadRequest{From: from, UpTo: 60, MaxBytes: 1, MinOneBatch: true, Cursor: cursor})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Release()
+		return r.Next
+	}
+	var cursor Cursor
+	from := next(next(0, &cursor), &cursor)
+	if err := e.Clean(); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := next(from, &cursor), next(from, nil); got != want || want == from+1 {
+		t.Errorf("from %d a read goes up to %d with the cursor, and to %d without", from, got, want)
 	}
 }
 

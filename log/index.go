@@ -28,6 +28,8 @@ type index struct {
 	fs    vfs.FS
 	dir   string
 	table string // path of the sstable that is ingested next
+	// changes rises before and after each change, so it is odd during one.
+	changes atomic.Uint32
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
@@ -289,6 +291,8 @@ func (x *index) ingest(w *indexWrite) error {
 	if err := x.build(w); err != nil {
 		return errors.Join(fmt.Errorf("build an index table: %w", err), x.discard())
 	}
+	x.changes.Add(1)
+	defer x.changes.Add(1)
 	if err := x.db.Ingest(context.Background(), []string{x.table}); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
 	}

@@ -19,8 +19,10 @@ type Cursor struct {
 	entry       entry
 	pos         int64
 	truncations uint32
+	changes     uint32 // index.changes before the read
 	valid       bool
 	following   []batchEnd // the next batches from pos on, as far as they were read
+	ahead       *lookAhead // nil unless the read ended in the index
 }
 
 // batchEnd describes a batch: the offset of its last record and its size in bytes.
@@ -107,7 +109,9 @@ type collector struct {
 	bound       offset  // Log.sealed: entries from here on are not taken from the index
 	entries     []entry // of Log.unsealed
 	truncations uint32
+	changes     uint32
 	holes       []hole
+	ahead       *lookAhead
 	room        int
 	last        entry // the entry that the last span is of
 	lastEnd     int64
@@ -143,14 +147,17 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,
-		truncations: l.truncations, holes: l.rare().holes, room: r.MaxBytes,
+		truncations: l.truncations, changes: l.e.index.changes.Load(), holes: l.rare().holes, room: r.MaxBytes,
 	}
 	return nil
 }
 
 func (c *collector) gather() error {
-	from := c.r.From
-	if u := c.r.Cursor; c.continues(u) {
+	from, u := c.r.From, c.r.Cursor
+	if c.follows(u) {
+		c.ahead, u.ahead = u.ahead, nil // c changes it from here on, so the cursor must not have it if this read fails
+	}
+	if c.continues(u) {
 		c.following, c.followingAt = u.following, place{u.entry.file, u.pos}
 		if err := c.addEntry(&u.entry, u.pos); err != nil || c.full {
 			return err
@@ -161,15 +168,7 @@ func (c *collector) gather() error {
 		return err
 	}
 	if from < c.bound {
-		err := c.l.e.index.entries(c.l.id, from, min(c.upTo, c.bound), func(e *entry) (bool, error) {
-			e, err := c.l.e.validPart(e, c.bound)
-			if err != nil || e == nil {
-				return false, err
-			}
-			err = c.addWhole(e)
-			return !c.full, err
-		})
-		if err != nil {
+		if err := c.addIndexed(from); err != nil {
 			return c.l.e.indexDamage(err)
 		}
 	}
@@ -181,10 +180,16 @@ func (c *collector) gather() error {
 	return nil
 }
 
+// follows tells whether the read begins where the cursor's last one ended, and what that one saw of the log still holds. It does not after a
+// change of the index: compaction may have removed an aborted transaction, whose records would look committed.
+func (c *collector) follows(u *Cursor) bool {
+	return u != nil && u.valid && u.log == c.l && u.next == c.r.From && u.truncations == c.truncations && len(c.holes) == 0 &&
+		u.changes == c.changes && c.changes%2 == 0
+}
+
 // continues tells whether the read begins inside the entry in which the cursor's last one ended.
 func (c *collector) continues(u *Cursor) bool {
-	return u != nil && u.valid && u.log == c.l && u.next == c.r.From && u.truncations == c.truncations && len(c.holes) == 0 &&
-		u.next > u.entry.base && u.next <= u.entry.last && u.pos < int64(u.entry.pos)+int64(u.entry.length)
+	return c.follows(u) && u.next > u.entry.base && u.next <= u.entry.last && u.pos < int64(u.entry.pos)+int64(u.entry.length)
 }
 
 // addEntry adds the batches of an entry that the read asks for. pos is where to begin: at the start of the entry, or at a later batch
@@ -349,8 +354,14 @@ func (c *collector) remember() {
 	if u == nil || len(c.out.Spans) == 0 {
 		return
 	}
+	if c.out.Next >= c.bound {
+		c.ahead = nil
+	}
 	if (c.followingAt != place{c.last.file, c.lastEnd}) {
 		c.following = c.following[:0]
 	}
-	*u = Cursor{log: c.l, next: c.out.Next, entry: c.last, pos: c.lastEnd, truncations: c.truncations, valid: true, following: c.following}
+	*u = Cursor{
+		log: c.l, next: c.out.Next, entry: c.last, pos: c.lastEnd, truncations: c.truncations, changes: c.changes, valid: true,
+		following: c.following, ahead: c.ahead,
+	}
 }

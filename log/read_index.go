@@ -1,0 +1,57 @@
+package log
+
+// How a read finds entries in the index. To begin a look into it costs as much as some dozens of entries more do. So a reader that goes on where it
+// ended gets the entries for its next reads with the same look.
+
+// mostAhead is how many entries a cursor remembers: 2.5 KB.
+const mostAhead = 64
+
+// lookAhead has entries that follow one another in the index. The first is the one in which a read ended.
+type lookAhead struct {
+	entries []entry // a part of room
+	room    [mostAhead]entry
+}
+
+// addIndexed adds what the index has from an offset on.
+func (c *collector) addIndexed(from offset) error {
+	upTo := min(c.upTo, c.bound)
+	for a := c.ahead; a != nil && len(a.entries) > 0; a.entries = a.entries[1:] {
+		e := &a.entries[0]
+		if e.last < from {
+			continue
+		}
+		if e.base >= upTo {
+			return nil
+		}
+		if err := c.addWhole(e); err != nil || c.full {
+			return err
+		}
+		from = e.last + 1
+	}
+	goesOn := c.follows(c.r.Cursor)
+	return c.l.e.index.entries(c.l.id, from, upTo, func(e *entry) (bool, error) {
+		if !c.full {
+			valid, err := c.l.e.validPart(e, c.bound)
+			if err != nil || valid == nil {
+				return false, err
+			}
+			if err := c.addWhole(valid); err != nil || !c.full {
+				return err == nil, err
+			}
+		}
+		return goesOn && e.last < c.bound && c.noteAhead(e), nil
+	})
+}
+
+// noteAhead returns false when there is no room for another entry.
+func (c *collector) noteAhead(e *entry) bool {
+	if c.ahead == nil {
+		c.ahead = new(lookAhead)
+	}
+	a := c.ahead
+	if len(a.entries) == 0 {
+		a.entries = a.room[:0]
+	}
+	a.entries = append(a.entries, *e)
+	return len(a.entries) < mostAhead
+}
