@@ -56,7 +56,7 @@ func (e *Engine) Clean() error {
 func (c *compactor) cleanRound(paced bool) (more bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.paced, c.byKey = paced, true
+	c.begin(paced, true)
 	due, waiting, err := c.due()
 	if err == nil && waiting {
 		if err = c.e.sealActive(); err == nil {

@@ -25,8 +25,6 @@ import (
 const (
 	// mostFragmented is the largest number of WAL files with short runs that one round copies from.
 	mostFragmented = 32
-	// maxBacklogSpeed is the largest factor by which compaction exceeds its rate when there is much to do.
-	maxBacklogSpeed = 8
 	// maxSorted is the largest size of a sorted file. Positions in it have 32 bits.
 	maxSorted = 3 << 30
 )
@@ -42,7 +40,7 @@ type compactor struct {
 	cleaned time.Time   // when the last compaction by key began
 	paced   bool        // the round keeps to the rate
 	byKey   bool        // the round compacts by key
-	unpaced int64
+	unpaced stretch
 	backlog atomic.Int64
 }
 
@@ -111,7 +109,7 @@ func (c *compactor) round(paced bool) (more bool, err error) {
 	if len(from.moved) == 0 && len(from.scattered) == 0 {
 		return false, nil
 	}
-	c.paced, c.byKey = paced, false
+	c.begin(paced, false)
 	moves, err := c.moves(&from)
 	if err != nil || len(moves) == 0 {
 		return false, err
@@ -431,39 +429,6 @@ func (c *compactor) noteDamage(id tp, err error) error {
 		report(damage)
 	}
 	return fmt.Errorf("compaction leaves log %s where it is: %w", id, damage)
-}
-
-// pace waits so that n more bytes keep to the rate, which is higher when there is much to do. It returns errStop when the engine is
-// closed.
-func (c *compactor) pace(n int64) error {
-	select {
-	case <-c.stop:
-		return errStop
-	default:
-	}
-	if err := c.e.writable(); err != nil {
-		return err
-	}
-	c.unpaced += n
-	if !c.paced || c.unpaced < scrubChunk {
-		return nil
-	}
-	rate := float64(c.e.opts.CompactBytesPerSecond) * min(1+float64(c.backlog.Load())/(1<<30), maxBacklogSpeed)
-	if limit := c.e.tuned.cleanRate.Load(); c.byKey && limit > 0 {
-		rate = float64(limit)
-	}
-	d := time.Duration(float64(c.unpaced) / rate * float64(time.Second))
-	if c.unpaced = 0; d <= 0 {
-		return nil
-	}
-	t := c.e.env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return nil
-	case <-c.stop:
-		return errStop
-	}
 }
 
 // referenced returns those files that entries in memory point into. A truncation that shortens an entry of an old file keeps the rest

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -456,5 +457,27 @@ func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
 	want := contents(t, e)
 	for _, lose := range []bool{false, true} {
 		mustEqual(t, fmt.Sprintf("index lost: %v", lose), contents(t, w.crashed(lose).open(compacting)), want)
+	}
+}
+
+func TestCompactionRestsLongerThanItWorks(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name           string
+		byKey          bool
+		bytes, backlog int64
+		took, want     time.Duration
+	}{
+		{name: "large frames keep to the rate", bytes: 1e6, took: ms, want: 10 * ms},
+		{name: "small ones to a share of the time", bytes: 25e3, took: ms, want: 5 * ms},
+		{name: "a backlog shortens that", bytes: 25e3, backlog: 4 << 30, took: ms, want: ms},
+		{name: "a stall does not stop it for long", bytes: 25e3, took: time.Minute, want: 16 * ms},
+		{name: "by key only bytes count", byKey: true, bytes: 25e3, took: ms, want: ms / 4},
+	} {
+		compactor := &compactor{e: &Engine{opts: Options{CompactBytesPerSecond: 1e8}}, byKey: c.byKey}
+		compactor.backlog.Store(c.backlog)
+		if got := compactor.pause(c.bytes, c.took); (got - c.want).Abs() > time.Microsecond {
+			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		}
 	}
 }
