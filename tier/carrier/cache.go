@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -13,8 +15,9 @@ import (
 )
 
 // cache keeps what was read from the store. A chunk that comes for the first time stays in memory for a while, as most old records are read once. One that
-// comes again is written to the disk: each object has a file of its length there, in which only those chunks are written. Readers get parts of these files, as
-// they get parts of the log's own. What is written never changes; a file that nobody has used for long is removed as a whole.
+// comes again, or while the memory is full of chunks that wait for their readers, is written to the disk: each object has a file of its length there, in
+// which only those chunks are written. Readers get parts of these files, as they get parts of the log's own. What is written never changes; a file
+// that nobody has used for long is removed as a whole.
 type cache struct {
 	fs   env.FS
 	dir  string
@@ -25,16 +28,22 @@ type cache struct {
 	bytes  int64       // of all chunks on the disk
 	recent []*inMemory // the oldest first
 	tick   uint64
+	puts   uint64 // chunks that have come
+
+	reads   uint64
+	reading map[*kept]uint64 // objects in the middle of which somebody reads, with the number of the last read
 }
 
-// inMemory is a chunk that is in memory. cache.mu guards refs and forgotten.
+// inMemory is a chunk that is in memory. cache.mu guards refs, passed and forgotten.
 type inMemory struct {
 	k         *kept
 	i         int
 	buf       *[1 << 20]byte
 	size      int
-	refs      int  // views that have it
-	forgotten bool // by the cache
+	put       uint64 // cache.puts when it came
+	refs      int    // views that have it
+	passed    bool   // a reader has got all of it
+	forgotten bool   // by the cache
 }
 
 func (m *inMemory) data() []byte { return m.buf[:m.size] }
@@ -49,8 +58,14 @@ func (m *inMemory) free() {
 // mostFiles is for how many objects there are files. Each is open.
 const mostFiles = 1000
 
-// mostInMemory is how many chunks are in memory, unless a reader still has them. It is more than what is fetched ahead for several readers.
-const mostInMemory = 4 * chunksAhead
+const (
+	// mostInMemory is how many chunks are in memory, but for those that a reader has or has not got yet.
+	mostInMemory = 4 * chunksAhead
+	// mostWaiting is how many there may be with those that nobody has got yet. To drop one of them would mean to fetch it twice.
+	mostWaiting = 2 * mostInMemory
+	// givenUpAfter is after how many other chunks, or reads, a reader is taken to be gone.
+	givenUpAfter = 1024
+)
 
 // kept is the file of one object.
 type kept struct {
@@ -75,7 +90,7 @@ func newCache(files env.FS, dir string, most int64) (*cache, error) {
 	if err := files.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("make the cache of the object store: %w", err)
 	}
-	return &cache{fs: files, dir: dir, most: most, files: map[string]*kept{}}, nil
+	return &cache{fs: files, dir: dir, most: most, files: map[string]*kept{}, reading: map[*kept]uint64{}}, nil
 }
 
 // open returns the file of an object with that many chunks. The caller releases it.
@@ -165,23 +180,55 @@ func (k *kept) put(i int, buf *[1 << 20]byte, size int) error {
 	return k.write(i, buf[:size])
 }
 
-// remember keeps a chunk in memory, if it comes for the first time.
+// remember keeps a chunk in memory, if it comes for the first time and there is room.
 func (k *kept) remember(i int, buf *[1 << 20]byte, size int) bool {
 	c := k.c
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if k.removed || k.seen[i] {
+	if c.puts++; k.removed || k.seen[i] || !c.makeRoomInMemory() {
 		return false
 	}
-	m := &inMemory{k: k, i: i, buf: buf, size: size}
+	m := &inMemory{k: k, i: i, buf: buf, size: size, put: c.puts}
 	k.seen[i], k.memory[i], c.recent = true, m, append(c.recent, m)
-	for ; len(c.recent) > mostInMemory; c.recent = c.recent[1:] {
-		old := c.recent[0]
-		delete(old.k.memory, old.i)
-		old.forgotten = true
-		old.free()
-	}
 	return true
+}
+
+// makeRoomInMemory drops the oldest chunks that nobody waits for, and tells whether another one fits. c.mu is held.
+func (c *cache) makeRoomInMemory() bool {
+	tooMany := len(c.recent) + 1 - mostInMemory
+	c.recent = slices.DeleteFunc(c.recent, func(m *inMemory) bool {
+		if tooMany <= 0 || !m.passed && c.puts-m.put < givenUpAfter {
+			return false
+		}
+		tooMany--
+		delete(m.k.memory, m.i)
+		m.forgotten = true
+		m.free()
+		return true
+	})
+	return len(c.recent) < mostWaiting
+}
+
+// noteRead is told that a reader has got the chunks from first on, up to but not including next. It returns how many chunks to fetch ahead for
+// him: fewer if there are many readers, so that memory has room for the chunks of all.
+func (k *kept) noteRead(first, next int) (ahead int) {
+	c := k.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := first; i < next; i++ {
+		if m := k.memory[i]; m != nil {
+			m.passed = true
+		}
+	}
+	if c.reads++; c.reads%(givenUpAfter/16) == 0 {
+		maps.DeleteFunc(c.reading, func(_ *kept, last uint64) bool { return c.reads-last > givenUpAfter })
+	}
+	c.reading[k] = c.reads
+	readers := len(c.reading)
+	if next == len(k.have) {
+		delete(c.reading, k)
+	}
+	return min(max(mostWaiting/readers, leastAhead), chunksAhead)
 }
 
 // write writes a chunk to the disk.

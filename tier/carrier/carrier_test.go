@@ -395,3 +395,41 @@ func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
 		t.Errorf("the %d bytes in the store are not the log", len(got))
 	}
 }
+
+// A consumer of many partitions is as many readers. What was fetched ahead for one must not push out what the others have not got yet.
+func TestManyReadersFetchNothingTwice(t *testing.T) {
+	const readers = 20 // each reads an object, and has the one behind it fetched
+	w := newWorld(t)
+	w.fill((2*readers + 1) * segmentBytes)
+	var objects []tier.Object
+	w.eventually("all is uploaded", func() bool {
+		if view := w.lead.view.Load(); view != nil {
+			objects = view.Objects
+		}
+		return len(objects) >= 2*readers
+	})
+	var next, ends [readers]kafkaproto.Offset
+	most := uint64(0)
+	for i := range readers {
+		next[i], ends[i] = objects[2*i].First, objects[2*i].Next
+		most += uint64(objects[2*i].Size + objects[2*i+1].Size)
+	}
+	w.eventually("all have read", func() bool {
+		done := true
+		for i := range next {
+			if next[i] >= ends[i] {
+				continue
+			}
+			r, _, err := w.lead.Read(ReadRequest{Offset: next[i], MaxBytes: 200_000, MinOneBatch: true})
+			must(t, err)
+			if done = false; r != nil {
+				next[i] = r.Next
+				r.Release()
+			}
+		}
+		return done
+	})
+	if fetched := w.traffic.FetchedBytes.Load(); fetched > most {
+		t.Errorf("%d MiB were fetched of objects that have %d", fetched>>20, most>>20)
+	}
+}

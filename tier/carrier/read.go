@@ -42,7 +42,7 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 		r.Offset = o.Next
 		return l.Read(r)
 	}
-	l.ahead(o, f, k, int((p.to-1)/tier.ChunkSize))
+	l.ahead(o, f, k, int((p.to-1)/tier.ChunkSize), k.noteRead(p.v.first, p.nextChunk()))
 	spans := p.v.spans(p.from, p.to)
 	var aborted []log.AbortedTxn
 	if r.Committed {
@@ -114,6 +114,14 @@ func (p *part) release() {
 	p.k.release()
 }
 
+// nextChunk is the first chunk of which something lies behind the part.
+func (p *part) nextChunk() int {
+	if p.to == int64(p.f.End) {
+		return len(p.f.Sums)
+	}
+	return int(p.to / tier.ChunkSize)
+}
+
 // cut finds the part: whole batches, of what is here already. It returns false if there is none yet, and has it fetched.
 func (p *part) cut() (bool, error) {
 	p.from = int64(p.f.Position(p.at))
@@ -166,18 +174,20 @@ func (p *part) cut() (bool, error) {
 	return true, nil
 }
 
-// A reader who goes on finds what comes next here already: chunksAhead are fetched before he asks, chunksAtOnce with one request.
+// A reader who goes on finds what comes next here already: chunksAhead are fetched before he asks, chunksAtOnce with one request. Among many
+// readers it is fewer, but leastAhead at least.
 const (
 	chunksAtOnce = 8
 	chunksAhead  = 2 * chunksAtOnce
+	leastAhead   = 4
 )
 
-// ahead fetches what a reader wants next, who has just got the chunk at. He has read before, so he will probably go on.
-func (l *Lead) ahead(o *tier.Object, f *tier.Footer, k *kept, at int) {
-	if k.until(at) < min(at+chunksAhead/2, len(f.Sums)) {
-		_ = l.load(o, f, at, chunksAhead) // an error is met again by who needs it
+// ahead fetches so many chunks that a reader wants next, who has just got the chunk at. He has read before, so he will probably go on.
+func (l *Lead) ahead(o *tier.Object, f *tier.Footer, k *kept, at, count int) {
+	if k.until(at) < min(at+count/2, len(f.Sums)) {
+		_ = l.load(o, f, at, count) // an error is met again by who needs it
 	}
-	if len(f.Sums)-at > chunksAhead/2 {
+	if len(f.Sums)-at > count/2 {
 		return
 	}
 	next, footer, err := l.find(o.Next)
@@ -186,7 +196,7 @@ func (l *Lead) ahead(o *tier.Object, f *tier.Footer, k *kept, at int) {
 	}
 	if k, err := l.c.cache.open(l.path(next.Name.String()), len(footer.Sums)); err == nil {
 		if k.until(0) == 0 {
-			_ = l.load(next, footer, 0, chunksAhead)
+			_ = l.load(next, footer, 0, count)
 		}
 		k.release()
 	}
