@@ -141,8 +141,10 @@ var errUnknownControl = errors.New("unknown control record")
 func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.load(); err != nil {
-		return err
+	if c.kind != ctlDelete { // which would drop what it has just read from the index
+		if err := l.load(); err != nil {
+			return err
+		}
 	}
 	l.touch(h.at.file())
 	err := l.change(h, c, replaying)

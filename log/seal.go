@@ -66,6 +66,7 @@ type capture struct {
 	tiered  *Tiered
 	entries []entry
 	aborted []AbortedTxn
+	nth     int // of its file's captures
 }
 
 // logHole is a range of a log's offsets whose records were lost by damage to a file.
@@ -119,6 +120,7 @@ func (s *sealer) capture(l *Log) {
 	l.touched, l.changes = 0, noChanges
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	c.nth = len(s.captures[id])
 	s.captures[id] = append(s.captures[id], c)
 }
 
@@ -333,7 +335,13 @@ func (s *sealer) takeCaptures(id uint32) []capture {
 	delete(s.touched, id)
 	captures := s.captures[id]
 	delete(s.captures, id)
-	slices.SortStableFunc(captures, func(a, b capture) int {
+	sortCaptures(captures)
+	return captures
+}
+
+// sortCaptures sorts by log. A stable sort would take several times as long for 100,000 of them.
+func sortCaptures(captures []capture) {
+	slices.SortFunc(captures, func(a, b capture) int {
 		if order := a.log.id.Compare(b.log.id); order != 0 {
 			return order
 		}
@@ -346,9 +354,8 @@ func (s *sealer) takeCaptures(id uint32) []capture {
 		case b.changes.deleted && !a.changes.deleted:
 			return 1
 		}
-		return 0
+		return cmp.Compare(a.nth, b.nth)
 	})
-	return captures
 }
 
 func (s *sealer) finish(f *file, infos map[uint32]*fileInfo, unlinked int) {
