@@ -215,7 +215,7 @@ func do(ctx context.Context, lib library, req *request) (fields, error) {
 	case "open_reader", "read", "close_reader":
 		return doReader(ctx, lib, req)
 	case "consume_file":
-		n, err := consumeFile(ctx, lib, req)
+		n, err := consumeFile(context.WithoutCancel(ctx), lib, req) // a large topic takes minutes
 		return fields{"count": n}, err
 	case "join", "member", "member_commit", "leave":
 		return doMember(ctx, lib, req)
@@ -397,7 +397,7 @@ func consumeFile(ctx context.Context, lib library, req *request) (count int, err
 		return 0, err
 	}
 	defer file.Close()
-	out := bufio.NewWriter(file)
+	out := bufio.NewWriterSize(file, 1<<20)
 	for p, end := range req.Ends {
 		n, err := consumePartition(ctx, lib, req.Topic, int32(p), end, out)
 		count += n
@@ -417,7 +417,7 @@ func consumePartition(ctx context.Context, lib library, topic string, p int32, e
 		return 0, err
 	}
 	defer r.close()
-	for n, next := 0, int64(0); ; {
+	for n, next, heard := 0, int64(0), time.Now(); ; {
 		wait, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		records, err := r.read(wait, int(min(end-next, 10000)))
 		cancel()
@@ -432,8 +432,10 @@ func consumePartition(ctx context.Context, lib library, topic string, p int32, e
 				return n, nil
 			}
 		}
-		if err := ctx.Err(); err != nil {
-			return n, fmt.Errorf("after %d records: %w", n, err)
+		if len(records) > 0 {
+			heard = time.Now()
+		} else if time.Since(heard) > requestTime {
+			return n, fmt.Errorf("after %d records, none for %v", n, requestTime)
 		}
 	}
 }
