@@ -16,6 +16,7 @@ type LoginsOptions struct {
 	Connections int           // that are opened at a time; default 4
 	Duration    time.Duration // of the measured part; default 10 s
 	WarmUp      time.Duration // before it
+	Once        bool          // each connection tries until it has logged in, and stays. The load ends when all have, or after Duration
 	Progress    func(Progress)
 }
 
@@ -26,6 +27,9 @@ func (o *LoginsOptions) check() error {
 	setDefault(&o.Connections, 4)
 	if o.Duration <= 0 {
 		o.Duration = 10 * time.Second
+	}
+	if o.Once && o.WarmUp > 0 {
+		return errors.New("clients that log in once can't warm up")
 	}
 	if o.Connections < 0 || o.Connections > maxConnections {
 		return errors.New("the number of connections is out of range")
@@ -43,12 +47,12 @@ func Logins(ctx context.Context, o LoginsOptions) (*Result, error) {
 	} else if err := c.nc.Close(); err != nil {
 		return nil, err
 	}
-	l := &loginsLoad{o: &o, histogram: newHistogram(1)}
+	l := &loginsLoad{o: &o, histogram: newHistogram(1), allIn: make(chan struct{})}
 	running, stop := context.WithCancel(ctx)
 	var callers sync.WaitGroup
 	r := &Result{Kind: "logins", Connections: o.Connections}
 	m := measurement{
-		warmUp: o.WarmUp, duration: o.Duration, progress: o.Progress, pids: o.PIDs,
+		warmUp: o.WarmUp, duration: o.Duration, progress: o.Progress, pids: o.PIDs, ended: l.allIn,
 		launch: func() {
 			for i := range o.Connections {
 				callers.Go(func() { l.run(running, o.Bootstrap[i%len(o.Bootstrap)]) })
@@ -66,8 +70,9 @@ func Logins(ctx context.Context, o LoginsOptions) (*Result, error) {
 }
 
 type loginsLoad struct {
-	o    *LoginsOptions
-	done atomic.Int64
+	o     *LoginsOptions
+	done  atomic.Int64
+	allIn chan struct{} // closed when each connection has logged in Once
 
 	mu         sync.Mutex
 	histogram  *hdrhistogram.Histogram
@@ -86,6 +91,10 @@ func (l *loginsLoad) run(ctx context.Context, addr string) {
 	for ctx.Err() == nil {
 		from := time.Now()
 		c, err := l.o.dial(ctx, addr)
+		if err == nil && l.o.Once {
+			l.note(time.Since(from), nil)
+			<-ctx.Done()
+		}
 		if err == nil {
 			err = c.nc.Close()
 		}
@@ -103,8 +112,10 @@ func (l *loginsLoad) note(took time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil {
-		l.done.Add(1)
 		record(l.histogram, took)
+		if l.done.Add(1) == int64(l.o.Connections) && l.o.Once {
+			close(l.allIn)
+		}
 		return
 	}
 	if l.errors++; l.errors == 1 {

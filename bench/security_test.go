@@ -38,6 +38,10 @@ func TestLoadsLogInOverTLS(t *testing.T) {
 	if err != nil || r.Records == 0 || r.Errors > 0 || r.Latency.Count < r.Records { // one may end just after the others are counted
 		t.Errorf("logins: %+v, %v", r, err)
 	}
+	r, err = Logins(t.Context(), LoginsOptions{Target: target, Connections: 7, Once: true, Duration: time.Hour})
+	if err != nil || r.Records != 7 || r.Errors > 0 {
+		t.Errorf("logins, once: %+v, %v", r, err)
+	}
 	if err := DeleteTopic(t.Context(), target); err != nil {
 		t.Error(err)
 	}

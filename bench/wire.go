@@ -32,8 +32,8 @@ type conn struct {
 	out, in  []byte          // reused by call
 }
 
-// dialTimeout limits how long it takes to reach a broker.
-const dialTimeout = 5 * time.Second
+// dialTimeout limits how long it takes to reach a broker, as the default of socket.connection.setup.timeout.ms does.
+const dialTimeout = 10 * time.Second
 
 func (s Security) dial(ctx context.Context, addr string) (*conn, error) {
 	nc, err := s.connect(ctx, addr)

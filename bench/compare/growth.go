@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // cause is something that a broker can have many of.
@@ -147,6 +150,11 @@ func (s settings) try(ctx context.Context, c cause, count int) (costs []cost, er
 }
 
 func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) {
+	if s.name == readFromDisk {
+		if err := emptyCache(t.place.dir); err != nil {
+			return cost{}, err
+		}
+	}
 	pid := t.pid()
 	before, err := bench.CPUTime(pid)
 	if err != nil {
@@ -160,7 +168,7 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 	if t.pid() != pid {
 		before, took = 0, time.Since(t.started)
 	}
-	after, err := bench.CPUTime(t.pid())
+	after, err := t.settledCPU(ctx)
 	if err != nil {
 		return cost{}, err
 	}
@@ -169,6 +177,21 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 		return cost{}, err
 	}
 	return cost{took.Seconds() * 1e3, (after - before).Seconds() * 1e3, mb(memory.Anonymous - empty)}, nil
+}
+
+// settledCPU is the broker's CPU time when it has come to rest: what a step leaves to do in the background is its cost, and not that of the next one.
+func (t *trial) settledCPU(ctx context.Context) (used time.Duration, err error) {
+	const look, tick = 100 * time.Millisecond, 10 * time.Millisecond
+	for range 300 {
+		before := used
+		if used, err = bench.CPUTime(t.pid()); err != nil || used-before <= tick {
+			break
+		}
+		if err = pause(ctx, look); err != nil {
+			break
+		}
+	}
+	return used, err
 }
 
 // connect returns when the broker has answered a request.
@@ -208,3 +231,20 @@ var startAfterKill = step{"start after kill -9", func(ctx context.Context, t *tr
 	}
 	return t.connect(ctx)
 }}
+
+// readFromDisk is the step that begins with nothing in the page cache. Otherwise 50 MB would come from memory and 5 GB from the disk.
+const readFromDisk = "read from the disk"
+
+func emptyCache(dir string) error {
+	syscall.Sync()
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return ignoreGone(err)
+		}
+		f, err := env.System().FS.Open(path)
+		if err != nil {
+			return ignoreGone(err)
+		}
+		return errors.Join(f.DropCache(), f.Close())
+	})
+}

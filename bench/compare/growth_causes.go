@@ -32,7 +32,7 @@ var causes = []cause{
 	{"members of a classic group", 50, streambusCommand("--set", "group.initial.rebalance.delay.ms=500"), []step{{"join and leave", joinClassicGroup}}},
 	{"members of a consumer group", 50, streambusCommand(), []step{{"join one after the other", joinConsumerGroup}}},
 	{"ACLs", 1000, authorizingCommand, []step{{"create them, 1,000 a request", createACLs}, {"DescribeAcls", describeACLs}, startAfterKill}},
-	{"MB stored", 50, streambusCommand(), []step{{"write", writeMegabytes}, {"read", readMegabytes}, startAfterKill}},
+	{"MB stored", 50, streambusCommand(), []step{{"write", writeMegabytes}, {readFromDisk, readMegabytes}, startAfterKill}},
 }
 
 func causeNames() (names []string) {

@@ -30,7 +30,7 @@ func (s *settings) provide(ctx context.Context) error {
 			return err
 		}
 	}
-	if slices.ContainsFunc(s.subjects, isSecure) {
+	if slices.ContainsFunc(s.subjects, isSecure) || slices.Contains(s.subjects, withLogins) {
 		var err error
 		if s.identity, err = newIdentity(s.dir); err != nil {
 			return err

@@ -30,7 +30,7 @@ func allRows() []row {
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
 		secureProduce, secureFetch, secureLogins, aclsProduce, aclsFetch, tracesSome, tracesAll,
 		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead, coldRead,
-		besideCompaction, besideUploads, besideNewReplica, besideRebalances,
+		besideCompaction, besideUploads, besideNewReplica, besideRebalances, besideLogins,
 	}
 }
 

@@ -5,11 +5,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"syscall"
@@ -21,14 +21,50 @@ import (
 	"github.com/streambus/streambus/bench"
 )
 
-// withStore has a directory as its object store, and does not wait long before it compacts, deletes or rebalances.
-const withStore = "streambus-store"
+// The subjects of a scene. Both have a directory as their object store, and do not wait long before they compact, delete or rebalance.
+const (
+	withStore  = "streambus-store"
+	withLogins = "streambus-logins" // has a second listener, with TLS and PLAIN
+)
 
-func tieringCommand(s settings, p place) *exec.Cmd {
-	store := filepath.Join(p.dir, "store")
-	_ = os.MkdirAll(store, 0o755) // the broker says so if it is not there
-	return streambusCommand("--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://"+store,
-		"--set", "log.cleaner.backoff.ms=100", "--set", "log.retention.check.interval.ms=500", "--set", "group.initial.rebalance.delay.ms=200")(s, p)
+func (s *scene) command(side string) func(settings, place) *exec.Cmd {
+	return func(with settings, p place) *exec.Cmd {
+		args := []string{
+			"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://" + s.elsewhere,
+			"--set", "log.cleaner.backoff.ms=100", "--set", "log.retention.check.interval.ms=500", "--set", "group.initial.rebalance.delay.ms=200",
+		}
+		if side != withLogins {
+			return streambusCommand(args...)(with, p)
+		}
+		return withoutListen(streambusCommand(append(args,
+			"--set", "listeners=PLAINTEXT://"+p.address(0)+",SASL_SSL://"+p.address(3), "--set", "sasl.enabled.mechanisms=PLAIN",
+			"--set", "ssl.keystore.type=PEM", "--set", "ssl.keystore.location="+s.identity.file,
+			"--set", `listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bench="secret";`,
+		)...)(with, p))
+	}
+}
+
+// onAnotherMachine gives a command only the processor time that nobody else wants. What is measured is the broker's own work, and not that of
+// clients and nodes which share its cores only here.
+func onAnotherMachine(ctx context.Context, c *exec.Cmd) *exec.Cmd {
+	return exec.CommandContext(ctx, "chrt", append([]string{"--idle", "0"}, c.Args...)...)
+}
+
+// tally is a part of what a load of the command line prints.
+type tally struct {
+	Records, Errors int
+	FirstError      string
+}
+
+// runElsewhere runs a load of the command line.
+func (s *scene) runElsewhere(ctx context.Context, load string, args ...string) (t tally, err error) {
+	c := onAnotherMachine(ctx, exec.Command(s.streambus, append([]string{"bench", load, "--quiet", "--output", "json"}, args...)...))
+	c.Env = append(os.Environ(), "STREAMBUS_SASL_PASSWORD=secret")
+	said, err := c.CombinedOutput()
+	if err = cmp.Or(err, json.Unmarshal(said, &t)); err != nil {
+		return t, fmt.Errorf("bench %s: %w: %s", load, err, said)
+	}
+	return t, nil
 }
 
 // Sides that are the same subject in another state.
@@ -52,12 +88,18 @@ type scene struct {
 	b     *running
 	admin *kadm.Client
 	more  []*running // other nodes of its cluster
+	// elsewhere is a directory in memory. It stands for the disks of other machines, whose syncs would hold up the broker's on a shared one.
+	elsewhere string
 }
 
 // onNewBroker runs a round with a broker of its own.
-func (u *suite) onNewBroker(ctx context.Context, round func(*scene) (values, error)) (v values, err error) {
+func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene) (values, error)) (v values, err error) {
 	s := &scene{suite: u}
-	if s.b, err = u.start(ctx, withStore); err != nil {
+	if s.elsewhere, err = os.MkdirTemp("/dev/shm", "streambus-compare-"); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(s.elsewhere)) }()
+	if s.b, err = u.startNew(ctx, subject{command: s.command(side)}); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -137,10 +179,29 @@ type disturbance struct {
 
 var (
 	besideCompaction = disturbedRow("busy-compaction", "a topic is compacted by key", disturbance{(*scene).fillOldWithKeys, (*scene).compact})
-	besideUploads    = disturbedRow("busy-uploads", "a topic is uploaded to a store on the same disk", disturbance{(*scene).fillOld, (*scene).upload})
-	besideNewReplica = disturbedRow("busy-replica", "a second node on the same disk copies a topic", disturbance{(*scene).addNode, (*scene).replicate})
+	besideUploads    = disturbedRow("busy-uploads", "a topic is uploaded", disturbance{(*scene).fillOld, (*scene).upload})
+	besideNewReplica = disturbedRow("busy-replica", "a second node copies a topic", disturbance{(*scene).addNode, (*scene).replicate})
 	besideRebalances = disturbedRow("busy-rebalance", "1,000 members join a classic group and leave it, three times", disturbance{(*scene).openGroups, (*scene).rebalance})
+	besideLogins     = loginsRow(disturbedRow("busy-logins", "5,000 clients connect at once, with TLS and a password", disturbance{work: (*scene).logIn}))
 )
+
+func loginsRow(r row) row {
+	r.sides[ours] = withLogins
+	r.figures[0].goals, r.figures[1].goals = []goal{atMost(beside, 2, "2 x")}, nil
+	return r
+}
+
+// logIn returns when all clients are in. One that has waited for ten seconds tries again, as real ones do.
+func (s *scene) logIn(ctx context.Context) error {
+	clients := 5 * s.plan.members
+	t, err := s.runElsewhere(ctx, "logins", "--bootstrap", s.b.place.address(3), "--tls-ca", s.identity.file, "--sasl-mechanism", "PLAIN", "--sasl-user", "bench",
+		"--connections", strconv.Itoa(clients), "--once", "--duration", "1m")
+	if err == nil && t.Records < clients {
+		return fmt.Errorf("%d clients of %d have logged in: %s", t.Records, clients, t.FirstError)
+	}
+	fmt.Fprintf(s.log, "%d clients have logged in, after %d tries that failed\n", t.Records, t.Errors)
+	return err
+}
 
 func (s *scene) rest(ctx context.Context) error { return pause(ctx, s.duration) }
 
@@ -162,7 +223,11 @@ func (s *scene) addNode(ctx context.Context) error {
 	if err := s.fillOld(ctx); err != nil {
 		return err
 	}
-	other, err := s.startNew(ctx, subject{command: streambusCommand("--node-id", "2", "--join", s.b.place.address(1))})
+	inMemory := s.settings
+	inMemory.dir = s.elsewhere
+	other, err := inMemory.startNew(ctx, subject{command: func(with settings, p place) *exec.Cmd {
+		return onAnotherMachine(context.WithoutCancel(ctx), streambusCommand("--node-id", "2", "--join", s.b.place.address(1))(with, p))
+	}})
 	if err != nil {
 		return err
 	}
@@ -186,11 +251,18 @@ func (s *scene) replicate(ctx context.Context) error {
 
 func (s *scene) openGroups(ctx context.Context) error { return joinAndLeave(ctx, s.b, 1) }
 
-func (s *scene) rebalance(ctx context.Context) (err error) {
+func (s *scene) rebalance(ctx context.Context) error {
 	for range 3 {
-		err = errors.Join(err, joinAndLeave(ctx, s.b, s.plan.members))
+		t, err := s.runElsewhere(ctx, "groups", "--bootstrap", s.b.place.address(0), "--topic", "shared", "--groups", "1",
+			"--members", strconv.Itoa(s.plan.members), "--warm-up", "1ms", "--duration", "1ms")
+		if err != nil {
+			return err
+		}
+		if t.Errors > 0 {
+			return errors.New(t.FirstError)
+		}
 	}
-	return err
+	return nil
 }
 
 const (
@@ -205,7 +277,7 @@ func disturbedRow(name, title string, d disturbance) row {
 		sides: [columns]string{ours: withStore, beside: undisturbed}, reference: undisturbed,
 		figures: []figure{{p99, ms, nil}, {p999, ms, []goal{atMost(beside, 3, "3 x")}}, {fetchP99, ms, nil}, {fetchP999, ms, nil}},
 		round: func(ctx context.Context, u *suite, side string) (values, error) {
-			return u.onNewBroker(ctx, func(s *scene) (values, error) {
+			return u.onNewBroker(ctx, side, func(s *scene) (values, error) {
 				if side == undisturbed {
 					return s.latencies(ctx, disturbance{work: (*scene).rest})
 				}
@@ -268,11 +340,11 @@ func (s *scene) awaitLoad(ctx context.Context, topic string, rate float64) error
 }
 
 var coldRead = row{
-	name: "cold-read", title: "one consumer of what only the store has, which is a directory",
+	name: "cold-read", title: "one consumer of what only the store has, which is a directory in memory",
 	sides: [columns]string{ours: withStore, beside: fromTheDisk}, reference: fromTheDisk, most: 3,
 	figures: []figure{{gbSec, unit("%.2f"), nil}, {cpuGB, unit("%.2f s"), nil}},
 	round: func(ctx context.Context, u *suite, side string) (values, error) {
-		return u.onNewBroker(ctx, func(s *scene) (values, error) {
+		return u.onNewBroker(ctx, side, func(s *scene) (values, error) {
 			err := s.fillOld(ctx)
 			if err == nil && side != fromTheDisk {
 				err = s.evictOld(ctx)

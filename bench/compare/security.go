@@ -90,9 +90,13 @@ func secureStreamBus(s settings, p place) *exec.Cmd {
 	for _, property := range secureProperties(s.identity.file) {
 		args = append(args, "--set", property)
 	}
-	c := streambusCommand(args...)(s, p)
+	return withoutListen(streambusCommand(args...)(s, p))
+}
+
+// withoutListen removes the flag that would take the place of the property listeners.
+func withoutListen(c *exec.Cmd) *exec.Cmd {
 	for i, arg := range c.Args {
-		if arg == "--listen" { // takes the place of what the properties say
+		if arg == "--listen" {
 			c.Args = append(c.Args[:i:i], c.Args[i+2:]...)
 			break
 		}

@@ -32,7 +32,7 @@ type subject struct {
 // place has the directory and the ports of one run of a broker.
 type place struct {
 	dir   string
-	ports [3]int // clients, cluster, admin
+	ports [4]int // clients, cluster, admin, a second one for clients
 }
 
 func (p place) address(i int) string { return "127.0.0.1:" + strconv.Itoa(p.ports[i]) }
@@ -77,7 +77,6 @@ var measures = map[string]subject{
 		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
 	},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
-	withStore:      {title: "StreamBus with an object store", command: tieringCommand},
 	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
 	withAllTraces:  {title: "StreamBus with traces", command: tracingCommand("1")},
 	ourSecure:      {title: "StreamBus with TLS and logins", command: secureStreamBus},

@@ -27,6 +27,7 @@ No session of TLS is resumed, so each connection costs what that of a new client
 	f.IntVar(&o.Connections, "connections", 4, "connections that are opened at a time")
 	f.DurationVar(&o.Duration, "duration", 10*time.Second, "how long")
 	f.DurationVar(&o.WarmUp, "warm-up", 0, "how long to run before measuring")
+	f.BoolVar(&o.Once, "once", false, "each connection logs in once and stays, as after a restart; --duration is the limit for all")
 	return a.bench(c, &t, func(ctx context.Context, target bench.Target) (*bench.Result, error) {
 		o.Target, o.Progress = target, t.progress(a.err)
 		return bench.Logins(ctx, o)
