@@ -12,6 +12,9 @@ import (
 // maxSpans is the largest number of spans in one read. The reader gets the rest with its next read.
 const maxSpans = 1024
 
+// largeRead is the size from which a read hardly notices one more look into the file, and so tries whether a header alone will do.
+const largeRead = 256 << 10
+
 // Cursor remembers where a read ended, so that the next one can continue there without a search. The zero value is ready to use.
 type Cursor struct {
 	log         *Log // the log of entry: if the log was moved to another directory, the reader continues with another Log
@@ -268,6 +271,7 @@ func (p *part) walk(e *entry) error {
 	defer c.l.e.files.release(f)
 	w := newWalker(f, e)
 	defer w.free()
+	w.large = c.r.MaxBytes >= largeRead
 	for more := true; more && p.end < w.end; {
 		b, err := w.header(p.end)
 		if err != nil {

@@ -52,6 +52,8 @@ type walker struct {
 	buf *[walkBuffer]byte
 	at  int64 // position in the file of the n bytes that buf holds
 	n   int64
+	// large says that batches are expected to be longer than the buffer. Then a header is read alone.
+	large bool
 }
 
 var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
@@ -70,7 +72,9 @@ func (w *walker) holds(pos int64) bool {
 // header returns the header of the batch at pos, which must be before the entry's end. It is valid until the next call.
 func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 	if !w.holds(pos) {
-		w.at, w.n = pos, min(walkBuffer, w.end-pos)
+		if w.at, w.n = pos, min(walkBuffer, w.end-pos); w.large {
+			w.n = min(w.n, kafkaproto.BatchHeaderLen)
+		}
 		if err := readFull(w.f.handle, w.buf[:w.n], pos); err != nil {
 			w.n = 0
 			return nil, damaged(w.f, w.of, pos, err)
@@ -85,6 +89,7 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 		b.BaseOffset() < w.of.base || b.LastOffset() > w.of.last && b.LastOffsetDelta() < 0 {
 		return nil, damaged(w.f, w.of, pos, errFrameShape)
 	}
+	w.large = batchSize(b) >= walkBuffer
 	return b, nil
 }
 
