@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 )
@@ -174,9 +176,19 @@ func (c *conn) enqueue(r *request) {
 // It starts no writer for the request whose handler is running, because the reader writes that answer when the handler returns. So
 // the reader must call flush, or start a writer, before it blocks anywhere: in a read, before a serial handler, or in awaitRoom.
 func (c *conn) complete(r *request) {
-	if c.completed(r) {
-		c.s.tasks.run(c.ready)
+	queue := &c.s.tasks
+	if r.inCrowd() {
+		queue = &c.s.crowd
 	}
+	if c.completed(r) {
+		queue.run(c.ready)
+	}
+}
+
+// inCrowd says whether a request is of a kind that is answered together with those of a whole group.
+func (r *request) inCrowd() bool {
+	key := kmsg.Key(r.header.Key)
+	return key == kmsg.JoinGroup || key == kmsg.SyncGroup
 }
 
 // Publishing is what log.Publisher says: a small append is about to move a partition.
@@ -219,7 +231,9 @@ func (c *conn) completed(r *request) bool {
 	if start {
 		c.writing = true
 	}
-	c.changed.Broadcast()
+	if !start || !r.inCrowd() { // else the reader is woken when the answer is sent, so that a crowd's readers come one by one
+		c.changed.Broadcast()
+	}
 	c.mu.Unlock()
 	return start
 }

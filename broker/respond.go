@@ -9,6 +9,8 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -73,14 +75,24 @@ func (r *request) maxSize() int {
 	if r.chunks != nil || r.resp == nil {
 		return r.size
 	}
-	// Only answers to Produce are worth an estimate: they are the ones that other goroutines complete in great numbers.
-	if p, ok := r.resp.(*kafkaproto.ProduceResponse); ok && len(p.Topics) == 1 && len(p.Topics[0].Partitions) == 1 {
-		if row := &p.Topics[0].Partitions[0]; row.ErrorCode == 0 {
+	// Only these answers are worth an estimate: they are the ones that other goroutines complete in great numbers.
+	switch p := r.resp.(type) {
+	case *kafkaproto.ProduceResponse:
+		if len(p.Topics) == 1 && len(p.Topics[0].Partitions) == 1 && p.Topics[0].Partitions[0].ErrorCode == 0 {
 			return smallProduce + len(p.Topics[0].Topic)
 		}
+	case *kmsg.JoinGroupResponse:
+		if len(p.Members) == 0 {
+			return smallGroupAnswer + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.LeaderID) + len(p.MemberID)
+		}
+	case *kmsg.SyncGroupResponse:
+		return smallGroupAnswer + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.MemberAssignment)
 	}
 	return math.MaxInt32
 }
+
+// smallGroupAnswer is more than the size of an answer to JoinGroup or SyncGroup without its texts, members and assignment.
+const smallGroupAnswer = 64
 
 // batchSize is the size with which an answer counts towards a batch. An answer that is not encoded yet counts as a small one.
 func (r *request) batchSize() int { return max(r.size, smallProduce) }

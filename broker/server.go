@@ -125,6 +125,7 @@ type Server struct {
 	clientMetrics clientMetrics
 	creations     internalCreations
 	tasks         tasks
+	crowd         tasks // writes the answers that end a rebalance
 	pace          pace
 	counters      counters
 
@@ -204,6 +205,7 @@ func NewServer(o Options) *Server {
 		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:        readLimits(o.Config),
+		crowd:         tasks{modest: true},
 		producerIDs:   newProducerIDs(),
 		clientMetrics: newClientMetrics(),
 		connections: connections{
@@ -311,6 +313,7 @@ func (s *Server) Close() {
 	}
 	s.running.Wait()
 	s.tasks.close()
+	s.crowd.close()
 }
 
 var errServerClosed = errors.New("the broker is shutting down")

@@ -15,6 +15,9 @@ package broker
 // it is slower: the goroutine may have to wait for a processor, and the tasks wait with it (p99 of small requests grew from 4 to 5 ms,
 // the worst from 20 to 80 ms). So connections reserve inline turns only while requests are rare; see pace.
 //
+// The end of a rebalance answers all members of a group at once, and there may be thousands. These answers have a queue of their own
+// (Server.crowd), with workers for half of the processors. Otherwise each acknowledgement would wait behind all of them.
+//
 // A new goroutine for each task would also work, but costs a stack that has to grow each time.
 
 import (
@@ -22,6 +25,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 const (
@@ -45,6 +50,14 @@ type tasks struct {
 	idle     int // workers that wait and have not been woken
 	workers  int
 	closed   bool
+	modest   bool // it leaves half of the processors to others
+}
+
+func (s *tasks) mostWorkers() int {
+	if s.modest {
+		return max(runtime.GOMAXPROCS(0)/2, 1)
+	}
+	return max(minWorkers, runtime.GOMAXPROCS(0))
 }
 
 // run has a task run soon, on another goroutine or later on this one. It never blocks.
@@ -62,7 +75,7 @@ func (s *tasks) wakeWorkerLocked() {
 	if s.idle > 0 {
 		s.idle--
 		s.wake.Signal()
-	} else if s.workers < max(minWorkers, runtime.GOMAXPROCS(0)) {
+	} else if s.workers < s.mostWorkers() {
 		s.workers++
 		go s.work()
 	}
@@ -128,7 +141,9 @@ func (s *tasks) work() {
 			continue
 		}
 		s.mu.Unlock()
-		t()
+		if t(); s.modest {
+			env.Yield()
+		}
 		s.mu.Lock()
 	}
 }

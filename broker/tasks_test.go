@@ -3,6 +3,8 @@ package broker
 import (
 	"encoding/binary"
 	"fmt"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -218,4 +220,40 @@ func (b *testBroker) queued(cl *client) int {
 		}
 	}
 	return 0
+}
+
+func TestModestTasksLeaveHalfOfTheProcessors(t *testing.T) {
+	s := tasks{modest: true}
+	defer s.close()
+	hold, ran := make(chan struct{}), make(chan struct{}, 1000)
+	for range cap(ran) {
+		s.run(func() { <-hold; ran <- struct{}{} })
+	}
+	s.mu.Lock()
+	if most := max(runtime.GOMAXPROCS(0)/2, 1); s.workers != most {
+		t.Errorf("%d workers, want %d", s.workers, most)
+	}
+	s.mu.Unlock()
+	close(hold)
+	for range cap(ran) {
+		<-ran
+	}
+}
+
+// A task writes such an answer itself if the estimate fits into the socket. With one that is too low it could wait for a client.
+func TestAnswersOfARebalanceAreNoLargerThanEstimated(t *testing.T) {
+	long := strings.Repeat("x", 20_000)
+	for _, resp := range []kmsg.Response{
+		&kmsg.JoinGroupResponse{}, &kmsg.JoinGroupResponse{ProtocolType: &long, Protocol: &long, LeaderID: long, MemberID: long},
+		&kmsg.JoinGroupResponse{Members: []kmsg.JoinGroupResponseMember{{MemberID: long}}},
+		&kmsg.SyncGroupResponse{}, &kmsg.SyncGroupResponse{ProtocolType: &long, Protocol: &long, MemberAssignment: []byte(long)},
+	} {
+		for version := range resp.MaxVersion() + 1 {
+			resp.SetVersion(version)
+			frame := resp.AppendTo(kafkaproto.AppendResponseHeader(make([]byte, 4), resp.Key(), version, 1))
+			if most := (&request{resp: resp}).maxSize(); len(frame) > most {
+				t.Errorf("%T in version %d has %d bytes, and the estimate is %d", resp, version, len(frame), most)
+			}
+		}
+	}
 }
