@@ -44,10 +44,10 @@ func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 	}
 }
 
-// onAnotherMachine gives a command only the processor time that nobody else wants. What is measured is the broker's own work, and not that of
+// onAnotherMachine gives a command only the time of one processor that nobody else wants. What is measured is the broker's own work, and not that of
 // clients and nodes which share its cores only here.
 func onAnotherMachine(ctx context.Context, c *exec.Cmd) *exec.Cmd {
-	return exec.CommandContext(ctx, "chrt", append([]string{"--idle", "0"}, c.Args...)...)
+	return exec.CommandContext(ctx, "chrt", append([]string{"--idle", "0", "taskset", "--cpu-list", "0"}, c.Args...)...)
 }
 
 // tally is a part of what a load of the command line prints.
@@ -298,6 +298,9 @@ func (s *scene) latencies(ctx context.Context, d disturbance) (values, error) {
 		return nil, err
 	}
 	syscall.Sync()
+	if err := pause(ctx, s.plan.quiet); err != nil { // a disk stays slow for some seconds after much was written or removed
+		return nil, err
+	}
 	measuring, stop := context.WithCancel(ctx)
 	defer stop()
 	var loads sync.WaitGroup
