@@ -34,6 +34,14 @@ func manyBatches(t *testing.T, l *Log, frames, batches int) offset {
 	return next
 }
 
+// awaitSeals returns when all full files are in the index. Each change of that makes cursors begin anew.
+func awaitSeals(t *testing.T, e *Engine) {
+	flush(t, e)
+	if err := e.seal.wait(position(e.write.at.Load()).file() - 1); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // countReads counts reads of WAL files, and has one in so many fail if that is not 0.
 func countReads(w *world, reads *int, failing *int) {
 	w.fault.Change(func(h *env.FaultHooks) {
@@ -58,10 +66,7 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 	e := w.open(options)
 	l := mustLog(t, e, topic(1, 0))
 	end := manyBatches(t, l, frames, batches)
-	flush(t, e)
-	if err := e.seal.wait(position(e.write.at.Load()).file() - 1); err != nil {
-		t.Fatal(err)
-	}
+	awaitSeals(t, e)
 	reads, failing := 0, 0
 	countReads(w, &reads, &failing)
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -163,6 +168,7 @@ func TestACursorSparesReadsOfTheFile(t *testing.T) {
 	l := mustLog(t, e, topic(1, 0))
 	const frames, batches = 10, 34
 	end := manyBatches(t, l, frames, batches)
+	awaitSeals(t, e)
 	reads, failing := 0, 0
 	countReads(w, &reads, &failing)
 	var cursor Cursor
