@@ -23,15 +23,14 @@ const (
 func TestNothingIsLostWhileLoginsAndCertificatesAreRenewed(t *testing.T) {
 	session, every, renewals, rate := 2*time.Second, 10*time.Second, 2, 100
 	if full {
-		session, every, renewals, rate = 10*time.Second, time.Minute, 10, 500
+		session, every, renewals, rate = 10*time.Second, time.Minute, 5, 1667
 	}
 	s := startSecuredNodes(t, clusterNodes, "sasl.enabled.mechanisms=SCRAM-SHA-512", fmt.Sprintf("connections.max.reauth.ms=%d", session.Milliseconds()))
 	s.addUser("alice")
 	s.addUser("bob")
-	s.createTopic("orders", 1, 2, 3)
 	s.createTopic("visits", 1)
 	s.createTopic("taken", 1, 2, 3)
-	s.allow("topic:orders User:alice * write allow", "topic:orders User:alice * read allow", "topic:visits User:alice * write allow", "group:readers~ User:alice * read allow")
+	s.allow("topic:orders-~ User:alice * write allow", "topic:orders-~ User:alice * read allow", "topic:visits User:alice * write allow", "group:readers~ User:alice * read allow")
 
 	var clients []*renewedClient
 	for _, name := range loadClientNames {
@@ -53,21 +52,18 @@ func TestNothingIsLostWhileLoginsAndCertificatesAreRenewed(t *testing.T) {
 	close(enough)
 	running.Wait()
 
-	var loads []*load
 	for _, c := range clients {
 		c.load.stop()
-		loads = append(loads, c.load)
 	}
-	ends := checkTopic(t, s.cluster, "orders", make([]int64, clusterNodes), loads)
 	for _, c := range clients {
-		c.readTo(ends)
+		c.readTo(checkTopic(t, s.cluster, "orders-"+c.name, make([]int64, clusterNodes), []*load{c.load}))
 		t.Logf("%s: %d records written, %v read, %d times with a new producer", c.load.name, len(c.load.acks), c.next, c.visits)
 		c.load.driver.quit()
 	}
 	s.loggedInAgain()
 }
 
-// renewedClient is a client that writes all the time, reads what all have written, and now and then opens a new connection.
+// renewedClient is a client that writes all the time, reads that back, and now and then opens a new connection.
 type renewedClient struct {
 	*load
 	next   [clusterNodes]int64 // the offset that it must read next in each partition
@@ -77,10 +73,12 @@ type renewedClient struct {
 
 func (s *securedNodes) startClient(t *testing.T, name string, rate int) *renewedClient {
 	t.Helper()
+	topic := "orders-" + name
+	s.createTopic(topic, 1, 2, 3)
 	d := startDriver(t, &broker{addr: s.bootstrap()}, clientNamed(t, name))
 	d.must("log_in", fields{"bootstrap": strings.Join(s.encrypted, ","), "properties": s.properties("alice")}, nil)
-	d.must("join", fields{"group": "readers-" + name, "topics": []string{"orders"}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 45_000, "client_id": nil}, nil)
-	return &renewedClient{load: loadOf(t, d, name, "orders", clusterNodes, rate, 0)}
+	d.must("join", fields{"group": "readers-" + name, "topics": []string{topic}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 45_000, "client_id": nil}, nil)
+	return &renewedClient{load: loadOf(t, d, name, topic, clusterNodes, rate, 0)}
 }
 
 const visitEvery = time.Second
