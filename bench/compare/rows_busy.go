@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -42,29 +41,6 @@ func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 			"--set", `listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bench="secret";`,
 		)...)(with, p))
 	}
-}
-
-// onAnotherMachine gives a command only the time of one processor that nobody else wants. What is measured is the broker's own work, and not that of
-// clients and nodes which share its cores only here.
-func onAnotherMachine(ctx context.Context, c *exec.Cmd) *exec.Cmd {
-	return exec.CommandContext(ctx, "chrt", append([]string{"--idle", "0", "taskset", "--cpu-list", "0"}, c.Args...)...)
-}
-
-// tally is a part of what a load of the command line prints.
-type tally struct {
-	Records, Errors int
-	FirstError      string
-}
-
-// runElsewhere runs a load of the command line.
-func (s *scene) runElsewhere(ctx context.Context, load string, args ...string) (t tally, err error) {
-	c := onAnotherMachine(ctx, exec.Command(s.streambus, append([]string{"bench", load, "--quiet", "--output", "json"}, args...)...))
-	c.Env = append(os.Environ(), "STREAMBUS_SASL_PASSWORD=secret")
-	said, err := c.CombinedOutput()
-	if err = cmp.Or(err, json.Unmarshal(said, &t)); err != nil {
-		return t, fmt.Errorf("bench %s: %w: %s", load, err, said)
-	}
-	return t, nil
 }
 
 // Sides that are the same subject in another state.

@@ -221,7 +221,7 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 		}
 		seen[r.name] = true
 		for _, side := range r.sides {
-			if _, ok := subjectOf(side); !ok && !slices.Contains([]string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk}, side) {
+			if _, ok := subjectOf(side); !ok && !slices.Contains([]string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, withStore, withLogins}, side) {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}
