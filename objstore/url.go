@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"crypto/tls"
 )
 
 // Open returns the store that a URL names. It makes no request, so a store that can't be reached is found by the first call; see Probe.
@@ -95,7 +93,8 @@ func parseEndpoint(address string) (*url.URL, error) {
 // newTransport is for large bodies: one connection for each request in flight, as those of HTTP/2 would share one window.
 func newTransport() *http.Transport {
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.ForceAttemptHTTP2, t.TLSNextProto = false, map[string]func(string, *tls.Conn) http.RoundTripper{}
+	t.TLSClientConfig, t.TLSNextProto, t.Protocols = nil, nil, new(http.Protocols) // the copy would still offer HTTP/2 in its handshakes
+	t.Protocols.SetHTTP1(true)
 	t.MaxIdleConns, t.MaxIdleConnsPerHost = 0, 64
 	t.IdleConnTimeout = time.Minute
 	t.WriteBufferSize, t.ReadBufferSize = 256<<10, 64<<10
