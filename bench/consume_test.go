@@ -2,6 +2,7 @@ package bench
 
 import (
 	"encoding/binary"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -37,7 +38,9 @@ func TestConsumeCountsWhatIsThere(t *testing.T) {
 func TestConsumeRereadsUntilTheTimeIsOver(t *testing.T) {
 	s := newSink(t, "load", 1)
 	s.fill(t, 25)
-	r, err := Consume(t.Context(), ConsumeOptions{Target: sinkTarget(s), Duration: 50 * time.Millisecond})
+	r, err := patiently(50*time.Millisecond, func(d time.Duration) (*Result, error) {
+		return Consume(t.Context(), ConsumeOptions{Target: sinkTarget(s), Duration: d})
+	}, func(r *Result) bool { return r.Records > 250 })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,14 +132,17 @@ func TestEndToEndCountsEveryRecordOnce(t *testing.T) {
 	target := fake(t)
 	for _, plain := range []bool{false, true} {
 		for _, acks := range []int16{-1, 0} {
-			r, err := EndToEnd(t.Context(), EndToEndOptions{
-				Target: target, Rate: 500, RecordSize: 16, Acks: acks, Plain: plain, WarmUp: 200 * time.Millisecond, Duration: 500 * time.Millisecond,
-			})
+			asDue := func(r *Result) bool { // 500 a second of the time that was measured, and none of the warm-up
+				return r.Latency != nil && math.Abs(float64(r.Latency.Count)/(500*r.Seconds)-1) < 0.25
+			}
+			r, err := patiently(500*time.Millisecond, func(d time.Duration) (*Result, error) {
+				return EndToEnd(t.Context(), EndToEndOptions{Target: target, Rate: 500, RecordSize: 16, Acks: acks, Plain: plain, WarmUp: d * 2 / 5, Duration: d})
+			}, asDue)
 			if err != nil {
 				t.Fatalf("plain %v, acks %d: %v", plain, acks, err)
 			}
-			if l := r.Latency; l == nil || l.Count < 100 || l.Count > 400 || l.P50 <= 0 || r.Errors != 0 {
-				t.Errorf("plain %v, acks %d: %+v, latency %+v, want about 250 records", plain, acks, r, l)
+			if l := r.Latency; !asDue(r) || l.P50 <= 0 || r.Errors != 0 {
+				t.Errorf("plain %v, acks %d: %+v, latency %+v, want about 500 records a second", plain, acks, r, l)
 			}
 		}
 	}

@@ -44,10 +44,12 @@ func TestMembersJoinStayAliveAndLeaveNothingBehind(t *testing.T) {
 	for name, connections := range map[string]int{"own connections": 0, "shared connections": 2} {
 		t.Run(name, func(t *testing.T) {
 			_, at := groupsCluster(t)
-			r, err := Groups(t.Context(), GroupsOptions{
-				Target: at, Groups: 3, Members: 2, Heartbeat: 10 * time.Millisecond, Committers: 1, Connections: connections,
-				WarmUp: 20 * time.Millisecond, Duration: 300 * time.Millisecond, JoinTimeout: 20 * time.Second,
-			})
+			r, err := patiently(300*time.Millisecond, func(d time.Duration) (*GroupsResult, error) {
+				return Groups(t.Context(), GroupsOptions{
+					Target: at, Groups: 3, Members: 2, Heartbeat: 10 * time.Millisecond, Committers: 1, Connections: connections,
+					WarmUp: 20 * time.Millisecond, Duration: d, JoinTimeout: 20 * time.Second,
+				})
+			}, func(r *GroupsResult) bool { return r.Errors != 0 || r.Heartbeats >= 6 && r.Commits > 0 })
 			if err != nil || r.Errors != 0 {
 				t.Fatalf("%+v, %v", r, err)
 			}

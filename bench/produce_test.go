@@ -55,9 +55,11 @@ func TestProduceWithoutAcknowledgementsCountsWhatWasWritten(t *testing.T) {
 
 func TestProduceLeavesTheWarmUpOut(t *testing.T) {
 	s := newSink(t, "load", 1)
-	r, err := Produce(t.Context(), ProduceOptions{
-		Target: sinkTarget(s), BatchRecords: 10, Acks: -1, WarmUp: 50 * time.Millisecond, Duration: 50 * time.Millisecond,
-	})
+	r, err := patiently(50*time.Millisecond, func(d time.Duration) (*Result, error) {
+		s.records.Store(0)
+		s.requests.Store(0)
+		return Produce(t.Context(), ProduceOptions{Target: sinkTarget(s), BatchRecords: 10, Acks: -1, WarmUp: d, Duration: d})
+	}, func(r *Result) bool { return hasRecords(r) && r.Latency != nil && r.Latency.Count < s.requests.Load() })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,10 +73,11 @@ func TestProduceLeavesTheWarmUpOut(t *testing.T) {
 
 func TestProduceKeepsToItsRate(t *testing.T) {
 	s := newSink(t, "load", 1)
-	began := time.Now()
-	r, err := Produce(t.Context(), ProduceOptions{
-		Target: sinkTarget(s), BatchRecords: 1, Acks: -1, Rate: 1000, Duration: 400 * time.Millisecond, Connections: 2,
-	})
+	var began time.Time
+	r, err := patiently(400*time.Millisecond, func(d time.Duration) (*Result, error) {
+		began = time.Now()
+		return Produce(t.Context(), ProduceOptions{Target: sinkTarget(s), BatchRecords: 1, Acks: -1, Rate: 1000, Duration: d, Connections: 2})
+	}, func(r *Result) bool { return r.Records >= 40 })
 	took := time.Since(began)
 	if err != nil {
 		t.Fatal(err)

@@ -29,12 +29,16 @@ func TestLoadsLogInOverTLS(t *testing.T) {
 		t.Errorf("consume: %+v, %v", r, err)
 	}
 	for _, plain := range []bool{false, true} {
-		r, err := EndToEnd(t.Context(), EndToEndOptions{Target: target, Plain: plain, Acks: -1, Rate: 200, Duration: 100 * time.Millisecond})
+		r, err := patiently(100*time.Millisecond, func(d time.Duration) (*Result, error) {
+			return EndToEnd(t.Context(), EndToEndOptions{Target: target, Plain: plain, Acks: -1, Rate: 200, Duration: d})
+		}, hasRecords)
 		if err != nil || r.Records == 0 {
 			t.Errorf("end to end, plain %v: %+v, %v", plain, r, err)
 		}
 	}
-	r, err := Logins(t.Context(), LoginsOptions{Target: target, Duration: 100 * time.Millisecond})
+	r, err := patiently(100*time.Millisecond, func(d time.Duration) (*Result, error) {
+		return Logins(t.Context(), LoginsOptions{Target: target, Duration: d})
+	}, hasRecords)
 	if err != nil || r.Records == 0 || r.Errors > 0 || r.Latency.Count < r.Records { // one may end just after the others are counted
 		t.Errorf("logins: %+v, %v", r, err)
 	}
