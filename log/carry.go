@@ -30,10 +30,17 @@ func (c Carried) Epochs() []EpochStart {
 	return out
 }
 
+// Bookmark is a bound between two segments that an earlier call has found. The next one begins there, so what it costs does not grow with the log.
+// The zero value is the log's start. It is good for as long as the log's end is not cut off.
+type Bookmark struct {
+	bound offset
+	cfg   *LogConfig // that the bound follows from
+}
+
 // SegmentEnd returns where the segment ends that has the offset from, as Kafka would have it, and the time of its newest record. It returns false if that is
 // the last segment, which still grows.
-func (c Carried) SegmentEnd(from kafkaproto.Offset) (end kafkaproto.Offset, newest kafkaproto.Timestamp, ok bool, err error) {
-	err = c.walk(func(w *segmentWalk) {
+func (c Carried) SegmentEnd(from kafkaproto.Offset, mark *Bookmark) (end kafkaproto.Offset, newest kafkaproto.Timestamp, ok bool, err error) {
+	err = c.walk(from, mark, func(w *segmentWalk) {
 		w.ended = func() bool {
 			end, newest, ok = w.next, kafkaproto.Timestamp(millis(w.segment.maxTime)), w.next > from && w.next < w.end
 			return w.next <= from
@@ -43,8 +50,8 @@ func (c Carried) SegmentEnd(from kafkaproto.Offset) (end kafkaproto.Offset, newe
 }
 
 // Complete returns how many segments that will not grow end behind an offset, and their bytes.
-func (c Carried) Complete(from kafkaproto.Offset) (segments int, bytes int64, err error) {
-	err = c.walk(func(w *segmentWalk) {
+func (c Carried) Complete(from kafkaproto.Offset, mark *Bookmark) (segments int, bytes int64, err error) {
+	err = c.walk(from, mark, func(w *segmentWalk) {
 		segments, bytes = 0, 0
 		w.ended = func() bool {
 			if w.next > from && w.next < w.end {
@@ -56,8 +63,9 @@ func (c Carried) Complete(from kafkaproto.Offset) (segments int, bytes int64, er
 	return segments, bytes, err
 }
 
-// walk visits the log's segments. begin prepares it, and is called again if compaction comes in between.
-func (c Carried) walk(begin func(*segmentWalk)) error {
+// walk visits the segment that has the offset from, those behind it, and perhaps some before. begin sets ended, and is called again if compaction
+// comes in between.
+func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) error {
 	l := c.l
 	for retries := 0; ; retries++ {
 		l.mu.Lock()
@@ -67,7 +75,17 @@ func (c Carried) walk(begin func(*segmentWalk)) error {
 		}
 		w := newSegmentWalk(l)
 		l.mu.Unlock()
+		if mark.cfg == w.cfg && mark.bound > w.next && mark.bound <= from {
+			w.next, w.segment, w.below = mark.bound, segment{}, 0
+		}
 		begin(w)
+		ended := w.ended
+		w.ended = func() bool {
+			if w.next <= from && w.next < w.end {
+				*mark = Bookmark{w.next, w.cfg}
+			}
+			return ended()
+		}
 		err := w.measure()
 		if err == nil {
 			err = w.run()

@@ -175,6 +175,9 @@ func (w *segmentWalk) addEntry(e *entry) error {
 	if err != nil {
 		return err
 	}
+	if e.base >= w.next && w.fits(e.last, left, t) {
+		return w.add(e.last, left, t)
+	}
 	err = w.l.e.walk(e, func(b kafkaproto.Batch, _ int64) (bool, error) {
 		if b.BaseOffset() >= w.next && w.fits(e.last, left, t) {
 			return false, w.add(e.last, left, t)

@@ -2,7 +2,9 @@ package log
 
 import (
 	"errors"
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -347,9 +349,41 @@ func TestASegmentEndsWithTheTimeOfItsNewestRecord(t *testing.T) {
 		minute    int
 		complete  bool
 	}{{0, 3, 30, true}, {2, 3, 30, true}, {3, 6, 22, true}, {6, 8, 24, false}} {
-		end, newest, complete, err := Carry(l).SegmentEnd(c.from)
+		end, newest, complete, err := Carry(l).SegmentEnd(c.from, &Bookmark{})
 		if want := testTime.Add(time.Duration(c.minute) * time.Minute).UnixMilli(); err != nil || end != c.end || int64(newest) != want || complete != c.complete {
 			t.Errorf("%+v: it ends at %d with time %d, complete: %v, %v", c, end, newest, complete, err)
 		}
+	}
+}
+
+func TestABookmarkChangesNoBound(t *testing.T) {
+	e := newWorld(t).open(nil)
+	l := mustLog(t, e, topic(1, 0))
+	l.SetConfig(LogConfig{SegmentBytes: 1000})
+	random := rand.New(rand.NewPCG(1, 2))
+	var mark Bookmark
+	from := offset(0)
+	for i := range 300 {
+		mustAppend(t, l, sized(t, 100+random.IntN(400), testTime))
+		switch {
+		case i == 150:
+			l.SetConfig(LogConfig{SegmentBytes: 1700})
+		case i%40 == 0:
+			if err := e.sealActive(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		at := max(from-offset(random.IntN(10)/9*7), 0) // sometimes below the bookmark
+		got, want := fmt.Sprint(Carry(l).SegmentEnd(at, &mark)), fmt.Sprint(Carry(l).SegmentEnd(at, &Bookmark{}))
+		got, want = got+fmt.Sprint(Carry(l).Complete(at, &mark)), want+fmt.Sprint(Carry(l).Complete(at, &Bookmark{}))
+		if got != want {
+			t.Fatalf("with %d batches, from %d: %s, and without a bookmark %s", i+1, at, got, want)
+		}
+		if end, _, complete, _ := Carry(l).SegmentEnd(from, &mark); complete {
+			from = end
+		}
+	}
+	if mark.bound < 280 {
+		t.Errorf("the bookmark is at %d of 300", mark.bound)
 	}
 }

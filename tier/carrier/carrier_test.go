@@ -343,7 +343,7 @@ func TestWhatWaitsForTheStoreIsCounted(t *testing.T) {
 	w.fill(20 << 20)
 	end := kafkaproto.Offset(0)
 	for { // the segments that are complete
-		next, _, complete, err := log.Carry(w.log).SegmentEnd(end)
+		next, _, complete, err := log.Carry(w.log).SegmentEnd(end, &log.Bookmark{})
 		must(t, err)
 		if !complete {
 			break
@@ -366,7 +366,7 @@ func TestWhatWaitsForTheStoreIsCounted(t *testing.T) {
 func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
 	w := newWorld(t)
 	w.fill(40 << 20)
-	segments, _, err := log.Carry(w.log).Complete(0)
+	segments, _, err := log.Carry(w.log).Complete(0, &log.Bookmark{})
 	must(t, err)
 	if segments < 10 {
 		t.Fatalf("there are %d segments", segments)

@@ -70,6 +70,8 @@ type Lead struct {
 	start    kafkaproto.Offset    // log start offset that the machine knows
 	retained time.Time
 	counted  time.Time // see countWaiting
+
+	dueFrom, countFrom log.Bookmark // of due and of countWaiting
 }
 
 // objectBytes is what an object has at most, unless a single batch is larger. Partitions divide tiered logs into segments of that size.
@@ -329,7 +331,7 @@ func (l *Lead) next() kafkaproto.Offset {
 // that local retention would delete it, as Kafka then begins another. If nothing is due, later is when time alone may change that, or 0.
 func (l *Lead) due(next, stable kafkaproto.Offset, s *Settings) (end kafkaproto.Offset, later kafkaproto.Timestamp) {
 	lg := l.src.Log()
-	end, newest, complete, err := log.Carry(lg).SegmentEnd(next)
+	end, newest, complete, err := log.Carry(lg).SegmentEnd(next, &l.dueFrom)
 	pause := s.LocalRetention
 	switch {
 	case err != nil:

@@ -58,7 +58,7 @@ func (l *Lead) countWaiting() {
 	}
 	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.counted) >= countInterval {
 		l.counted = now
-		if segments, bytes, err := log.Carry(l.src.Log()).Complete(from); err == nil {
+		if segments, bytes, err := log.Carry(l.src.Log()).Complete(from, &l.countFrom); err == nil {
 			l.waiting.Store(&Stock{WaitingSegments: uint64(segments), WaitingBytes: uint64(bytes)})
 		}
 	}
