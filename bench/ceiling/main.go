@@ -6,7 +6,7 @@
 // synced are those of StreamBus: without them, it would measure memory instead of the disk.
 //
 // The load driver (streambus bench, package bench) is its only client. Read this file first, then conn.go (requests), store.go (files and
-// syncs), topics.go (topics and their metadata).
+// syncs), topics.go (topics and their metadata); bucket.go is the same for an object store.
 package main
 
 import (
@@ -28,17 +28,21 @@ func main() {
 	dir := flag.String("dir", os.TempDir(), "where a directory for its files is made, and removed at the end: the disk that is measured")
 	group := flag.Bool("group-commit", false, "answer when the data is synced, with one sync for all that wait")
 	apart := flag.Bool("apart", false, "files of its own for each partition, so that a fetch is one piece of a file")
+	identity := flag.String("bucket", "", "be an object store instead, with the key and the certificate of this PEM file")
 	flag.Parse()
-	if err := run(*listen, *dir, options{groupCommit: *group, apart: *apart}); err != nil {
+	if err := run(*listen, *dir, *identity, options{groupCommit: *group, apart: *apart}); err != nil {
 		fmt.Fprintln(os.Stderr, "ceiling:", err)
 		os.Exit(1)
 	}
 }
 
-func run(listen, dir string, o options) error {
+func run(listen, dir, identity string, o options) error {
 	l, err := env.System().Net.Listen("tcp", listen) // without pacing, like StreamBus's connections within a machine
 	if err != nil {
 		return err
+	}
+	if identity != "" {
+		return serveBucket(l, identity)
 	}
 	s, err := newServer(l.Addr(), dir, o)
 	if err != nil {

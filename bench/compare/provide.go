@@ -24,13 +24,16 @@ const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.
 
 // provide builds or downloads the programs to compare.
 func (s *settings) provide(ctx context.Context) error {
+	if slices.Contains(s.subjects, withBucket) {
+		s.subjects = append(s.subjects, "ceiling")
+	}
 	kafka := slices.ContainsFunc(s.subjects, func(n string) bool { return strings.HasPrefix(n, "kafka") })
 	if kafka {
 		if err := s.fetchKafka(ctx); err != nil {
 			return err
 		}
 	}
-	if slices.ContainsFunc(s.subjects, isSecure) || slices.Contains(s.subjects, withLogins) {
+	if slices.ContainsFunc(s.subjects, isSecure) || slices.Contains(s.subjects, withLogins) || slices.Contains(s.subjects, withBucket) {
 		var err error
 		if s.identity, err = newIdentity(s.dir); err != nil {
 			return err

@@ -29,7 +29,7 @@ func allRows() []row {
 		bulkNever, bulkAlways, smallAlways, smallNever, fetchLarge, fetchSmall, e2ePlain, e2eNever, e2eAlways,
 		manyPartitions, idleRow, writeBulk, writeSmall, transactionsOne, transactionsOffsets, transactionsMany,
 		secureProduce, secureFetch, secureLogins, aclsProduce, aclsFetch, tracesSome, tracesAll,
-		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead, coldRead,
+		heartbeats, consumerGroup, shareBulk, shareOne, grpcProduce, grpcRead, tieredProduce, coldRead,
 		besideCompaction, besideUploads, besideNewReplica, besideRebalances, besideLogins,
 	}
 }

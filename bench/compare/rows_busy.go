@@ -1,6 +1,6 @@
 package main
 
-// The rows here are about work in the background: what clients notice of it, and how fast records come back from the object store.
+// The rows here are about work in the background: what clients notice of it.
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -20,20 +21,23 @@ import (
 	"github.com/streambus/streambus/bench"
 )
 
-// The subjects of a scene. Both have a directory as their object store, and do not wait long before they compact, delete or rebalance.
+// The subjects of a scene. All have an object store, and do not wait long before they compact, delete or rebalance.
 const (
-	withStore  = "streambus-store"
+	withStore  = "streambus-store"  // its store is a directory in memory
+	withBucket = "streambus-bucket" // its store is the ceiling's bucket
 	withLogins = "streambus-logins" // has a second listener, with TLS and PLAIN
 )
 
 func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 	return func(with settings, p place) *exec.Cmd {
 		args := []string{
-			"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://" + s.elsewhere,
+			"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=" + s.store,
 			"--set", "log.cleaner.backoff.ms=100", "--set", "log.retention.check.interval.ms=500", "--set", "group.initial.rebalance.delay.ms=200",
 		}
 		if side != withLogins {
-			return streambusCommand(args...)(with, p)
+			c := streambusCommand(args...)(with, p)
+			c.Env = append(os.Environ(), s.env...)
+			return c
 		}
 		return withoutListen(streambusCommand(append(args,
 			"--set", "listeners=PLAINTEXT://"+p.address(0)+",SASL_SSL://"+p.address(3), "--set", "sasl.enabled.mechanisms=PLAIN",
@@ -43,11 +47,8 @@ func (s *scene) command(side string) func(settings, place) *exec.Cmd {
 	}
 }
 
-// Sides that are the same subject in another state.
-const (
-	undisturbed = "undisturbed"
-	fromTheDisk = "from the disk"
-)
+// undisturbed is the side without work in the background.
+const undisturbed = "undisturbed"
 
 // oldTopic has the records that the background work is about. Its segments are small, so that even a small one has complete ones.
 const oldTopic = "old"
@@ -66,16 +67,29 @@ type scene struct {
 	more  []*running // other nodes of its cluster
 	// elsewhere is a directory in memory. It stands for the disks of other machines, whose syncs would hold up the broker's on a shared one.
 	elsewhere string
+	store     string   // remote.log.storage.url
+	env       []string // that the broker needs for it
 }
 
 // onNewBroker runs a round with a broker of its own.
 func (u *suite) onNewBroker(ctx context.Context, side string, round func(*scene) (values, error)) (v values, err error) {
-	s := &scene{suite: u}
+	s, with := &scene{suite: u}, u.settings
+	side, isEarlier := strings.CutPrefix(side, earlier)
+	if isEarlier {
+		with.streambus = u.before
+	}
 	if s.elsewhere, err = os.MkdirTemp("/dev/shm", "streambus-compare-"); err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(s.elsewhere)) }()
-	if s.b, err = u.startNew(ctx, subject{command: s.command(side)}); err != nil {
+	if s.store = "file://" + s.elsewhere; side == withBucket {
+		bucket, err := s.startBucket(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = bucket.stop(false) }()
+	}
+	if s.b, err = with.startNew(ctx, subject{command: s.command(side)}); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -155,11 +169,16 @@ type disturbance struct {
 
 var (
 	besideCompaction = disturbedRow("busy-compaction", "a topic is compacted by key", disturbance{(*scene).fillOldWithKeys, (*scene).compact})
-	besideUploads    = disturbedRow("busy-uploads", "a topic is uploaded", disturbance{(*scene).fillOld, (*scene).upload})
+	besideUploads    = uploadsRow(disturbedRow("busy-uploads", "a topic is uploaded", disturbance{(*scene).fillOld, (*scene).upload}))
 	besideNewReplica = disturbedRow("busy-replica", "a second node copies a topic", disturbance{(*scene).addNode, (*scene).replicate})
 	besideRebalances = disturbedRow("busy-rebalance", "1,000 members join a classic group and leave it, three times", disturbance{(*scene).openGroups, (*scene).rebalance})
 	besideLogins     = loginsRow(disturbedRow("busy-logins", "5,000 clients connect at once, with TLS and a password", disturbance{work: (*scene).logIn}))
 )
+
+func uploadsRow(r row) row {
+	r.sides[ours] = withBucket
+	return r
+}
 
 func loginsRow(r row) row {
 	r.sides[ours] = withLogins
@@ -315,36 +334,5 @@ func (s *scene) awaitLoad(ctx context.Context, topic string, rate float64) error
 	return until(ctx, func() (bool, error) {
 		ends, err := s.admin.ListEndOffsets(ctx, topic)
 		return float64(ends[topic][0].Offset) > rate*(s.plan.warmUp/2).Seconds()+50, err
-	})
-}
-
-var coldRead = row{
-	name: "cold-read", title: "one consumer of what only the store has, which is a directory in memory",
-	sides: [columns]string{ours: withStore, beside: fromTheDisk}, reference: fromTheDisk, most: 3,
-	figures: []figure{{gbSec, unit("%.2f"), nil}, {cpuGB, unit("%.2f s"), nil}},
-	round: func(ctx context.Context, u *suite, side string) (values, error) {
-		return u.onNewBroker(ctx, side, func(s *scene) (values, error) {
-			err := s.fillOld(ctx)
-			if err == nil && side != fromTheDisk {
-				err = s.evictOld(ctx)
-			}
-			if err != nil {
-				return nil, err
-			}
-			syscall.Sync()
-			return valuesOf(s.b.load(ctx, oldTopic, 0, readOnce))
-		})
-	},
-}
-
-// evictOld returns when the disk has nothing of oldTopic any more.
-func (s *scene) evictOld(ctx context.Context) error {
-	if err := cmp.Or(s.configureOld(ctx, "remote.storage.enable", "true"), s.configureOld(ctx, "local.retention.ms", "1")); err != nil {
-		return err
-	}
-	return until(ctx, func() (bool, error) {
-		starts, err := s.admin.ListLocalLogStartOffsets(ctx, oldTopic)
-		ends, err2 := s.admin.ListEndOffsets(ctx, oldTopic)
-		return starts[oldTopic][0].Offset == ends[oldTopic][0].Offset, cmp.Or(err, err2, ends.Error())
 	})
 }
