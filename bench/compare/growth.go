@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -49,18 +50,24 @@ type trial struct {
 	admin   *kadm.Client
 	restart func() *exec.Cmd
 	open    []io.Closer // until the end of the trial
+	// afterStart is firstRounds, unless all is to be shorter.
+	afterStart time.Duration
 }
 
 var factors = [...]int{1, 10, 100}
 
-// cost is that of a step: ms of time and of the broker's CPU, and the MB by which the broker's own memory is above that of an empty one afterwards.
+// cost is that of a step: ms of time and of the broker's CPU, and the MB by which the broker's memoryInUse is above that of an empty one afterwards.
 type cost [3]float64
 
 var (
 	costNames = [len(cost{})]string{"time", "CPU", "memory"}
-	// costFloors are what can't be told from chance: CPU time comes in ticks of 10 ms, and the collector decides when memory is free.
+	// costFloors are what can't be told from chance: CPU time comes in ticks of 10 ms, and buffers come and go.
 	costFloors = cost{50, 50, 10}
 )
+
+// firstRounds is how long after its start a broker has begun what it does in rounds, such as compaction. That is a cost of the start. Without the wait
+// it would fall into the next step of a large trial, and behind the end of a small one.
+const firstRounds = 1200 * time.Millisecond
 
 // mostGrowth is the factor that a cost may grow by for ten times the cause. What is above ten is for trees that get deeper and tables that leave the caches.
 const mostGrowth = 15
@@ -91,7 +98,7 @@ func (s settings) growth(ctx context.Context, names string, all []cause) error {
 	}
 	return s.write(func(out io.Writer) (failed error) {
 		w := bufio.NewWriter(out)
-		fmt.Fprintf(w, "%s\n\nTime and the broker's CPU time in ms, and the MB that it has more than an empty one afterwards.\n\n", machine(s.dir))
+		fmt.Fprintf(w, "%s\n\nTime and the broker's CPU time in ms, and the MB that it uses more than an empty one afterwards, without garbage.\n\n", machine(s.dir))
 		fmt.Fprintln(w, "| cause | step | 1 x | 10 x | 100 x | grows faster |\n|---|---|---|---|---|---|")
 		for _, c := range chosen {
 			failed = errors.Join(failed, s.writeCause(ctx, w, c), w.Flush())
@@ -130,17 +137,17 @@ func (s settings) try(ctx context.Context, c cause, count int) (costs []cost, er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, b.stop(err != nil)); syscall.Sync() }()
-	t := &trial{running: b, count: count, restart: func() *exec.Cmd { return c.command(s, b.place) }}
+	t := &trial{running: b, count: count, afterStart: min(firstRounds, s.duration), restart: func() *exec.Cmd { return c.command(s, b.place) }}
 	if err := t.connect(ctx); err != nil {
 		return nil, err
 	}
 	defer t.close()
-	empty, err := bench.Memory(b.pid())
+	empty, err := b.memoryInUse(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, step := range c.steps {
-		x, err := t.measure(ctx, step, empty.Anonymous)
+		x, err := t.measure(ctx, step, empty)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", step.name, err)
 		}
@@ -167,16 +174,46 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 	took := time.Since(began)
 	if t.pid() != pid {
 		before, took = 0, time.Since(t.started)
+		if err := pause(ctx, t.afterStart); err != nil {
+			return cost{}, err
+		}
 	}
 	after, err := t.settledCPU(ctx)
 	if err != nil {
 		return cost{}, err
 	}
-	memory, err := bench.Memory(t.pid())
+	memory, err := t.memoryInUse(ctx)
 	if err != nil {
 		return cost{}, err
 	}
-	return cost{took.Seconds() * 1e3, (after - before).Seconds() * 1e3, mb(memory.Anonymous - empty)}, nil
+	return cost{took.Seconds() * 1e3, (after - before).Seconds() * 1e3, mb(memory - empty)}, nil
+}
+
+// memoryInUse is the broker's own memory (RssAnon) less the part of its heap that a collection finds free. That part is between nothing and as much as
+// the rest, by when the last collection was, which would hide a growth or feign one. A broker with an authorizer shows its heap to no stranger: there all counts.
+func (r *running) memoryInUse(ctx context.Context) (int64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.place.address(2)+"/debug/pprof/heap?gc=1&debug=1", http.NoBody)
+	if err != nil {
+		return 0, err
+	}
+	page, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer page.Body.Close()
+	heap := map[string]int64{}
+	for lines := bufio.NewScanner(page.Body); lines.Scan(); {
+		var name string
+		var bytes int64
+		if _, err := fmt.Sscanf(lines.Text(), "# Heap%s = %d", &name, &bytes); err == nil {
+			heap[name] = bytes
+		}
+	}
+	if heap["Alloc"] == 0 && page.StatusCode != http.StatusUnauthorized {
+		return 0, fmt.Errorf("no figures of the heap in the answer %q", page.Status)
+	}
+	memory, err := bench.Memory(r.pid())
+	return memory.Anonymous - (heap["Sys"] - heap["Released"] - heap["Alloc"]), err
 }
 
 // settledCPU is the broker's CPU time when it has come to rest: what a step leaves to do in the background is its cost, and not that of the next one.
