@@ -7,7 +7,7 @@ package broker
 //     those of Java and Python look at the address only when they connect.
 //   - No client may learn a leader epoch of the standby. They are higher than those of the other cluster, whose metadata the client would
 //     ignore from then on.
-//   - While the writes move from one cluster to the other, requests wait.
+//   - While the writes move from one cluster to the other, requests wait. Afterwards some are passed on: see standby_relay.go.
 
 import (
 	"errors"
@@ -73,15 +73,22 @@ func refusedByStandby(r *request) bool {
 	if s.catchUp != nil {
 		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
 	}
-	l := s.quorum.Image().Standby()
-	for ; l != nil && l.State != controller.LinkFollowing && r.wait(nil); l = s.quorum.Image().Standby() {
+	l, waited := s.quorum.Image().Standby(), false
+	for ; l != nil && l.State != controller.LinkFollowing && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
 		<-s.env.Clock.NewTimer(standbyPause).C()
 	}
 	if key := kmsg.Key(r.header.Key); l == nil || key == kmsg.Metadata || key == kmsg.FindCoordinator {
 		return false
 	}
 	c.enqueue(r)
-	resp := standbyRefusal(r.req)
+	resp, all := relay(r, l, waited)
+	if all {
+		r.reply(resp)
+		return true
+	}
+	if resp == nil {
+		resp = standbyRefusal(r.req)
+	}
 	if resp == nil {
 		r.noReply()
 		c.drain()
@@ -174,7 +181,7 @@ func addLeadersOfSource(r *request, resp *kmsg.ProduceResponse) {
 		}
 		refused := topics[textOf(t.Topic)]
 		for i := 0; refused != nil && i < len(refused.Partitions); i++ {
-			if leader, ok := leaders[refused.Partitions[i].Partition]; ok && leader.LeaderID >= 0 {
+			if leader, ok := leaders[refused.Partitions[i].Partition]; ok && leader.LeaderID >= 0 && refused.Partitions[i].ErrorCode != 0 {
 				refused.Partitions[i].CurrentLeader = leader
 			}
 		}

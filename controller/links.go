@@ -32,7 +32,7 @@ type Link struct {
 	Peer     string // the id of the other cluster
 	Standby  bool   // while it follows, this cluster sends its clients to the other one
 	Paired   bool   // the other cluster has the same link, and the topics of coordinators are copied too
-	Deadline int64  // of LinkHolding, in ms since 1970
+	Deadline int64  // in ms since 1970: of LinkHolding; or until when LinkFollowing passes requests on, after a switch
 	Settings string // what is copied, and from where; the controller does not read it
 	Secret   config.Secret
 	Seen     []int64 // sorted hashes of the ACLs and quotas that the source had last, so that their removal can be followed

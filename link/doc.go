@@ -1,6 +1,6 @@
 // Package link copies another cluster, Apache Kafka or StreamBus, into this one, and moves the writes between the two. It reads the source as a
-// consumer does and never writes a record there. It keeps no state of its own: links are in the metadata (controller.Link), and a copy goes on where
-// its log ends.
+// consumer does, and writes there only what clients send just after a switch (relay.go). It keeps no state of its own: links are in the metadata
+// (controller.Link), and a copy goes on where its log ends.
 //
 // Every broker copies the partitions of mirrors that it leads (copier.go, lane.go). The active broker with the lowest id also follows the source's
 // topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller refuses what is out of

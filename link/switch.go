@@ -256,5 +256,6 @@ func (s *Service) handOver(ctx context.Context, r *request) (any, error) {
 	}
 	c := turned(l, controller.LinkFollowing, l.Epoch+1)
 	c.PeerEpoch, c.Copied, c.Link.Seen = r.PeerEpoch, r.Copied, r.Seen
+	c.Link.Deadline = s.now().Add(relayFor).UnixMilli()
 	return nil, s.alter(ctx, c)
 }

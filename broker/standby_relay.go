@@ -1,0 +1,141 @@
+package broker
+
+// For some minutes after a switch (controller.Link.Deadline), the cluster that has handed over passes on what a refusal would spoil:
+//
+//   - Produce of a client that has not named its software. kafkajs, which is one, sends all parts of a send again as new records if one broker has
+//     taken its part and another refuses. Such clients move when they ask for metadata by themselves.
+//   - Produce that has waited for the switch. Else a producer's pause after the refusal would come on top of that wait.
+//   - OffsetCommit and LeaveGroup of a member. Its next heartbeat is refused and moves it. Some clients begin again at what is committed then, and
+//     some as a new member, which waits for the session of the old one unless that has left.
+//
+// The rights of the client are checked here, and those of the link's user there. If either lacks one, the request is refused as all others are.
+
+import (
+	"bytes"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
+)
+
+// relay returns the other cluster's answer to a request, or nil if it is not passed on. all is false if a part of the answer is a refusal.
+func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all bool) {
+	if l.State != controller.LinkFollowing || r.conn.s.env.Clock.Now().UnixMilli() >= l.Deadline {
+		return nil, false
+	}
+	switch req := r.req.(type) {
+	case *kmsg.ProduceRequest:
+		if waited || r.conn.software == "" {
+			return relayProduce(r, l, req)
+		}
+	case *kmsg.OffsetCommitRequest:
+		resp = relayCommit(r, l, req)
+	case *kmsg.LeaveGroupRequest:
+		resp = relayLeave(r, l, req)
+	}
+	return resp, resp != nil
+}
+
+// relayedTopic returns nil if a topic is not there, or the client lacks the right.
+func relayedTopic(r *request, need right, key sessionKey) *controller.Topic {
+	image := r.conn.s.quorum.Image()
+	if topic, err := findTopic(image, key); r.authorizeTopic(need, image, key) == nil && err == nil {
+		return topic
+	}
+	return nil
+}
+
+// linkLacksRight tells whether an error of the other cluster is about the link's user, and so nothing that the client should hear.
+func linkLacksRight(code int16) bool {
+	return code == kafkaproto.ErrTopicAuthorizationFailed.Num || code == kafkaproto.ErrGroupAuthorizationFailed.Num
+}
+
+func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ kmsg.Response, all bool) {
+	if req.Version < 3 || req.Acks != 1 && req.Acks != -1 || req.TransactionID != nil || transactionalProducers(req) > 0 {
+		return nil, false
+	}
+	ask := kmsg.NewPtrProduceRequest()
+	for _, t := range req.Topics {
+		topic := relayedTopic(r, writeTopic, sessionKey{byID: req.Version >= 13, id: t.TopicID, name: t.Topic})
+		if topic == nil || topic.Internal {
+			return nil, false
+		}
+		to := kmsg.ProduceRequestTopic{Topic: topic.Name, TopicID: topic.ID}
+		for _, p := range t.Partitions {
+			if !hasPartition(topic, p.Partition) {
+				return nil, false
+			}
+			// The request's frame is used again after the answer, which may come while this is still being sent.
+			to.Partitions = append(to.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: bytes.Clone(p.Records)})
+		}
+		ask.Topics = append(ask.Topics, to)
+	}
+	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
+	if err != nil {
+		return nil, false
+	}
+	resp, all := standbyRefusal(req).(*kmsg.ProduceResponse), true
+	for i, t := range answer.(*kmsg.ProduceResponse).Topics {
+		for j, p := range t.Partitions {
+			if p.ErrorCode == kafkaproto.ErrNotLeaderOrFollower.Num || linkLacksRight(p.ErrorCode) {
+				all = false
+			} else {
+				resp.Topics[i].Partitions[j] = p
+			}
+		}
+	}
+	r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
+	return resp, all
+}
+
+func relayCommit(r *request, l *controller.Link, req *kmsg.OffsetCommitRequest) kmsg.Response {
+	ownTimes := req.Version < 2 || req.Version < 5 && req.RetentionTimeMillis != -1 // which later versions have no place for
+	if ownTimes || req.MemberID == "" || r.authorize(readGroup, req.Group) != nil {
+		return nil
+	}
+	ask := kmsg.NewPtrOffsetCommitRequest()
+	ask.Group, ask.Generation, ask.MemberID, ask.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
+	for _, t := range req.Topics {
+		topic := relayedTopic(r, readTopic, sessionKey{byID: req.Version >= 10, id: t.TopicID, name: t.Topic})
+		if topic == nil {
+			return nil
+		}
+		ask.Topics = append(ask.Topics, kmsg.OffsetCommitRequestTopic{Topic: topic.Name, TopicID: topic.ID, Partitions: t.Partitions})
+	}
+	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
+	resp, ok := answer.(*kmsg.OffsetCommitResponse)
+	if err != nil || !ok || len(resp.Topics) != len(ask.Topics) {
+		return nil
+	}
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		t.Topic, t.TopicID = ask.Topics[i].Topic, ask.Topics[i].TopicID
+		for _, p := range t.Partitions {
+			if linkLacksRight(p.ErrorCode) {
+				return nil
+			}
+		}
+	}
+	return resp
+}
+
+func relayLeave(r *request, l *controller.Link, req *kmsg.LeaveGroupRequest) kmsg.Response {
+	if r.authorize(readGroup, req.Group) != nil {
+		return nil
+	}
+	ask := kmsg.NewPtrLeaveGroupRequest()
+	if ask.Group, ask.Members = req.Group, req.Members; req.Version < 3 {
+		ask.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	}
+	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
+	resp, ok := answer.(*kmsg.LeaveGroupResponse)
+	if err != nil || !ok || linkLacksRight(resp.ErrorCode) {
+		return nil
+	}
+	if req.Version < 3 && resp.ErrorCode == 0 && len(resp.Members) == 1 {
+		resp.ErrorCode = resp.Members[0].ErrorCode
+	}
+	return resp
+}

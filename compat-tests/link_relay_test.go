@@ -1,0 +1,90 @@
+package compat
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A client that is still connected to the cluster which has handed over has its records, its commit and its leaving passed on, if it has the rights.
+func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
+	t.Parallel()
+	settings := []string{"sasl.enabled.mechanisms=SCRAM-SHA-512", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1"}
+	a, b := startSecuredNodes(t, 1, settings...), startSecuredNodes(t, 1, settings...)
+	createTopic(t, a, "orders", 1)
+	connections := map[string]*wire{}
+	for _, user := range []string{"alice", "guest"} {
+		a.addUser(user)
+		b.addUser(user)
+		w, err := a.logIn(a.encrypted[0], user)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.close()
+		connections[user] = w
+	}
+	alice, guest := connections["alice"], connections["guest"]
+	mustAt(t, a, "acl add --allow-principal alice --operation Read --operation Write --topic orders")
+	mustAt(t, a, "acl add --allow-principal alice --operation Read --group billing")
+	commitAt(t, ownEyes(t, a), "billing", "orders", 0)
+	joined := alice.must(t, &kmsg.JoinGroupRequest{
+		Version: 2, Group: "billing", SessionTimeoutMillis: 300_000, RebalanceTimeoutMillis: 300_000, ProtocolType: "own", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "any"}},
+	}).(*kmsg.JoinGroupResponse)
+	synced := alice.must(t, &kmsg.SyncGroupRequest{Version: 1, Group: "billing", Generation: joined.Generation, MemberID: joined.MemberID}).(*kmsg.SyncGroupResponse)
+	if joined.ErrorCode != 0 || synced.ErrorCode != 0 {
+		t.Fatalf("%+v, %+v", joined, synced)
+	}
+	pairWith(t, a, b, "")
+	awaitCopied(t, b)
+	mustAt(t, b, "link switch pair --hold 20s")
+
+	write := func(w *wire, word string) int16 {
+		_, code, err := w.produce("orders", 0, recordBatch([]byte(word)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return code
+	}
+	commit := func(w *wire, offset int64) int16 {
+		return w.must(t, &kmsg.OffsetCommitRequest{
+			Version: 2, Group: "billing", Generation: joined.Generation, MemberID: joined.MemberID, RetentionTimeMillis: -1,
+			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}},
+		}).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+	}
+	leave := func(w *wire) int16 {
+		return w.must(t, &kmsg.LeaveGroupRequest{Version: 1, Group: "billing", MemberID: joined.MemberID}).(*kmsg.LeaveGroupResponse).ErrorCode
+	}
+	anew := func() *wire { // a connection that is refused twice is closed
+		w, err := a.logIn(a.encrypted[0], "guest")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(w.close)
+		return w
+	}
+	named := openWire(t, a.nodes[0].addr)
+	named.must(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"})
+	for _, c := range []struct {
+		what      string
+		got, want int16
+	}{
+		{"a write", write(alice, "passed"), 0},
+		{"a write without the right", write(guest, "denied"), kerr.NotLeaderForPartition.Code},
+		{"a write of a client that names its software", write(named, "named"), kerr.NotLeaderForPartition.Code},
+		{"a commit", commit(alice, 1), 0},
+		{"a commit without the right", commit(anew(), 7), kerr.NotCoordinator.Code},
+		{"leaving without the right", leave(anew()), kerr.NotCoordinator.Code},
+		{"leaving", leave(alice), 0},
+		{"leaving again", leave(alice), kerr.UnknownMemberID.Code},
+	} {
+		if c.got != c.want {
+			t.Errorf("%s gets error %d, want %d", c.what, c.got, c.want)
+		}
+	}
+	awaitCommit(t, ownEyes(t, b), "billing", "orders", 1)
+	if got := firstWords(t, b, "orders", 1); got != "map[passed:1]" {
+		t.Errorf("the topic has %s", got)
+	}
+	awaitSame(t, b, a, "", "orders", 1)
+}
