@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/certs"
 )
 
 const (
@@ -407,7 +408,13 @@ func (w *responseWriter) flush() error {
 func (w *responseWriter) write(b []byte) error {
 	for len(b) > 0 {
 		piece := b[:min(len(b), 1<<20)]
-		if _, err := w.c.nc.Write(piece); err != nil {
+		var err error
+		if w.c.tls != nil {
+			err = certs.Write(w.c.tls, piece)
+		} else {
+			_, err = w.c.nc.Write(piece)
+		}
+		if err != nil {
 			return peerError(err)
 		}
 		w.c.socket.unread.add(len(piece))

@@ -6,7 +6,6 @@ package broker
 // small buffer. A connection that is not ready for requests after loginTime is closed by the sweeper.
 //
 // Answers are encrypted from the buffers that they are collected in. Pieces of files are read into these, because sendfile can't encrypt.
-// Gathering several records of TLS into one write was measured, and saves nothing that can be seen: encrypting and copying are the cost.
 
 import (
 	"crypto/tls"

@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/tls"
 	"net"
+	"sync"
 	"time"
 )
 
@@ -18,6 +19,9 @@ func (t *TLS) Connect(nc net.Conn, host string) *tls.Conn {
 type socket struct {
 	net.Conn
 	inTurn bool // see Handshake
+
+	writing  sync.Mutex
+	gathered []byte // nil unless Write gathers records
 }
 
 // farewell is how long closing a connection may take.
