@@ -159,3 +159,18 @@ func (s *Server) fetchOffsetsOfOneGroup(r *request, req *kmsg.OffsetFetchRequest
 		r.reply(resp)
 	})
 }
+
+// trimFailedOffsetFetch gives an errorResponse the form that the handler's errors have.
+func trimFailedOffsetFetch(resp *kmsg.OffsetFetchResponse, version int16) {
+	for i := range resp.Groups {
+		resp.Groups[i].Topics = nil
+	}
+	if version >= 2 {
+		resp.Topics = nil
+	}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].Offset, t.Partitions[i].Metadata = -1, new(string)
+		}
+	}
+}

@@ -178,3 +178,27 @@ func TestCommittedLeaderEpochsAndMetadataOutliveARestart(t *testing.T) {
 		}
 	}
 }
+
+// Sarama 1.45 can't read a null as the metadata of an offset.
+func TestARefusalOfOffsetFetchHasPartitionsOnlyWhereItHasNoOtherPlace(t *testing.T) {
+	for version := range kmsg.NewPtrOffsetFetchRequest().MaxVersion() + 1 {
+		req := &kmsg.OffsetFetchRequest{Version: version, Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
+		if version >= 8 {
+			req.Topics, req.Groups = nil, []kmsg.OffsetFetchRequestGroup{{Group: "g", Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "t", Partitions: []int32{0}}}}}
+		}
+		resp := errorResponse(req, kafkaproto.ErrNotCoordinator).(*kmsg.OffsetFetchResponse)
+		code, topics := resp.ErrorCode, len(resp.Topics)
+		switch {
+		case version < 2:
+			p := resp.Topics[0].Partitions[0]
+			if code, topics = p.ErrorCode, 0; p.Offset != -1 || p.Metadata == nil {
+				t.Errorf("version %d: %+v", version, p)
+			}
+		case version >= 8:
+			code, topics = resp.Groups[0].ErrorCode, len(resp.Groups[0].Topics)
+		}
+		if code != kafkaproto.ErrNotCoordinator.Num || topics > 0 {
+			t.Errorf("version %d: error %d, with %d topics", version, code, topics)
+		}
+	}
+}
