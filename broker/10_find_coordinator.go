@@ -86,7 +86,9 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	name := kafkaproto.OffsetsTopic
 	switch req.CoordinatorType { // 0 in version 0
 	case groupCoordinator:
-		none.err = r.authorize(describeGroup, key)
+		if none.err = r.authorize(describeGroup, key); none.err == nil && keepsOldCoordinator(r.conn, key) {
+			none.err = kafkaproto.ErrCoordinatorNotAvailable
+		}
 	case transactionCoordinator:
 		name, none.err = kafkaproto.TransactionsTopic, r.authorize(describeTransactionalID, key)
 	case shareCoordinator:

@@ -5,6 +5,8 @@ package broker
 import (
 	"errors"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,6 +56,34 @@ func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok 
 		<-s.env.Clock.NewTimer(standbyPause).C() // in a switch both clusters are standbys for a moment
 	}
 	return c, true
+}
+
+// lookup is the last request of a connection for a group's coordinator.
+type lookup struct {
+	group string
+	at    time.Time
+}
+
+// Between these two times after a request for a coordinator, another one tells that the answer was of no use. A member asks with each heartbeat that fails.
+const (
+	soonestRepeat = 250 * time.Millisecond
+	latestRepeat  = time.Minute
+)
+
+// keepsOldCoordinator tells whether a member of librdkafka is to hear once that its group has no coordinator. It takes a coordinator's new address only
+// with another id, after that error, or after a refused commit. So it would stay with the other cluster of a pair if both have the same id.
+func keepsOldCoordinator(c *conn, group string) bool {
+	if links := c.s.quorum.Image().Links(); len(links) != 1 || !links[0].Paired ||
+		!strings.Contains(c.software+c.softwareVersion, "rdkafka") && !strings.HasPrefix(c.software, "confluent-kafka") {
+		return false
+	}
+	last, now := c.lookup, c.s.env.Clock.Now()
+	if since := now.Sub(last.at); last.group == group && since >= soonestRepeat && since < latestRepeat {
+		c.lookup = lookup{}
+		return true
+	}
+	c.lookup = lookup{group, now}
+	return false
 }
 
 // switchTries is how often a request for a coordinator is tried at the end of a switch, with standbyPause between. After an error kafka-go forgets

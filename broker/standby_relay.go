@@ -5,8 +5,9 @@ package broker
 //   - Produce of a client that has not named its software. kafkajs, which is one, sends all parts of a send again as new records if one broker has
 //     taken its part and another refuses. Such clients move when they ask for metadata by themselves.
 //   - Produce that has waited for the switch. Else a producer's pause after the refusal would come on top of that wait.
-//   - OffsetCommit and LeaveGroup of a member. Its next heartbeat is refused and moves it. Some clients begin again at what is committed then, and
-//     some as a new member, which waits for the session of the old one unless that has left.
+//   - OffsetCommit of a member that has not named its software. Its next heartbeat is refused and moves it, and kafka-go and kafkajs begin again at what
+//     is committed then. Other clients repeat a commit, and librdkafka moves soonest by its refusal.
+//   - LeaveGroup. Else a program that begins anew would wait for the session of its old member.
 //
 // The rights of the client are checked here, and those of the link's user there. If either lacks one, the request is refused as all others are.
 
@@ -31,7 +32,9 @@ func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all
 			return relayProduce(r, l, req)
 		}
 	case *kmsg.OffsetCommitRequest:
-		resp = relayCommit(r, l, req)
+		if r.conn.software == "" {
+			resp = relayCommit(r, l, req)
+		}
 	case *kmsg.LeaveGroupRequest:
 		resp = relayLeave(r, l, req)
 	}

@@ -1,6 +1,8 @@
 package compat
 
 import (
+	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -87,4 +89,25 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 		t.Errorf("the topic has %s", got)
 	}
 	awaitSame(t, b, a, "", "orders", 1)
+}
+
+// The coordinator has the same id in both clusters, and the member commits nothing.
+func TestAnIdleMemberOfLibrdkafkaFollowsASwitch(t *testing.T) {
+	notKafka(t)
+	t.Parallel()
+	flags := slices.Concat(fewCoordinators, scenarioFlags)
+	a, b := startBroker(t, flags...), startBroker(t, flags...)
+	createTopic(t, a, "quiet", 1)
+	member := startDriver(t, a, clientNamed(t, "confluent-kafka"))
+	member.must("join", fields{"group": "idle", "topics": []string{"quiet"}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 6000, "client_id": nil}, nil)
+	heartbeats := func(at *broker) func() bool {
+		return func() bool {
+			return regexp.MustCompile(`(?m)^streambus_request_seconds_count\{api="Heartbeat"\} [1-9]`).MatchString(at.metricsPage())
+		}
+	}
+	eventually(t, linkWithin, "the member sends a heartbeat", heartbeats(a))
+	pairWith(t, a, b, "")
+	awaitCopied(t, b)
+	mustAt(t, b, "link switch pair --hold 20s")
+	eventually(t, linkWithin/3, "the member sends a heartbeat to the other cluster", heartbeats(b))
 }
