@@ -73,6 +73,7 @@ type peer struct {
 	byToken   bool                // it logged in with a delegation token
 	subject   *subject            // see authorizer; nil before the first request
 	refusedAt time.Time           // when a standby first refused a request
+	refusedIn int32               // the link's epoch then
 	lookup    lookup              // see keepsOldCoordinator
 
 	software, softwareVersion string         // what ApiVersions named

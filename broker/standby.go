@@ -98,7 +98,7 @@ func refusedByStandby(r *request) bool {
 		addLeadersOfSource(r, produced)
 	}
 	r.reply(resp)
-	noteRefusal(c)
+	noteRefusal(c, l.Epoch)
 	return true
 }
 
@@ -110,12 +110,12 @@ const (
 	othersMoveWithin = 250 * time.Millisecond
 )
 
-// noteRefusal closes the connection of a client that stays with it.
-func noteRefusal(c *conn) {
+// noteRefusal closes the connection of a client that stays with it. A refusal before an earlier switch does not count.
+func noteRefusal(c *conn, linkEpoch int32) {
 	clock := c.s.env.Clock
 	switch {
-	case c.refusedAt.IsZero():
-		if c.refusedAt = clock.Now(); c.software == "apache-kafka-java" {
+	case c.refusedAt.IsZero() || c.refusedIn != linkEpoch:
+		if c.refusedAt, c.refusedIn = clock.Now(), linkEpoch; c.software == "apache-kafka-java" {
 			clock.AfterFunc(javaMovesWithin, c.drain)
 		}
 	case clock.Now().Sub(c.refusedAt) >= othersMoveWithin:
