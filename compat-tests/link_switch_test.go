@@ -42,25 +42,27 @@ func linkRounds() int {
 }
 
 // Clients know the first cluster alone. None may see an error, each record is in the log once, and no member reads one again. In full, a
-// switch stops a producer for less than a second and a member for less than five.
+// switch stops a producer for less than a second and a member for less than five. LINK_CLIENTS chooses clients, by their names with commas.
 func TestClientsGoOnThroughSwitches(t *testing.T) {
 	notKafka(t)
 	a, b := startThree(t, scenarioFlags...), startThree(t, scenarioFlags...)
-	clients := []string{"franz-go", "kafka-clients-4.4.0", "confluent-kafka"}
-	if full {
-		clients = rollingClients
+	clients := allClients(t)
+	if !full {
+		clients = []client{clientNamed(t, "franz-go"), clientNamed(t, "kafka-clients-4.4.0"), clientNamed(t, "confluent-kafka")}
+	}
+	if names := os.Getenv("LINK_CLIENTS"); names != "" {
+		clients = slices.DeleteFunc(allClients(t), func(c client) bool { return !slices.Contains(strings.Split(names, ","), c.Name) })
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var loads []*rollingLoad
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	for _, name := range clients {
-		loads = append(loads, newRollingLoad(t, a, clientNamed(t, name)))
+	for _, c := range clients {
+		loads = append(loads, newRollingLoad(t, a, c))
 	}
 	for _, l := range loads {
-		// kafkajs remembers the answers to a send by broker. If one broker refuses and all have new addresses, it sends all parts again as new records.
-		l.singly = l.client.Name == "kafkajs"
+		l.leaves = true
 		running.Go(func() { l.run(ctx) })
 	}
 	var steady steadyClients
@@ -92,7 +94,7 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		l.slowest = 0
 		l.mu.Unlock()
 	}
-	switches := 2 * linkRounds()
+	switches, goneOn := 2*linkRounds(), make([][]time.Duration, len(loads))
 	for n := range switches {
 		if full {
 			restAll(loads, backOffForgotten-time.Second)
@@ -100,14 +102,18 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		}
 		open, began := beginWord(t, a, "payments", "across"), time.Now()
 		said := mustAt(t, []*cluster{b, a}[n%2], "link switch pair --hold 20s")
-		t.Logf("%s; %s", strings.TrimSpace(said), awaitProgress(loads, fmt.Sprint("after switch ", n)))
+		for i, at := range awaitProgress(loads, fmt.Sprint("after switch ", n)) {
+			goneOn[i] = append(goneOn[i], at.Sub(began).Round(time.Millisecond))
+		}
+		t.Log(strings.TrimSpace(said))
 		endWord(t, open, kgo.TryCommit)
 		open.Close()
 		steady.note(began)
 	}
 	steady.check(a)
-	for _, l := range loads {
+	for i, l := range loads {
 		close(l.enough)
+		checkWaits(l, goneOn[i])
 	}
 	for _, l := range loads {
 		l.waitEnd()

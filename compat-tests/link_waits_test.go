@@ -2,14 +2,14 @@ package compat
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 )
 
-// For how long a switch stops clients. Those of rollingLoad can't tell: they begin a producer for each send.
+// For how long a switch stops clients. Those of rollingLoad begin a producer for each send, so their times are upper bounds, and say nothing of
+// a producer that has been running. The steady clients do.
 
 // backOffForgotten is the time between two switches. librdkafka doubles its pause with each connection that it makes to a broker, until it has made
 // none for ten seconds; franz-go asks for metadata once in five.
@@ -28,21 +28,19 @@ func restAll(loads []*rollingLoad, d time.Duration) {
 	resting.Wait()
 }
 
-// awaitProgress returns when all have written and read twice more, and tells of the last one.
-func awaitProgress(loads []*rollingLoad, when string) (last string) {
-	began := time.Now()
-	var mu sync.Mutex
+// awaitProgress returns when each load had written twice more, and read all of it from every partition.
+func awaitProgress(loads []*rollingLoad, when string) []time.Time {
+	at := make([]time.Time, len(loads))
 	var all sync.WaitGroup
-	for _, l := range loads {
+	for i, l := range loads {
 		all.Go(func() {
 			l.waitProgress(when, 2)
-			mu.Lock()
-			defer mu.Unlock()
-			last = fmt.Sprintf("the last to go on was %s, after %v", l.client.Name, time.Since(began).Round(time.Millisecond))
+			l.waitSeen()
+			at[i] = time.Now()
 		})
 	}
 	all.Wait()
-	return last
+	return at
 }
 
 const (
@@ -121,5 +119,18 @@ func (all steadyClients) check(c *cluster) {
 	}
 	if len(loads) > 0 {
 		checkTopic(c.t, c, steadyTopic, make([]int64, steadyPartitions), loads)
+	}
+}
+
+// checkWaits looks at a load's slowest send, and at how long after the beginning of each switch awaitProgress saw it go on.
+func checkWaits(l *rollingLoad, goneOn []time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	slices.Sort(goneOn)
+	l.t.Logf("%s has gone on after %v, at most %v", l.client.Name, middle(goneOn), slices.Max(goneOn))
+	// A new producer of librdkafka takes up to a second to start, whatever the broker does. Its steady client has the figure.
+	slow := l.slowest >= time.Second && l.client.Name != "confluent-kafka"
+	if full && (slow || slices.Max(goneOn) >= 5*time.Second) {
+		l.t.Errorf("%s: want less than 1 s and 5 s: %v, %v", l.client.Name, l.slowest, goneOn)
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -106,7 +108,7 @@ type rollingLoad struct {
 	admin  *kadm.Client
 	enough chan struct{} // closed when nothing more is to be produced
 	ended  chan struct{} // closed when run has returned
-	singly bool          // each send goes to one partition
+	leaves bool          // a program whose stream has ended leaves its group before it begins anew
 	rest   sync.Mutex    // who holds it keeps the next round from beginning
 
 	mu       sync.Mutex
@@ -153,10 +155,11 @@ func (l *rollingLoad) begin() {
 // topic, assign nothing to itself and leave it at that.
 func (l *rollingLoad) joined() bool {
 	l.t.Helper()
-	l.d.must("join", fields{
-		"group": l.topic, "topics": []string{l.topic}, "instance_id": nil, "assignor": nil,
-		"session_timeout_ms": 10_000, "client_id": nil,
-	}, nil)
+	join := fields{"group": l.topic, "topics": []string{l.topic}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 10_000, "client_id": nil}
+	if strings.HasPrefix(l.client.Name, "sarama") { // its session ends whenever its coordinator moves
+		join["commit_revoked"] = true
+	}
+	l.d.must("join", join, nil)
 	for deadline := time.Now().Add(groupWithin); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if l.takeRecords(); l.assigned {
 			return true
@@ -201,6 +204,18 @@ func (l *rollingLoad) allSeen() bool {
 	return true
 }
 
+// waitSeen waits until all that is acknowledged now has been read, unless the client has failed.
+func (l *rollingLoad) waitSeen() {
+	l.mu.Lock()
+	unread := slices.DeleteFunc(slices.Collect(maps.Keys(l.at)), func(n int) bool { return l.seen[n] > 0 })
+	l.mu.Unlock()
+	eventually(l.t, 3*time.Minute, l.client.Name+" reads what it has written", func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.faults > 0 || !slices.ContainsFunc(unread, func(n int) bool { return l.seen[n] == 0 })
+	})
+}
+
 // allCommitted says that the commits cover everything. The caller holds the lock.
 func (l *rollingLoad) allCommitted() bool {
 	sum := int64(0)
@@ -215,9 +230,6 @@ func (l *rollingLoad) produce(next *int) bool {
 	var records []sentRecord
 	for i := range 10 * rollingPartitions {
 		p := int32(i % rollingPartitions)
-		if l.singly {
-			p = int32(l.rounds % rollingPartitions)
-		}
 		records = append(records, sentRecord{Partition: &p, Key: []byte("k"), Value: strconv.AppendInt(nil, int64(*next+i), 10)})
 	}
 	if l.client.Name == "kcat" {
@@ -271,6 +283,10 @@ func (l *rollingLoad) consume() bool {
 		return false
 	}
 	if failed != nil && ends[l.client.Name] != "" {
+		l.t.Logf("%s begins anew: %s", l.client.Name, *failed)
+		if l.leaves {
+			_ = l.d.ask("leave", nil, nil)
+		}
 		l.begin()
 		return true
 	}
@@ -372,7 +388,8 @@ func (l *rollingLoad) waitEnd() {
 				missing = append(missing, fmt.Sprintf("%d at %d", n, at))
 			}
 		}
-		l.t.Fatalf("%s has read %d of %d numbers, committed %d; not read are %s", l.client.Name, len(l.seen), len(l.at), l.acked, missing)
+		l.t.Fatalf("%s has read %d of %d numbers, committed %d; not read are %s; the last refusal: %v",
+			l.client.Name, len(l.seen), len(l.at), l.acked, missing, l.refused[max(len(l.refused)-1, 0):])
 	}
 }
 

@@ -51,6 +51,15 @@ func (b *inbox) revoke(tps ...topicPartition) {
 	b.drop(tps)
 }
 
+// giveUp is revoke for one partition, and returns one past the last record that was handed out of it; 0 if none was.
+func (b *inbox) giveUp(tp topicPartition) int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	next := b.returned[tp]
+	b.drop([]topicPartition{tp})
+	return next
+}
+
 func (b *inbox) drop(tps []topicPartition) {
 	for _, tp := range tps {
 		delete(b.owned, tp)

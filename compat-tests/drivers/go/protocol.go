@@ -47,6 +47,7 @@ type request struct {
 	SessionTimeout int               `json:"session_timeout_ms"`
 	Assignor       *string           `json:"assignor"`
 	ClientID       *string           `json:"client_id"`
+	CommitRevoked  bool              `json:"commit_revoked"`
 	Time           int64             `json:"time"`
 	Set            map[string]string `json:"set"`
 	Delete         []string          `json:"delete"`
@@ -133,6 +134,8 @@ type joining struct {
 	session  time.Duration
 	assignor string // "" for the default, or brokerAssigns
 	clientID string
+	// commitsRevoked: what was handed out of a partition is committed when it is taken away. Only Sarama has it.
+	commitsRevoked bool
 }
 
 // heartbeat is how often the member sends one: it hears of a rebalance with its next one.
@@ -317,7 +320,7 @@ func doMember(ctx context.Context, lib library, req *request) (fields, error) {
 		}
 		j := joining{
 			group: req.Group, topics: req.Topics, instance: value(req.InstanceID), assignor: value(req.Assignor),
-			session: time.Duration(req.SessionTimeout) * time.Millisecond, clientID: value(req.ClientID),
+			session: time.Duration(req.SessionTimeout) * time.Millisecond, clientID: value(req.ClientID), commitsRevoked: req.CommitRevoked,
 		}
 		m, err := lib.join(ctx, j)
 		if err == nil {

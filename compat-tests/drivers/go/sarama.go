@@ -64,6 +64,14 @@ func (s *shopify) adm() (sarama.ClusterAdmin, error) {
 	return admin, err
 }
 
+// dropAdmin has the next call make a new admin client. That of Sarama 1.45 never gives up a connection that the broker has closed.
+func (s *shopify) dropAdmin() {
+	if s.admin != nil {
+		_ = s.admin.Close()
+		s.admin = nil
+	}
+}
+
 func (s *shopify) close() error {
 	var err error
 	for _, p := range s.producers {

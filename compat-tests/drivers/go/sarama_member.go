@@ -19,6 +19,8 @@ type saramaMember struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
+	commitsRevoked bool
+
 	sessionMu sync.Mutex
 	session   sarama.ConsumerGroupSession // nil between two
 }
@@ -29,6 +31,9 @@ func (s *shopify) join(_ context.Context, j joining) (member, error) {
 	c.Consumer.Group.Session.Timeout = j.session
 	c.Consumer.Group.Heartbeat.Interval = j.heartbeat()
 	c.Consumer.Group.Rebalance.Retry.Backoff = 200 * time.Millisecond
+	if j.commitsRevoked { // then Sarama commits what is marked when a session ends
+		c.Consumer.Offsets.AutoCommit.Enable, c.Consumer.Offsets.AutoCommit.Interval = true, time.Hour
+	}
 	if j.clientID != "" {
 		c.ClientID = j.clientID
 	}
@@ -44,7 +49,7 @@ func (s *shopify) join(_ context.Context, j joining) (member, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &saramaMember{inbox: newInbox(), lib: s, name: j.group, group: group, cancel: cancel}
+	m := &saramaMember{inbox: newInbox(), lib: s, name: j.group, group: group, cancel: cancel, commitsRevoked: j.commitsRevoked}
 	m.running.Go(func() {
 		for err := range group.Errors() {
 			m.fail(err)
@@ -81,13 +86,15 @@ func (m *saramaMember) Cleanup(sarama.ConsumerGroupSession) error {
 }
 
 // ConsumeClaim reads a partition until it is taken away.
-func (m *saramaMember) ConsumeClaim(_ sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+func (m *saramaMember) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	tp := topicPartition{claim.Topic(), claim.Partition()}
 	m.claim(tp)
 	for msg := range claim.Messages() {
 		m.add(tp, fromSarama(msg))
 	}
-	m.revoke(tp)
+	if next := m.giveUp(tp); next > 0 && m.commitsRevoked {
+		session.MarkOffset(tp.topic, tp.partition, next, "")
+	}
 	return nil
 }
 
@@ -120,6 +127,7 @@ func (m *saramaMember) commit(ctx context.Context) ([]committedOffset, error) {
 	for _, o := range offsets {
 		now, err := m.lib.committed(ctx, m.name, o.topic, []int32{o.partition})
 		if err != nil {
+			m.lib.dropAdmin()
 			return nil, err
 		}
 		if now[0] == nil || *now[0] != o.offset {
