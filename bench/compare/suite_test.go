@@ -220,8 +220,9 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 			t.Errorf("%+v", r.name)
 		}
 		seen[r.name] = true
+		others := []string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, tieringOff, withStore, withBucket, withLogins}
 		for _, side := range r.sides {
-			if _, ok := subjectOf(side); !ok && !slices.Contains([]string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, withStore, withLogins}, side) {
+			if _, ok := subjectOf(side); !ok && !slices.Contains(others, side) {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}
