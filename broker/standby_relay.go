@@ -28,7 +28,8 @@ func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all
 	}
 	switch req := r.req.(type) {
 	case *kmsg.ProduceRequest:
-		if waited || r.conn.software == "" {
+		refused := !r.conn.refusedAt.IsZero() && r.conn.refusedIn == l.Epoch // then these records could pass earlier ones
+		if !refused && (waited || r.conn.software == "") {
 			return relayProduce(r, l, req)
 		}
 	case *kmsg.OffsetCommitRequest:

@@ -79,6 +79,8 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 		{"leaving without the right", leave(anew()), kerr.NotCoordinator.Code},
 		{"leaving", leave(alice), 0},
 		{"leaving again", leave(alice), kerr.UnknownMemberID.Code},
+		{"a heartbeat", alice.must(t, &kmsg.HeartbeatRequest{Group: "billing"}).(*kmsg.HeartbeatResponse).ErrorCode, kerr.NotCoordinator.Code},
+		{"a write behind a refusal", write(alice, "late"), kerr.NotLeaderForPartition.Code},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s gets error %d, want %d", c.what, c.got, c.want)
