@@ -68,6 +68,7 @@ type churn struct {
 	c       *cluster
 	size    churnSize
 	opts    []kgo.Opt
+	classic bool
 	members []*churnMember
 	joined  int
 	closing sync.WaitGroup
@@ -83,7 +84,7 @@ func TestAGroupWhoseMembersComeAndGo(t *testing.T) {
 		"cooperative": {kgo.Balancers(kgo.CooperativeStickyBalancer()), kgo.SessionTimeout(churnSession), kgo.HeartbeatInterval(churnBeat)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ch := &churn{t: t, c: startThree(t, churnFlags...), size: churnSizeOfRun(), opts: opts}
+			ch := &churn{t: t, c: startThree(t, churnFlags...), size: churnSizeOfRun(), opts: opts, classic: name == "cooperative"}
 			createTopic(t, ch.c, churnTopic, ch.size.partitions)
 			ch.run()
 		})
@@ -226,7 +227,12 @@ func (ch *churn) owned() int { return len(ch.follow(time.Hour).owner) }
 // judge allows for the time in which the machine did not let anybody work.
 func (ch *churn) judge(quiet [][2]time.Time, held time.Duration) {
 	ch.t.Helper()
-	h := ch.follow(churnSession + churnSpare + 5*held)
+	most := churnSession + churnSpare
+	if ch.classic {
+		// If two die in a rebalance and one has joined already, the group waits for the other's session. Only then does the first one's begin, as in Kafka.
+		most = 2*churnSession + churnSpare/2
+	}
+	h := ch.follow(most + 5*held)
 	for _, words := range h.doubted {
 		h.found.add("%s", words)
 	}
