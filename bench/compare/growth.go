@@ -192,11 +192,7 @@ func (t *trial) measure(ctx context.Context, s step, empty int64) (cost, error) 
 // memoryInUse is the broker's own memory (RssAnon) less the part of its heap that a collection finds free. That part is between nothing and as much as
 // the rest, by when the last collection was, which would hide a growth or feign one. A broker with an authorizer shows its heap to no stranger: there all counts.
 func (r *running) memoryInUse(ctx context.Context) (int64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.place.address(2)+"/debug/pprof/heap?gc=1&debug=1", http.NoBody)
-	if err != nil {
-		return 0, err
-	}
-	page, err := http.DefaultClient.Do(req)
+	page, err := r.adminPage(ctx, "/debug/pprof/heap?gc=1&debug=1")
 	if err != nil {
 		return 0, err
 	}

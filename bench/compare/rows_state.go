@@ -199,11 +199,7 @@ func (r *running) settled(ctx context.Context, quiet time.Duration) (int64, erro
 
 // metric sums up the samples of one name on a StreamBus broker's /metrics page.
 func (r *running) metric(ctx context.Context, name string) (sum float64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.place.address(2)+"/metrics", http.NoBody)
-	if err != nil {
-		return 0, err
-	}
-	page, err := http.DefaultClient.Do(req)
+	page, err := r.adminPage(ctx, "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -225,6 +221,15 @@ func (r *running) metric(ctx context.Context, name string) (sum float64, err err
 		return 0, errors.Join(fmt.Errorf("no metric %s", name), err)
 	}
 	return sum, nil
+}
+
+// adminPage asks the broker's admin listener. The caller closes the body.
+func (r *running) adminPage(ctx context.Context, path string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.place.address(2)+path, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	return http.DefaultClient.Do(req)
 }
 
 // readCold reads some partitions from the disk, and returns MB/s of batches.
