@@ -110,11 +110,16 @@ const (
 	othersMoveWithin = 250 * time.Millisecond
 )
 
-// noteRefusal closes the connection of a client that stays with it. A refusal before an earlier switch does not count.
+// wasRefused tells whether a request of a connection has been refused since the last switch.
+func wasRefused(c *conn, linkEpoch int32) bool {
+	return !c.refusedAt.IsZero() && c.refusedIn == linkEpoch
+}
+
+// noteRefusal closes the connection of a client that stays with it.
 func noteRefusal(c *conn, linkEpoch int32) {
 	clock := c.s.env.Clock
 	switch {
-	case c.refusedAt.IsZero() || c.refusedIn != linkEpoch:
+	case !wasRefused(c, linkEpoch):
 		if c.refusedAt, c.refusedIn = clock.Now(), linkEpoch; c.software == "apache-kafka-java" {
 			clock.AfterFunc(javaMovesWithin, c.drain)
 		}

@@ -28,8 +28,8 @@ func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all
 	}
 	switch req := r.req.(type) {
 	case *kmsg.ProduceRequest:
-		refused := !r.conn.refusedAt.IsZero() && r.conn.refusedIn == l.Epoch // then these records could pass earlier ones
-		if !refused && (waited || r.conn.software == "") {
+		// Behind a refusal these records could pass earlier ones.
+		if !wasRefused(r.conn, l.Epoch) && (waited || r.conn.software == "") {
 			return relayProduce(r, l, req)
 		}
 	case *kmsg.OffsetCommitRequest:
