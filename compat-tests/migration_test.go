@@ -72,7 +72,7 @@ func TestAGroupChangesItsProtocolUnderLoad(t *testing.T) {
 		}
 		mustBeOfType(t, admin, migrationGroup, step.kind)
 	}
-	stop()
+	// The load goes on: a member whose commit was refused commits again only with its next records.
 	ends := endOffsets(t, m.b, migrationTopic, migrationPartitions)
 	eventually(t, clusterWithin, "all is committed", func() bool {
 		m.mu.Lock()
@@ -84,6 +84,7 @@ func TestAGroupChangesItsProtocolUnderLoad(t *testing.T) {
 		}
 		return true
 	})
+	stop()
 	for _, member := range group {
 		member.leave()
 	}
@@ -127,6 +128,7 @@ func (m *migration) join(opts ...kgo.Opt) *migrant {
 	}, opts...)...)
 	go func() {
 		defer close(g.ended)
+		defer g.client.AllowRebalance() // or the client of a test that has failed would never close
 		for first := true; ; {
 			fetches := g.client.PollFetches(m.t.Context())
 			if fetches.IsClientClosed() || m.t.Context().Err() != nil {
