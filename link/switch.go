@@ -48,6 +48,9 @@ func (s *Service) switchHere(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	other, err := run.askPeer(ctx, false)
+	if err == nil && l.Paired && !r.DryRun {
+		err = run.renumberCoordinators(ctx)
+	}
 	if err == nil {
 		err = run.checkReady(ctx, l, r.MaxLag)
 	}
