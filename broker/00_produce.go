@@ -43,6 +43,8 @@ type produce struct {
 	image          *controller.Image
 	imageIsCurrent bool  // image has all that was decided before the request came
 	denied         error // why no partition of the request may be written; nil if they may
+	caught         []caughtBatch
+	appending      []byte // the records that the handler is giving to a partition
 
 	// Memory for a request with one partition. Most requests have one.
 	onePartition [1]producePartition
@@ -113,6 +115,9 @@ func handleProduce(s *Server, r *request) {
 			p.append(&p.partitions[n], t.Partitions[j].Records, frame, inline)
 			n++
 		}
+	}
+	if len(p.caught) > 0 {
+		saveCaught(p, frame)
 	}
 	if s.events.Produced != nil {
 		s.events.Produced(bytes)
@@ -255,6 +260,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 		frame.retain()
 		req.Release = p.release
 	}
+	p.appending = records
 	part.Append(req)
 }
 
@@ -284,6 +290,8 @@ func (row *producePartition) fail(result *partition.AppendResult) {
 	err := explainMirror(p.r, result.Err)
 	if p.req.TransactionID != nil {
 		err = verificationError(err, p.protocol())
+	} else if errors.Is(err, partition.ErrMirror) && p.req.Acks != 0 { // told before Append returns
+		p.caught = append(p.caught, caughtBatch{row, p.appending})
 	}
 	out.ErrorCode = p.errorCode(err)
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 { // in Kafka other errors have no message

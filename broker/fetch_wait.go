@@ -186,9 +186,13 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 		p.part.Wait(f.waiter)
 		f.waiting = append(f.waiting, p.part)
 	}
+	currentEpoch, lastEpoch := p.currentEpoch, p.lastEpoch
+	if f.replica < 0 && sentOn(f.r, f.session.image) != nil && movesByItself(f.r) { // it knows no epoch of a mirror, and must not learn one
+		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
+	}
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: min(max(p.maxBytes, 0), left), MinOneBatch: first, ReadCommitted: f.readCommitted,
-		CurrentLeaderEpoch: p.currentEpoch, LastFetchedEpoch: p.lastEpoch,
+		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
 		ReplicaID: f.replica, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near,
 	})
@@ -206,8 +210,8 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 // authorize checks the right to read a topic. Followers need the right of brokers instead; the error is the same.
 func (f *fetch) authorize(key sessionKey) error {
 	if f.replica < 0 {
-		if l := sentOn(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing { // since this fetch began to wait
-			return kafkaproto.ErrNotLeaderOrFollower
+		if l := sentOn(f.r, f.session.image); l != nil && l.State == controller.LinkFollowing && !readsFromMirrors(f.r, l) {
+			return kafkaproto.ErrNotLeaderOrFollower // the writes have moved since this fetch began to wait
 		}
 		return f.r.authorizeTopic(readTopic, f.session.image, key)
 	}

@@ -18,8 +18,8 @@ type Links interface {
 	Serve(ctx context.Context, request []byte, authorize func(need kmsg.ACLOperation, what string) error, mayAlterUser func(name string) error) ([]byte, error)
 	// AskSource sends Metadata or FindCoordinator to the cluster that takes the writes, within a bounded time.
 	AskSource(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
-	// Relay sends Produce, OffsetCommit or LeaveGroup to the leaders or the coordinator in that cluster, within a bounded time. Topics need both name and id.
-	// The answer to Produce has a row for each batch, in their order.
+	// Relay sends Produce, OffsetCommit, Heartbeat or LeaveGroup to the leaders or the coordinator in that cluster, within a bounded time. Topics need both
+	// name and id. The answer to Produce has a row for each batch, in their order; after an error none of them was written.
 	Relay(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 }
 

@@ -52,8 +52,22 @@ func isLinkedWith(image *controller.Image, cluster string) bool {
 // standbyPause is how often a request that waits looks whether the writes have moved.
 const standbyPause = 5 * time.Millisecond
 
-// refusedByStandby returns true if it has answered a request that is not in the order of answers yet. It blocks the connection's reader while the
-// writes move.
+// awaitSwitch blocks a connection's reader while the writes move. It returns the link of a standby, or nil if this cluster takes the writes.
+func awaitSwitch(r *request) (l *controller.Link, waited bool) {
+	c, s := r.conn, r.conn.s
+	c.mu.Lock()
+	c.startWriterLocked()
+	c.mu.Unlock()
+	if s.catchUp != nil {
+		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
+	}
+	for l = s.quorum.Image().Standby(); l != nil && l.State != controller.LinkFollowing && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
+		<-s.env.Clock.NewTimer(standbyPause).C()
+	}
+	return l, waited
+}
+
+// refusedByStandby returns true if it has answered a request that is not in the order of answers yet.
 func refusedByStandby(r *request) bool {
 	c, s := r.conn, r.conn.s
 	switch kmsg.Key(r.header.Key) {
@@ -67,22 +81,15 @@ func refusedByStandby(r *request) bool {
 	if seesStandby(r) {
 		return false
 	}
-	c.mu.Lock()
-	c.startWriterLocked()
-	c.mu.Unlock()
-	if s.catchUp != nil {
-		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
-	}
-	l, waited := s.quorum.Image().Standby(), false
-	for ; l != nil && l.State != controller.LinkFollowing && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
-		<-s.env.Clock.NewTimer(standbyPause).C()
-	}
-	if key := kmsg.Key(r.header.Key); l == nil || key == kmsg.Metadata || key == kmsg.FindCoordinator {
+	l, waited := awaitSwitch(r)
+	if key := kmsg.Key(r.header.Key); l == nil || key == kmsg.Metadata || key == kmsg.FindCoordinator || key == kmsg.Fetch && readsFromMirrors(r, l) {
 		return false
 	}
-	c.enqueue(r)
 	resp, all := relay(r, l, waited)
-	if all {
+	if resp == nil && s.quorum.Image().Standby() == nil { // the writes have come back meanwhile
+		return false
+	}
+	if c.enqueue(r); all {
 		r.reply(resp)
 		return true
 	}

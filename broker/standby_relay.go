@@ -7,6 +7,7 @@ package broker
 //   - Produce that has waited for the switch. Else a producer's pause after the refusal would come on top of that wait.
 //   - OffsetCommit of a member that has not named its software. Its next heartbeat is refused and moves it, and kafka-go and kafkajs begin again at what
 //     is committed then. Other clients repeat a commit, and librdkafka moves soonest by its refusal.
+//   - Produce, OffsetCommit and Heartbeat of a client that moves by itself. Its fetches are answered from the mirrors.
 //   - LeaveGroup. Else a program that begins anew would wait for the session of its old member.
 //
 // The rights of the client are checked here, and those of the link's user there. If either lacks one, the request is refused as all others are.
@@ -21,20 +22,45 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
+// passesOn tells whether this cluster has handed over a short time ago.
+func passesOn(s *Server, l *controller.Link) bool {
+	return l.State == controller.LinkFollowing && s.env.Clock.Now().UnixMilli() < l.Deadline
+}
+
+// movesByItself tells a request of platformatic-kafka. That client asks for metadata every five seconds, and a refusal would end its stream: it sends
+// the same fetch again to one broker, also if the partitions are at several now. It names its software on its first connection only. Other
+// clients that know flexible versions do so on all: both came with Kafka 2.4.
+func movesByItself(r *request) bool {
+	return r.conn.software == "platformatic-kafka" || r.conn.software == "" && r.req.IsFlexible()
+}
+
+// readsFromMirrors tells whether a consumer's fetch is served by a cluster that has handed over.
+func readsFromMirrors(r *request, l *controller.Link) bool {
+	return movesByItself(r) && passesOn(r.conn.s, l)
+}
+
 // relay returns the other cluster's answer to a request, or nil if it is not passed on. all is false if a part of the answer is a refusal.
 func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all bool) {
-	if l.State != controller.LinkFollowing || r.conn.s.env.Clock.Now().UnixMilli() >= l.Deadline {
+	if !passesOn(r.conn.s, l) {
 		return nil, false
 	}
+	staysForNow := r.conn.software == "" || movesByItself(r)
 	switch req := r.req.(type) {
 	case *kmsg.ProduceRequest:
 		// Behind a refusal these records could pass earlier ones.
-		if !wasRefused(r.conn, l.Epoch) && (waited || r.conn.software == "") {
-			return relayProduce(r, l, req)
+		if !wasRefused(r.conn, l.Epoch) && (waited || staysForNow) {
+			if resp, all = relayProduce(r, l, req); resp != nil {
+				r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
+			}
+			return resp, all
 		}
 	case *kmsg.OffsetCommitRequest:
-		if r.conn.software == "" {
+		if staysForNow {
 			resp = relayCommit(r, l, req)
+		}
+	case *kmsg.HeartbeatRequest:
+		if movesByItself(r) {
+			resp = relayHeartbeat(r, l, req)
 		}
 	case *kmsg.LeaveGroupRequest:
 		resp = relayLeave(r, l, req)
@@ -90,8 +116,51 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 			}
 		}
 	}
-	r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
 	return resp, all
+}
+
+// caughtBatch is one that was past refusedByStandby when a hold began, and has been refused by its partition.
+type caughtBatch struct {
+	row     *producePartition
+	records []byte
+}
+
+// saveCaught treats such batches as those that came a moment later: after the switch they are passed on, or appended if the writes are here again.
+func saveCaught(p *produce, frame *frame) {
+	r, caught := p.r, p.caught
+	if links := p.image.Links(); len(links) != 1 || !links[0].Paired || seesStandby(r) {
+		return
+	}
+	l, _ := awaitSwitch(r)
+	var answer kmsg.Response
+	all := false
+	if l != nil && passesOn(p.s, l) {
+		ask := &kmsg.ProduceRequest{Version: p.req.Version, Acks: p.req.Acks}
+		for _, b := range caught {
+			ask.Topics = append(ask.Topics, kmsg.ProduceRequestTopic{
+				Topic: b.row.key.name, TopicID: b.row.key.id, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: b.row.key.partition, Records: b.records}},
+			})
+		}
+		answer, all = relayProduce(r, l, ask)
+	}
+	p.image = p.s.quorum.Image()
+	for i, b := range caught {
+		out := b.row.out
+		b.row.err = nil // or the answer would name the leader of the mirror, with its epoch
+		switch {
+		case answer != nil:
+			told := &answer.(*kmsg.ProduceResponse).Topics[i].Partitions[0]
+			out.ErrorCode, out.ErrorMessage = told.ErrorCode, told.ErrorMessage
+			out.BaseOffset, out.LogAppendTime, out.LogStart = kafkaproto.Offset(told.BaseOffset), kafkaproto.Timestamp(told.LogAppendTime), kafkaproto.Offset(told.LogStartOffset)
+		case p.image.Standby() == nil:
+			*out = kafkaproto.NewProduceResponsePartition(out.Partition)
+			p.unanswered.Add(1)
+			p.append(b.row, b.records, frame, false)
+		}
+	}
+	if l = p.image.Standby(); l != nil && !all {
+		noteRefusal(r.conn, l.Epoch)
+	}
 }
 
 func relayCommit(r *request, l *controller.Link, req *kmsg.OffsetCommitRequest) kmsg.Response {
@@ -123,6 +192,19 @@ func relayCommit(r *request, l *controller.Link, req *kmsg.OffsetCommitRequest) 
 		}
 	}
 	return resp
+}
+
+func relayHeartbeat(r *request, l *controller.Link, req *kmsg.HeartbeatRequest) kmsg.Response {
+	if r.authorize(readGroup, req.Group) != nil {
+		return nil
+	}
+	ask := kmsg.NewPtrHeartbeatRequest()
+	ask.Group, ask.Generation, ask.MemberID, ask.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
+	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
+	if resp, ok := answer.(*kmsg.HeartbeatResponse); err == nil && ok && !linkLacksRight(resp.ErrorCode) {
+		return resp
+	}
+	return nil
 }
 
 func relayLeave(r *request, l *controller.Link, req *kmsg.LeaveGroupRequest) kmsg.Response {

@@ -38,7 +38,7 @@ func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kms
 		return nil, r.err
 	}
 	if produce, ok := req.(*kmsg.ProduceRequest); ok {
-		return r.relayProduce(ctx, produce), nil
+		return r.relayProduce(ctx, produce)
 	}
 	var resp kmsg.Response
 	err = r.whileStandby(ctx, func() (err error) {
@@ -74,6 +74,8 @@ func notYet(code int16) bool {
 // coordinatorError is the error that a coordinator has for a whole request, if it has one.
 func coordinatorError(resp kmsg.Response) int16 {
 	switch resp := resp.(type) {
+	case *kmsg.HeartbeatResponse:
+		return resp.ErrorCode
 	case *kmsg.LeaveGroupResponse:
 		return resp.ErrorCode
 	case *kmsg.OffsetCommitResponse:
@@ -84,8 +86,8 @@ func coordinatorError(resp kmsg.Response) int16 {
 	return 0
 }
 
-// relayProduce gives each batch to its leader. One that no leader has answered for has NOT_LEADER_OR_FOLLOWER.
-func (s *source) relayProduce(ctx context.Context, req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
+// relayProduce gives each batch to its leader. One that no leader has answered for has NOT_LEADER_OR_FOLLOWER. After an error none was written.
+func (s *source) relayProduce(ctx context.Context, req *kmsg.ProduceRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	var open []relayed
@@ -98,13 +100,16 @@ func (s *source) relayProduce(ctx context.Context, req *kmsg.ProduceRequest) *km
 			open = append(open, relayed{t, t.Partitions[j], answer})
 		}
 	}
-	age := leadersAge
-	_ = s.whileStandby(ctx, func() (err error) {
+	all, age := len(open), leadersAge
+	err := s.whileStandby(ctx, func() (err error) {
 		open, err = s.offer(ctx, open, age)
 		age = time.Nanosecond
 		return err
 	})
-	return resp
+	if err != nil && len(open) == all {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // relayed is a batch on its way, and the place of its answer.
