@@ -1,8 +1,8 @@
 package compat
 
 import (
-	"regexp"
-	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -93,23 +93,32 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 	awaitSame(t, b, a, "", "orders", 1)
 }
 
-// The coordinator has the same id in both clusters, and the member commits nothing.
-func TestAnIdleMemberOfLibrdkafkaFollowsASwitch(t *testing.T) {
+// Writers stay connected to one side each. Some of their writes are past the look at the link when a hold begins, and find a partition that takes no
+// more. Others are being passed on when the writes come back.
+func TestNoWriteIsRefusedInSwitchesThereAndBack(t *testing.T) {
 	notKafka(t)
 	t.Parallel()
-	flags := slices.Concat(fewCoordinators, scenarioFlags)
-	a, b := startBroker(t, flags...), startBroker(t, flags...)
-	createTopic(t, a, "quiet", 1)
-	member := startDriver(t, a, clientNamed(t, "confluent-kafka"))
-	member.must("join", fields{"group": "idle", "topics": []string{"quiet"}, "instance_id": nil, "assignor": nil, "session_timeout_ms": 6000, "client_id": nil}, nil)
-	heartbeats := func(at *broker) func() bool {
-		return func() bool {
-			return regexp.MustCompile(`(?m)^streambus_request_seconds_count\{api="Heartbeat"\} [1-9]`).MatchString(at.metricsPage())
+	sides := []*broker{startBroker(t, fewCoordinators...), startBroker(t, fewCoordinators...)}
+	const each, switches = 4, 6
+	createTopic(t, sides[0], "orders", 200) // so that a hold takes a while to begin
+	pairWith(t, sides[0], sides[1], "")
+	var enough atomic.Bool
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	defer enough.Store(true)
+	write := func(w *wire, partition int32) {
+		for next := int64(0); !enough.Load(); next++ {
+			if offset, code, err := w.produce("orders", partition, recordBatch([]byte("word"))); err != nil || code != 0 || offset != next {
+				t.Errorf("record %d of partition %d gets offset %d, error %d, %v", next, partition, offset, code, err)
+				return
+			}
 		}
 	}
-	eventually(t, linkWithin, "the member sends a heartbeat", heartbeats(a))
-	pairWith(t, a, b, "")
-	awaitCopied(t, b)
-	mustAt(t, b, "link switch pair --hold 20s")
-	eventually(t, linkWithin/3, "the member sends a heartbeat to the other cluster", heartbeats(b))
+	for n := range switches {
+		for i := 0; n < len(sides) && i < each; i++ {
+			w := openWire(t, sides[n].addr)
+			writers.Go(func() { write(w, int32(n*each+i)) })
+		}
+		mustAt(t, sides[1-n%2], "link switch pair --hold 20s --max-lag 1000000")
+	}
 }

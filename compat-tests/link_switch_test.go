@@ -41,7 +41,7 @@ func linkRounds() int {
 	return rounds
 }
 
-// Clients know the first cluster alone. None may see an error, each record is in the log once, and no member reads one again. In full, a
+// Clients know the first cluster alone. None may see an error (but see failsSends), each record is in the log once, and no member reads one again. In full, a
 // switch stops a producer for less than a second and a member for less than five. LINK_CLIENTS chooses clients, by their names with commas.
 func TestClientsGoOnThroughSwitches(t *testing.T) {
 	notKafka(t)
@@ -62,7 +62,7 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		loads = append(loads, newRollingLoad(t, a, c))
 	}
 	for _, l := range loads {
-		l.leaves = true
+		l.switched = true
 		running.Go(func() { l.run(ctx) })
 	}
 	var steady steadyClients
@@ -119,7 +119,7 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		l.waitEnd()
 		l.check()
 		// kafka-go begins a new generation, at the committed offsets, whenever its coordinator moves.
-		if name := l.client.Name; full && l.again() > 0 && ends[name] == "" && !staleStarts[name] && name != "kafka-go" {
+		if name := l.client.Name; full && l.again() > 0 && !staleStarts[name] && name != "kafka-go" {
 			t.Errorf("%s has read %d records twice", l.client.Name, l.again())
 		}
 		awaitSame(t, a, b, "", l.topic, rollingPartitions)

@@ -95,6 +95,11 @@ var silentOf = map[string]string{
 	"kafkajs": "when a leader moves to a node that has answered its part of the send already, what is for it is not sent again",
 }
 
+// failsSends are clients that may fail a send when a leader moves, with Apache Kafka too. Its records are not acknowledged, and the client goes on.
+var failsSends = map[string]string{
+	"sarama-1.45": "its idempotent producer mixes up the order of what it sends again, and then fails it as out of sequence",
+}
+
 // endsWithin is how long a send of such a client may take.
 const endsWithin = 30 * time.Second
 
@@ -108,8 +113,9 @@ type rollingLoad struct {
 	admin  *kadm.Client
 	enough chan struct{} // closed when nothing more is to be produced
 	ended  chan struct{} // closed when run has returned
-	leaves bool          // a program whose stream has ended leaves its group before it begins anew
 	rest   sync.Mutex    // who holds it keeps the next round from beginning
+	// switched says that no node goes, and only the cluster changes. Then no client may end, and none may write twice.
+	switched bool
 
 	mu       sync.Mutex
 	at       map[int][2]int64 // partition and offset of each acknowledged number, if the client tells; else -1
@@ -119,6 +125,7 @@ type rollingLoad struct {
 	refused  []error // commits
 	rounds   int
 	anew     int           // times that its program began anew
+	failed   int           // sends
 	assigned bool          // the member had partitions when it was asked last
 	unsure   map[int]bool  // numbers that were neither acknowledged nor refused
 	slowest  time.Duration // of acknowledgements
@@ -134,6 +141,8 @@ func newRollingLoad(t *testing.T, c *cluster, of client) *rollingLoad {
 	l.begin()
 	return l
 }
+
+func (l *rollingLoad) mayEnd() bool { return ends[l.client.Name] != "" && !l.switched }
 
 // begin starts the client's program and has it join its group.
 func (l *rollingLoad) begin() {
@@ -242,12 +251,13 @@ func (l *rollingLoad) produce(next *int) bool {
 	var got struct{ Offsets [][2]*int64 }
 	began := time.Now()
 	err := l.d.ask("produce", req, &got)
-	if err != nil && ends[l.client.Name] == "" {
+	switch {
+	case err == nil:
+	case l.mayEnd():
+		defer l.begin() // without the lock
+	case failsSends[l.client.Name] == "" || !strings.Contains(err.Error(), "sequence"):
 		l.fault("%v", err)
 		return false
-	}
-	if err != nil {
-		defer l.begin() // without the lock
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -256,6 +266,7 @@ func (l *rollingLoad) produce(next *int) bool {
 			l.unsure[*next+i] = true
 		}
 		*next += len(records)
+		l.failed++
 		return true
 	}
 	l.slowest = max(l.slowest, time.Since(began))
@@ -283,10 +294,11 @@ func (l *rollingLoad) consume() bool {
 		return false
 	}
 	if failed != nil && ends[l.client.Name] != "" {
-		l.t.Logf("%s begins anew: %s", l.client.Name, *failed)
-		if l.leaves {
-			_ = l.d.ask("leave", nil, nil)
+		if !l.mayEnd() {
+			l.fault("%s", *failed)
+			return false
 		}
+		l.t.Logf("%s begins anew: %s", l.client.Name, *failed)
 		l.begin()
 		return true
 	}
@@ -413,8 +425,8 @@ func (l *rollingLoad) notLost() {
 // check reads the topic with the test's own client and lets the member leave.
 func (l *rollingLoad) check() {
 	l.t.Helper()
-	l.t.Logf("%s: %d numbers, slowest acknowledgement %v, %d commits and %d refused, %d numbers were delivered again, %d times begun anew",
-		l.client.Name, len(l.at), l.slowest.Round(time.Millisecond), l.commits, len(l.refused), l.again(), l.anew)
+	l.t.Logf("%s: %d numbers, slowest acknowledgement %v, %d sends failed, %d commits and %d refused, %d numbers were delivered again, %d times begun anew",
+		l.client.Name, len(l.at), l.slowest.Round(time.Millisecond), l.failed, l.commits, len(l.refused), l.again(), l.anew)
 	for _, err := range l.refused[:min(3, len(l.refused))] {
 		l.t.Logf("%s: a refused commit: %v", l.client.Name, err)
 	}
@@ -428,7 +440,7 @@ func (l *rollingLoad) check() {
 		if err != nil {
 			l.fault("%d-%d is not a number: %q", r.Partition, r.Offset, r.Value)
 		}
-		once := !l.client.lacks("produce:idempotent")
+		once := l.switched || !l.client.lacks("produce:idempotent")
 		if at, acked := l.at[n]; once && acked && at[1] >= 0 && at != [2]int64{int64(r.Partition), r.Offset} {
 			l.fault("number %d is at %d-%d and was acknowledged at %d", n, r.Partition, r.Offset, at)
 		}
