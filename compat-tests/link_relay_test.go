@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -57,6 +58,15 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 	leave := func(w *wire) int16 {
 		return w.must(t, &kmsg.LeaveGroupRequest{Version: 1, Group: "billing", MemberID: joined.MemberID}).(*kmsg.LeaveGroupResponse).ErrorCode
 	}
+	// In flexible versions, and without a name of the software, these two are platformatic-kafka's.
+	beat := func(w *wire) int16 {
+		return w.must(t, &kmsg.HeartbeatRequest{Version: 4, Group: "billing", Generation: joined.Generation, MemberID: joined.MemberID}).(*kmsg.HeartbeatResponse).ErrorCode
+	}
+	fetch := func(w *wire, version int16) int16 {
+		req := kmsg.NewPtrFetchRequest()
+		req.Version, req.Topics = version, []kmsg.FetchRequestTopic{{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1000}}}}
+		return w.must(t, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode
+	}
 	anew := func() *wire { // a connection that is refused twice is closed
 		w, err := a.logIn(a.encrypted[0], "guest")
 		if err != nil {
@@ -76,6 +86,11 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 		{"a write of a client that names its software", write(named, "named"), kerr.NotLeaderForPartition.Code},
 		{"a commit", commit(alice, 1), 0},
 		{"a commit without the right", commit(anew(), 7), kerr.NotCoordinator.Code},
+		{"a flexible heartbeat", beat(alice), 0},
+		{"a flexible heartbeat without the right", beat(anew()), kerr.NotCoordinator.Code},
+		{"a flexible fetch", fetch(alice, 12), 0},
+		{"a flexible fetch without the right", fetch(anew(), 12), kerr.TopicAuthorizationFailed.Code},
+		{"an older fetch", fetch(openWire(t, a.nodes[0].addr), 11), kerr.NotLeaderForPartition.Code},
 		{"leaving without the right", leave(anew()), kerr.NotCoordinator.Code},
 		{"leaving", leave(alice), 0},
 		{"leaving again", leave(alice), kerr.UnknownMemberID.Code},
@@ -91,6 +106,50 @@ func TestTheOldSidePassesOnWhatARefusalWouldSpoil(t *testing.T) {
 		t.Errorf("the topic has %s", got)
 	}
 	awaitSame(t, b, a, "", "orders", 1)
+}
+
+// The client has all rights, so it must not hear that one is missing.
+func TestWhatTheLinksUserMayNotPassOnIsRefused(t *testing.T) {
+	t.Parallel()
+	settings := []string{"sasl.enabled.mechanisms=SCRAM-SHA-512", "offsets.topic.num.partitions=1"}
+	a, b := startSecuredNodes(t, 1, settings...), startSecuredNodes(t, 1, settings...)
+	profiles := " --config-file " + a.path("profiles.yaml")
+	if err := os.WriteFile(a.path("password"), []byte(passwordOf("copier")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	mustAt(t, b, "profile add here"+profiles)
+	for name, side := range map[string]*securedNodes{"a": a, "b": b} {
+		side.addUser("copier")
+		mustAt(t, &broker{addr: side.open[0]}, "profile add "+name+" --sasl-mechanism SCRAM-SHA-512 --sasl-user copier --sasl-password-file "+a.path("password")+profiles)
+		for _, acl := range []string{
+			"Read --operation DescribeConfigs --topic *", "Describe --group *", "Describe --transactional-id *", "Alter --operation DescribeConfigs --cluster",
+		} {
+			mustAt(t, side, "acl add --allow-principal copier --operation "+acl)
+		}
+	}
+	createTopic(t, a, "orders", 1)
+	commitAt(t, ownEyes(t, a), "billing", "orders", 0)
+	mustAt(t, b, "link create pair --from-profile a --back-profile b"+profiles)
+	awaitCopied(t, b)
+	mustAt(t, b, "link switch pair --hold 20s")
+
+	ask := func(req kmsg.Request) kmsg.Response { return openWire(t, a.nodes[0].addr).must(t, req) }
+	written := ask(produceRequest("orders", 0, recordBatch([]byte("refused")))).(*kmsg.ProduceResponse)
+	if code := written.Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+		t.Errorf("a write gets error %d", code)
+	}
+	committed := ask(&kmsg.OffsetCommitRequest{
+		Version: 5, Group: "billing", MemberID: "one", Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "orders", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}},
+	}).(*kmsg.OffsetCommitResponse)
+	for what, code := range map[string]int16{
+		"a commit":    committed.Topics[0].Partitions[0].ErrorCode,
+		"a heartbeat": ask(&kmsg.HeartbeatRequest{Version: 4, Group: "billing", MemberID: "one"}).(*kmsg.HeartbeatResponse).ErrorCode,
+		"leaving":     ask(&kmsg.LeaveGroupRequest{Version: 1, Group: "billing", MemberID: "one"}).(*kmsg.LeaveGroupResponse).ErrorCode,
+	} {
+		if code != kerr.NotCoordinator.Code {
+			t.Errorf("%s gets error %d", what, code)
+		}
+	}
 }
 
 // Writers stay connected to one side each. Some of their writes are past the look at the link when a hold begins, and find a partition that takes no
