@@ -113,7 +113,9 @@ const (
 	// javaMovesWithin lets Java's client ask for the new addresses on the connections that it has, or it would connect to the old ones again. It sends
 	// a request again after 100 ms.
 	javaMovesWithin = 60 * time.Millisecond
-	// othersMoveWithin is left to other clients. Most of them move by themselves, and kafkajs may stand for ten seconds if a connection ends under it.
+	// pythonMovesWithin ends a connection of kafka-python with its second refusal. The client never leaves one, and has asked for the addresses by then.
+	pythonMovesWithin = 60 * time.Millisecond
+	// othersMoveWithin is left to other clients. Most of them move by themselves, and kafkajs fails a commit if its connection ends under it.
 	othersMoveWithin = 250 * time.Millisecond
 )
 
@@ -130,7 +132,7 @@ func noteRefusal(c *conn, linkEpoch int32) {
 		if c.refusedAt, c.refusedIn = clock.Now(), linkEpoch; c.software == "apache-kafka-java" {
 			clock.AfterFunc(javaMovesWithin, c.drain)
 		}
-	case clock.Now().Sub(c.refusedAt) >= othersMoveWithin:
+	case clock.Now().Sub(c.refusedAt) >= othersMoveWithin, c.software == "kafka-python" && clock.Now().Sub(c.refusedAt) >= pythonMovesWithin:
 		c.drain()
 	}
 }
