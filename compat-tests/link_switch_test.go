@@ -110,6 +110,10 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 		open.Close()
 		steady.note(began)
 	}
+	if full { // those that move by themselves do so meanwhile
+		restAll(loads, backOffForgotten-time.Second)
+		awaitProgress(loads, "at last")
+	}
 	steady.check(a)
 	for i, l := range loads {
 		close(l.enough)
