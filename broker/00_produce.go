@@ -43,8 +43,9 @@ type produce struct {
 	image          *controller.Image
 	imageIsCurrent bool  // image has all that was decided before the request came
 	denied         error // why no partition of the request may be written; nil if they may
-	caught         []caughtBatch
-	appending      []byte // the records that the handler is giving to a partition
+
+	caught    []caughtBatch // refused by mirrors: see saveCaught
+	appending []byte        // the records that the handler is giving to a partition
 
 	// Memory for a request with one partition. Most requests have one.
 	onePartition [1]producePartition

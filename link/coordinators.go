@@ -34,7 +34,7 @@ func (s *source) renumberCoordinators(ctx context.Context) error {
 	if len(moves.Partitions) == 0 {
 		return nil
 	}
-	// A single partition that can't be moved is no reason to give up a switch.
+	// The answers for single partitions are not read: one that can't be moved is no reason to give up a switch.
 	if _, err := s.Quorum.Submit(ctx, moves); err != nil {
 		return err
 	}
