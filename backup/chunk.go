@@ -55,7 +55,7 @@ var pieceSize = binary.Size(piece{})
 
 // builder collects the pieces of a chunk.
 type builder struct {
-	previous kafkaproto.Timestamp // of the node's round before, 0: there was none since it started
+	previous kafkaproto.Timestamp // of the node's round before, 0: it was away for more than an hour, or is new
 	pieces   []piece
 	data     []byte
 }

@@ -22,19 +22,10 @@ func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Tim
 	if len(unknown) == 0 {
 		return nil
 	}
-	c := &Catalog{Cluster: w.cluster, store: w.o.Store, key: w.o.Key, rounds: map[kafkaproto.Timestamp]*roundOf{}}
-	oldest := at - kafkaproto.Timestamp((tellPause + 2*w.o.Interval + time.Minute).Milliseconds())
-	for _, prefix := range timePrefixes(oldest, at) {
-		for o, err := range w.o.Store.List(ctx, w.cluster+dataFolder+prefix) {
-			if err != nil {
-				return err
-			}
-			if id, ok := parseChunk(w.cluster, o); ok && id.at >= oldest {
-				c.add(o)
-			}
-		}
+	c, err := w.recent(ctx, at)
+	if err != nil {
+		return err
 	}
-	c.dropHalf()
 	for i := len(c.times) - 1; i >= 0 && len(unknown) > 0; {
 		var chunks []chunkID
 		for ; i >= 0 && len(chunks) < 4*readers; i-- {
@@ -47,6 +38,41 @@ func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Tim
 		w.takePositions(unknown, chunks, tables)
 	}
 	return nil
+}
+
+// findLast looks for the node's last round before its start. The next one names it, so that Verify can tell if it is gone.
+func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
+	if w.last != 0 {
+		return nil
+	}
+	c, err := w.recent(ctx, at)
+	if err != nil {
+		return err
+	}
+	for _, t := range c.times {
+		if t < at && c.rounds[t].nodes[w.o.NodeID] != nil {
+			w.last = t
+		}
+	}
+	return nil
+}
+
+// recent lists the whole rounds of the last hour.
+func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog, error) {
+	c := &Catalog{Cluster: w.cluster, store: w.o.Store, key: w.o.Key, rounds: map[kafkaproto.Timestamp]*roundOf{}}
+	oldest := max(0, at-kafkaproto.Timestamp((tellPause+2*w.o.Interval+time.Minute).Milliseconds()))
+	for _, prefix := range timePrefixes(oldest, at) {
+		for o, err := range w.o.Store.List(ctx, w.cluster+dataFolder+prefix) {
+			if err != nil {
+				return nil, err
+			}
+			if id, ok := parseChunk(w.cluster, o); ok && id.at >= oldest {
+				c.add(o)
+			}
+		}
+	}
+	c.dropHalf()
+	return c, nil
 }
 
 // takePositions takes the newest pieces of logs from some tables.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
@@ -94,5 +95,35 @@ func BenchmarkVerify(b *testing.B) {
 		if v := verifyDir(b, dir); len(v.Problems) != 2 {
 			b.Fatalf("%q", v.Problems)
 		}
+	}
+}
+
+func TestVerifyNamesTheLastRoundBeforeAStart(t *testing.T) {
+	dir := t.TempDir()
+	names := writeRounds(t, dir, 3)
+	store, err := objstore.Open("file://"+dir, objstore.Options{Env: env.System()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	image, _, err := controller.NewImage().Replay([]controller.Event{&controller.ClusterCreated{ClusterID: "C"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, node := range []int32{1, 2} { // the second one is new
+		w := NewWriter(Options{
+			Env: env.System(), Store: store, NodeID: node, Interval: 10 * time.Second, Image: func() *controller.Image { return image }, Leads: func() bool { return false },
+		})
+		if err := w.round(t.Context(), 60_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if v := verifyDir(t, dir); len(v.Problems) > 0 || v.Chunks != 5 {
+		t.Fatalf("%+v", v)
+	}
+	if err := os.Remove(filepath.Join(dir, names[2])); err != nil {
+		t.Fatal(err)
+	}
+	if v := verifyDir(t, dir); len(v.Problems) != 1 || !strings.HasPrefix(v.Problems[0], strings.TrimSuffix(names[2], "-000000.end")) {
+		t.Errorf("%q", v.Problems)
 	}
 }

@@ -126,6 +126,9 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 		}
 	}
 	w.cluster = image.ClusterID()
+	if err := w.findLast(ctx, at); err != nil {
+		return err
+	}
 	if err := w.findPositions(ctx, all, at); err != nil {
 		return err
 	}
