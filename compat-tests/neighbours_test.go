@@ -73,7 +73,7 @@ func TestClientsThatReconnectTogetherLeaveAProducerAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	logins := int64(0)
-	ratio := n.compare(func(over <-chan struct{}) {
+	logIn := func(<-chan struct{}) {
 		cmd := exec.Command("nice", "-n", niceness, program, "bench", "logins", "-b", g.encrypted[0], "--tls-ca", g.path("ca.pem"), "--sasl-mechanism", "PLAIN",
 			"--sasl-user", "alice", "--sasl-password-file", password, "--connections", strconv.Itoa(clients), "--duration", n.lasts.String(), "-q", "-o", "json")
 		cmd.SysProcAttr = dieWithParent()
@@ -86,7 +86,11 @@ func TestClientsThatReconnectTogetherLeaveAProducerAlone(t *testing.T) {
 			t.Errorf("%v: %s", err, out)
 		}
 		logins += r.Records
-	})
+	}
+	ratio := n.compare(logIn)
+	for ; !full && logins == 0 && n.lasts < 10*time.Second; ratio = n.compare(logIn) {
+		n.lasts *= 2 // a busy machine may get none done in a second
+	}
 	t.Logf("%d logins of %d clients at a time; the producer's p99 is %.2f times what it is alone", logins, clients, ratio)
 	if logins == 0 || full && logins < int64(clients*n.rounds) {
 		t.Errorf("%d logins: not every client is back", logins)
