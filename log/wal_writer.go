@@ -54,9 +54,11 @@ import (
 const (
 	// maxWrite is about the size of the largest vectored write. Whatever is queued behind it has to wait for so long.
 	maxWrite = 16 << 20
-	// Room on the disk is reserved for the active file in steps that double from firstReserve to maxReserve.
+	// Room on the disk is reserved for the active file in steps from firstReserve to maxReserve, each for about reserveLasts of writing. All
+	// appends wait for a step, and a file system that clears the room (tmpfs) takes as long for it as for writing so much.
 	firstReserve = 1 << 20
 	maxReserve   = 32 << 20
+	reserveLasts = 250 * time.Millisecond
 	// diskCheckBytes is how much is written between two checks of the disk's free room.
 	diskCheckBytes = 16 << 20
 	// writeBackBytes is how much is written without a sync until the syncer tells the kernel to begin writing it to the disk. Without
@@ -83,6 +85,9 @@ type writer struct {
 	at        atomic.Uint64 // position of the end of what is published
 	lastFile  atomic.Uint64 // highest file number ever used
 	rotateNow atomic.Bool   // begin a new file with the next round, though the active one is not full
+
+	lastStep   int64 // of reserving room
+	lastStepAt time.Time
 
 	sinceDiskCheck int64 // bytes written
 	sinceSync      int64 // bytes written since the last sync or write-back was requested
@@ -293,13 +298,23 @@ func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeade
 // reserve reserves room on the disk ahead of the writes. So a full disk shows here, before anything is half written.
 func (w *writer) reserve(upTo int64) error {
 	for w.reserved < upTo {
-		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(max(w.reserved, firstReserve), maxReserve))
+		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, w.nextStep())
 		if err != nil {
 			return err
 		}
 		w.reserved += step
 	}
 	return nil
+}
+
+// nextStep returns how much room to reserve now: what reserveLasts takes at the rate at which the last step was used, but at most twice that step.
+func (w *writer) nextStep() int64 {
+	now, step := w.e.env.Clock.Now(), 2*w.lastStep
+	if lasted := now.Sub(w.lastStepAt); lasted > reserveLasts/2 {
+		step = w.lastStep * int64(reserveLasts) / int64(lasted) / firstReserve * firstReserve
+	}
+	w.lastStep, w.lastStepAt = min(max(step, firstReserve), maxReserve), now
+	return w.lastStep
 }
 
 // preallocate reserves step bytes, or as many as the disk has room for, but at least need. If there is no room for need, it removes the
