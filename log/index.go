@@ -1,7 +1,6 @@
 package log
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,8 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
-	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
@@ -275,59 +272,4 @@ func (x *index) scanRuns(lower, upper []byte, fn func(id tp, r *run) (bool, erro
 		}
 		return fn(id, &r)
 	})
-}
-
-// indexWrite is one change of the index: ranges to delete, and keys to set, both sorted. Keys in a deleted range are set all the same.
-type indexWrite struct {
-	dels []keyRange
-	sets []keyValue
-}
-
-type keyRange struct{ start, end []byte }
-type keyValue struct{ key, value []byte } // a nil value deletes
-
-// ingest applies the change. It is durable when ingest returns, and after a crash the index has all of it or nothing.
-func (x *index) ingest(w *indexWrite) error {
-	if err := x.build(w); err != nil {
-		return errors.Join(fmt.Errorf("build an index table: %w", err), x.discard())
-	}
-	x.changes.Add(1)
-	defer x.changes.Add(1)
-	if err := x.db.Ingest(context.Background(), []string{x.table}); err != nil {
-		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
-	}
-	return nil
-}
-
-func (x *index) discard() error {
-	if err := x.fs.Remove(x.table); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-func (x *index) build(w *indexWrite) (err error) {
-	f, err := x.fs.Create(x.table, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	o := x.opts.MakeWriterOptions(0, x.db.TableFormat())
-	t := sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)
-	defer func() { err = errors.Join(err, t.Close()) }()
-	for _, d := range w.dels {
-		if err := t.DeleteRange(d.start, d.end); err != nil {
-			return err
-		}
-	}
-	for _, s := range w.sets {
-		if s.value == nil {
-			err = t.Delete(s.key)
-		} else {
-			err = t.Set(s.key, s.value)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

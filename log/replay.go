@@ -531,7 +531,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 	e.flow.addUnsealed(alignUp(end))
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {
-		return e.seal.seal(f)
+		return e.seal.seal(f, nil)
 	}
 	return nil
 }

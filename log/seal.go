@@ -47,6 +47,7 @@ type sealer struct {
 	stopped     chan struct{}
 	failed      error // why the last attempt failed
 	jobs        []func()
+	waiting     int // callers of wait
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending []*sortedFile
 
@@ -221,7 +222,7 @@ func (s *sealer) run() {
 			err = s.commitPending()
 		}
 		if err == nil {
-			err = s.seal(f)
+			err = s.seal(f, s.rests())
 		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
@@ -274,6 +275,9 @@ func (s *sealer) runJob(job func() error) error {
 func (s *sealer) wait(id uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.waiting++
+	defer func() { s.waiting-- }()
+	s.cond.Broadcast() // ends a rest
 	for s.sealed < id {
 		if err := s.e.Failed(); err != nil {
 			return err
@@ -289,12 +293,14 @@ func (s *sealer) wait(id uint32) error {
 	return nil
 }
 
-// seal adds a file to the index and removes its entries from memory. The file is durable.
-func (s *sealer) seal(f *file) error {
+// seal adds a file to the index and removes its entries from memory. The file is durable. rest may be nil; see indexWrite.
+func (s *sealer) seal(f *file, rest func()) error {
 	captures := s.takeCaptures(f.id)
 	b, err := s.buildChange(f, captures)
 	if err == nil {
-		err = s.e.index.ingest(b.write())
+		w := b.write()
+		w.rest = rest
+		err = s.e.index.ingest(w)
 	}
 	if err != nil {
 		s.mu.Lock()
@@ -390,7 +396,9 @@ type indexChange struct {
 	sets  map[byte][]keyValue // by the key's first byte
 	dels  []keyRange
 	arena arena
-	infos map[uint32]*fileInfo
+	// entries are those of f, in the order of their logs.
+	entries []logEntries
+	infos   map[uint32]*fileInfo
 	// unlinked is how many of sealer.unlinked the change removes from the index.
 	unlinked int
 	deleted  map[tp]bool // logs of which the change removes everything that the index has
@@ -428,11 +436,6 @@ func (s *sealer) buildChange(f *file, captures []capture) (*indexChange, error) 
 	b.unlinked = len(unlinked)
 	s.mu.Unlock()
 	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, place: f.id}
-	entries := 0
-	for i := range captures {
-		entries += len(captures[i].entries)
-	}
-	b.sets[keyEntry] = make([]keyValue, 0, entries) // there may be a million
 	for i := range captures {
 		if err := b.addCapture(&captures[i]); err != nil {
 			return nil, err
@@ -512,16 +515,18 @@ func (b *indexChange) addCapture(c *capture) error {
 		a := &c.aborted[i]
 		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
 	}
-	var r run
-	for i := range c.entries {
-		// Entries in older files are in the index already. If a truncation shortened one, trimRun looks it up in the index again,
-		// because compaction may have copied it to another file meanwhile. Entries below the start are dead. They must not get into the
-		// index: a later truncation would remove their run and not them.
-		if e := &c.entries[i]; e.file == b.f.id && e.last >= c.start {
-			b.setEntry(id, e)
-			r.add(e)
-		}
+	// Entries in older files are in the index already. If a truncation shortened one, trimRun looks it up in the index again,
+	// because compaction may have copied it to another file meanwhile. Entries below the start are dead. They must not get into the
+	// index: a later truncation would remove their run and not them.
+	entries := c.entries
+	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
+		entries = entries[1:]
 	}
+	var r run
+	for i := range entries {
+		r.add(&entries[i])
+	}
+	b.entries = append(b.entries, logEntries{id, entries})
 	b.addRun(id, &r)
 	return nil
 }
@@ -631,7 +636,7 @@ func (b *indexChange) write() *indexWrite {
 	for _, sets := range b.sets {
 		n += len(sets)
 	}
-	w := &indexWrite{sets: make([]keyValue, 0, n)}
+	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries}
 	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
 	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
 		sets := b.sets[kind]

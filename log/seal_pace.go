@@ -1,0 +1,43 @@
+package log
+
+// How sealing leaves the processors to others. A file of small frames takes some tenths of a second, and the replicas of a cluster fill theirs
+// at about the same time.
+
+import "time"
+
+// longestRest bounds one rest of the sealer. On a busy machine a stretch takes long because it had to wait, not because it has worked.
+const longestRest = 10 * time.Millisecond
+
+// rests returns the function that a seal calls after each stretch of work. It waits restFactor times as long as the stretch took, or until
+// the seal is needed.
+func (s *sealer) rests() func() {
+	clock := s.e.env.Clock
+	began := clock.Now()
+	return func() {
+		if took := clock.Now().Sub(began); took > 0 {
+			s.rest(min(restFactor*took, longestRest))
+		}
+		began = clock.Now()
+	}
+}
+
+func (s *sealer) rest(d time.Duration) {
+	over := false
+	t := s.e.env.Clock.AfterFunc(d, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		over = true
+		s.cond.Broadcast()
+	})
+	defer t.Stop()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for !over && !s.needed() {
+		s.cond.Wait()
+	}
+}
+
+// needed tells whether anything waits for the current seal to end. Appends do so only when another file is full (flow). s.mu is held.
+func (s *sealer) needed() bool {
+	return s.waiting > 0 || len(s.jobs) > 0 || len(s.full) > 1 || s.closed || s.e.Failed() != nil
+}

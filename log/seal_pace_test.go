@@ -1,0 +1,146 @@
+package log
+
+import (
+	"bytes"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// What the engine does for itself must not hold up appends, or take the processors from them.
+
+// slowClock is a clock on which all work takes time, and no timer is ever due. It tells of each AfterFunc.
+type slowClock struct {
+	*env.FakeClock
+	looks atomic.Int64
+	asked chan time.Duration
+}
+
+func (c *slowClock) Now() time.Time {
+	return c.FakeClock.Now().Add(time.Duration(c.looks.Add(1)) * time.Microsecond)
+}
+
+func (c *slowClock) AfterFunc(d time.Duration, f func()) env.Timer {
+	select {
+	case c.asked <- d:
+	default:
+	}
+	return c.FakeClock.AfterFunc(d, f)
+}
+
+func TestASealRestsUntilItIsNeeded(t *testing.T) {
+	for name, need := range map[string]func(e *Engine, l *Log, full uint32){
+		"somebody waits for it": func(e *Engine, _ *Log, full uint32) { go e.seal.wait(full) },
+		"a job waits":           func(e *Engine, _ *Log, _ uint32) { go e.seal.runJob(func() error { return nil }) },
+		"the next file is full": func(_ *Engine, l *Log, _ uint32) {
+			for range 3 {
+				mustAppend(t, l, spec{size: 200 << 10})
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			clock := &slowClock{FakeClock: w.clock, asked: make(chan time.Duration, 1)}
+			sealed := make(chan uint32, 8)
+			e := w.open(func(o *Options) {
+				o.Env.Clock, o.FileBytes = clock, 512<<10
+				o.Events.Sealed = func(id uint32, _ int64, _ int) { sealed <- id }
+			})
+			l := mustLog(t, e, topic(1, 0))
+			full := position(e.write.at.Load()).file()
+			for position(e.write.at.Load()).file() == full {
+				mustAppend(t, l, spec{size: 1})
+			}
+			select {
+			case <-sealed:
+				t.Fatal("sealed without a rest")
+			case d := <-clock.asked:
+				if d > longestRest {
+					t.Errorf("a rest of %v", d)
+				}
+			}
+			need(e, l, full)
+			if id := <-sealed; id != full {
+				t.Errorf("file %d is sealed, not %d", id, full)
+			}
+		})
+	}
+}
+
+func TestASealTakesNoMemoryForAFrame(t *testing.T) {
+	const frames = 100_000
+	e := newWorld(t).open(nil)
+	c := capture{log: mustLog(t, e, topic(1, 0)), changes: noChanges, meta: []byte{1}}
+	for o := range offset(frames) {
+		c.entries = append(c.entries, entry{base: o + 1, last: o + 1, file: 7, length: 100})
+	}
+	b := e.seal.newChange()
+	b.f = &file{id: 7}
+	b.setEntry(c.log.id, &entry{file: 6})
+	b.setEntry(c.log.id, &entry{last: 5, file: 6}) // the later one wins
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	if err := b.addCapture(&c); err != nil {
+		t.Fatal(err)
+	}
+	var last []byte
+	keys := 0
+	for key := range b.write().keys() {
+		if bytes.Compare(key, last) <= 0 {
+			t.Fatalf("%x follows %x", key, last)
+		}
+		last, keys = append(last[:0], key...), keys+1
+	}
+	runtime.ReadMemStats(&after)
+	if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > 10 || keys != frames+3 { // with the older entry, the meta and the run
+		t.Errorf("%d keys, and %d bytes for each", keys, each)
+	}
+}
+
+// reservingFS notes how much room is reserved at a time.
+type reservingFS struct {
+	env.FS
+	steps *[]int64
+}
+
+type reservingFile struct {
+	env.File
+	steps *[]int64
+}
+
+func (f reservingFS) Create(name string) (env.File, error) {
+	h, err := f.FS.Create(name)
+	return reservingFile{h, f.steps}, err
+}
+
+func (f reservingFile) Preallocate(_, n int64) error {
+	*f.steps = append(*f.steps, n)
+	return nil
+}
+
+func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
+	w := newWorld(t)
+	var steps []int64
+	w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
+	e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = 64<<20, FlushNever, time.Hour })
+	l := mustLog(t, e, topic(1, 0))
+	write := func(megabytes int, each time.Duration) {
+		for range 2 * megabytes {
+			w.clock.Advance(each / 2)
+			mustAppend(t, l, spec{size: 512 << 10})
+		}
+	}
+	if write(8, time.Second); slices.Max(steps) != firstReserve {
+		t.Errorf("for 1 MB/s: %v", steps)
+	}
+	if write(12, time.Millisecond); steps[len(steps)-1] < 8<<20 {
+		t.Errorf("for 1 GB/s: %v", steps)
+	}
+	if write(20, time.Second); steps[len(steps)-1] != firstReserve {
+		t.Errorf("for 1 MB/s again: %v", steps)
+	}
+}
