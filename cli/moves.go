@@ -40,6 +40,10 @@ const (
 	movePlanned = "planned"
 )
 
+// moveSteps is in how many steps copies begin between two looks. A copy shares its connection with what producers wait for, so short ones
+// that begin together hold those up for the sum of their times.
+const moveSteps = 5
+
 // MoveList are partitions that get other replicas.
 type MoveList []PartitionMove
 
@@ -92,6 +96,8 @@ type mover struct {
 	copied   int64     // at that time
 	pace     balance.Pace
 	unlisted map[topicPartition]int
+
+	saidNoElection bool
 }
 
 // run returns when all moves have ended. When ctx ends, the moves that have begun go on without it.
@@ -105,18 +111,20 @@ func (m *mover) run(ctx context.Context) error {
 		defer m.progress.Done()
 	}
 	m.changed = time.Now()
-	for {
+	for step := 1; ; step++ {
 		if err := m.start(ctx); err != nil {
 			return m.interrupted(ctx, err)
 		}
 		if !slices.ContainsFunc(m.list, func(p PartitionMove) bool { return p.Result == moveStarted || p.Result == moveWaits }) {
-			m.elect(ctx)
 			return m.failures()
 		}
 		select {
 		case <-ctx.Done():
 			return m.interrupted(ctx, ctx.Err())
-		case <-time.After(movePoll):
+		case <-time.After(movePoll / moveSteps):
+		}
+		if step%moveSteps != 0 {
+			continue
 		}
 		if err := m.look(ctx); err != nil {
 			return m.interrupted(ctx, err)
@@ -132,17 +140,19 @@ func (p *PartitionMove) copies() bool {
 	return slices.ContainsFunc(p.To, func(id int32) bool { return !slices.Contains(p.From, id) })
 }
 
-// start begins as many moves as may be under way.
+// start begins the moves of one step, as far as more may be under way.
 func (m *mover) start(ctx context.Context) error {
 	room := m.o.Concurrent
 	if room <= 0 {
 		room = DefaultMoves
 	}
+	inOneStep := (room-1)/moveSteps + 1
 	for _, p := range m.list {
 		if p.Result == moveStarted && p.copies() {
 			room--
 		}
 	}
+	room = min(room, inOneStep)
 	var req kadm.AlterPartitionAssignmentsReq
 	for i := range m.list {
 		p := &m.list[i]
@@ -177,7 +187,7 @@ func (m *mover) start(ctx context.Context) error {
 	return nil
 }
 
-// look finds out which moves have ended, and how far the others are.
+// look finds out which moves have ended, and how far the others are. It has the first replicas of the former lead.
 func (m *mover) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
@@ -191,18 +201,24 @@ func (m *mover) look(ctx context.Context) error {
 	}
 	var copied int64
 	var going []*PartitionMove
+	ledByOthers := kadm.TopicsSet{}
 	for i := range m.list {
 		p := &m.list[i]
 		if p.Result == moveStarted {
 			_, listed := moving[topicPartition{p.Topic, p.Partition}]
-			if m.settle(p, listed, topics[p.Topic].Partitions[p.Partition].Replicas); p.Result == moveStarted {
+			now := topics[p.Topic].Partitions[p.Partition]
+			switch m.settle(p, listed, now.Replicas); {
+			case p.Result == moveStarted:
 				going = append(going, p)
+			case p.Result == moveDone && now.Leader != p.To[0]:
+				ledByOthers.Add(p.Topic, p.Partition)
 			}
 		}
 		if p.Result == moveDone {
 			copied += p.cost()
 		}
 	}
+	m.elect(ctx, ledByOthers)
 	copied += m.copiedOf(ctx, going)
 	if copied > m.copied {
 		m.changed = time.Now()
@@ -299,19 +315,12 @@ func (m *mover) sayWhatHangs(topics kadm.TopicDetails, going []*PartitionMove) {
 }
 
 // elect gives the leaderships to the first replicas at once. Where that fails, the controller does it within some minutes.
-func (m *mover) elect(ctx context.Context) {
-	set := kadm.TopicsSet{}
-	for _, p := range m.list {
-		if p.Result == moveDone {
-			set.Add(p.Topic, p.Partition)
-		}
-	}
+func (m *mover) elect(ctx context.Context, set kadm.TopicsSet) {
 	if len(set) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
-	defer cancel()
-	if _, err := m.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil && m.o.Say != nil {
+	if _, err := m.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil && m.o.Say != nil && !m.saidNoElection {
+		m.saidNoElection = true
 		m.o.Say("the new preferred replicas don't lead yet: " + Explain(err))
 	}
 }

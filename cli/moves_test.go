@@ -1,7 +1,11 @@
 package cli
 
 import (
+	"fmt"
+	"net"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -58,5 +62,61 @@ func TestOnlyTopicsThatMoveAreLookedAt(t *testing.T) {
 		if got := since(); !slices.Equal(got, want) || m.list[0].Result != moveDone || m.list[1].Result != moveWaits {
 			t.Errorf("asked for %v, not %v: %+v", got, want, m.list)
 		}
+	}
+}
+
+func TestCopiesBeginOneByOneAndLeadAsTheyEnd(t *testing.T) {
+	const partitions = 7
+	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(partitions, "moves"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	var mu sync.Mutex
+	var asked []string
+	note := func(what string, n int) {
+		mu.Lock()
+		defer mu.Unlock()
+		asked = append(asked, fmt.Sprint(what, n))
+	}
+	c.ControlKey(int16(kmsg.AlterPartitionAssignments), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		note("move", len(req.(*kmsg.AlterPartitionAssignmentsRequest).Topics[0].Partitions))
+		return req.ResponseKind(), nil, true
+	})
+	c.ControlKey(int16(kmsg.ElectLeaders), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		note("elect", len(req.(*kmsg.ElectLeadersRequest).Topics[0].Partitions))
+		return req.ResponseKind(), nil, true
+	})
+	c.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) { // every move has ended, and broker 1 leads still
+		c.KeepControl()
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		host, port, _ := net.SplitHostPort(c.ListenAddrs()[0])
+		number, _ := strconv.Atoi(port)
+		resp.ControllerID, resp.Brokers = 0, []kmsg.MetadataResponseBroker{{Host: host, Port: int32(number)}}
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("moves")}}
+		for p := range int32(partitions) {
+			resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, kmsg.MetadataResponseTopicPartition{Partition: p, Leader: 1, Replicas: []int32{0, 1}})
+		}
+		return resp, nil, true
+	})
+	target := Target{Bootstrap: c.ListenAddrs()}
+	admin, client, done, err := target.adminClient(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer done()
+	m := mover{admin: admin, client: client, timeout: target.timeout()}
+	for p := range int32(partitions) {
+		m.list = append(m.list, PartitionMove{Topic: "moves", Partition: p, From: []int32{1}, To: []int32{0, 1}})
+	}
+	if err := m.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if got, want := strings.Join(asked, " "), "move1 move1 move1 move1 move1 elect5 move1 move1 elect2"; got != want {
+		t.Errorf("asked for %s, not %s", got, want)
 	}
 }
