@@ -211,6 +211,7 @@ type responseWriter struct {
 	c      *conn
 	buf    []byte
 	unsent []kafkaproto.Chunk // the pieces of the current answer that were not sent; nil once the disk was asked for all of them
+	untold env.File           // the last file of which the system could not tell what the page cache has
 }
 
 // cachedAheadBytes is the distance after a cached piece of a file in which other pieces are taken for cached, too, without asking the
@@ -363,12 +364,15 @@ func (w *responseWriter) bufferSpan(span env.Span) error {
 
 // read fills p from the start of a span.
 func (w *responseWriter) read(p []byte, span env.Span) error {
-	n, known := w.c.readCached(span, p)
-	if n == len(p) {
-		return nil
-	}
-	if known && w.unsent != nil {
-		w.prefetchRest()
+	if w.unsent != nil && span.File != w.untold {
+		switch n, known := w.c.readCached(span, p); {
+		case n == len(p):
+			return nil
+		case known:
+			w.prefetchRest()
+		default:
+			w.untold = span.File
+		}
 	}
 	if n, err := span.File.ReadAt(p, span.Pos); n < len(p) {
 		return fmt.Errorf("cannot read %s at %d: %w", span.File.Name(), span.Pos, err)
