@@ -17,7 +17,7 @@ var replicaKeys = []Key{
 	{Name: "num.replica.alter.log.dirs.threads", Type: Int, NoDefault: true, Meaning: Accepted,
 		Doc: "Threads that move partitions between directories."},
 	{Name: "num.replica.fetchers", Type: Int, Default: "1", Valid: atLeast(1), Update: ClusterWide, Meaning: Served,
-		Doc: "Connections over which a follower fetches from each broker."},
+		Doc: "Connections over which a follower fetches from each broker. Replicas that a reassignment adds have as many of their own."},
 	{Name: "replica.fetch.backoff.ms", Type: Int, Default: "1000", Valid: atLeast(0), Meaning: Served,
 		Doc: "Pause of a follower after a failed fetch."},
 	{Name: "replica.fetch.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(0), Meaning: Served,

@@ -23,7 +23,9 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	if s.broker {
 		m.setThrottles()
 	}
-	if !m.applied {
+	if m.applied {
+		s.last = m.image
+	} else {
 		s.resolveMoves()
 	}
 	s.find(c)
@@ -45,6 +47,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 type step struct {
 	m       *Manager
 	next    *controller.Image
+	last    *controller.Image                  // of the Apply before; nil in the first one, and in steps that repair something
 	all     bool                               // the image is a new one as a whole
 	broker  bool                               // what is set on brokers has changed, so topics' defaults may have
 	configs map[string]bool                    // names of topics whose configs have changed
@@ -275,17 +278,30 @@ func (s *step) publish() {
 // follow tells each partition who leads it.
 func (s *step) follow() {
 	for _, t := range s.topics {
+		told := s.told(t)
 		for i, p := range s.changed[t.ID].partitions {
-			if p == nil || s.retireFailed(p, t.Partitions[i]) {
+			if p == nil || i < len(told) && told[i] == t.Partitions[i] || s.retireFailed(p, t.Partitions[i]) {
 				continue
 			}
 			if part := t.Partitions[i]; part.Leader == s.m.nodeID {
 				p.lead(decidedOf(part))
 			} else {
-				p.follow(leaderHint{part.Leader, part.LeaderEpoch})
+				p.follow(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.Adding, s.m.nodeID))
 			}
 		}
 	}
+}
+
+// told returns what the partitions of a topic were told by the last Apply, or nil if all of them must be told again. A move changes one
+// partition of a topic that may have thousands.
+func (s *step) told(t *controller.Topic) []*controller.Partition {
+	if s.last == nil || s.all || s.broker || s.configs[t.Name] || len(s.kinds) > 0 {
+		return nil
+	}
+	if was, ok := s.last.TopicByID(t.ID); ok && was.Origin == t.Origin {
+		return was.Partitions
+	}
+	return nil
 }
 
 // delete removes the partitions of which this node has no replica any more, and deletes their logs. There is one exception: if the

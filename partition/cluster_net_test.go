@@ -21,6 +21,9 @@ type fakeNet struct {
 	slow time.Duration
 
 	fetches, named int // requests, and partitions in them
+	// holds, if not nil, says whether the answers of a lane wait until heldUntil is closed.
+	holds     func(lane int) bool
+	heldUntil chan struct{}
 }
 
 func (f *fakeNet) isCut(a, b int32) bool {
@@ -74,9 +77,19 @@ func (l link) travel(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (l link) Fetch(ctx context.Context, node int32, _ int, req *kmsg.FetchRequest, then func(Fetched)) {
+func (l link) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(Fetched)) {
 	go func() {
 		resp, release, err := l.fetch(ctx, node, req)
+		net := &l.n.c.net
+		net.mu.Lock()
+		held, until := net.holds != nil && net.holds(lane), net.heldUntil
+		net.mu.Unlock()
+		if held {
+			select {
+			case <-until:
+			case <-ctx.Done():
+			}
+		}
 		then(Fetched{resp, release, err})
 	}()
 }
@@ -212,6 +225,11 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 		for _, p := range t.Partitions {
 			delete(session.parts, kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p)})
 		}
+	}
+	if len(session.parts) == 0 {
+		s.mu.Lock()
+		delete(s.sessions, id)
+		s.mu.Unlock()
 	}
 	fired := make(chan struct{}, 1)
 	w := NewReplicaWaiter(func() { signal(fired) })

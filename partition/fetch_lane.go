@@ -71,7 +71,7 @@ func (l *lane) run() {
 	}()
 	for l.ctx.Err() == nil {
 		r.collect()
-		if len(r.all) == 0 && l.m.fetchers.removeIfEmpty(l) {
+		if len(r.all) == 0 && r.session == 0 && r.inFlight+r.inFlightBefore == 0 && l.m.fetchers.removeIfEmpty(l) {
 			return
 		}
 		now := l.m.now()
@@ -280,6 +280,9 @@ func (r *round) send(now time.Time) {
 		}
 	}
 	r.inFlight++
+	if r.partitionsInSession == 0 { // the request makes the leader forget the last ones, and so the session
+		r.endSession()
+	}
 	r.m.peers.Fetch(r.ctx, r.id.node, FetchLane+r.id.number, req, func(got Fetched) {
 		a.Fetched = got
 		r.arrived(a)
@@ -307,10 +310,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	}
 	clear(r.dirty)
 	r.dirty = r.dirty[:0]
-	if r.partitionsInSession == 0 {
-		if !full {
-			r.endSession()
-		}
+	if full && r.partitionsInSession == 0 {
 		return nil
 	}
 	s := &r.m.replica
@@ -319,7 +319,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	self, _ := r.m.broker(r.m.nodeID)
 	req.ReplicaState.ID, req.ReplicaState.Epoch = r.m.nodeID, self.Epoch
 	req.MinBytes, req.MaxBytes = s.minBytes, s.responseSize
-	if !full || r.sessionless {
+	if (!full || r.sessionless) && r.partitionsInSession > 0 {
 		req.MaxWaitMillis = int32(s.wait.Milliseconds())
 	} // the request that opens a session does not wait at the leader: nothing can be added to the session before its answer
 	req.SessionID, req.SessionEpoch = r.session, r.epoch

@@ -11,7 +11,8 @@ import (
 )
 
 // fetchers are the lanes with which this node follows other nodes. It has at most num.replica.fetchers lanes for each of them, whatever
-// the number of partitions.
+// the number of partitions, and as many again for new replicas. These have a whole log to copy, and in a common lane each of their answers
+// would hold up the records that producers wait for.
 type fetchers struct {
 	m *Manager
 
@@ -26,7 +27,8 @@ type laneID struct {
 	number int
 }
 
-// lane fetches some of the partitions that another node leads. It has a goroutine, which ends when the lane has no partitions left.
+// lane fetches some of the partitions that another node leads. It has a goroutine, which ends when the lane has no partitions left, and
+// the leader has been told.
 type lane struct {
 	m      *Manager
 	id     laneID
@@ -49,7 +51,11 @@ func (s *fetchers) laneOf(f *following) laneID {
 	h := fnv.New32a()
 	_, _ = h.Write(f.p.id.Topic[:])
 	_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(f.p.id.Partition)))
-	return laneID{f.metadataLeader.id, int(h.Sum32() % uint32(s.m.replica.lanes))}
+	number := int(h.Sum32() % uint32(s.m.replica.lanes))
+	if f.newReplica {
+		number += s.m.replica.lanes
+	}
+	return laneID{f.metadataLeader.id, number}
 }
 
 // add begins to fetch a partition.

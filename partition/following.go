@@ -18,6 +18,7 @@ type following struct {
 	p              *Partition
 	metadataLeader leaderHint
 	lane           *lane
+	newReplica     bool // a reassignment was adding this replica when the following began
 
 	// Partition.mu guards f, because others ask for its high watermark. Only the lane acts upon it.
 	f       replication.Follower
@@ -39,7 +40,7 @@ type following struct {
 
 // follow makes this node a follower of the leader that the metadata names. Without peers, or without a leader, the partition
 // only stops leading.
-func (p *Partition) follow(leader leaderHint) {
+func (p *Partition) follow(leader leaderHint, newReplica bool) {
 	m := p.manager
 	if m.peers == nil || leader.id == controller.NoLeader {
 		p.retire(notLeader, leader)
@@ -51,7 +52,7 @@ func (p *Partition) follow(leader leaderHint) {
 	if same {
 		return
 	}
-	f := &following{p: p, metadataLeader: leader, suspect: kafkaproto.NoOffset}
+	f := &following{p: p, metadataLeader: leader, newReplica: newReplica, suspect: kafkaproto.NoOffset}
 	p.become(notLeader, leader, f)
 	m.fetchers.add(f)
 }

@@ -33,7 +33,7 @@ type Quorum interface {
 	Submit(ctx context.Context, c controller.Command) (any, error)
 }
 
-// The lanes of Peers that followers use: OffsetsLane for ListOffsets, and num.replica.fetchers lanes from FetchLane on for Fetch.
+// The lanes of Peers that followers use: OffsetsLane for ListOffsets, and twice num.replica.fetchers lanes from FetchLane on for Fetch.
 const (
 	OffsetsLane = peer.OffsetsLane
 	FetchLane   = peer.FetchLane

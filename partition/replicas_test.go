@@ -223,6 +223,32 @@ func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
 	}
 }
 
+func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
+	c := startCluster(t, "always")
+	stays, moves := part(c.topicOn("stays", 1, 2), 0), part(c.topicOn("moves", 1, 3), 0)
+	c.mustProduce(stays, "a")
+	c.mustProduce(moves, "a")
+	copied := make(chan struct{})
+	c.net.mu.Lock()
+	c.net.holds, c.net.heldUntil = func(lane int) bool { return lane != FetchLane }, copied
+	c.net.mu.Unlock()
+	c.do(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "moves", Replicas: []int32{1, 2}}}})
+	for range 20 {
+		c.mustProduce(stays, "b")
+	}
+	if c.on(2, moves).log().Ends().Written > 0 {
+		t.Error("it was copied in the lane of the other partition")
+	}
+	close(copied)
+	eventually(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
+	leader := c.nodes[1].fetches
+	eventually(t, "one session at the leader, of the lane that is left", func() bool {
+		leader.mu.Lock()
+		defer leader.mu.Unlock()
+		return len(leader.sessions) == 1
+	})
+}
+
 func TestNothingAcknowledgedIsLostWhenNodesCrash(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
 		t.Run(policy, func(t *testing.T) {

@@ -11,5 +11,5 @@ const (
 	LettersLane               // dead letters of share groups
 	LinksLane                 // what nodes ask each other about links
 	OffsetsLane               // ListOffsets of followers
-	FetchLane                 // Fetch of followers: num.replica.fetchers lanes from here on
+	FetchLane                 // Fetch of followers: twice num.replica.fetchers lanes from here on
 )
