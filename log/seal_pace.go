@@ -5,17 +5,21 @@ package log
 
 import "time"
 
-// longestRest bounds one rest of the sealer. On a busy machine a stretch takes long because it had to wait, not because it has worked.
-const longestRest = 10 * time.Millisecond
+const (
+	// sealRestFactor is how much longer than its stretch a rest is. Small frames fill a file slowly, so there is time.
+	sealRestFactor = 40
+	// longestRest bounds one rest. On a busy machine a stretch takes long because it had to wait, not because it has worked.
+	longestRest = 20 * time.Millisecond
+)
 
-// rests returns the function that a seal calls after each stretch of work. It waits restFactor times as long as the stretch took, or until
+// rests returns the function that a seal calls after each stretch of work. It waits sealRestFactor times as long as the stretch took, or until
 // the seal is needed.
 func (s *sealer) rests() func() {
 	clock := s.e.env.Clock
 	began := clock.Now()
 	return func() {
 		if took := clock.Now().Sub(began); took > 0 {
-			s.rest(min(restFactor*took, longestRest))
+			s.rest(min(sealRestFactor*took, longestRest))
 		}
 		began = clock.Now()
 	}
@@ -37,7 +41,8 @@ func (s *sealer) rest(d time.Duration) {
 	}
 }
 
-// needed tells whether anything waits for the current seal to end. Appends do so only when another file is full (flow). s.mu is held.
+// needed tells whether anything waits for the current seal to end, or will soon: appends do when the next file is full (flow). s.mu is held.
 func (s *sealer) needed() bool {
-	return s.waiting > 0 || len(s.jobs) > 0 || len(s.full) > 1 || s.closed || s.e.Failed() != nil
+	nextFills := len(s.full) > 1 || s.e.flow.unsealed.Load() > s.e.opts.FileBytes*5/4
+	return nextFills || s.waiting > 0 || len(s.jobs) > 0 || s.closed || s.e.Failed() != nil
 }
