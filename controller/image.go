@@ -18,7 +18,7 @@ type Image struct {
 	lastIndex uint64
 
 	topicsByName table[*Topic]
-	topicsByID   table[*Topic]
+	topicsByID   topicTable
 	unifiedNames table[string] // names that hold '.' or '_' (names.go, unifiedKey)
 	brokers      table[*Broker]
 	configs      table[map[string]string]
@@ -106,7 +106,9 @@ type ConfigResource struct {
 }
 
 // NewImage is the empty image that every cluster starts from.
-func NewImage() *Image { return &Image{rules: &security.Rules{}, quotas: &security.Quotas{}} }
+func NewImage() *Image {
+	return &Image{topicsByID: newTopicTable(), rules: &security.Rules{}, quotas: &security.Quotas{}}
+}
 
 // ClusterID returns the cluster's id, or "" before the first leader has created the cluster. It is 22 characters of base64url, unless an
 // operator chose it.
@@ -123,7 +125,7 @@ func (img *Image) Topic(name string) (*Topic, bool) { return img.topicsByName.Ge
 
 // TopicByID finds a topic by id.
 func (img *Image) TopicByID(id kafkaproto.TopicID) (*Topic, bool) {
-	return img.topicsByID.Get(string(id[:]))
+	return img.topicsByID.get(id)
 }
 
 // Partition finds a partition by its topic's id and its own.

@@ -160,27 +160,26 @@ func (b *builder) feature(e *FeatureChanged) {
 }
 
 func (b *builder) createTopic(e *TopicCreated) error {
-	if _, ok := b.img.topicsByID.Get(string(e.ID[:])); ok {
+	t := &Topic{Name: e.Name, ID: e.ID, Internal: kafkaproto.InternalTopic(e.Name)}
+	switch hadID, hadName := b.insertTopic(t); {
+	case hadID:
 		return fmt.Errorf("%w: topic %s exists", ErrMisfit, e.ID)
-	}
-	if _, ok := b.img.topicsByName.Get(e.Name); ok {
+	case hadName:
 		return fmt.Errorf("%w: topic %q exists", ErrMisfit, e.Name)
 	}
-	t := &Topic{Name: e.Name, ID: e.ID, Internal: kafkaproto.InternalTopic(e.Name)}
-	b.insertTopic(t)
 	if hasCollisionChars(t.Name) {
 		b.img.unifiedNames.Set(unifiedKey(t.Name), t.Name)
 	}
 	return nil
 }
 
-func (b *builder) insertTopic(t *Topic) {
+func (b *builder) insertTopic(t *Topic) (hadID, hadName bool) {
 	if _, ok := b.changedTopics[t.ID]; !ok {
 		b.changes.Topics = append(b.changes.Topics, t.ID)
 	}
 	b.changedTopics[t.ID] = t
-	b.img.topicsByName.Set(t.Name, t)
-	b.img.topicsByID.Set(string(t.ID[:]), t)
+	_, hadName = b.img.topicsByName.Set(t.Name, t)
+	return b.img.topicsByID.set(t), hadName
 }
 
 func (b *builder) changePartition(e *PartitionChanged) error {
@@ -206,7 +205,7 @@ func (b *builder) topicToChange(id kafkaproto.TopicID) (*Topic, error) {
 	if t := b.changedTopics[id]; t != nil {
 		return t, nil
 	}
-	old, ok := b.img.topicsByID.Get(string(id[:]))
+	old, ok := b.img.topicsByID.get(id)
 	if !ok {
 		return nil, fmt.Errorf("%w: no topic %s", ErrMisfit, id)
 	}
@@ -217,7 +216,7 @@ func (b *builder) topicToChange(id kafkaproto.TopicID) (*Topic, error) {
 }
 
 func (b *builder) deleteTopic(e *TopicDeleted) error {
-	t, ok := b.img.topicsByID.Get(string(e.ID[:]))
+	t, ok := b.img.topicsByID.get(e.ID)
 	if !ok {
 		return fmt.Errorf("%w: no topic %s", ErrMisfit, e.ID)
 	}
@@ -225,7 +224,7 @@ func (b *builder) deleteTopic(e *TopicDeleted) error {
 		b.changes.Topics = append(b.changes.Topics, e.ID)
 	}
 	b.changedTopics[e.ID] = nil
-	b.img.topicsByID.Delete(string(e.ID[:]))
+	b.img.topicsByID.delete(e.ID)
 	b.img.topicsByName.Delete(t.Name)
 	if hasCollisionChars(t.Name) {
 		b.img.unifiedNames.Delete(unifiedKey(t.Name))

@@ -1,10 +1,13 @@
 package controller
 
 import (
+	"encoding/binary"
 	"iter"
 	"strings"
 
 	"github.com/tidwall/btree"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // table is a sorted map of an image. Its zero value is empty. A copy of a table shares its nodes with the original, and so does not cost more for a large one.
@@ -25,3 +28,36 @@ func (t *table[V]) values() iter.Seq[V] {
 		t.Scan(func(_ string, v V) bool { return yield(v) })
 	}
 }
+
+// topicTable finds topics by their ids, and is copied like a table. The ids are in the tree's nodes. As strings they would be scattered over the
+// heap, and a search among 100,000 topics would wait for memory at each comparison.
+type topicTable struct{ tree btree.BTreeG[topicByID] }
+
+type topicByID struct {
+	high, low uint64
+	topic     *Topic
+}
+
+func byID(id kafkaproto.TopicID, t *Topic) topicByID {
+	return topicByID{binary.BigEndian.Uint64(id[:]), binary.BigEndian.Uint64(id[8:]), t}
+}
+
+func newTopicTable() topicTable {
+	less := func(a, b topicByID) bool { return a.high < b.high || a.high == b.high && a.low < b.low }
+	return topicTable{*btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+}
+
+func (t *topicTable) detach() { t.tree = *t.tree.Copy() }
+
+func (t *topicTable) get(id kafkaproto.TopicID) (*Topic, bool) {
+	item, ok := t.tree.Get(byID(id, nil))
+	return item.topic, ok
+}
+
+// set returns whether it has replaced a topic.
+func (t *topicTable) set(topic *Topic) bool {
+	_, replaced := t.tree.Set(byID(topic.ID, topic))
+	return replaced
+}
+
+func (t *topicTable) delete(id kafkaproto.TopicID) { t.tree.Delete(byID(id, nil)) }
