@@ -1,9 +1,9 @@
 package kafkaproto
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"strconv"
 )
@@ -50,7 +50,12 @@ func (tp TopicPartition) String() string {
 
 // Compare orders partitions by topic id and number, like the keys of the log's index.
 func (tp TopicPartition) Compare(other TopicPartition) int {
-	return cmp.Or(bytes.Compare(tp.Topic[:], other.Topic[:]), cmp.Compare(tp.Partition, other.Partition))
+	for at := 0; at < len(tp.Topic); at += 8 { // as bytes.Compare, without its call
+		if a, b := binary.BigEndian.Uint64(tp.Topic[at:]), binary.BigEndian.Uint64(other.Topic[at:]); a != b {
+			return cmp.Compare(a, b)
+		}
+	}
+	return cmp.Compare(tp.Partition, other.Partition)
 }
 
 // String is the uuid as Kafka prints it: 22 characters of base64url without padding.

@@ -250,9 +250,20 @@ func (e *Engine) all() []*Log {
 		e.mu.RUnlock()
 		return out
 	}
-	out = slices.AppendSeq(make([]*Log, 0, len(e.logs)), maps.Values(e.logs))
+	type withID struct { // so that sorting need not look into the logs, which are all over the heap
+		id  tp
+		log *Log
+	}
+	list := make([]withID, 0, len(e.logs))
+	for id, l := range e.logs {
+		list = append(list, withID{id, l})
+	}
 	e.mu.RUnlock()
-	slices.SortFunc(out, func(a, b *Log) int { return a.id.Compare(b.id) })
+	slices.SortFunc(list, func(a, b withID) int { return a.id.Compare(b.id) })
+	out = make([]*Log, len(list))
+	for i := range list {
+		out[i] = list[i].log
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.sorted.version == version {
@@ -261,7 +272,7 @@ func (e *Engine) all() []*Log {
 	return out
 }
 
-// sortedLogs keeps the result of Engine.all, because sorting 100,000 logs takes a quarter of a second.
+// sortedLogs keeps the result of Engine.all, because there may be 100,000 logs to sort.
 type sortedLogs struct {
 	logs    []*Log // nil: it has to be made anew
 	version uint64

@@ -36,10 +36,10 @@ type sealer struct {
 	mu   sync.Mutex
 	cond sync.Cond // wakes the goroutine, and those who wait for a seal
 
-	full        []*file              // files to seal, in order
-	touched     map[uint32][]*Log    // by file, the logs that it changed
-	captures    map[uint32][]capture // by file, the captures that were made early
-	deletes     map[uint32]bool      // files in which a log was deleted
+	full        []*file               // files to seal, in order
+	touched     map[uint32][]*Log     // by file, the logs that it changed
+	captures    map[uint32][]*capture // by file, the captures that were made early
+	deletes     map[uint32]bool       // files in which a log was deleted
 	holes       map[uint32][]logHole
 	sealed      uint32
 	newestNamed uint32 // the newest WAL file when the engine started, as the index has it (engineState.newest)
@@ -67,7 +67,6 @@ type capture struct {
 	tiered  *Tiered
 	entries []entry
 	aborted []AbortedTxn
-	nth     int // of its file's captures
 }
 
 // logHole is a range of a log's offsets whose records were lost by damage to a file.
@@ -79,7 +78,7 @@ type logHole struct {
 func (s *sealer) init() {
 	s.cond.L = &s.mu
 	s.stopped = make(chan struct{})
-	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]capture{}
+	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
 	s.deletes, s.infos, s.holes = map[uint32]bool{}, map[uint32]*fileInfo{}, map[uint32][]logHole{}
 }
 
@@ -108,7 +107,7 @@ func (s *sealer) noteDeletion(id uint32) {
 // capture stores what the last file that changed the log did to it. The log's lock is held.
 func (s *sealer) capture(l *Log) {
 	id := l.touched
-	c := capture{log: l, changes: l.changes, start: l.start, cut: l.rare().cutSegment, tiered: l.rare().tiered}
+	c := &capture{log: l, changes: l.changes, start: l.start, cut: l.rare().cutSegment, tiered: l.rare().tiered}
 	if l.dead == nil {
 		m := l.meta()
 		c.meta = m.encode()
@@ -121,7 +120,6 @@ func (s *sealer) capture(l *Log) {
 	l.touched, l.changes = 0, noChanges
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.nth = len(s.captures[id])
 	s.captures[id] = append(s.captures[id], c)
 }
 
@@ -325,7 +323,7 @@ func (s *sealer) seal(f *file, rest func()) error {
 }
 
 // takeCaptures returns the captures of all logs that a file changed. It makes those that were not made early.
-func (s *sealer) takeCaptures(id uint32) []capture {
+func (s *sealer) takeCaptures(id uint32) []*capture {
 	s.mu.Lock()
 	logs := s.touched[id]
 	s.mu.Unlock()
@@ -337,31 +335,35 @@ func (s *sealer) takeCaptures(id uint32) []capture {
 		l.mu.Unlock()
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	delete(s.touched, id)
 	captures := s.captures[id]
 	delete(s.captures, id)
-	sortCaptures(captures)
+	s.mu.Unlock()
+	sortCaptures(captures) // without the lock, which the writer needs
 	return captures
 }
 
-// sortCaptures sorts by log. A stable sort would take several times as long for 100,000 of them.
-func sortCaptures(captures []capture) {
-	slices.SortFunc(captures, func(a, b capture) int {
-		if order := a.log.id.Compare(b.log.id); order != 0 {
-			return order
-		}
+// sortCaptures sorts by log, and else keeps the order. It sorts copies of what decides, because there may be 100,000 captures all over the heap.
+func sortCaptures(captures []*capture) {
+	type key struct {
+		id      tp
+		nth     int
+		capture *capture
+	}
+	keys := make([]key, len(captures))
+	for i, c := range captures {
+		keys[i] = key{c.log.id, i, c}
 		// A log that was deleted and created again in one file has two captures, in any order. The deletion must come first: it removes
 		// everything that the index has of the log, so removeVoid skips the other one. In the other order both would subtract the same
 		// runs from the live bytes, and a file would be unlinked while it is needed.
-		switch {
-		case a.changes.deleted && !b.changes.deleted:
-			return -1
-		case b.changes.deleted && !a.changes.deleted:
-			return 1
+		if c.changes.deleted {
+			keys[i].nth -= len(captures)
 		}
-		return cmp.Compare(a.nth, b.nth)
-	})
+	}
+	slices.SortFunc(keys, func(a, b key) int { return cmp.Or(a.id.Compare(b.id), cmp.Compare(a.nth, b.nth)) })
+	for i := range keys {
+		captures[i] = keys[i].capture
+	}
 }
 
 func (s *sealer) finish(f *file, infos map[uint32]*fileInfo, unlinked int) {
@@ -428,7 +430,7 @@ func (b *indexChange) addLive(id uint32, bytes int64, runs int) {
 }
 
 // buildChange collects everything that the index must change to seal a file.
-func (s *sealer) buildChange(f *file, captures []capture) (*indexChange, error) {
+func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error) {
 	b := s.newChange()
 	b.f = f
 	s.mu.Lock()
@@ -437,7 +439,7 @@ func (s *sealer) buildChange(f *file, captures []capture) (*indexChange, error) 
 	s.mu.Unlock()
 	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, place: f.id}
 	for i := range captures {
-		if err := b.addCapture(&captures[i]); err != nil {
+		if err := b.addCapture(captures[i]); err != nil {
 			return nil, err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // checkLive compares the live bytes of each file with its runs in the index, if assertions are on. A file with too few live bytes would
 // be unlinked while its records are needed.
-func (s *sealer) checkLive(captures []capture) {
+func (s *sealer) checkLive(captures []*capture) {
 	if !invariants.Enabled {
 		return
 	}

@@ -92,6 +92,7 @@ func newStep(m *Manager, next *controller.Image, c controller.Changes) *step {
 // find collects the work that the changes cause.
 func (s *step) find(c controller.Changes) {
 	if s.all {
+		s.changed = make(map[kafkaproto.TopicID]*hosted, s.next.NumTopics())
 		for t := range s.next.Topics() {
 			s.topic(t)
 		}
@@ -266,6 +267,9 @@ func (s *step) publish() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.image = s.next
+	if len(m.topics) == 0 {
+		m.topics = make(map[kafkaproto.TopicID]*hosted, len(s.changed))
+	}
 	for id, h := range s.changed {
 		if h == nil {
 			delete(m.topics, id)
