@@ -101,6 +101,23 @@ func TestASealTakesNoMemoryForAFrame(t *testing.T) {
 	}
 }
 
+func TestLogsThatFillAlikeDoNotGrowTogether(t *testing.T) {
+	logs, pos := make([]unsealed, 200), uint32(0)
+	for n := range 2000 {
+		grown := 0
+		for i := range logs {
+			room := cap(logs[i].entries)
+			pos += 232
+			if logs[i].add(entry{pos: pos}); cap(logs[i].entries) != room {
+				grown++
+			}
+		}
+		if n > 100 && grown > len(logs)/10 {
+			t.Fatalf("%d of %d logs grew at entry %d", grown, len(logs), n)
+		}
+	}
+}
+
 // reservingFS notes how much room is reserved at a time.
 type reservingFS struct {
 	env.FS
