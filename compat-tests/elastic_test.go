@@ -98,18 +98,25 @@ func (f *fourUnderLoad) end() {
 	checkTopic(f.t, f.cluster, elasticTopic, make([]int64, f.partitions), f.loads)
 }
 
-// p99 is that of the time from when a record was due to its acknowledgement, beyond that of the fastest record.
-func (f *fourUnderLoad) p99(l *load, from, to time.Time) time.Duration {
-	fastest := time.Duration(math.MaxInt64)
+// p99 is that of the time from when a record was due to its acknowledgement, beyond that of its client's fastest record.
+func (f *fourUnderLoad) p99(loads []*load, from, to time.Time) time.Duration {
 	var all []time.Duration
-	for _, a := range l.acks {
-		took := a.at.Sub(from) - time.Duration(a.n)*time.Second/time.Duration(f.rate)
-		if fastest = min(fastest, took); a.at.After(from) && a.at.Before(to) {
-			all = append(all, took)
+	for _, l := range loads {
+		took := func(a ack) time.Duration {
+			return a.at.Sub(from) - time.Duration(a.n)*time.Second/time.Duration(f.rate)
+		}
+		fastest := time.Duration(math.MaxInt64)
+		for _, a := range l.acks {
+			fastest = min(fastest, took(a))
+		}
+		for _, a := range l.acks {
+			if a.at.After(from) && a.at.Before(to) {
+				all = append(all, took(a)-fastest)
+			}
 		}
 	}
 	slices.Sort(all)
-	return all[len(all)*99/100] - fastest
+	return all[len(all)*99/100]
 }
 
 // TestANodeIsReplacedUnderLoad drains a voter, starts it with an empty disk, and gives it its share again.
@@ -138,13 +145,16 @@ func TestANodeIsReplacedUnderLoad(t *testing.T) {
 	awaitState(t, old, "the new node has its share", func(s clusterState) bool { return float64(s.Nodes[2].Replicas) >= 0.9*float64(s.Totals.Replicas)/4 })
 	ended := time.Now()
 	f.end()
-	for _, l := range f.loads {
-		if !full {
-			break
+	compare := func(name string, loads ...*load) {
+		before, during := f.p99(loads, calm, began), f.p99(loads, began, ended)
+		if t.Logf("%s: p99 %v before, %v in the %v of the work", name, before, during, ended.Sub(began).Round(time.Second)); during >= 2*before {
+			t.Errorf("%s: p99 has doubled", name)
 		}
-		before, during := f.p99(l, calm, began), f.p99(l, began, ended)
-		if t.Logf("%s: p99 %v before, %v in the %v of the work", l.name, before, during, ended.Sub(began).Round(time.Second)); during >= 2*before {
-			t.Errorf("%s: p99 has doubled", l.name)
+	}
+	if full {
+		compare("all records", f.loads...)
+		for _, l := range f.loads {
+			compare(l.name, l)
 		}
 	}
 	f.verify()
