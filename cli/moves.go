@@ -40,8 +40,8 @@ const (
 	movePlanned = "planned"
 )
 
-// moveSteps is in how many steps copies begin between two looks. A copy shares its connection with what producers wait for, so short ones
-// that begin together hold those up for the sum of their times.
+// moveSteps is in how many steps copies begin between two looks. A short copy goes as fast as processors and disks allow, so several
+// that begin together hold up producers for the sum of their times.
 const moveSteps = 5
 
 // MoveList are partitions that get other replicas.
@@ -187,7 +187,7 @@ func (m *mover) start(ctx context.Context) error {
 	return nil
 }
 
-// look finds out which moves have ended, and how far the others are. It has the first replicas of the former lead.
+// look finds out which moves have ended, and how far the others are. Where a move has ended, it elects the first replica.
 func (m *mover) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
