@@ -32,6 +32,7 @@ type sendLane struct {
 	inFlight int
 	at       int32 // the node that the batches on their way were sent to
 	starts   int   // and how often it had been started then
+	attempt  int   // of connecting to it; see pipe
 	draining bool  // a batch has failed: the next is sent when none is on its way any more
 	paused   bool
 	ended    bool
@@ -48,7 +49,10 @@ type outBatch struct {
 	tries    int
 }
 
-const mostUnacked = 5
+const (
+	mostUnacked = 5
+	produceLane = "/produce"
+)
 
 func (s *Sim) addProducers() {
 	for i := range s.plan.producers {
@@ -107,12 +111,12 @@ func (l *sendLane) send() {
 			}
 			// A new leader that does not know the producer accepts any first sequence, as in Kafka. So, like franz-go, the producer sends
 			// nothing to it while a batch is on its way to the old leader. A leader that was started again is a new one, too: the connection to its
-			// last process is broken, and what is on its way there fails.
-			starts := l.p.s.node(to).starts
-			if l.inFlight > 0 && (to != l.at || starts != l.starts) {
+			// last process is broken, and what is on its way there fails. So does all that was sent on a connection that has been refused.
+			starts, attempt := l.p.s.node(to).starts, l.p.s.net.pipe(conn{clientHost, to, l.p.name + produceLane}).attempt
+			if l.inFlight > 0 && (to != l.at || starts != l.starts || attempt != l.attempt) {
 				return
 			}
-			l.at, l.starts = to, starts
+			l.at, l.starts, l.attempt = to, starts, attempt
 			l.sendOne(b, to)
 		}
 	}
@@ -142,7 +146,7 @@ func (l *sendLane) sendOne(b *outBatch, to int32) {
 		return
 	}
 	id, acks := l.id, l.p.acks
-	l.p.ask(to, "/produce", requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, acks, reply) }, func(v any, err error) {
+	l.p.ask(to, produceLane, requestTimeout, func(at *process, reply func(any)) { at.produce(id, records, acks, reply) }, func(v any, err error) {
 		b.flying = false
 		l.inFlight--
 		r, ok := v.(partition.AppendResult)
