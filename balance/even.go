@@ -103,7 +103,7 @@ func (s *state) oneReplica(list []*broker, low, high int, vain pairs) bool {
 // toMove finds the replica that may go from one broker to another and is nearest to a size. Among equals it takes one with the leadership if
 // from leads more.
 func (s *state) toMove(from, to *broker, bytes int64) *part {
-	distance := func(p *part) int64 { return max(p.Bytes-bytes, bytes-p.Bytes) }
+	distance := func(p *part) int64 { return max(p.size-bytes, bytes-p.size) }
 	above, _ := slices.BinarySearchFunc(from.parts, bytes, compareBytes)
 	var other *part
 	for below := above - 1; below >= 0 || above < len(from.parts); {
@@ -127,7 +127,7 @@ func (s *state) toMove(from, to *broker, bytes int64) *part {
 	return other
 }
 
-func compareBytes(p *part, bytes int64) int { return cmp.Compare(p.Bytes, bytes) }
+func compareBytes(p *part, bytes int64) int { return cmp.Compare(p.size, bytes) }
 
 // evenBytes exchanges large replicas for small ones, so that the numbers of replicas stay even. An exchange must bring the brokers nearer to
 // each other by as many bytes as it copies.

@@ -41,3 +41,31 @@ func TestANewBrokerGetsItsShareOfBytesWithFewCopies(t *testing.T) {
 		}
 	}
 }
+
+// Producers go round the partitions of a topic, and one topic is often much busier than the next. So a new broker must not get neighbours.
+func TestANewBrokerGetsAPartOfEachTopic(t *testing.T) {
+	const topics, partitions = 20, 48
+	c := Cluster{Brokers: []Broker{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}}
+	for i := range int32(topics * partitions) {
+		c.Partitions = append(c.Partitions, Partition{
+			Topic: fmt.Sprintf("t%02d", i/partitions), Number: i % partitions, Replicas: []int32{1 + i%3, 1 + (i+1)%3, 1 + (i+2)%3},
+			Bytes: 100<<20 + int64(i), // the sizes are not asked for all in one moment
+		})
+	}
+	moves, _ := Plan(c, Even)
+	replicas, leaders := map[string]int{}, map[string]int{}
+	for _, m := range moves {
+		if slices.Contains(m.To, 4) {
+			replicas[m.Topic]++
+		}
+		if m.To[0] == 4 {
+			leaders[m.Topic]++
+		}
+	}
+	for i := range topics {
+		name := fmt.Sprintf("t%02d", i)
+		if r, l := replicas[name], leaders[name]; r < partitions/2 || r > partitions*7/8 || l < partitions/8 || l > partitions*3/8 {
+			t.Errorf("of the %d partitions of %s it gets %d, and leads %d", partitions, name, r, l)
+		}
+	}
+}

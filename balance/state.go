@@ -2,7 +2,9 @@ package balance
 
 import (
 	"cmp"
+	"hash/crc32"
 	"maps"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -40,11 +42,32 @@ func (b *broker) overfull(more int64) bool {
 
 type part struct {
 	Partition
-	rank    int // the smaller, the cheaper to copy
+	size    int64  // Bytes, rounded down so that those of a topic's partitions are mostly equal
+	scatter uint32 // the order among equal sizes
+	rank    int    // by both: the smaller, the cheaper to copy
 	now     []int32
 	on      []*broker // those of now
 	goal    Goal
 	reasons []string
+}
+
+// sizeBits is how many binary digits of a size count: it is up to 6% too low.
+const sizeBits = 5
+
+func roughly(bytes int64) int64 {
+	dropped := max(bits.Len64(uint64(bytes))-sizeBits, 0)
+	return bytes >> dropped << dropped
+}
+
+// scatterOf orders partitions so that each stretch of the order has an equal part of every topic, with numbers far from each other. In the order
+// of names and numbers a new broker would get whole topics, with all their traffic, and nothing of others.
+func scatterOf(p Partition) uint32 {
+	const goldenRatio = 0x9e3779b9 // of 2^32; its multiples fill the range most evenly
+	return crc32.ChecksumIEEE([]byte(p.Topic)) + uint32(p.Number)*goldenRatio
+}
+
+func compareSizes(a, b *part) int {
+	return cmp.Or(cmp.Compare(a.size, b.size), cmp.Compare(a.scatter, b.scatter))
 }
 
 func newState(c Cluster) *state {
@@ -53,7 +76,7 @@ func newState(c Cluster) *state {
 		s.brokers[b.ID] = &broker{Broker: b}
 	}
 	for _, p := range c.Partitions {
-		item := &part{Partition: p, now: slices.Clone(p.Replicas)}
+		item := &part{Partition: p, size: roughly(p.Bytes), scatter: scatterOf(p), now: slices.Clone(p.Replicas)}
 		s.parts = append(s.parts, item)
 		item.on = make([]*broker, len(p.Replicas))
 		for i, id := range p.Replicas {
@@ -77,7 +100,7 @@ func newState(c Cluster) *state {
 		}
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
 	})
-	for rank, p := range slices.SortedStableFunc(slices.Values(s.parts), func(a, b *part) int { return cmp.Compare(a.Bytes, b.Bytes) }) {
+	for rank, p := range slices.SortedStableFunc(slices.Values(s.parts), compareSizes) {
 		p.rank = rank
 	}
 	racks := map[string]bool{}
