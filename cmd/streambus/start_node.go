@@ -18,5 +18,6 @@ func startNode(ctx context.Context, cfg *config.Config, logger *slog.Logger) (se
 	if err := env.ReleaseCode(); err != nil {
 		logger.Debug("the memory of the start's code is not given back", "error", err)
 	}
+	go env.UseHugePages(ctx)
 	return n, nil
 }

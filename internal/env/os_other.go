@@ -3,6 +3,7 @@
 package env
 
 import (
+	"context"
 	"io"
 	"os"
 	"syscall"
@@ -35,6 +36,9 @@ func lockFile(name string) (io.Closer, error) { return vfs.Default.Lock(name) }
 
 // ReleaseCode does nothing on this system.
 func ReleaseCode() error { return nil }
+
+// UseHugePages does nothing on this system.
+func UseHugePages(context.Context) {}
 
 // Yield does nothing on this system.
 func Yield() {}

@@ -1,0 +1,110 @@
+package env
+
+// A busy broker touches a little of each of its partitions in turn, and much of its time goes to looking up the addresses of pages, most of all
+// in a virtual machine. With the heap in pages of 2 MiB, replicating 1,000 partitions takes a tenth less CPU.
+//
+// Some systems give every program such pages. Where the administrator has chosen that programs must ask (madvise), this asks, but only for
+// memory that is mostly in use, and only while the process is busy. So an idle broker stays small. And it asks for pages to be joined now
+// (MADV_COLLAPSE), not for huge ones from now on: then each thread that touches new memory could have to wait until the kernel has found one.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	hugePage = 2 << 20
+	// Pages are joined every joinEvery in which the process has used busyCPU, for longestJoin at most, and joinAtOnce bytes with one call.
+	joinEvery   = 5 * time.Second
+	busyCPU     = joinEvery / 10
+	longestJoin = 100 * time.Millisecond
+	joinAtOnce  = 8 * hugePage
+)
+
+// UseHugePages joins the pages of the process into huge ones whenever it is busy, until ctx ends. It returns at once where the system does that
+// by itself, or forbids it, or GODEBUG has Go's disablethp=1.
+func UseHugePages(ctx context.Context) {
+	if !mayAskForHugePages() || strings.Contains(os.Getenv("GODEBUG"), "disablethp=1") {
+		return
+	}
+	tick := time.NewTicker(joinEvery)
+	defer tick.Stop()
+	for before := usedCPU(); ; before = usedCPU() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if usedCPU()-before >= busyCPU {
+			joinAllPages(time.Now().Add(longestJoin))
+		}
+	}
+}
+
+func mayAskForHugePages() bool {
+	const dir = "/sys/kernel/mm/transparent_hugepage/"
+	mode, _ := os.ReadFile(dir + "enabled")
+	size, _ := os.ReadFile(dir + "hpage_pmd_size")
+	return strings.Contains(string(mode), "[madvise]") && strings.TrimSpace(string(size)) == fmt.Sprint(hugePage)
+}
+
+func usedCPU() time.Duration {
+	var u unix.Rusage
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // it fails only for wrong arguments
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// joinAllPages does joinPages for all memory that is written and belongs to no file.
+func joinAllPages(until time.Time) {
+	maps, _ := os.ReadFile("/proc/self/maps")
+	for line := range strings.Lines(string(maps)) {
+		var from, to, offset uintptr
+		var device string
+		var inode uint64
+		if n, _ := fmt.Sscanf(line, "%x-%x rw-p %x %s %d", &from, &to, &offset, &device, &inode); n != 5 || inode != 0 {
+			continue
+		}
+		if errors.Is(joinPages(from, to, until), unix.ENOMEM) {
+			return // the kernel has no huge page now, and looks long for each
+		}
+	}
+}
+
+// joinPages makes a huge page of each aligned 2 MiB between two addresses of which three quarters are in memory. It returns the last error.
+func joinPages(from, to uintptr, until time.Time) (err error) {
+	present := make([]byte, hugePage/os.Getpagesize())
+	for at := (from + hugePage - 1) &^ (hugePage - 1); at+hugePage <= to && time.Now().Before(until); {
+		end := at
+		for end+hugePage <= to && end-at < joinAtOnce && mostlyPresent(end, present) {
+			end += hugePage
+		}
+		if end > at {
+			if _, _, errno := unix.Syscall(unix.SYS_MADVISE, at, end-at, unix.MADV_COLLAPSE); errno != 0 {
+				if err = errno; errno == unix.ENOMEM {
+					return err
+				}
+			}
+		}
+		at = max(end, at+hugePage)
+	}
+	return err
+}
+
+// mostlyPresent looks at the 2 MiB from an address on. present has room for a byte for each of their pages.
+func mostlyPresent(at uintptr, present []byte) bool {
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, at, hugePage, uintptr(unsafe.Pointer(&present[0]))); errno != 0 {
+		return false
+	}
+	n := 0
+	for _, p := range present {
+		n += int(p & 1)
+	}
+	return n >= len(present)*3/4
+}
