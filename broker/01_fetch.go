@@ -118,7 +118,7 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	}
 	if previous != nil {
 		previous.answerNow()
-	} else if session.follower && hasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
+	} else if session.follower && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
 		session.loan.Return() // see lend
 	}
 	f.session = session
@@ -141,6 +141,7 @@ func (f *fetchSession) renew(req *kmsg.FetchRequest) {
 
 // update stores what the request says of its partitions.
 func (f *fetchSession) update(req *kmsg.FetchRequest) {
+	allFlushed := len(req.Topics) > 0 && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -162,7 +163,7 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 			if req.Version >= 12 {
 				p.lastEpoch = kafkaproto.LeaderEpoch(from.LastFetchedEpoch)
 			}
-			p.flushedEnd = kafkaproto.TaggedOffset(&from.UnknownTags, kafkaproto.TagFlushedEnd)
+			p.flushedEnd = kafkaproto.FlushedEnd(from, allFlushed)
 			p.gotCorrupt = kafkaproto.TaggedOffset(&from.UnknownTags, kafkaproto.TagCorruptAt) == p.offset && p.offset >= 0
 		}
 	}
@@ -172,9 +173,4 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 			f.remove(f.key(t.TopicID, t.Topic, n))
 		}
 	}
-}
-
-func hasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
-	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
-	return has
 }

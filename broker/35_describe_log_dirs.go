@@ -30,7 +30,7 @@ import (
 func handleDescribeLogDirs(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	sized := hasTag(&req.UnknownTags, kafkaproto.TagDirSize)
+	sized := kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagDirSize)
 	for _, d := range s.partitions.Dirs() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
 		dir.Topics = []kmsg.DescribeLogDirsResponseDirTopic{}
@@ -45,7 +45,7 @@ func handleDescribeLogDirs(s *Server, r *request) {
 			if sized {
 				dir.UnknownTags.Set(kafkaproto.TagDirSize, kafkaproto.AppendInt64s(nil, d.Engine.Stats().Size))
 			}
-			if hasTag(&req.UnknownTags, kafkaproto.TagDirImported) {
+			if kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagDirImported) {
 				tagImported(&dir.UnknownTags, d.Engine)
 			}
 		}

@@ -66,7 +66,7 @@ func TestFilesLentToAFollowerAreFreeWhenItHasReceivedAllAnswers(t *testing.T) {
 
 func TestAFetchHasATag(t *testing.T) {
 	req := kmsg.NewPtrFetchRequest()
-	if hasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
+	if kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
 		t.Error("none was set")
 	}
 	req.Version = 18
@@ -75,7 +75,7 @@ func TestAFetchHasATag(t *testing.T) {
 	again := kmsg.NewPtrFetchRequest()
 	again.Version = 18
 	must(t, again.ReadFrom(req.AppendTo(nil)))
-	if !hasTag(&again.UnknownTags, kafkaproto.TagAllReceived) || hasTag(&again.UnknownTags, 8) {
+	if !kafkaproto.HasTag(&again.UnknownTags, kafkaproto.TagAllReceived) || kafkaproto.HasTag(&again.UnknownTags, 8) {
 		t.Error("what was sent did not come")
 	}
 }

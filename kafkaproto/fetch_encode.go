@@ -14,6 +14,7 @@ type FetchResponse struct {
 	SessionID      int32
 	Topics         []FetchResponseTopic
 	Brokers        []ResponseBroker // NodeEndpoints, v16+, left out if empty
+	AllFlushed     bool             // TagAllFlushed
 }
 
 // FetchResponseTopic has Topic (v0-v12) or TopicID (v13+).
@@ -146,8 +147,13 @@ func (e *FetchEncoder) response(resp *FetchResponse) {
 	for i := range resp.Topics {
 		e.topic(&resp.Topics[i])
 	}
-	if e.compact {
-		e.brokers(resp.Brokers)
+	if !e.compact {
+		return
+	}
+	count := len(e.buf) // where the number of tagged fields stands
+	if e.brokers(resp.Brokers); resp.AllFlushed {
+		e.buf[count]++
+		e.tagged(TagAllFlushed, func() {})
 	}
 }
 

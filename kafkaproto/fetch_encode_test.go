@@ -54,6 +54,9 @@ func kmsgFrame(version int16, correlation int32, resp *FetchResponse) []byte {
 	for _, b := range resp.Brokers {
 		k.Brokers = append(k.Brokers, kmsg.FetchResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
+	if resp.AllFlushed {
+		k.UnknownTags.Set(TagAllFlushed, nil)
+	}
 	frame := AppendResponseHeader(make([]byte, 4), 1, version, correlation)
 	frame = k.AppendTo(frame)
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
@@ -86,7 +89,7 @@ func kmsgPartition(p *FetchResponsePartition) kmsg.FetchResponseTopicPartition {
 }
 
 func randomFetchResponse(r *rand.Rand) *FetchResponse {
-	resp := &FetchResponse{ThrottleMillis: r.Int32(), ErrorCode: int16(r.Uint32()), SessionID: r.Int32()}
+	resp := &FetchResponse{ThrottleMillis: r.Int32(), ErrorCode: int16(r.Uint32()), SessionID: r.Int32(), AllFlushed: r.IntN(2) == 0}
 	for range r.IntN(4) {
 		t := FetchResponseTopic{Topic: randomString(r, 300), Partitions: nil}
 		for i := range t.TopicID {

@@ -25,6 +25,19 @@ const TagAllReceived = 10002
 // TagTieredEnd is a field of partitions in the answer to a follower's Fetch: up to where an object store has the log.
 const TagTieredEnd = 10003
 
+// TagAllFlushed is a field of a follower's Fetch request as a whole, without a value: partitions without TagFlushedEnd are flushed up to their
+// fetch offset. That spares both nodes a map for each partition. A follower sends it only if the answer that opened the session had it, too.
+const TagAllFlushed = 10004
+
+// FlushedEnd returns how far a follower has flushed a partition, -1 if it does not say. allFlushed is whether its request has TagAllFlushed.
+func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
+	end := TaggedOffset(&p.UnknownTags, TagFlushedEnd)
+	if end == NoOffset && allFlushed {
+		return Offset(p.FetchOffset)
+	}
+	return end
+}
+
 // DescribeLogDirs responses, in each partition: how far the replica is written and flushed.
 const (
 	TagReplicaWritten = 10000
@@ -86,4 +99,10 @@ func TaggedOffset(tags *kmsg.Tags, wanted uint32) Offset {
 		}
 	})
 	return o
+}
+
+// HasTag says whether a tagged field is there.
+func HasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
+	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
+	return has
 }

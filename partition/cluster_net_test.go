@@ -169,9 +169,10 @@ type served struct {
 }
 
 type servedPart struct {
-	asked  kmsg.FetchRequestTopicPartition
-	high   kafkaproto.Offset
-	tiered kafkaproto.Offset
+	asked   kmsg.FetchRequestTopicPartition
+	flushed kafkaproto.Offset // as asked says
+	high    kafkaproto.Offset
+	tiered  kafkaproto.Offset
 }
 
 func newFetchServer(n *clusterNode) *fetchServer {
@@ -215,10 +216,15 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	end := session.end
 	s.mu.Unlock()
 	resp.SessionID = id
+	knowsAllFlushed := s.n.id != 2 // that one is of an earlier release
+	if knowsAllFlushed && req.SessionEpoch == 0 {
+		resp.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
+	}
+	allFlushed := knowsAllFlushed && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			key := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}
-			session.parts[key] = &servedPart{asked: p, high: -1}
+			session.parts[key] = &servedPart{asked: p, flushed: kafkaproto.FlushedEnd(&p, allFlushed), high: -1}
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -301,18 +307,9 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 	r := ReadRequest{
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
-		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, FlushedEnd: -1,
+		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, FlushedEnd: part.flushed,
 		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags),
 	}
-	part.asked.UnknownTags.Each(func(tag uint32, v []byte) {
-		if tag == kafkaproto.TagFlushedEnd {
-			var end int64
-			for _, b := range v {
-				end = end<<8 | int64(b)
-			}
-			r.FlushedEnd = kafkaproto.Offset(end)
-		}
-	})
 	res := p.Read(r)
 	out.HighWatermark, out.LogStartOffset = int64(res.HighWatermark), int64(res.LogStart)
 	if res.TieredEnd >= 0 {

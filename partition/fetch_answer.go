@@ -54,6 +54,7 @@ func (r *round) answered(a fetchAnswer) {
 	}
 	if a.full {
 		r.session, r.epoch, r.sessionless = a.Response.SessionID, 1, a.Response.SessionID == 0
+		r.allFlushed = !r.sessionless && kafkaproto.HasTag(&a.Response.UnknownTags, kafkaproto.TagAllFlushed)
 	}
 	var appends []appending
 	var cuts []truncating

@@ -31,6 +31,7 @@ type round struct {
 	session             int32 // 0: none
 	epoch               int32 // of the session's next request
 	sessionless         bool  // the leader has refused to open a session
+	allFlushed          bool  // the leader of this session knows kafkaproto.TagAllFlushed
 	partitionsInSession int
 	sessionCount        int // sessions so far, the current one included
 	requests            int64
@@ -245,7 +246,7 @@ func (r *round) delay(f *following, now time.Time) {
 
 // endSession forgets the session: the next request names every partition and asks for a new one.
 func (r *round) endSession() {
-	r.session, r.epoch, r.sessionless, r.partitionsInSession = 0, 0, false, 0
+	r.session, r.epoch, r.sessionless, r.allFlushed, r.partitionsInSession = 0, 0, false, false, 0
 	r.sessionCount++
 	r.forget = nil
 	r.inFlightBefore, r.inFlight = r.inFlightBefore+r.inFlight, 0
@@ -293,7 +294,7 @@ func (r *round) send(now time.Time) {
 func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	r.requests++
 	full := r.session == 0
-	var topics fetchTopics
+	topics := fetchTopics{allFlushed: r.allFlushed}
 	if full {
 		for _, id := range slices.SortedFunc(maps.Keys(r.all), kafkaproto.TopicPartition.Compare) {
 			r.addToRequest(&topics, r.all[id], now)
@@ -326,7 +327,9 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	if r.inFlight+r.inFlightBefore == 0 {
 		req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 	}
-	req.Topics = topics.list
+	if req.Topics = topics.list; r.allFlushed {
+		req.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
+	}
 	if !full {
 		r.forget = slices.DeleteFunc(r.forget, func(id kafkaproto.TopicPartition) bool {
 			f := r.all[id]
@@ -362,8 +365,9 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 
 // fetchTopics groups the partitions of a request by topic.
 type fetchTopics struct {
-	list []kmsg.FetchRequestTopic
-	at   map[kafkaproto.TopicID]int
+	list       []kmsg.FetchRequestTopic
+	at         map[kafkaproto.TopicID]int
+	allFlushed bool // the request has kafkaproto.TagAllFlushed
 }
 
 func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) {
@@ -383,7 +387,9 @@ func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.
 	p.Partition = int32(id.Partition)
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(next.CurrentEpoch), int32(next.LastEpoch)
 	p.FetchOffset, p.LogStartOffset, p.PartitionMaxBytes = int64(next.Offset), int64(next.LogStart), maxBytes
-	p.UnknownTags.Set(kafkaproto.TagFlushedEnd, be64(int64(next.FlushedEnd)))
+	if !t.allFlushed || next.FlushedEnd != next.Offset {
+		p.UnknownTags.Set(kafkaproto.TagFlushedEnd, be64(int64(next.FlushedEnd)))
+	}
 	p.HighWatermark = int64(high)
 	f.offerReads(&p.UnknownTags)
 	if f.suspect >= 0 {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
@@ -28,11 +27,12 @@ type session struct {
 }
 
 type sessionPart struct {
-	asked  kmsg.FetchRequestTopicPartition
-	high   int64
-	start  int64
-	cursor log.Cursor
-	tiered kafkaproto.Offset
+	asked   kmsg.FetchRequestTopicPartition
+	flushed kafkaproto.Offset // as asked says
+	high    int64
+	start   int64
+	cursor  log.Cursor
+	tiered  kafkaproto.Offset
 }
 
 // pendingFetch is a fetch that waits for records.
@@ -115,6 +115,7 @@ func (s *session) update(req *kmsg.FetchRequest) {
 				s.parts[id] = &sessionPart{high: -1}
 			}
 			s.parts[id].asked, s.parts[id].high = p, -1 // as the broker's sessions do for followers
+			s.parts[id].flushed = kafkaproto.FlushedEnd(&p, kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed))
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -141,6 +142,9 @@ func (p *pendingFetch) look(last bool) bool {
 	}
 	resp := kmsg.NewPtrFetchResponse()
 	resp.SessionID = p.id
+	if p.req.SessionEpoch == 0 && p.id%2 == 0 { // the other sessions are like those of earlier releases
+		resp.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
+	}
 	enough := false
 	var cur *kmsg.FetchResponseTopic
 	for _, id := range p.session.order {
@@ -199,14 +203,9 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 	r := partition.ReadRequest{
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
-		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, FlushedEnd: -1, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
+		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, FlushedEnd: part.flushed, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
 		Cursor: &part.cursor,
 	}
-	part.asked.UnknownTags.Each(func(tag uint32, v []byte) {
-		if tag == kafkaproto.TagFlushedEnd && len(v) == 8 {
-			r.FlushedEnd = kafkaproto.Offset(binary.BigEndian.Uint64(v))
-		}
-	})
 	res := on.Read(r)
 	switch {
 	case res.Err != nil:
