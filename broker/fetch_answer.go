@@ -61,7 +61,7 @@ func (f *fetch) answer(mayBlock bool) {
 	if f.cacheSession {
 		f.s.sessions.add(f.session, f.s.env.Clock.Now())
 	}
-	b.resp.SessionID = f.session.id
+	b.resp.SessionID, b.resp.AllFlushed = f.session.id, f.full && f.session.follower && f.session.id != noSession
 	if f.session.id == noSession {
 		f.r.conn.storeSessionless(f.session)
 	} else {
@@ -215,6 +215,7 @@ func (b *fetchBuilder) mustInclude(p *sessionPartition, out *kafkaproto.FetchRes
 	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 ||
 		p.sentHighWatermark != out.HighWatermark || p.sentLogStart != out.LogStartOffset || p.sentTieredEnd != out.TieredEnd
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
+	p.due = false
 	if err != nil {
 		p.sentHighWatermark = kafkaproto.NoOffset // so that the next answer names the partition, even if it only says that the error is over
 	}

@@ -152,7 +152,7 @@ func TestRestingPartitionsAreReadInTurns(t *testing.T) {
 	f := openRestingSession(t).session()
 	clock := &stoppedClock{now: f.rests.lastTurn}
 	for turn := range restTurns + 1 {
-		f.rouseFor(f.rests.asker, clock, restTurns*time.Second)
+		f.rouseFor(f.rests.asker, clock, 0, restTurns*time.Second)
 		if want := restingPartitions - turn*restingPartitions/restTurns; f.rests.resting != want {
 			t.Errorf("after %d s %d partitions rest, want %d", turn, f.rests.resting, want)
 		}

@@ -116,12 +116,10 @@ func (f *fetch) answerNow() {
 // readAll reads every partition that does not rest, and says whether that is enough for an answer: min.bytes, or something urgent.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
-	f.session.rouseFor(f.asker(), f.s.env.Clock, f.s.limits.longestRest)
+	f.session.rouseFor(f.asker(), f.s.env.Clock, f.wait, f.s.limits.longestRest)
 	if f.session.image != image {
 		f.session.image = image
-		for p := f.session.first; p != nil; p = p.next {
-			p.part = nil
-		}
+		f.session.images++
 	}
 	left, bytes, urgent, anyKnown := f.maxBytes, 0, false, false
 	for next := f.session.first; next != nil; {
@@ -147,7 +145,11 @@ func (f *fetch) readAll() bool {
 
 // asker lets nothing rest for a consumer that followers may serve: where it should read changes without a word to waiters.
 func (f *fetch) asker() asker {
-	return asker{f.replica, f.brokerEpoch, f.readCommitted, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= fewestToRest}
+	fewest := fewestToRest
+	if f.replica >= 0 {
+		fewest = fewestOfFollower
+	}
+	return asker{f.replica, f.brokerEpoch, f.readCommitted, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= fewest}
 }
 
 // urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
@@ -173,15 +175,15 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 		p.result = failedRead(err)
 		return 0
 	}
-	if p.part == nil {
-		part, err := f.s.findPartition(f.session.image, p.key)
-		if err != nil {
+	if p.part == nil || p.foundIn != f.session.images { // there may be a new topic of that name
+		var err error
+		if p.part, err = f.s.findPartition(f.session.image, p.key); err != nil {
 			p.result = failedRead(err)
 			return 0
 		}
-		p.part = part
+		p.foundIn = f.session.images
 	}
-	if f.waiter != nil && p.waitedIn != f.session.waits {
+	if f.waiter != nil && p.waitedIn != f.session.waits && !p.hasOwnWaiter() {
 		p.waitedIn = f.session.waits
 		p.part.Wait(f.waiter)
 		f.waiting = append(f.waiting, p.part)

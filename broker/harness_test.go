@@ -64,6 +64,7 @@ type brokerSetup struct {
 	events    Events
 	verifier  partition.Verifier
 	onDisk    bool
+	keepsISR  bool
 	secure    bool
 	names     *security.PrincipalMapping
 	login     []LoginMechanism
@@ -82,6 +83,16 @@ func withConfig(settings ...string) brokerOption {
 func withClock(c env.Clock) brokerOption { return func(s *brokerSetup) { s.clock = c } }
 
 func withEvents(e Events) brokerOption { return func(s *brokerSetup) { s.events = e } }
+
+// keepingISR has the partitions watch their followers, as in a cluster.
+func keepingISR() brokerOption { return func(s *brokerSetup) { s.keepsISR = true } }
+
+// laterQuorum is the quorum of a broker whose partitions are made before it.
+type laterQuorum struct{ b *testBroker }
+
+func (q laterQuorum) Submit(ctx context.Context, c controller.Command) (any, error) {
+	return q.b.quorum.Submit(ctx, c)
+}
 
 // onDisk puts the log on a real disk, without injected faults.
 func onDisk() brokerOption { return func(s *brokerSetup) { s.onDisk = true } }
@@ -114,13 +125,17 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	must(t, b.env.FS.MkdirAll(path))
 	dir, err := log.OpenDirectory(b.env, path, 1)
 	must(t, err)
-	b.engine, err = log.Open(log.Options{Directory: dir, Env: b.env, FlushPolicy: log.FlushNever, FileBytes: fileBytes(set.onDisk)})
+	b.engine, err = log.Open(log.Options{Directory: dir, Env: b.env, FlushPolicy: partition.FlushPolicy(cfg), FileBytes: fileBytes(set.onDisk)})
 	must(t, err)
 	messenger := b.newCourier()
 	if set.verifier == nil {
 		set.verifier = messenger
 	}
-	b.manager = partition.NewManager(partition.Options{Env: b.env, NodeID: 1, Dirs: []partition.Dir{{Path: path, Directory: dir, Engine: b.engine}}, Config: cfg, Verifier: set.verifier})
+	managing := partition.Options{Env: b.env, NodeID: 1, Dirs: []partition.Dir{{Path: path, Directory: dir, Engine: b.engine}}, Config: cfg, Verifier: set.verifier}
+	if set.keepsISR {
+		managing.Quorum = laterQuorum{b}
+	}
+	b.manager = partition.NewManager(managing)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	b.addr = l.Addr().String()

@@ -46,7 +46,8 @@ type sessionPartition struct {
 	sentLogStart      kafkaproto.Offset
 	sentTieredEnd     kafkaproto.Offset
 
-	part           *partition.Partition // as of session.image, nil if it must be looked up
+	part           *partition.Partition // nil if it must be looked up
+	foundIn        uint32               // fetchSession.images when it was
 	cursor         log.Cursor
 	result         partition.ReadResult // of the current fetch
 	unknownAtFirst bool                 // the partition was unknown when the current fetch came; see isUnknown
@@ -54,6 +55,7 @@ type sessionPartition struct {
 	waitedIn       uint32               // fetchSession.waits when a fetch waited for it last
 	rest           *rest                // nil: it has no waiter of its own (fetch_rest.go)
 	resting        bool                 // it is not in the list
+	due            bool                 // the follower has waited long enough for what no answer has told it
 }
 
 // dropResult releases what was read and is not sent.
@@ -83,7 +85,8 @@ type fetchSession struct {
 	partitions  map[sessionKey]*sessionPartition
 	first       *sessionPartition
 	last        *sessionPartition
-	image       *controller.Image // the metadata in which the partitions' part was looked up
+	image       *controller.Image // the metadata of the last round of reads
+	images      uint32            // counts its changes
 	fullFetches uint32            // counts the requests that named all partitions
 	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
 	waits       uint32            // counts the fetches that have waited

@@ -186,10 +186,11 @@ func (p *Partition) logMoved() {
 			moved = p.leader.Report(p.manager.nodeID, replication.Ends{Written: ends.Written, Flushed: ends.Flushed})
 		}
 	}
-	if ends.Start > p.start {
-		p.start, moved = ends.Start, true
+	cut := ends.Start > p.start
+	if cut {
+		p.start = ends.Start
 	}
-	n := p.collect(moved, grown || failed != nil)
+	n := p.collect(moved || cut, grown || cut || failed != nil)
 	p.mu.Unlock()
 	n.notify()
 }
@@ -204,7 +205,7 @@ type notifications struct {
 }
 
 // collect removes the appends that can be answered from their queues, and collects the waiters to fire: those of consumers if moved is
-// set, those of followers if grown is set (new bytes or another leader). p.mu is held.
+// set, those of followers if grown is set (new bytes, another start or leader). p.mu is held.
 func (p *Partition) collect(moved, grown bool) notifications {
 	n := notifications{p: p, moved: moved, high: p.high(), answered: p.takeAnswered()}
 	if moved || grown && p.replicas > 0 {

@@ -20,8 +20,8 @@ type Waiter struct {
 // engine's too), so it must not block; it may be called for the last time shortly after Unwait has returned.
 func NewWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true} }
 
-// NewReplicaWaiter makes a waiter for a follower's fetch: it fires when new bytes are written or the leadership has moved, not
-// when the high watermark has.
+// NewReplicaWaiter makes a waiter for a follower's fetch: it fires when new bytes are written, or the log start offset or the leadership
+// has moved, not when the high watermark has.
 func NewReplicaWaiter(fire func()) *Waiter { return &Waiter{call: fire, replica: true} }
 
 // NewServingReplicaWaiter is NewReplicaWaiter for a follower that has consumers: it also fires when the high watermark has moved.
@@ -29,11 +29,8 @@ func NewServingReplicaWaiter(fire func()) *Waiter {
 	return &Waiter{call: fire, replica: true, high: true}
 }
 
-// NewOneTimeWaiter makes a waiter for one partition, which needs no Unwait once it has fired. It fires when the high watermark has moved, and
-// for a follower also when new bytes are written.
-func NewOneTimeWaiter(fire func(), follower bool) *Waiter {
-	return &Waiter{call: fire, replica: follower, high: true, oneTime: true}
-}
+// NewOneTimeWaiter makes a waiter for one partition, which needs no Unwait once it has fired. Else it is like NewWaiter's.
+func NewOneTimeWaiter(fire func()) *Waiter { return &Waiter{call: fire, high: true, oneTime: true} }
 
 // Arm lets the waiter fire again.
 func (w *Waiter) Arm() { w.idle.Store(false) }

@@ -120,7 +120,7 @@ func TestClosedManagerAnswersAllWhoWait(t *testing.T) {
 	release()
 }
 
-func TestAReplicasWaiterFiresForBytesAndNotForWhatConsumersSee(t *testing.T) {
+func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *testing.T) {
 	n := startNode(t, "always")
 	p := n.one("t")
 	n.send(p, -1, batch("a")).waitOK()
@@ -131,9 +131,8 @@ func TestAReplicasWaiterFiresForBytesAndNotForWhatConsumersSee(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.logMoved()
-	if len(fired) != 0 {
-		t.Fatal("fired for a new log start")
-	}
+	<-fired
+	w.Arm()
 	release := n.holdSyncs()
 	r := n.send(p, -1, batch("b"))
 	<-fired // written, not flushed

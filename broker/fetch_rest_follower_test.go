@@ -1,0 +1,162 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// restingFollower is the session of broker 2, which follows all partitions of topic t.
+type restingFollower struct {
+	restingSession
+	producer *client
+}
+
+func openRestingFollower(t *testing.T) *restingFollower {
+	b := startBroker(t, keepingISR(), withConfig("replica.lag.time.max.ms=3600000", "log.flush.policy=always"))
+	b.addBroker(2, false, plaintext("other", 9092))
+	create := controller.CreateTopic{Name: "t", NumPartitions: -1, ReplicationFactor: -1}
+	for n := range restingPartitions {
+		create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(n), Brokers: []int32{1, 2}})
+	}
+	answer, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
+	must(t, err)
+	must(t, answer.([]controller.CreateTopicAnswer)[0].Err)
+	f := &restingFollower{restingSession: restingSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
+	f.topic, _ = b.quorum.Image().Topic("t")
+	req := f.fetch(0)
+	for n := range int32(restingPartitions) {
+		addFetch(req, "t", f.topic.ID, n, 0)
+	}
+	opened := ask[*kmsg.FetchResponse](f.c, req)
+	if f.id = opened.SessionID; !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagAllFlushed) {
+		t.Fatal("the leader does not say that it knows TagAllFlushed")
+	}
+	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	if n := f.session().rests.resting; n != restingPartitions {
+		t.Fatalf("%d partitions rest", n)
+	}
+	return f
+}
+
+func (f *restingFollower) fetch(waitMillis int32) *kmsg.FetchRequest {
+	req := f.next(waitMillis)
+	req.ReplicaID = 2
+	req.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
+	return req
+}
+
+// having is a fetch which says that the follower has a partition up to an offset.
+func (f *restingFollower) having(partition int32, end int64, waitMillis int32) *kmsg.FetchRequest {
+	req := f.fetch(waitMillis)
+	addFetch(req, "t", f.topic.ID, partition, end)
+	req.Topics[0].Partitions[0].LogStartOffset = 0
+	return req
+}
+
+func (f *restingFollower) write(partition int32, value string) {
+	req := produceRequest("t", partition, batchOf(value))
+	req.Acks = 1
+	ask[*kmsg.ProduceResponse](f.producer, req)
+}
+
+// copyOne has the follower receive the first record of a partition.
+func (f *restingFollower) copyOne(partition int32) {
+	f.write(partition, "a")
+	ask[*kmsg.FetchResponse](f.c, f.fetch(60_000))
+}
+
+// The partitions are few, so that each has its waiter from an earlier record. An answer has the high watermark of the record before.
+func TestEachRecordEndsAFollowersWaitAndIsAllThatItIsTold(t *testing.T) {
+	f := openRestingFollower(t)
+	dice := rand.New(rand.NewPCG(1, 2))
+	var ends [4]int64
+	last := int32(0)
+	for i := range 500 {
+		n, when := int32(dice.IntN(len(ends))), dice.IntN(3)
+		req := f.having(last, ends[last], 600_000)
+		if when == 0 {
+			f.write(n, fmt.Sprint(i))
+		}
+		sent := f.c.send(req)
+		if when == 1 {
+			f.b.waits(1)
+		}
+		if when > 0 {
+			f.write(n, fmt.Sprint(i))
+		}
+		p := fetched(t, f.c.receive(sent, req).(*kmsg.FetchResponse))
+		if got := valuesIn(t, p.RecordBatches); p.Partition != n || !slices.Equal(got, []string{fmt.Sprint(i)}) || p.HighWatermark != ends[n] {
+			t.Fatalf("record %d went to partition %d at %d; partition %d has %v, and the high watermark %d", i, n, ends[n], p.Partition, got, p.HighWatermark)
+		}
+		ends[n]++
+		last = n
+	}
+}
+
+func TestAFollowerLearnsTheLastHighWatermarkWhenItsWaitEnds(t *testing.T) {
+	f := openRestingFollower(t)
+	f.copyOne(7)
+	if p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
+		t.Errorf("got %+v", p)
+	}
+	if got := partitionsIn(ask[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().rests.resting != restingPartitions {
+		t.Errorf("the next answer names %v, and %d partitions rest", got, f.session().rests.resting)
+	}
+}
+
+// Records of another partition end each wait at once.
+func TestABusyFollowerLearnsTheLastHighWatermark(t *testing.T) {
+	f := openRestingFollower(t)
+	f.copyOne(7)
+	req := f.having(7, 1, 100)
+	for end := int64(1); end < 100_000; end++ {
+		f.write(8, "b")
+		for _, p := range ask[*kmsg.FetchResponse](f.c, req).Topics[0].Partitions {
+			if p.Partition == 7 && p.HighWatermark == 1 {
+				return
+			}
+		}
+		req = f.having(8, end, 100)
+	}
+	t.Error("it was never told")
+}
+
+func TestAFollowerLearnsANewLogStartWithTheNextAnswer(t *testing.T) {
+	f := openRestingFollower(t)
+	f.copyOne(7)
+	ask[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))
+	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	_, err := f.b.partition("t", 7).DeleteRecords(1)
+	must(t, err)
+	f.write(8, "b")
+	rows := ask[*kmsg.FetchResponse](f.c, f.fetch(600_000)).Topics[0].Partitions
+	if !slices.ContainsFunc(rows, func(p kmsg.FetchResponseTopicPartition) bool { return p.Partition == 7 && p.LogStartOffset == 1 }) {
+		t.Errorf("got %+v", rows)
+	}
+}
+
+func TestRecordsCountAsFlushedOnlyIfTheFollowerSaysSo(t *testing.T) {
+	for name, change := range map[string]func(*kmsg.FetchRequest){
+		"it says nothing": func(req *kmsg.FetchRequest) { req.UnknownTags = kmsg.Tags{} },
+		"it makes an exception": func(req *kmsg.FetchRequest) {
+			req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, 0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := openRestingFollower(t)
+			f.copyOne(7)
+			req := f.having(7, 1, 1)
+			change(req)
+			if p := fetched(t, ask[*kmsg.FetchResponse](f.c, req)); p.HighWatermark != 0 {
+				t.Errorf("the high watermark is %d", p.HighWatermark)
+			}
+		})
+	}
+}
