@@ -131,11 +131,17 @@ func (s *step) topic(t *controller.Topic) {
 	}
 	old := s.m.topics[t.ID]
 	h := &hosted{settings: s.settings(t, old).withOrigin(t.Origin), partitions: make([]*Partition, len(t.Partitions))}
+	var told []*controller.Partition
 	if old != nil {
-		copy(h.partitions, old.partitions)
+		if copy(h.partitions, old.partitions); old.settings == h.settings {
+			told = s.told(t)
+		}
 	}
 	for i, part := range t.Partitions {
 		p := h.partitions[i]
+		if p != nil && i < len(told) && told[i] == part {
+			continue
+		}
 		switch mine := hosts(part, s.m.nodeID); {
 		case mine && p == nil:
 			s.want(missing{kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID}, h})

@@ -68,7 +68,7 @@ func (t *Topics) After(next *controller.Image, c controller.Changes) *Topics {
 }
 
 func sameReplicas(a, b *controller.Topic) bool {
-	return slices.EqualFunc(a.Partitions, b.Partitions, func(p, q *controller.Partition) bool { return slices.Equal(p.Replicas, q.Replicas) })
+	return slices.EqualFunc(a.Partitions, b.Partitions, func(p, q *controller.Partition) bool { return p == q || slices.Equal(p.Replicas, q.Replicas) })
 }
 
 func rackOf(image *controller.Image, broker int32) string {
