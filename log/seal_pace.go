@@ -9,7 +9,7 @@ const (
 	// sealRestFactor is how much longer than its stretch a rest is. Small frames fill a file slowly, so there is time.
 	sealRestFactor = 40
 	// longestRest bounds one rest. On a busy machine a stretch takes long because it had to wait, not because it has worked.
-	longestRest = 20 * time.Millisecond
+	longestRest = 40 * time.Millisecond
 )
 
 // rests returns the function that a seal calls after each stretch of work. It waits sealRestFactor times as long as the stretch took, or until
