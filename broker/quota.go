@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -220,18 +221,8 @@ func (c *conn) awaitUnmuted() {
 		return
 	}
 	c.flush()
-	over := false
-	timer := c.s.env.Clock.AfterFunc(left, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		over = true
-		c.changed.Broadcast()
-	})
-	defer timer.Stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !over && !c.closed && !c.draining {
-		c.changed.Wait()
-	}
+	env.WaitAtMost(c.s.env.Clock, &c.changed, left, func() bool { return c.closed || c.draining })
 	c.active.Store(c.s.env.Clock.Now().UnixNano()) // it was not idle
 }

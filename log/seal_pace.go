@@ -3,7 +3,11 @@ package log
 // How sealing leaves the processors to others. A file of small frames takes some tenths of a second, and the replicas of a cluster fill theirs
 // at about the same time.
 
-import "time"
+import (
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
 
 const (
 	// sealRestFactor is how much longer than its stretch a rest is. Small frames fill a file slowly, so there is time.
@@ -26,19 +30,9 @@ func (s *sealer) rests() func() {
 }
 
 func (s *sealer) rest(d time.Duration) {
-	over := false
-	t := s.e.env.Clock.AfterFunc(d, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		over = true
-		s.cond.Broadcast()
-	})
-	defer t.Stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !over && !s.needed() {
-		s.cond.Wait()
-	}
+	env.WaitAtMost(s.e.env.Clock, &s.cond, d, s.needed)
 }
 
 // needed tells whether anything waits for the current seal to end, or will soon: appends do when the next file is full (flow). s.mu is held.

@@ -239,19 +239,9 @@ func (s *syncer) gatherAppends() {
 	if n := arrived(); n == 0 || n >= enough || enough > maxGatherBytes || s.lastBytes[0] < minGatherBytes || wait < minGather {
 		return
 	}
-	over := false
-	timer := s.e.env.Clock.AfterFunc(wait, func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		over = true
-		s.cond.Signal()
-	})
-	for !over && arrived() < enough && s.waiters == 0 && !s.closed && s.e.Failed() == nil {
-		// Each append wakes the syncer, which only looks and waits again. That is faster than waking it once, by 7% with those 64
-		// producers: a processor that stays awake takes up the next request sooner.
-		s.cond.Wait()
-	}
-	timer.Stop()
+	// Each append wakes the syncer, which only looks and waits again. That is faster than waking it once, by 7% with those 64
+	// producers: a processor that stays awake takes up the next request sooner.
+	env.WaitAtMost(s.e.env.Clock, &s.cond, wait, func() bool { return arrived() >= enough || s.waiters > 0 || s.closed || s.e.Failed() != nil })
 }
 
 // acceptQueued reports whether the syncer will have the queued appends written before its next sync. It refuses while it waits for

@@ -1,0 +1,21 @@
+package env
+
+import (
+	"sync"
+	"time"
+)
+
+// WaitAtMost waits on a condition variable until done returns true, or d has passed. The caller holds c.L, and so does done.
+func WaitAtMost(clock Clock, c *sync.Cond, d time.Duration, done func() bool) {
+	over := false
+	timer := clock.AfterFunc(d, func() {
+		c.L.Lock()
+		defer c.L.Unlock()
+		over = true
+		c.Broadcast()
+	})
+	defer timer.Stop()
+	for !over && !done() {
+		c.Wait()
+	}
+}
