@@ -53,11 +53,12 @@ func TestOnlyPagesThatAreMostlyInUseAreJoined(t *testing.T) {
 	if err := joinPages(at, at+4*hugePage, time.Now()); err != nil || hugeKilobytes(t, at) != 0 {
 		t.Fatalf("without time: %v, %d kB", err, hugeKilobytes(t, at))
 	}
-	if err := joinPages(at, at+4*hugePage, time.Now().Add(time.Minute)); err != nil {
-		t.Skip("the kernel is older than 6.1, or has no huge page now:", err)
+	err = joinPages(at, at+4*hugePage, time.Now().Add(time.Minute))
+	if err == unix.ENOMEM || err == unix.EAGAIN || err != nil && unix.Madvise(memory[:hugePage], unix.MADV_COLLAPSE) != nil {
+		t.Skip("the kernel has no huge page now, or is older than 6.1:", err)
 	}
 	if kb := hugeKilobytes(t, at); kb != 2*hugePage>>10 {
-		t.Errorf("%d kB are in huge pages", kb)
+		t.Errorf("%d kB are in huge pages; %v", kb, err)
 	}
 	for i, n := range used {
 		if got := strings.Count(string(memory[i*hugePage:][:hugePage]), "x"); got != n {
