@@ -161,3 +161,24 @@ func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
 		t.Errorf("for 1 MB/s again: %v", steps)
 	}
 }
+
+// A sealed file keeps what was reserved for it.
+func TestNoRoomIsReservedBeyondTheEndOfAFile(t *testing.T) {
+	const fileBytes = 5 << 20
+	w := newWorld(t)
+	var steps []int64
+	w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
+	e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = fileBytes, FlushNever, time.Hour })
+	l := mustLog(t, e, topic(1, 0))
+	for range 60 {
+		mustAppend(t, l, spec{size: 512 << 10})
+	}
+	files := int64(position(e.write.at.Load()).file())
+	var sum int64
+	for _, n := range steps {
+		sum += n
+	}
+	if sum > files*(fileBytes+firstReserve) { // the room for its header is reserved twice
+		t.Errorf("%d files have got %v", files, steps)
+	}
+}

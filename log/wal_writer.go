@@ -298,7 +298,8 @@ func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeade
 // reserve reserves room on the disk ahead of the writes. So a full disk shows here, before anything is half written.
 func (w *writer) reserve(upTo int64) error {
 	for w.reserved < upTo {
-		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, w.nextStep())
+		left := max(w.e.opts.FileBytes, upTo) - w.reserved // the file would keep what lies beyond its end
+		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(w.nextStep(), left))
 		if err != nil {
 			return err
 		}
