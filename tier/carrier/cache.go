@@ -220,6 +220,9 @@ func (k *kept) noteRead(first, next int) (ahead int) {
 			m.passed = true
 		}
 	}
+	if first <= k.wanted[0] && k.wanted[0] < next { // else a fetch that is late would bring them again, once memory has dropped them
+		k.wanted[0] = min(next, k.wanted[1])
+	}
 	if c.reads++; c.reads%(givenUpAfter/16) == 0 {
 		maps.DeleteFunc(c.reading, func(_ *kept, last uint64) bool { return c.reads-last > givenUpAfter })
 	}

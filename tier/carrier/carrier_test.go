@@ -400,6 +400,7 @@ func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
 func TestManyReadersFetchNothingTwice(t *testing.T) {
 	const readers = 20 // each reads an object, and has the one behind it fetched
 	w := newWorld(t)
+	w.c.cache.most = 4 * readers * segmentBytes // where the store is faster than the readers, what memory has no room for waits on the disk
 	w.fill((2*readers + 1) * segmentBytes)
 	var objects []tier.Object
 	w.eventually("all is uploaded", func() bool {

@@ -114,12 +114,12 @@ func (p *part) release() {
 	p.k.release()
 }
 
-// nextChunk is the first chunk of which something lies behind the part.
+// nextChunk is the first chunk that the next read needs. That begins at an entry of the index, which may lie before the part's end.
 func (p *part) nextChunk() int {
 	if p.to == int64(p.f.End) {
 		return len(p.f.Sums)
 	}
-	return int(p.to / tier.ChunkSize)
+	return int(int64(p.f.Position(p.next)) / tier.ChunkSize)
 }
 
 // cut finds the part: whole batches, of what is here already. It returns false if there is none yet, and has it fetched.
