@@ -19,6 +19,10 @@ const (
 	kgoKnown   = "kgo_known.txt"
 )
 
+// kgoFlags are set as in franz-go's own CI. The consumers of TestShareGroupETL can give one record back five times and more, and the test still
+// waits for it. With the default limit, a broker has given it up by then.
+var kgoFlags = []string{"--set", "group.share.delivery.count.limit=10"}
+
 // kgoEvent is a line of `go test -json`.
 type kgoEvent struct {
 	Action, Test, Output string
@@ -27,12 +31,12 @@ type kgoEvent struct {
 // TestFranzGosOwnIntegrationTests runs the tests that franz-go's author runs against brokers. Those that fail for a known
 // reason are in kgo_known.txt; any other failure is one here, and so is a listed one that passes.
 func TestFranzGosOwnIntegrationTests(t *testing.T) {
-	kgoSuite(t, func(t *testing.T) system { return startBroker(t) })
+	kgoSuite(t, func(t *testing.T) system { return startBroker(t, kgoFlags...) })
 }
 
 // TestFranzGosOwnIntegrationTestsOnThreeNodes has three replicas of each topic, two of which must be in sync.
 func TestFranzGosOwnIntegrationTestsOnThreeNodes(t *testing.T) {
-	kgoSuite(t, func(t *testing.T) system { return startThree(t) })
+	kgoSuite(t, func(t *testing.T) system { return startThree(t, kgoFlags...) })
 }
 
 func kgoSuite(t *testing.T, start func(t *testing.T) system) {
