@@ -7,8 +7,9 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // clockTicks is the unit of /proc/PID/stat's times. It is 100 a second on every Linux that Go runs on.
@@ -25,7 +26,7 @@ type meter struct {
 
 // startMeter reads the first time. The error is about a broker's process: not there, or no /proc.
 func startMeter(pids []int) (*meter, error) {
-	m := &meter{pids: pids, self: selfUsage()}
+	m := &meter{pids: pids, self: usage{env.UsedCPU()}}
 	var err error
 	m.broker, err = usageOf(pids)
 	return m, err
@@ -33,7 +34,7 @@ func startMeter(pids []int) (*meter, error) {
 
 // read fills r's processes with what was used since startMeter.
 func (m *meter) read(r *Result, took time.Duration) error {
-	r.Driver = process([]int{os.Getpid()}, selfUsage().cpu-m.self.cpu, took, r.Records)
+	r.Driver = process([]int{os.Getpid()}, env.UsedCPU()-m.self.cpu, took, r.Records)
 	_ = r.Driver.memory() // the driver's own memory is a courtesy, and there is no /proc on some systems
 	if len(m.pids) == 0 {
 		return nil
@@ -55,14 +56,6 @@ func process(pids []int, cpu, took time.Duration, records int64) *Process {
 		p.MicrosPerRecord = cpu.Seconds() * 1e6 / float64(records)
 	}
 	return p
-}
-
-func selfUsage() usage {
-	var r syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
-		return usage{}
-	}
-	return usage{time.Duration(r.Utime.Nano() + r.Stime.Nano())}
 }
 
 // usageOf is what processes have used together.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/telemetry/lag"
@@ -64,14 +65,14 @@ func BenchmarkScrape(b *testing.B) {
 			sizes.partitions, sizes.budget = func() []storedLog { return logs }, time.Minute
 		}
 	}
-	handler, size, began := m.Handler(), 0, cpuTime()
+	handler, size, began := m.Handler(), 0, env.UsedCPU()
 	for b.Loop() {
 		p := page{header: http.Header{}}
 		handler.ServeHTTP(&p, &http.Request{Method: http.MethodGet, Header: http.Header{"Accept-Encoding": {"gzip"}}})
 		size = p.Len()
 	}
 	b.ReportMetric(float64(size), "compressed-bytes")
-	b.ReportMetric(float64((cpuTime()-began).Milliseconds())/float64(b.N), "CPU-ms/op")
+	b.ReportMetric(float64((env.UsedCPU()-began).Milliseconds())/float64(b.N), "CPU-ms/op")
 }
 
 type namedLog struct {

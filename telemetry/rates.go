@@ -3,8 +3,9 @@ package telemetry
 import (
 	"runtime"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // rates are figures of the last few seconds. Prometheus makes its own, but Kafka's MBeans have some, too.
@@ -36,7 +37,7 @@ func (c *commitCounts) add(events int, took time.Duration) {
 func (m *Metrics) measure(now time.Time) {
 	next, last := rateCounters{
 		at: now, events: m.committed.events.Load(), commits: m.committed.commits.Load(), committing: time.Duration(m.committed.nanos.Load()),
-		applied: m.source.Image().LastIndex(), cpu: cpuTime(),
+		applied: m.source.Image().LastIndex(), cpu: env.UsedCPU(),
 	}, m.lastCounters
 	m.lastCounters = next
 	m.broker.listeners.Range(func(_, counts any) bool { counts.(*listenerCounts).measure(now); return true })
@@ -53,15 +54,6 @@ func (m *Metrics) measure(now time.Time) {
 	}
 	r.idle = min(max(r.idle, 0), 1)
 	m.rates.Store(r)
-}
-
-// cpuTime is what this process has used of processors.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // listenerCounts count the connections of a listener.

@@ -36,13 +36,13 @@ func UseHugePages(ctx context.Context) {
 	}
 	tick := time.NewTicker(joinEvery)
 	defer tick.Stop()
-	for before := usedCPU(); ; before = usedCPU() {
+	for before := UsedCPU(); ; before = UsedCPU() {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if usedCPU()-before >= busyCPU {
+		if UsedCPU()-before >= busyCPU {
 			joinAllPages(time.Now().Add(longestJoin))
 		}
 	}
@@ -53,12 +53,6 @@ func mayAskForHugePages() bool {
 	mode, _ := os.ReadFile(dir + "enabled")
 	size, _ := os.ReadFile(dir + "hpage_pmd_size")
 	return strings.Contains(string(mode), "[madvise]") && strings.TrimSpace(string(size)) == fmt.Sprint(hugePage)
-}
-
-func usedCPU() time.Duration {
-	var u unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // it fails only for wrong arguments
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // joinAllPages does joinPages for all memory that is written and belongs to no file.
