@@ -4,6 +4,7 @@ package env
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"syscall"
@@ -42,3 +43,9 @@ func UseHugePages(context.Context) {}
 
 // Yield does nothing on this system.
 func Yield() {}
+
+// FillPipe returns an empty Span on this system.
+func FillPipe(syscall.RawConn, int) Span { return Span{} }
+
+// SendTo is never called on this system, which has no Pipe.
+func (p *Pipe) SendTo(syscall.RawConn, func(int)) error { return errors.ErrUnsupported }
