@@ -23,8 +23,9 @@ type Gateway struct {
 	// Host and Port are the address that clients are told.
 	Host string
 	Port int32
-	// Dial returns a connection that the broker of a node serves by ServeKnown, as one of ForwardedListener.
-	Dial func(node int32, who security.Client) (net.Conn, error)
+	// Dial returns a connection that the broker of a node serves by ServeKnown, as one of ForwardedListener. One for fetches should be a
+	// socket even within a node, so that records need not be copied.
+	Dial func(node int32, who security.Client, fetches bool) (net.Conn, error)
 }
 
 var errNotByGateway = kafkaproto.ErrInvalidRequest.With("a gateway listener can't change a single broker: change the default of all brokers, or use another listener")
@@ -71,8 +72,9 @@ func newGatewayClient(c *conn) *gateway.Client {
 	s, who := c.s, security.Client{Principal: *c.principal, Address: c.address}
 	return gateway.NewClient(gateway.Options{
 		Clock: s.env.Clock, NodeID: s.nodeID, Image: s.quorum.Image, Refuse: errorResponse, GetBuffer: getBuffer, PutBuffer: putBuffer, HangUp: c.close,
-		Dial: func(node int32) (net.Conn, error) {
-			nc, err := c.options.Gateway.Dial(node, who)
+		SendsPipes: c.raw != nil && c.tls == nil,
+		Dial: func(node int32, fetches bool) (net.Conn, error) {
+			nc, err := c.options.Gateway.Dial(node, who, fetches)
 			if err != nil && s.strangers.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
 				s.log.Warn("the gateway can't reach a node", "listener", c.listener, "node", node, "error", err)
 			}

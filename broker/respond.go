@@ -294,7 +294,7 @@ func (w *responseWriter) addResponse(r *request) error {
 }
 
 // addChunks sends the answer to a fetch. Small pieces are copied to the buffer and written together. Large pieces of files are sent from
-// the page cache with sendfile.
+// the page cache with sendfile, and what a gateway has in pipes from there.
 func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 	w.unsent = chunks
 	defer func() { w.unsent = nil }()
@@ -303,7 +303,12 @@ func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 			w.unsent = chunks[i:]
 		}
 		var err error
-		switch {
+		switch pipe, piped := chunk.Span.File.(*env.Pipe); {
+		case piped:
+			w.c.cork(true)
+			if err = w.flush(); err == nil {
+				err = peerError(pipe.SendTo(w.c.raw, w.wrote))
+			}
 		case chunk.Span.File == nil && len(chunk.Bytes) < writeBatchBytes:
 			err = w.buffer(chunk.Bytes)
 		case chunk.Span.File == nil:
@@ -421,11 +426,15 @@ func (w *responseWriter) write(b []byte) error {
 		if err != nil {
 			return peerError(err)
 		}
-		w.c.socket.unread.add(len(piece))
+		w.wrote(len(piece))
 		b = b[len(piece):]
-		w.c.progress()
 	}
 	return nil
+}
+
+func (w *responseWriter) wrote(n int) {
+	w.c.socket.unread.add(n)
+	w.c.progress()
 }
 
 func (c *conn) progress() { c.sending.Store(c.s.env.Clock.Now().UnixNano()) }

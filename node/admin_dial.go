@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -47,7 +48,14 @@ func (n adminDialer) call(id int32, who security.Client) (net.Conn, error) {
 const ofGateway = "gateway "
 
 // forward is broker.Gateway.Dial.
-func (n adminDialer) forward(id int32, who security.Client) (net.Conn, error) {
+func (n adminDialer) forward(id int32, who security.Client, fetches bool) (net.Conn, error) {
+	if fetches && id == n.settings.nodeID {
+		here, there, err := env.SocketPair()
+		if err == nil {
+			n.server.ServeKnown(there, broker.ForwardedListener, who)
+		}
+		return here, err
+	}
 	return n.connect(id, broker.ForwardedListener, ofGateway, who)
 }
 

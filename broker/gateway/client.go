@@ -27,8 +27,10 @@ type Options struct {
 	Clock  env.Clock
 	NodeID int32
 	Image  func() *controller.Image
-	// Dial connects to the broker of a node, which may be this one, in the client's name.
-	Dial func(node int32) (net.Conn, error)
+	// Dial connects to the broker of a node, which may be this one, in the client's name. fetches says that the connection is for Fetch alone.
+	Dial func(node int32, fetches bool) (net.Conn, error)
+	// SendsPipes says that the Chunks of an Answer may be spans of an env.Pipe.
+	SendsPipes bool
 	// CatchUp returns when Image has what was decided before the call; AwaitFencing when it names no leader that is known to be dead. Both
 	// take a bounded time.
 	CatchUp, AwaitFencing func()
@@ -69,6 +71,7 @@ type Client struct {
 	// These belong to the request that is Serial.
 	sources  map[int32]*source
 	arrived  chan struct{} // a source has answered
+	fetching sync.WaitGroup
 	sessions map[member]*shareSession
 
 	mu     sync.Mutex
@@ -113,9 +116,14 @@ func (c *Client) Drain() { c.drain() }
 
 var errClosed = errors.New("the client's connection was closed")
 
-// Close ends all links, when what was forwarded has been written: a producer with acks=0 may leave right after its last request.
+// Close ends all links, when what was forwarded has been written: a producer with acks=0 may leave right after its last request. The
+// goroutine that calls Forward calls it.
 func (c *Client) Close() {
 	c.drain()
+	c.o.Go(func() {
+		c.fetching.Wait()
+		dropQuestions(c.sources)
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

@@ -17,11 +17,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 const (
-	// mostFetchBytes limits the records that all leaders together are asked for, since they pass through memory.
+	// mostFetchBytes limits the records that all leaders together are asked for, since the gateway holds them.
 	mostFetchBytes = 16 << 20
 	// freshTime is how long a leader's answer may be used.
 	freshTime = time.Second
@@ -50,14 +51,31 @@ type ends struct{ highWatermark, lastStable, logStart int64 }
 
 // question is one Fetch to a leader.
 type question struct {
-	until  time.Time // the end of its wait
-	answer atomic.Pointer[fetched]
+	until   time.Time // the end of its wait
+	answer  atomic.Pointer[fetched]
+	dropped atomic.Bool
+}
+
+// drop releases the answer, now or when it comes. The client will not get it.
+func (q *question) drop() {
+	q.dropped.Store(true)
+	if a := q.answer.Load(); a != nil {
+		a.frame.release()
+	}
+}
+
+func dropQuestions(sources map[int32]*source) {
+	for _, s := range sources {
+		if s.question != nil {
+			s.question.drop()
+		}
+	}
 }
 
 // fetched is a leader's answer.
 type fetched struct {
 	resp   *kmsg.FetchResponse
-	buffer []byte
+	frame  *frame // nil if the leader did not answer
 	at     time.Time
 	bytes  int  // of records
 	urgent bool // the client must learn of it at once
@@ -89,7 +107,10 @@ func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
 	for node, s := range c.sources {
 		f.begin(s, before[node], now)
 	}
+	dropQuestions(before)
+	c.fetching.Add(1)
 	c.o.Go(func() {
+		defer c.fetching.Done()
 		f.wait()
 		r.Done(f.answer())
 	})
@@ -132,7 +153,7 @@ func (f *fetch) begin(s, before *source, now time.Time) {
 	}
 	switch {
 	case before != nil && before.question != nil && s.asksAs(before) && f.canUse(before.question, now):
-		s.question = before.question
+		s.question, before.question = before.question, nil
 	case before != nil && before.question == nil && s.knowsEnds(now):
 		f.ask(s, f.until)
 	default:
@@ -174,7 +195,9 @@ func (f *fetch) ask(s *source, until time.Time) {
 		if o.err != nil {
 			o.resp = c.refuse(&req, kafkaproto.ErrNotLeaderOrFollower)
 		}
-		q.answer.Store(newFetched(o, c.o.Clock.Now()))
+		if q.answer.Store(newFetched(o, c.o.Clock.Now())); q.dropped.Load() {
+			o.frame.release()
+		}
 		select {
 		case c.arrived <- struct{}{}:
 		default:
@@ -183,17 +206,17 @@ func (f *fetch) ask(s *source, until time.Time) {
 }
 
 func newFetched(o outcome, now time.Time) *fetched {
-	a := &fetched{resp: o.resp.(*kmsg.FetchResponse), buffer: o.buffer, at: now}
+	a := &fetched{resp: o.resp.(*kmsg.FetchResponse), frame: o.frame, at: now}
 	a.urgent = a.resp.ThrottleMillis > 0
-	for _, t := range a.resp.Topics {
-		for i := range t.Partitions {
-			p := &t.Partitions[i]
-			if o.err != nil {
-				p.HighWatermark, p.LogStartOffset = -1, -1
-			}
-			a.bytes += len(p.RecordBatches)
-			a.urgent = a.urgent || p.ErrorCode != 0 && !unknown(p.ErrorCode) || p.DivergingEpoch.Epoch >= 0
+	for _, p := range a.partitions {
+		if o.err != nil {
+			p.HighWatermark, p.LogStartOffset = -1, -1
 		}
+		a.bytes += len(p.RecordBatches)
+		for _, span := range p.apart {
+			a.bytes += span.Len
+		}
+		a.urgent = a.urgent || p.ErrorCode != 0 && !unknown(p.ErrorCode) || p.DivergingEpoch.Epoch >= 0
 	}
 	return a
 }
@@ -243,9 +266,8 @@ func (f *fetch) look() bool {
 		return true
 	}
 	for _, s := range early {
-		a := s.question.answer.Load()
-		s.noteEnds(a)
-		f.c.o.PutBuffer(a.buffer)
+		s.noteEnds(s.question.answer.Load())
+		s.question.drop()
 		f.ask(s, f.until)
 	}
 	return false
@@ -258,10 +280,21 @@ func (s *source) noteEnds(a *fetched) {
 	}
 }
 
-func (a *fetched) partitions(yield func(item, *kmsg.FetchResponseTopicPartition) bool) {
+// told is what a leader has answered for a partition.
+type told struct {
+	*kmsg.FetchResponseTopicPartition
+	apart []env.Span // its records, if RecordBatches lacks them
+}
+
+func (a *fetched) partitions(yield func(item, told) bool) {
+	nth := 0
 	for _, t := range a.resp.Topics {
 		for i := range t.Partitions {
-			if p := &t.Partitions[i]; !yield(item{topic: t.Topic, topicID: t.TopicID, partition: p.Partition}, p) {
+			p := told{FetchResponseTopicPartition: &t.Partitions[i]}
+			if a.frame != nil {
+				p.apart = a.frame.apart[nth]
+			}
+			if nth++; !yield(item{topic: t.Topic, topicID: t.TopicID, partition: p.Partition}, p) {
 				return
 			}
 		}

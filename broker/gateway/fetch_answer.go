@@ -5,14 +5,12 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // row is what a Fetch tells of a partition: a leader's answer, or else only its ends.
 type row struct {
-	told *kmsg.FetchResponseTopicPartition
+	told told
 	ends
 }
 
@@ -51,7 +49,7 @@ func (f *fetch) answer() Answer {
 	chunks, size := kafkaproto.EncodeFetch(f.req.Version, f.r.Header.CorrelationID, &resp)
 	return Answer{Chunks: chunks, Size: size, Release: func() {
 		for _, a := range taken {
-			f.c.o.PutBuffer(a.buffer)
+			a.frame.release()
 		}
 	}}
 }
@@ -82,14 +80,14 @@ func (r row) partition(number int32, readCommitted bool) kafkaproto.FetchRespons
 	out := kafkaproto.NewFetchResponsePartition()
 	out.Partition = number
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = kafkaproto.Offset(r.highWatermark), kafkaproto.Offset(r.lastStable), kafkaproto.Offset(r.logStart)
-	p := r.told
+	p := r.told.FetchResponseTopicPartition
 	if p == nil && readCommitted || p != nil && p.AbortedTransactions != nil {
 		out.AbortedTransactions = []kafkaproto.AbortedTransaction{}
 	}
 	if p == nil {
 		return out
 	}
-	out.ErrorCode, out.RecordBytes = p.ErrorCode, p.RecordBatches
+	out.ErrorCode, out.RecordBytes, out.Records = p.ErrorCode, p.RecordBatches, r.told.apart
 	out.DivergingEpoch = kafkaproto.EpochEndOffset{Epoch: kafkaproto.LeaderEpoch(p.DivergingEpoch.Epoch), EndOffset: kafkaproto.Offset(p.DivergingEpoch.EndOffset)}
 	for _, a := range p.AbortedTransactions {
 		out.AbortedTransactions = append(out.AbortedTransactions, kafkaproto.AbortedTransaction{ProducerID: kafkaproto.ProducerID(a.ProducerID), FirstOffset: kafkaproto.Offset(a.FirstOffset)})

@@ -96,7 +96,7 @@ func TestCallsEndWhateverANodeDoes(t *testing.T) {
 			_, _ = io.Copy(io.Discard, there)
 		}()
 		c := NewClient(Options{
-			Clock: env.System().Clock, NodeID: 1, Image: controller.NewImage, Dial: func(int32) (net.Conn, error) { return here, nil },
+			Clock: env.System().Clock, NodeID: 1, Image: controller.NewImage, Dial: func(int32, bool) (net.Conn, error) { return here, nil },
 			AwaitFencing: func() {}, GetBuffer: func(n int) []byte { return make([]byte, n) }, PutBuffer: func([]byte) {}, Go: func(f func()) { go f() },
 		})
 		ended := make(chan outcome, 1)

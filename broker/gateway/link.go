@@ -1,11 +1,9 @@
 package gateway
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"time"
@@ -71,7 +69,7 @@ type call struct {
 // outcome is what became of a call.
 type outcome struct {
 	resp    kmsg.Response
-	buffer  []byte // of the pool: resp points into it. Only answers to Fetch have one
+	frame   *frame // resp points into it. That of a Fetch must be released
 	err     error
 	arrived bool // with err: the node may have got the request
 }
@@ -143,7 +141,7 @@ func (l *link) watchNode() {
 // write is the goroutine that dials, and then writes what is queued.
 func (l *link) write() {
 	defer l.fail(errClosed)
-	nc, err := l.c.o.Dial(l.key.node)
+	nc, err := l.c.o.Dial(l.key.node, l.key == linkKey{node: l.key.node, fetches: true})
 	if err != nil {
 		l.fail(err)
 		return
@@ -188,32 +186,39 @@ func (l *link) takeUnsent() (calls []*call) {
 
 // read gives answers to their calls until the connection fails.
 func (l *link) read(nc net.Conn) error {
-	in := bufio.NewReader(nc)
-	for {
-		size, err := kafkaproto.ReadFrameSize(in, mostAnswerBytes)
+	for r := newFrameReader(&l.c.o, nc); ; {
+		size, err := kafkaproto.ReadFrameSize(r.in, mostAnswerBytes)
 		if err != nil {
 			return err
 		}
-		var frame, pooled []byte
-		if l.key == (linkKey{node: l.key.node, fetches: true}) {
-			pooled = l.c.o.GetBuffer(size)
-			frame = pooled
-		} else {
-			frame = make([]byte, size)
-		}
-		if _, err := io.ReadFull(in, frame); err != nil {
-			return err
-		}
-		first := l.takeAnswered()
+		first := l.firstUnanswered()
 		if first == nil {
 			return errUnasked
 		}
-		if err := first.decode(frame); err != nil {
+		f, err := r.read(size, first.resp)
+		if err != nil {
+			return err
+		}
+		if l.takeAnswered() == nil { // the link has failed meanwhile
+			f.release()
+			return errClosed
+		}
+		if err := first.decode(f.bytes); err != nil {
+			f.release()
 			first.done(outcome{err: err, arrived: true})
 			return err
 		}
-		first.done(outcome{resp: first.resp, buffer: pooled})
+		first.done(outcome{resp: first.resp, frame: f})
 	}
+}
+
+func (l *link) firstUnanswered() *call {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.unanswered) == 0 {
+		return nil
+	}
+	return l.unanswered[0]
 }
 
 func (l *link) takeAnswered() (first *call) {
