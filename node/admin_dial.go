@@ -47,14 +47,20 @@ func (n adminDialer) call(id int32, who security.Client) (net.Conn, error) {
 // ofGateway stands before a client of a gateway listener, where another node is told who it is.
 const ofGateway = "gateway "
 
+// ownFetchBuffer is the room for answers in the socket by which a gateway fetches from its own node. Unlike that of TCP it doesn't grow by
+// itself, and a small one makes writer and reader take turns more often.
+const ownFetchBuffer = 2 << 20
+
 // forward is broker.Gateway.Dial.
 func (n adminDialer) forward(id int32, who security.Client, fetches bool) (net.Conn, error) {
 	if fetches && id == n.settings.nodeID {
 		here, there, err := env.SocketPair()
-		if err == nil {
-			n.server.ServeKnown(there, broker.ForwardedListener, who)
+		if err != nil {
+			return nil, err
 		}
-		return here, err
+		_ = there.SetWriteBuffer(ownFetchBuffer) // if that fails, the answers are only slower
+		n.server.ServeKnown(there, broker.ForwardedListener, who)
+		return here, nil
 	}
 	return n.connect(id, broker.ForwardedListener, ofGateway, who)
 }

@@ -19,7 +19,7 @@ func sockets(t *testing.T) (net.Conn, syscall.RawConn) {
 	}
 	t.Cleanup(func() { _, _ = here.Close(), there.Close() })
 	_ = there.SetDeadline(time.Now().Add(time.Minute))
-	raw, err := there.(syscall.Conn).SyscallConn()
+	raw, err := there.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}

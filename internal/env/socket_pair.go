@@ -8,7 +8,7 @@ import (
 )
 
 // SocketPair is net.Pipe made of sockets, so that sendfile and FillPipe work on it.
-func SocketPair() (net.Conn, net.Conn, error) {
+func SocketPair() (*net.UnixConn, *net.UnixConn, error) {
 	syscall.ForkLock.RLock()
 	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err == nil {
@@ -30,5 +30,5 @@ func SocketPair() (net.Conn, net.Conn, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, here.Close())
 	}
-	return here, there, nil
+	return here.(*net.UnixConn), there.(*net.UnixConn), nil
 }
