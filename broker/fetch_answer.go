@@ -180,7 +180,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 		b.withData = append(b.withData, p)
 		b.bytes += n
 	}
-	if b.mustInclude(p, &out, n, err) {
+	if b.mustInclude(p, &result, &out, n, err) {
 		out.ErrorCode = b.f.errorCode(err)
 		b.addLeader(&out, p, &result, err)
 		b.append(p.key, out)
@@ -211,9 +211,8 @@ func (f *fetch) lend(read *log.Read) {
 }
 
 // mustInclude says whether the answer names the partition, and notes what the client knows of it after that.
-func (b *fetchBuilder) mustInclude(p *sessionPartition, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
-	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 ||
-		p.sentHighWatermark != out.HighWatermark || p.sentLogStart != out.LogStartOffset || p.sentTieredEnd != out.TieredEnd
+func (b *fetchBuilder) mustInclude(p *sessionPartition, result *partition.ReadResult, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
+	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.toldAll(result)
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
 	p.due = false
 	if err != nil {

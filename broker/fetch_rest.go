@@ -76,12 +76,11 @@ func (s *rests) ofFollower() bool { return s.asker.replica >= 0 }
 // a new log start at once, because DeleteRecords waits for it.
 func (p *sessionPartition) quiet(follower bool) bool {
 	r := &p.result
-	return r.AtEnd && p.knownHigh == kafkaproto.AnyHighWatermark && (p.toldAll() || follower && !p.due && r.LogStart <= p.followerStart)
+	return r.AtEnd && p.knownHigh == kafkaproto.AnyHighWatermark && (p.toldAll(r) || follower && !p.due && r.LogStart <= p.followerStart)
 }
 
-// toldAll says whether an answer has had the offsets that the last read has found.
-func (p *sessionPartition) toldAll() bool {
-	r := &p.result
+// toldAll says whether an answer has had the offsets that a read has found.
+func (p *sessionPartition) toldAll(r *partition.ReadResult) bool {
 	return r.HighWatermark == p.sentHighWatermark && r.LogStart == p.sentLogStart && r.TieredEnd == p.sentTieredEnd
 }
 
@@ -100,7 +99,7 @@ func (f *fetchSession) settle(p *sessionPartition) bool {
 	case p.rest == nil:
 		s.begin(p)
 	default:
-		if s.ofFollower() && (!p.toldAll() || p.result.HighWatermark < p.offset) {
+		if s.ofFollower() && (!p.toldAll(&p.result) || p.result.HighWatermark < p.offset) {
 			s.owe(p.rest)
 		}
 		p.dropResult()
