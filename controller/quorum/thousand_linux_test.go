@@ -63,12 +63,14 @@ func BenchmarkAThousandBrokers(b *testing.B) {
 	time.Sleep(2*snapshotInterval + 5*time.Second) // raft has written its snapshot
 
 	var fencing []time.Duration // before the heartbeats begin, whose cost would count too
+	began := c.cpu(leader)
 	for _, m := range all[brokers-21:] {
 		before := c.cpu(leader)
 		admin.submit(controller.FenceBroker{ID: m.id, Epoch: m.epoch})
 		time.Sleep(300 * time.Millisecond) // until the followers have it
 		fencing = append(fencing, c.cpu(leader)-before)
 	}
+	b.ReportMetric((c.cpu(leader)-began).Seconds()*1e3/float64(len(fencing)), "mean-fence-cpu-ms")
 	slices.Sort(fencing)
 	b.ReportMetric(fencing[len(fencing)/2].Seconds()*1e3, "fence-cpu-ms")
 	b.ReportMetric(slices.Max(fencing).Seconds()*1e3, "worst-fence-cpu-ms")
