@@ -307,7 +307,7 @@ func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 		case piped:
 			w.c.cork(true)
 			if err = w.flush(); err == nil {
-				err = peerError(pipe.SendTo(w.c.raw, w.wrote))
+				err = sendPipe(w.c, pipe)
 			}
 		case chunk.Span.File == nil && len(chunk.Bytes) < writeBatchBytes:
 			err = w.buffer(chunk.Bytes)
@@ -426,15 +426,18 @@ func (w *responseWriter) write(b []byte) error {
 		if err != nil {
 			return peerError(err)
 		}
-		w.wrote(len(piece))
+		w.c.socket.unread.add(len(piece))
 		b = b[len(piece):]
+		w.c.progress()
 	}
 	return nil
 }
 
-func (w *responseWriter) wrote(n int) {
-	w.c.socket.unread.add(n)
-	w.c.progress()
+func sendPipe(c *conn, pipe *env.Pipe) error {
+	return peerError(pipe.SendTo(c.raw, func(n int) {
+		c.socket.unread.add(n)
+		c.progress()
+	}))
 }
 
 func (c *conn) progress() { c.sending.Store(c.s.env.Clock.Now().UnixNano()) }
