@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -203,7 +204,8 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		}
 	}
 	flush(t, e)
-	eventually(t, "the mark", func() bool { return e.queue.empty() })
+	synced := e.sync.position()
+	eventually(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
 	flush(t, e)
 	eventually(t, "seals", func() bool { return e.Stats().Seals >= 3 })
 	if e.Stats().SortedFiles == 0 {
@@ -218,16 +220,7 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		for i := range int64(*flagFlips/len(files) + 1) {
 			off := i * (size - 1) / int64(*flagFlips/len(files))
 			m := w.on(crashed.CrashClone(vfs.CrashCloneCfg{}))
-			f, err := m.mem.OpenReadWrite(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			b := make([]byte, 1)
-			_, _ = f.ReadAt(b, off)
-			b[0] ^= 0x10
-			_, _ = f.WriteVAt([][]byte{b}, off)
-			_ = f.SyncData()
-			_ = f.Close()
+			flipBit(m, path, 8*off+3)
 			how := noticed(t, m, want)
 			kinds[filepath.Ext(path)+" "+how] = true
 			if how == "" {
@@ -236,6 +229,36 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		}
 	}
 	t.Log(kinds)
+}
+
+// A frame that is written during a sync can't tell of that sync. If it needs none itself, no other frame may ever follow.
+func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T) {
+	w := newWorld(t)
+	e := w.open(nil)
+	l := mustLog(t, e, topic(1, 0))
+	flush(t, e)
+	var once sync.Once
+	during := make(chan uint64, 1)
+	w.fault.Change(func(h *env.FaultHooks) {
+		h.SyncData = func(string) (err error) {
+			once.Do(func() {
+				err = e.waitWritten(item{lazy: true})
+				during <- e.write.at.Load()
+			})
+			return err
+		}
+	})
+	mustAppend(t, l, spec{n: 1, size: 1000})
+	end := <-during
+	eventually(t, "the mark", func() bool { return e.write.at.Load() > end })
+	want := readAll(t, l, 0, 1<<20)
+	flush(t, e)
+	crashed := w.crashed(false)
+	paths := slices.DeleteFunc(damageFiles(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
+	flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
+	if how := noticed(t, crashed, want); how == "" || how == "harmless" {
+		t.Errorf("the damage was %q", how)
+	}
 }
 
 // noticed tells by what a flipped bit shows, or that it changed nothing.

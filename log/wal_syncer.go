@@ -33,6 +33,7 @@ type syncer struct {
 	unsynced       int64         // bytes of logs with FlushAlways
 	lastBytes      [2]int64      // how many such bytes the last two syncs made durable, the last one first
 	lastTook       time.Duration // how long the last sync took
+	markDue        bool          // see markSynced; the goroutine's own
 	timer          env.Timer     // of requestWithin
 	due            time.Time     // when it fires
 	closed         bool
@@ -291,6 +292,7 @@ func (s *syncer) publish(logs []dirtyLog, target position, bytes int64) {
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
 	s.e.flow.setUnsynced(s.unsynced)
+	last := s.want <= target
 	s.done.Broadcast()
 	s.mu.Unlock()
 	for _, f := range done {
@@ -299,7 +301,7 @@ func (s *syncer) publish(logs []dirtyLog, target position, bytes int64) {
 	for i := range logs {
 		logs[i].flush()
 	}
-	s.markSynced(target, bytes)
+	s.markSynced(bytes, last)
 }
 
 // flush moves the log's flushed end, unless the log was truncated meanwhile. Then a later sync does it.
@@ -322,10 +324,15 @@ func (d *dirtyLog) flush() {
 
 // markSynced queues an empty frame if no other frame is about to follow. Each frame's header says how far the WAL was durable. Without the
 // empty one, a recovery could not tell damage to the records that were acknowledged last from a torn tail. The frame itself needs no sync.
-// bytes is how much the sync has made durable for logs with FlushAlways.
-func (s *syncer) markSynced(target position, bytes int64) {
-	wanted := bytes > 0 || s.e.opts.FlushPolicy != FlushNever
-	if wanted && position(s.e.write.at.Load()) == target && s.e.queue.empty() {
+// Frames that were written during the sync don't tell of it, so they don't count. bytes is how much the sync has made durable for logs with
+// FlushAlways. last says that no further sync is requested; else that one queues the frame.
+func (s *syncer) markSynced(bytes int64, last bool) {
+	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
+	if !last {
+		return
+	}
+	if s.markDue && s.e.queue.empty() {
 		_ = s.e.queue.push(item{lazy: true})
 	}
+	s.markDue = false
 }
