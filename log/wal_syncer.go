@@ -292,7 +292,6 @@ func (s *syncer) publish(logs []dirtyLog, target position, bytes int64) {
 	s.files = slices.Delete(s.files, 0, n)
 	s.unsynced -= bytes
 	s.e.flow.setUnsynced(s.unsynced)
-	last := s.want <= target
 	s.done.Broadcast()
 	s.mu.Unlock()
 	for _, f := range done {
@@ -301,7 +300,7 @@ func (s *syncer) publish(logs []dirtyLog, target position, bytes int64) {
 	for i := range logs {
 		logs[i].flush()
 	}
-	s.markSynced(bytes, last)
+	s.markSynced(target, bytes)
 }
 
 // flush moves the log's flushed end, unless the log was truncated meanwhile. Then a later sync does it.
@@ -325,10 +324,13 @@ func (d *dirtyLog) flush() {
 // markSynced queues an empty frame if no other frame is about to follow. Each frame's header says how far the WAL was durable. Without the
 // empty one, a recovery could not tell damage to the records that were acknowledged last from a torn tail. The frame itself needs no sync.
 // Frames that were written during the sync don't tell of it, so they don't count. bytes is how much the sync has made durable for logs with
-// FlushAlways. last says that no further sync is requested; else that one queues the frame.
-func (s *syncer) markSynced(bytes int64, last bool) {
+// FlushAlways. If a further sync is requested, that one queues the frame.
+func (s *syncer) markSynced(target position, bytes int64) {
 	s.markDue = s.markDue || bytes > 0 || s.e.opts.FlushPolicy != FlushNever
-	if !last {
+	s.mu.Lock()
+	further := s.want > target
+	s.mu.Unlock()
+	if further {
 		return
 	}
 	if s.markDue && s.e.queue.empty() {
