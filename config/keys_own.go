@@ -27,7 +27,7 @@ var ownKeys = []Key{
 	{Name: "balancer.mode", Type: String, Default: "off", Valid: oneOf{"on", "leaders", "off"}, Update: ClusterWide, Meaning: Own,
 		Doc: "What the active controller evens out by itself: replicas and leaderships, leaderships alone, or nothing."},
 	{Name: "broker.drain", Type: List, Default: "", Valid: brokerIDs{}, Update: ClusterWide, Meaning: Own,
-		Doc: "Brokers that get no new replicas and lead only what no other can. `streambus cluster drain` sets it; in a file it has no effect."},
+		Doc: "Brokers that get no new replicas, and are elected only where no other can lead. `streambus cluster drain` sets it; in a file it has no effect."},
 	{Name: "broker.drain.leaders", Type: List, Default: "", Valid: brokerIDs{}, Update: ClusterWide, Meaning: Own,
 		Doc: "Brokers that keep their replicas and lead only what no other can. `streambus cluster drain --for-restart` sets it; in a file it has no effect."},
 	{Name: "cluster.advertised.listener", Type: String, NoDefault: true, Meaning: Own,

@@ -17,11 +17,11 @@ const (
 // DrainedBrokers returns the brokers that get no new replicas.
 func (img *Image) DrainedBrokers() map[int32]bool { return img.brokersIn(drainKey) }
 
-// LeavesLeaders returns true if a broker leads only what no other can.
-func (img *Image) LeavesLeaders(id int32) bool { return img.leavesLeaders()[id] }
+// TakesNoLeaders returns true if a broker is elected only where no other can lead.
+func (img *Image) TakesNoLeaders(id int32) bool { return img.takesNoLeaders()[id] }
 
-// leavesLeaders returns the brokers that lead only what no other can.
-func (img *Image) leavesLeaders() map[int32]bool {
+// takesNoLeaders returns the brokers that are elected only where no other can lead.
+func (img *Image) takesNoLeaders() map[int32]bool {
 	all := img.brokersIn(drainLeadersKey)
 	maps.Copy(all, img.brokersIn(drainKey))
 	return all
@@ -37,7 +37,9 @@ func (img *Image) brokersIn(key string) map[int32]bool {
 	return ids
 }
 
-// leadersAfterDrains moves leaderships away from brokers that this Step has drained, and back to those that are not drained any more.
+// leadersAfterDrains moves leaderships away from brokers that this Step has told to give them up, and back to those that are not drained any
+// more. A broker that is to lose its replicas keeps each leadership until the replica goes: clients pause at every change of a leader, and
+// this way there is one for each partition, and not all in the same moment.
 func (d *decision) leadersAfterDrains() error {
 	if !slices.ContainsFunc(d.events, func(e Event) bool {
 		c, ok := e.(*ConfigChanged)
@@ -45,14 +47,14 @@ func (d *decision) leadersAfterDrains() error {
 	}) {
 		return nil
 	}
-	was := d.Machine.img.leavesLeaders()
+	was := d.Machine.img.takesNoLeaders()
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
 	e := d.election()
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			if first := p.Replicas[0]; !e.drained[p.Leader] && (!was[first] || e.drained[first]) {
+			if first := p.Replicas[0]; !e.resigning[p.Leader] && (!was[first] || e.drained[first]) {
 				continue
 			}
 			if next := e.preferred(p); next != nil {

@@ -11,10 +11,11 @@ import (
 // new registration, or starts to serve. KIP-966 is the source of the rules on ELR and last known leader, whose lists are
 // kept only where the feature is finalized; without it the last member never leaves an ISR.
 type election struct {
-	img      *Image
-	defaults Defaults
-	actives  map[int32]bool // of img, looked up once for all partitions
-	drained  map[int32]bool // brokers that should not lead
+	img       *Image
+	defaults  Defaults
+	actives   map[int32]bool // of img, looked up once for all partitions
+	drained   map[int32]bool // brokers that should not be elected
+	resigning map[int32]bool // those of them that should also give up what they lead
 
 	// One broker may be in several of these roles; NoLeader stands for none.
 	leaving     int32 // may no longer lead, and leaves each ISR that has other members
@@ -32,7 +33,10 @@ func (d *decision) election() election {
 	for b := range d.img.Brokers() {
 		actives[b.ID] = b.Active()
 	}
-	return election{img: d.img, defaults: d.defaults, actives: actives, drained: d.img.leavesLeaders(), leaving: NoLeader, registering: NoLeader, unfenced: NoLeader}
+	return election{
+		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(), resigning: d.img.brokersIn(drainLeadersKey),
+		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
+	}
 }
 
 // electForBroker emits the changes of all partitions that have a replica on a broker.

@@ -113,12 +113,12 @@ func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool)
 	return nil
 }
 
-// preferred is the partition led by its first replica, or nil where that may not lead. If a drained broker leads, any other replica in the
+// preferred is the partition led by its first replica, or nil where that may not lead. If a resigning broker leads, any other replica in the
 // ISR is better than that.
 func (e election) preferred(p *Partition) *Partition {
 	first := p.Replicas[0]
 	may := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
-	if i := slices.IndexFunc(p.Replicas, may); i > 0 && e.drained[p.Leader] {
+	if i := slices.IndexFunc(p.Replicas, may); i > 0 && e.resigning[p.Leader] {
 		first = p.Replicas[i]
 	}
 	if p.Leader == first || !may(first) {

@@ -270,7 +270,7 @@ func (b *balancer) cluster(image *controller.Image, now time.Time) (c balance.Cl
 		if broker.Rack != nil {
 			item.Rack = *broker.Rack
 		}
-		if item.Down && !item.Dead || item.Cordoned || image.LeavesLeaders(broker.ID) {
+		if item.Down && !item.Dead || item.Cordoned || image.TakesNoLeaders(broker.ID) {
 			calm = false
 		}
 		item.Cordoned = item.Cordoned || image.Cordoned(broker.ID)
