@@ -220,27 +220,8 @@ func (d *drainer) holds(ctx context.Context) ([]string, error) {
 // awaitLeaders waits until the broker leads nothing that another one could lead.
 func (d *drainer) awaitLeaders(ctx context.Context) error {
 	for {
-		short, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
-		topics, err := d.admin.ListTopicsWithInternal(short)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("list topics: %w", err)
-		}
-		d.Leads = []string{}
-		waits := 0
-		for _, t := range topics.Sorted() {
-			for _, p := range t.Partitions.Sorted() {
-				if p.Leader != d.Node {
-					continue
-				}
-				d.Leads = append(d.Leads, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
-				if len(p.ISR) > 1 {
-					waits++
-				}
-			}
-		}
-		if waits == 0 {
-			return nil
+		if waits, err := d.leads(ctx); err != nil || !waits {
+			return err
 		}
 		select {
 		case <-ctx.Done():
@@ -248,6 +229,33 @@ func (d *drainer) awaitLeaders(ctx context.Context) error {
 		case <-time.After(movePoll):
 		}
 	}
+}
+
+// leads notes what the broker leads. It returns true if one of these partitions has a replica in sync on a broker that is not drained.
+func (d *drainer) leads(ctx context.Context) (waits bool, _ error) {
+	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
+	defer cancel()
+	topics, err := d.admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return false, fmt.Errorf("list topics: %w", err)
+	}
+	drained, noLeaders, err := drainedBrokers(ctx, d.admin)
+	if err != nil {
+		return false, err
+	}
+	mayLead := func(id int32) bool {
+		return id != d.Node && !slices.Contains(drained, id) && !slices.Contains(noLeaders, id)
+	}
+	d.Leads = []string{}
+	for _, t := range topics.Sorted() {
+		for _, p := range t.Partitions.Sorted() {
+			if p.Leader == d.Node {
+				d.Leads = append(d.Leads, fmt.Sprintf("%s:%d", p.Topic, p.Partition))
+				waits = waits || slices.ContainsFunc(p.ISR, mayLead)
+			}
+		}
+	}
+	return waits, nil
 }
 
 // Undrained says that a broker is not drained any more.

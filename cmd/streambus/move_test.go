@@ -61,6 +61,8 @@ func TestPartitionsMoveAndNodesAreDrained(t *testing.T) {
 	has("cluster drain 3 --for-restart", "node 3 can be restarted")
 	leads := func(got string) bool { return strings.Contains(got, `"leader": 3`) }
 	soon("partition list t u -o json", func(got string) bool { return !leads(got) })
+	has("cluster drain 1 --for-restart", "no other broker can lead t:0, t:1") // 3 is in sync, and drained
+	at("cluster undrain 1")
 	at("cluster undrain 3")
 	at("cluster undrain 2")
 	soon("partition list t u -o json", leads)
