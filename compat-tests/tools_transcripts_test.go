@@ -203,6 +203,7 @@ var (
 		by      string
 	}{
 		{regexp.MustCompile(`(Invalid value org\.apache\.kafka|set while the broker runs: Invalid value).*`), "why the store can't be used, in Java's words or others"},
+		{regexp.MustCompile(`\bconsole-consumer-\d+\b`), "ID"},
 		{tokenHMAC, "HMAC"}, {regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?(,\d+)?`), "TIME"}, {regexp.MustCompile(`\b[A-Za-z0-9_-]{22}\b`), "ID"},
 		{regexp.MustCompile(`\b1[78]\d{11}\b`), "MILLIS"}, {regexp.MustCompile(` +`), " "}, {regexp.MustCompile(`127\.0\.0\.1:\d+`), "ADDRESS"},
 	}
@@ -230,4 +231,13 @@ func plainOutput(said toolSaid, folders ...string) string {
 		lines = append(lines, "\tusage")
 	}
 	return fmt.Sprintf("exit code %d\n%s\n", said.code, strings.Join(lines, "\n"))
+}
+
+// A console consumer draws the number of its group from 0 to 99,999.
+func TestADrawnGroupNameIsLeftOutOfOutput(t *testing.T) {
+	for _, name := range []string{"console-consumer-0", "console-consumer-1986", "console-consumer-99999"} {
+		if got, want := plainOutput(toolSaid{out: name}), "exit code 0\n\tID\n"; got != want {
+			t.Errorf("%s becomes %q, want %q", name, got, want)
+		}
+	}
 }
