@@ -43,6 +43,7 @@ func runStorage(c *call) error {
 	case "random-uuid":
 		var id [16]byte
 		_, _ = rand.Read(id[:]) // it never fails
+		id[0] &= 0x7f           // so that its text does not begin with '-', which tools take for an option
 		fmt.Fprintln(c.Out, base64.RawURLEncoding.EncodeToString(id[:]))
 		return nil
 	case "format":

@@ -44,3 +44,14 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 		t.Errorf("%v %s", err, meta)
 	}
 }
+
+// Scripts hand the id to other tools, which would take one with a dash in front for an option. By chance one in 64 has it.
+func TestARandomIDDoesNotBeginWithADash(t *testing.T) {
+	for range 2000 {
+		var out bytes.Buffer
+		code := Run(t.Context(), Command{Tool: "kafka-storage", Args: []string{"random-uuid"}, Out: &out, Err: &out})
+		if code != 0 || strings.HasPrefix(out.String(), "-") {
+			t.Fatalf("%d %q", code, &out)
+		}
+	}
+}
