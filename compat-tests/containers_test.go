@@ -2,6 +2,7 @@ package compat
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -76,7 +77,25 @@ var modules = []module{
 const startsWithin = time.Second
 
 // startTheImage starts it in each of the modes, and may have a client use it. It returns the modes in which that took longer than startsWithin.
+// A module's shell runs its script as soon as the file is there, and once in a while the engine still writes it. No broker has begun then,
+// so that start gets a second try.
 func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool) (late []string) {
+	t.Helper()
+	late, left, err := m.tryTheImage(t, e, modes, use)
+	if err != nil && len(left) > 0 && strings.Contains(err.Error(), m.script+": Text file busy") {
+		t.Logf("%s: the script was run while it was written", left[0])
+		var more []string
+		more, left, err = m.tryTheImage(t, e, left, use)
+		late = append(late, more...)
+	}
+	if err != nil || len(left) > 0 {
+		t.Fatalf("not started: %s: %v", left, err)
+	}
+	return late
+}
+
+// tryTheImage runs the language's program once. left are the modes that it has not started.
+func (m module) tryTheImage(t *testing.T, e *engine, modes []string, use bool) (late, left []string, _ error) {
 	t.Helper()
 	command := exec.Command(m.program(), slices.Concat([]string{m.language, m.image}, modes)...)
 	home, err := os.UserCacheDir()
@@ -99,9 +118,9 @@ func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool)
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(stdout)
-	for _, mode := range modes {
+	for i, mode := range modes {
 		if !lines.Scan() {
-			t.Errorf("%s: no line", mode)
+			left = modes[i:]
 			break
 		}
 		said := strings.Fields(lines.Text())
@@ -120,9 +139,9 @@ func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool)
 	}
 	stdin.Close()
 	if err := command.Wait(); err != nil {
-		t.Fatalf("%v: %s", err, &errs)
+		return late, left, fmt.Errorf("%w: %s", err, &errs)
 	}
-	return late
+	return late, left, nil
 }
 
 // program is what starts the language's program.
