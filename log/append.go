@@ -125,9 +125,11 @@ func (l *Log) checkProducers(a *Append) (dup bool, r Appended, err error) {
 	return false, r, nil
 }
 
-// checkOrder checks that a follower's batch follows next, and returns the offset behind it.
+// checkOrder checks that a follower's batch follows next, and returns the offset behind it. An empty log also accepts the batch that
+// contains its start offset: see rewindEmpty.
 func (l *Log) checkOrder(b kafkaproto.Batch, next offset) (offset, error) {
-	if b.BaseOffset() < next || b.LastOffsetDelta() < 0 {
+	containsStart := next == l.rare().logStart(l.start) && b.BaseOffset() >= 0 && b.LastOffset() >= next
+	if b.BaseOffset() < next && !containsStart || b.LastOffsetDelta() < 0 {
 		return next, fmt.Errorf("%w: batch %d-%d of log %s, whose next offset is %d",
 			ErrOffsetOrder, b.BaseOffset(), b.LastOffset(), l.id, next)
 	}
@@ -225,7 +227,7 @@ func (l *Log) stamp(a *Append, items []item) ([]item, offset) {
 			}
 		}
 		if it == nil || len(it.data)+len(b) > mergeBytes {
-			items = append(items, item{log: l, first: base, gap: uint32(min(base-next, math.MaxUint32)), maxTime: -1})
+			items = append(items, item{log: l, first: base, gap: uint32(min(max(base-next, 0), math.MaxUint32)), maxTime: -1})
 			it = &items[len(items)-1]
 			from = pos
 		}

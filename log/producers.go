@@ -256,6 +256,13 @@ func (t *producerTable) rollback() {
 	}
 }
 
+// reset forgets all producers and transactions. Batches that are still queued add their producers again when they are published.
+func (t *producerTable) reset() {
+	if t != nil {
+		*t = producerTable{}
+	}
+}
+
 // truncate forgets the batches at to and above. The remembered batches below stay, as in Kafka's snapshots. reopened has the transactions whose
 // marker was truncated.
 func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {

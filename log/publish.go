@@ -42,6 +42,11 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 		return err
 	}
 	l.touch(h.at.file())
+	if h.first < l.start && l.start == l.written {
+		if err := rewindEmpty(l, h.first); err != nil {
+			return err
+		}
+	}
 	if h.first < l.written {
 		invariants.Check(false, "log %s: frame %d-%d written at end %d", l.id, h.first, h.last, l.written)
 		return fmt.Errorf("%w: log %s: frame of offsets %d-%d behind end %d", ErrCorrupt, l.id, h.first, h.last, l.written)
@@ -59,6 +64,24 @@ func (l *Log) publish(h *frameHeader, pieces [][]byte) error {
 			piece, end = rest, b.NextOffset()
 		}
 	}
+	return nil
+}
+
+// rewindEmpty restarts a log, empty, at an offset below its start. The lock is held.
+//
+// DeleteRecords can leave the log start offset inside a batch, but batches are replicated whole. So an empty replica that starts there
+// receives a batch with a lower base offset, and restarts at that offset, as in Kafka. The caller of Append then advances the start again.
+// No control record is needed: replay derives the same from the offsets of the frame.
+func rewindEmpty(l *Log, to offset) error {
+	if err := l.applyTruncate(to); err != nil {
+		return err
+	}
+	l.start = to
+	l.changes.started = true
+	l.unsealed.dropBelow(to)
+	l.state.table.reset()
+	l.setCutSegment(nil)
+	Carried{l}.set(nil)
 	return nil
 }
 

@@ -447,15 +447,14 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 		return err
 	}
 	l.touch(h.at.file())
-	if claim := h.first - offset(h.gap); claim < l.written {
-		if err := l.applyTruncate(claim); err != nil {
+	switch claim := h.first - offset(h.gap); {
+	case claim < l.start: // the start was inside the first batch, or belonged to an earlier log of the same name
+		if err := rewindEmpty(l, claim); err != nil {
 			return err
 		}
-		// Nothing is ever appended below the start of a log. So this start belonged to an earlier log of the same name.
-		if claim < l.start {
-			l.start = claim
-			l.setCutSegment(nil)
-			Carried{l}.set(nil)
+	case claim < l.written:
+		if err := l.applyTruncate(claim); err != nil {
+			return err
 		}
 	}
 	if h.first > l.written && h.gap == 0 && l.written > 0 {

@@ -105,7 +105,7 @@ func (v *move) copyOnce() (int, error) {
 	if at > mine.Next || mine.Next == mine.Start {
 		// The log start offset may be in the middle of a batch. The whole batch is copied.
 		if len(data) > 0 {
-			at = max(min(at, kafkaproto.Batch(data).BaseOffset()), mine.Next)
+			at = min(at, kafkaproto.Batch(data).BaseOffset())
 		}
 		if err := to.AdvanceStart(at); err != nil {
 			return 0, err

@@ -124,6 +124,21 @@ func TestAFollowerBehindTheLeadersStartBeginsThere(t *testing.T) {
 	c.equal(id)
 }
 
+func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "always")
+	id := part(c.topic("t", 1), 0)
+	c.nodes[3].crash(true)
+	c.mustProduce(id, "a", "b", "c", "d")
+	if _, err := c.on(1, id).DeleteRecords(2); err != nil {
+		t.Fatal(err)
+	}
+	c.nodes[3].start()
+	c.inSync(id, 3)
+	eventually(t, "log start", func() bool { return c.on(3, id).log().Ends().Start == 2 })
+	c.equal(id)
+}
+
 func TestTheLowWatermarkHasReachedWhatIsGoneFromAllReplicas(t *testing.T) {
 	c := startCluster(t, "always")
 	id := part(c.topic("t", 1), 0)
