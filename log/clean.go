@@ -159,6 +159,18 @@ func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	return d, c.e.indexDamage(err)
 }
 
+// cleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.
+func cleanedEnd(l *Log, from, upTo offset) (offset, error) {
+	end := from
+	err := l.e.index.runs(l.id, from, upTo, func(r *run) (bool, error) {
+		if r.cleaned {
+			end = min(r.last+1, upTo)
+		}
+		return r.cleaned, nil
+	})
+	return end, err
+}
+
 // rolled returns the bytes that are not sealed, if Kafka would have begun a new segment since, because of their age or size. Otherwise
 // it returns 0: Kafka does not clean the active segment. The lock is held.
 func (l *Log) rolled(now time.Time) int64 {

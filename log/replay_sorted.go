@@ -183,15 +183,7 @@ func (r *replay) forgetAborted() error {
 			if !t.cleaned {
 				continue
 			}
-			var entries []entry
-			err := r.e.index.entries(t.log, t.first, t.last+1, func(e *entry) (bool, error) {
-				entries = append(entries, *e)
-				return true, nil
-			})
-			if err == nil {
-				err = b.dropAborted(t.log, t.first, t.last+1, entries)
-			}
-			if err != nil {
+			if err := b.dropAbortedWithoutMarker(t.log, t.first, t.last+1); err != nil {
 				return err
 			}
 		}

@@ -146,7 +146,7 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 		if err != nil {
 			return false, err
 		}
-		there, err := b.s.e.hasBatch(entries, marker)
+		there, err := b.s.e.hasMarker(entries, marker)
 		if err == nil && !there {
 			b.set(slices.Clone(k), nil)
 		}
@@ -154,14 +154,28 @@ func (b *indexChange) dropAborted(id tp, from, to offset, entries []entry) error
 	})
 }
 
-// hasBatch tells whether a batch begins at an offset.
-func (e *Engine) hasBatch(entries []entry, at offset) (found bool, err error) {
+// dropAbortedWithoutMarker is dropAborted for the entries that the index already has.
+func (b *indexChange) dropAbortedWithoutMarker(id tp, from, to offset) error {
+	var entries []entry
+	err := b.s.e.index.entries(id, from, to, func(e *entry) (bool, error) {
+		entries = append(entries, *e)
+		return true, nil
+	})
+	if err != nil {
+		return err
+	}
+	return b.dropAborted(id, from, to, entries)
+}
+
+// hasMarker tells whether the transaction marker at an offset still has its record. Compaction may keep only the batch header, which
+// ends no transaction for a client.
+func (e *Engine) hasMarker(entries []entry, at offset) (found bool, err error) {
 	i := search(entries, at)
 	if i == len(entries) || entries[i].base > at {
 		return false, nil
 	}
 	err = e.walk(&entries[i], func(b kafkaproto.Batch, _ int64) (bool, error) {
-		found = b.BaseOffset() == at
+		found = b.BaseOffset() == at && b.NumRecords() > 0
 		return !found && b.BaseOffset() < at, nil
 	})
 	return found, err

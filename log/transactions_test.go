@@ -1,0 +1,56 @@
+package log
+
+import (
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// endTxn appends a transaction marker and moves the high watermark past it.
+func endTxn(t *testing.T, l *Log, kind kafkaproto.ControlType, id kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch) {
+	t.Helper()
+	done := make(chan error, 1)
+	b := kafkaproto.ControlBatch(kind, id, epoch, 1, kafkaproto.Timestamp(l.e.env.Clock.Now().UnixMilli()))
+	_, err := l.Append(Append{Data: b, Origin: OriginCoordinator, Done: func(err error) { done <- err }})
+	must(t, err)
+	must(t, <-done)
+	l.NoteHighWatermark(l.Ends().Written)
+}
+
+func wantAborted(t *testing.T, n int) func(string, *Log) {
+	return func(when string, l *Log) {
+		t.Helper()
+		if got, err := l.Aborted(0, 1<<60); err != nil || len(got) != n {
+			t.Errorf("%s: aborted transactions %+v, want %d; error %v", when, got, n, err)
+		}
+	}
+}
+
+func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(compacting)
+	l, err := e.CreateLog(topic(1, 0), byKey)
+	must(t, err)
+	mustAppend(t, l, spec{pid: 7, txn: true})
+	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+	for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
+		Repair(l)
+		wantAborted(t, 1)("while the marker exists", l)
+		w.clock.Advance(time.Duration(pass) * time.Hour)
+		write(t, l, w.clock.Now(), "key", "value")
+		must(t, e.sealActive())
+		mustClean(t, e)
+	}
+	if b := readAll(t, l, 0, 1<<20)[0]; !b.IsControl() || b.NumRecords() != 0 {
+		t.Fatal("the log does not begin with an emptied marker")
+	}
+	acrossRestarts(t, w, l, wantAborted(t, 0))
+
+	stale := keyValue{offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
+	must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
+	wantAborted(t, 1)("as an earlier release left it", l)
+	Repair(l)
+	acrossRestarts(t, w, l, wantAborted(t, 0))
+}
