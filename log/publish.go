@@ -297,6 +297,8 @@ func (l *Log) applyStart(to offset, cut *segment) {
 	if l.written < to {
 		l.written, l.next = to, max(l.next, to)
 		l.truncations++
+		l.state.table.reset() // the skipped offsets may hold markers and later sequence numbers
+		l.changes.state = true
 	}
 	Carried{l}.forgetEpochs()
 }

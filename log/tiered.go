@@ -146,6 +146,9 @@ func (c Carried) applyState(body []byte) error {
 	if err := s.decode(body); err != nil {
 		return err
 	}
+	if aborted := c.l.state.producers().aborted; len(aborted) > 0 {
+		s.ownProducers().aborted = aborted // neither the record nor the index has them
+	}
 	c.l.state, c.l.changes.state = s, true
 	return nil
 }

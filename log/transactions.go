@@ -67,14 +67,14 @@ func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 }
 
 // LastStable returns the last stable offset for a high watermark: read_committed may read below it. The high watermark may be lower than in an
-// earlier call only after a truncation.
+// earlier call only after a truncation. A transaction that began below the log start offset holds it at the log start offset, as in Kafka.
 func (l *Log) LastStable(hw kafkaproto.Offset) kafkaproto.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.load() != nil {
 		return l.start
 	}
-	return l.state.table.lastStable(hw)
+	return min(hw, max(l.state.table.lastStable(hw), l.rare().logStart(l.start)))
 }
 
 // Aborted returns the aborted transactions with records from from up to, but not including, to. They are sorted by first offset.

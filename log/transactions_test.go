@@ -54,3 +54,72 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 	Repair(l)
 	acrossRestarts(t, w, l, wantAborted(t, 0))
 }
+
+func wantStable(t *testing.T, want offset) func(string, *Log) {
+	return func(when string, l *Log) {
+		t.Helper()
+		if got := l.LastStable(l.Ends().Written); got != want {
+			t.Errorf("%s: last stable offset %d, want %d", when, got, want)
+		}
+	}
+}
+
+func TestSkippingOffsetsForgetsProducers(t *testing.T) {
+	t.Parallel()
+	for _, truncate := range []bool{false, true} { // a move between log dirs only skips, a follower truncates first
+		w := newWorld(t)
+		l := mustLog(t, w.open(nil), topic(1, 0))
+		mustAppend(t, l, spec{pid: 8, txn: true})
+		mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		must(t, l.AdvanceStart(2))
+		if truncate {
+			must(t, l.Truncate(2))
+		}
+		must(t, l.AdvanceStart(9))
+		mustAppend(t, l, spec{pid: 8, seq: 3})
+		acrossRestarts(t, w, l, wantStable(t, 10))
+	}
+}
+
+func TestRepairClosesOnlyTransactionsBelowLogStart(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := mustLog(t, w.open(nil), topic(1, 0))
+	mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
+	mustAppend(t, l, spec{n: 2})
+	must(t, l.AdvanceStart(2))
+	Repair(l)
+	acrossRestarts(t, w, l, wantStable(t, 2))
+	must(t, l.AdvanceStart(3))
+	Repair(l)
+	acrossRestarts(t, w, l, wantStable(t, 5))
+	mustAppend(t, l, spec{pid: 7, txn: true, seq: 3})
+	acrossRestarts(t, w, l, wantStable(t, 5))
+}
+
+func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := mustLog(t, w.open(nil), topic(1, 0))
+	for seq := range int32(2 + keptBatches) {
+		mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
+	}
+	must(t, l.Truncate(2))
+	acrossRestarts(t, w, l, func(when string, l *Log) {
+		if p, _ := l.Producer(7); p.LastSequence != 1 || p.TxnStart != 0 {
+			t.Errorf("%s: %+v", when, p)
+		}
+	})
+	mustAppend(t, l, spec{pid: 7, txn: true, seq: 2})
+}
+
+func TestMovedTieredLogKeepsAbortedTransactions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := mustLog(t, w.open(nil), topic(1, 0))
+	mustAppend(t, l, spec{pid: 7, txn: true})
+	endTxn(t, l, kafkaproto.ControlAbort, 7, 0)
+	must(t, Carry(l).Take(Tiered{}, Carry(l).Epochs()))
+	acrossRestarts(t, w, l, wantAborted(t, 1))
+}

@@ -18,7 +18,8 @@ import (
 // claim, when it is a follower later, that it has this epoch. If to is behind the end, nothing changes. If it is below the start, that
 // is an error.
 func (l *Log) Truncate(to kafkaproto.Offset) error {
-	return l.control(func() bool { return true }, func() ([]byte, error) {
+	removed := false
+	err := l.control(func() bool { return true }, func() ([]byte, error) {
 		if to > l.next {
 			return nil, nil
 		}
@@ -38,12 +39,17 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 		// If the log's start lies inside the batch, the result would be below the start.
 		end = max(end, l.start)
 		l.next = end
+		removed = true
 		return appendControlInt(nil, ctlTruncate, l.id, int64(end)), nil
 	})
+	if err == nil && removed {
+		repairOpen(l)
+	}
+	return err
 }
 
 // AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
-// is beyond the end, the log is empty and continues at to. If to is below the start already, nothing changes.
+// is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
 func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
 	from, cut := to, segmentBelow(l, to)
 	beyond := func() bool { return to > l.written }
