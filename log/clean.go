@@ -208,6 +208,8 @@ func (c *compactor) clean(d *dirtyPart) ([]move, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The log forgets aborted transactions below its start, which may have moved. So the start is read after them.
+	d.start = d.l.Ends().Local
 	m, end, err := c.keys(d, aborted)
 	if err != nil {
 		return nil, err
@@ -235,9 +237,18 @@ func (c *compactor) clean(d *dirtyPart) ([]move, error) {
 			c.e.counts.cleaned.Add(int64(len(b)))
 			c.e.counts.cleanedAway.Add(int64(len(b) - len(out)))
 		}
-		return out, err
+		return out, d.unlessOutdated(err)
 	}
 	return d.moves(end, filter), nil
+}
+
+// unlessOutdated returns the error of a pass, or errStop if the log start has moved since the pass began. The pass may then have missed
+// markers, which is no corruption. The next round starts over.
+func (d *dirtyPart) unlessOutdated(err error) error {
+	if errors.Is(err, errAbortNotListed) && d.l.Ends().Local != d.start {
+		return errStop
+	}
+	return err
 }
 
 // keys fills a map with the keys of the dirty part up to end. If the map has no room for all keys, end is before the end of the dirty
@@ -256,11 +267,14 @@ func (c *compactor) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end o
 		}
 		full := false
 		err := c.batches(&all, func(b kafkaproto.Batch, _ *frameHeader) (err error) {
+			if b.LastOffset() < d.start {
+				return nil
+			}
 			if full, err = m.add(b); full {
 				end = b.BaseOffset()
 				return errStop
 			}
-			return err
+			return d.unlessOutdated(err)
 		})
 		switch {
 		case full && end > d.from:

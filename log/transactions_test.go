@@ -123,3 +123,22 @@ func TestMovedTieredLogKeepsAbortedTransactions(t *testing.T) {
 	must(t, Carry(l).Take(Tiered{}, Carry(l).Epochs()))
 	acrossRestarts(t, w, l, wantAborted(t, 1))
 }
+
+func TestCompactionBeginsAtLogStart(t *testing.T) {
+	t.Parallel()
+	for start := range offset(5) { // before, inside and after the aborted transaction, and inside the next batch
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		must(t, err)
+		mustAppend(t, l, spec{pid: 7, txn: true, n: 2})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		write(t, l, w.clock.Now(), "key", "1", "key", "2", "key", "3")
+		must(t, e.sealActive())
+		must(t, l.AdvanceStart(start))
+		mustClean(t, e)
+		if got := readAll(t, l, 5, 1<<20); len(got) != 1 || got[0].NumRecords() != 1 {
+			t.Errorf("log start %d: not compacted", start)
+		}
+	}
+}
