@@ -152,6 +152,9 @@ func (l *Log) HighWatermark() kafkaproto.Offset {
 func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	l.mu.Lock()
 	l.high = hw
+	if l.state != nil {
+		l.state.table.forgetClosed(hw)
+	}
 	note := !l.highNoted && l.dead == nil
 	l.highNoted = true
 	l.mu.Unlock()

@@ -324,13 +324,22 @@ func (t *producerTable) forgetAborted(below offset) {
 	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), func(a AbortedTxn) bool { return a.Last < below })
 }
 
+// forgetClosed forgets the closing transactions whose marker is below the high watermark.
+func (t *producerTable) forgetClosed(hw offset) {
+	for t != nil && len(t.closing) > 0 && t.closing[0].Last < hw {
+		if t.closing = t.closing[1:]; len(t.closing) == 0 {
+			t.closing = nil // frees the array, which is large after a recovery
+		}
+	}
+}
+
 // lastStable returns the last stable offset: the first offset of the oldest transaction that is open or whose marker is not below hw. Without
 // one it is hw.
 func (t *producerTable) lastStable(hw offset) offset {
 	if t == nil {
 		return hw
 	}
-	t.closing = slices.DeleteFunc(t.closing, func(c AbortedTxn) bool { return c.Last < hw })
+	t.forgetClosed(hw)
 	stable := hw
 	if len(t.open) > 0 {
 		stable = min(stable, t.open[0].first)

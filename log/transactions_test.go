@@ -142,3 +142,17 @@ func TestCompactionBeginsAtLogStart(t *testing.T) {
 		}
 	}
 }
+
+func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
+	t.Parallel()
+	l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
+	for seq := range int32(20) {
+		mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
+		endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := cap(l.state.table.closing); n > 0 {
+		t.Errorf("memory for %d transactions is kept", n)
+	}
+}
