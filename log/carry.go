@@ -76,7 +76,7 @@ func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) err
 		w := newSegmentWalk(l)
 		l.mu.Unlock()
 		if mark.cfg == w.cfg && mark.bound > w.next && mark.bound <= from {
-			w.next, w.segment, w.below = mark.bound, segment{}, 0
+			w.skipTo(mark.bound)
 		}
 		begin(w)
 		ended := w.ended

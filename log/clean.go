@@ -109,6 +109,7 @@ func (c *compactor) due() (due []dirtyPart, waiting bool, err error) {
 		}
 		if d.dirty > 0 && (late || d.ratio(false) > d.cfg.MinDirtyRatio) {
 			due = append(due, *d)
+			waiting = waiting || d.waiting > 0 // so that the pass ends at a segment boundary
 		} else if d.waiting > 0 && (d.overdue || d.ratio(true) > d.cfg.MinDirtyRatio) {
 			waiting = true
 		}
@@ -117,8 +118,8 @@ func (c *compactor) due() (due []dirtyPart, waiting bool, err error) {
 	return due, waiting, nil
 }
 
-// dirtyPart finds out how much of a log can be cleaned: whole runs below the last stable offset that are older than
-// min.compaction.lag.ms. It returns nil if the log is not compacted by key.
+// dirtyPart finds out how much of a log can be cleaned: closed segments (clean_segments.go), or else whole runs, below the last stable
+// offset that are older than min.compaction.lag.ms. It returns nil if the log is not compacted by key.
 func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	d := &dirtyPart{l: l}
 	l.mu.Lock()
@@ -133,6 +134,9 @@ func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	if !usable || c.damaged[l.id] {
 		return nil, nil
 	}
+	if d.cfg.keepsActiveSegment() {
+		return d, d.addClosedSegments(l.LastStable(high), now)
+	}
 	limit := min(sealed, l.LastStable(high))
 	lag := now.Add(-d.cfg.MinCompactionLag).UnixMilli()
 	cleaned := true
@@ -145,18 +149,25 @@ func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		if c.e.linked.has(r.file) && r.last+1 == end && !overdue {
 			return false, nil // Kafka's active segment, as long as nothing follows it
 		}
-		if cleaned {
-			d.clean += r.bytes
-		} else {
-			if d.dirty == 0 {
-				d.from = r.base
-			}
-			d.dirty += r.bytes
-		}
-		d.runs, d.bound = append(d.runs, *r), r.last+1
+		d.add(r, r.bytes, r.last+1)
 		return true, nil
 	})
 	return d, c.e.indexDamage(err)
+}
+
+// add adds the part of the next run that lies below bound and has that many bytes.
+func (d *dirtyPart) add(r *run, bytes int64, bound offset) {
+	switch {
+	case d.dirty > 0:
+		d.dirty += bytes
+	case r.cleaned:
+		d.clean += bytes
+	default:
+		d.from = r.base
+		d.dirty = bytes
+	}
+	d.runs = append(d.runs, *r)
+	d.bound = bound
 }
 
 // cleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.

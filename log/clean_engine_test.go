@@ -217,35 +217,6 @@ func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
 	}
 }
 
-// Records in the active file are compacted when Kafka would have begun a new segment: after segment.ms, or at segment.bytes.
-func TestActiveRecordsAreCompactedAfterSegmentTimeOrSize(t *testing.T) {
-	for name, change := range map[string]func(*LogConfig){
-		"age":  func(c *LogConfig) { c.SegmentTime = time.Second },
-		"size": func(c *LogConfig) { c.SegmentBytes = 300 },
-		"none": func(*LogConfig) {},
-		"lag":  func(c *LogConfig) { c.MaxCompactionLag, c.MinDirtyRatio = time.Second, 1 },
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			e := w.open(compacting)
-			cfg := byKey
-			change(&cfg)
-			l, err := e.CreateLog(topic(1, 0), cfg)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for i := range 6 {
-				write(t, l, w.clock.Now(), "a", fmt.Sprint("value ", i))
-			}
-			w.clock.Advance(3 * time.Second)
-			mustClean(t, e)
-			if _, n, _ := lastValues(t, l); (n == 1) != (name != "none") {
-				t.Errorf("%d records", n)
-			}
-		})
-	}
-}
-
 // If the map has no room for all keys, a pass compacts a part of the log, and the next pass continues there.
 func TestManyKeysTakeSeveralPasses(t *testing.T) {
 	w := newWorld(t)

@@ -62,6 +62,7 @@ type rareState struct {
 	refused    map[kafkaproto.ProducerID]batchInfo // the first refused batches of unknown producers, see Refused
 	drained    chan struct{}                       // closed when written has reached next
 	cutSegment *segment                            // the part below the start of the segment that the log starts in; see segments.go
+	cleanable  cleanable                           // see clean_segments.go
 	tiered     *Tiered                             // nil: no object store has anything of the log. It is replaced, never changed
 }
 

@@ -99,6 +99,13 @@ func newSegmentWalk(l *Log) *segmentWalk {
 	return w
 }
 
+// skipTo makes the walk begin at a segment boundary above the log start. It must be called before measure.
+func (w *segmentWalk) skipTo(boundary offset) {
+	w.next = boundary
+	w.segment = segment{}
+	w.below = 0
+}
+
 // measure finds out how large the log is. It must be called before run. If compaction moves records during the walk, and their old file
 // is unlinked, the error of measure or run wraps errUnlinked. The caller then begins again.
 func (w *segmentWalk) measure() error {

@@ -256,7 +256,7 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 			}
 		}},
 		{name: "compaction", beside: 4, do: func(t *testing.T, s *stalled) { s.compact(false) }},
-		{name: "compaction by key", configs: map[string]*string{"cleanup.policy": text("compact")}, do: func(t *testing.T, s *stalled) {
+		{name: "compaction by key", configs: map[string]*string{"cleanup.policy": text("compact"), "max.compaction.lag.ms": text("1")}, do: func(t *testing.T, s *stalled) {
 			s.compact(true)
 		}},
 		{name: "deletion of the topic", do: func(t *testing.T, s *stalled) {

@@ -201,6 +201,9 @@ func (s *scene) logIn(ctx context.Context) error {
 func (s *scene) rest(ctx context.Context) error { return pause(ctx, s.duration) }
 
 func (s *scene) compact(ctx context.Context) error {
+	if err := s.configureOld(ctx, "max.compaction.lag.ms", "1000"); err != nil { // includes the active segment
+		return err
+	}
 	if err := s.configureOld(ctx, "cleanup.policy", "compact"); err != nil {
 		return err
 	}

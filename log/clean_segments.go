@@ -1,0 +1,104 @@
+package log
+
+import (
+	"errors"
+	"time"
+)
+
+// Compaction by key cleans only segments that Kafka would have closed (segments.go). The active segment keeps every update of a key until
+// an append rolls it, or until its first batch is older than max.compaction.lag.ms. Sealing the shared WAL file does not close it.
+//
+// Compaction removes the batches that segment boundaries follow from. So the search does not begin at the log start, but at the end of the
+// cleaned part, which was a boundary when it was cleaned.
+
+// keepsActiveSegment tells whether that rule applies. Internal topics are cleaned as soon as they are sealed: coordinators need only the
+// last value of a key, and a failover takes as long as reading the log.
+func (c *LogConfig) keepsActiveSegment() bool {
+	return !c.Internal && (c.SegmentBytes > 0 || c.segmentTime() > 0)
+}
+
+// cleanable remembers the end of the cleanable segments, so that the next search begins there. It also preserves that boundary when a
+// pass ends before it for lack of memory. It is valid until the log is truncated or reconfigured.
+type cleanable struct {
+	end         offset
+	cfg         *LogConfig
+	truncations uint32
+}
+
+// cleanableEnd returns the end of the closed segments that are below stable and older than min.compaction.lag.ms. It returns 0 if all
+// of them are cleaned.
+func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
+	l.mu.Lock()
+	w := newSegmentWalk(l)
+	known := l.rare().cleanable
+	if known.cfg != l.cfg || known.truncations != l.truncations {
+		known = cleanable{cfg: l.cfg, truncations: l.truncations}
+	}
+	l.mu.Unlock()
+	cleaned, err := cleanedEnd(l, w.next, w.sealed)
+	if err != nil {
+		return 0, l.e.indexDamage(err)
+	}
+	if from := max(cleaned, known.end); from > w.next {
+		w.skipTo(from)
+	}
+	olderThan := func(t int64, age time.Duration) bool { return millis(t) <= now.Add(-age).UnixMilli() }
+	w.ended = func() bool {
+		closed := w.next < w.end || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
+		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.maxTime, w.cfg.MinCompactionLag)
+		if !closed || young || w.next > stable {
+			return false
+		}
+		known.end = w.next
+		return true
+	}
+	if err = w.measure(); err == nil {
+		err = w.run()
+	}
+	if err != nil && !errors.Is(err, errUnlinked) { // retention has overtaken the search; the next one continues
+		return 0, err
+	}
+	if known.end <= cleaned {
+		return 0, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ownRare().cleanable = known
+	return known.end, nil
+}
+
+// addClosedSegments fills in the dirty part of a log that keeps its active segment. The last run may reach beyond the bound.
+func (d *dirtyPart) addClosedSegments(stable offset, now time.Time) error {
+	l := d.l
+	end, err := cleanableEnd(l, stable, now)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	sealed := l.sealed
+	d.waiting = 0
+	for _, e := range l.unsealed.entries {
+		if e.base >= end {
+			break
+		}
+		d.waiting += int64(e.length)
+	}
+	l.mu.Unlock()
+	err = l.e.index.runs(l.id, d.start, min(end, sealed), func(r *run) (bool, error) {
+		if r.last >= sealed {
+			return false, nil
+		}
+		if r.last < end {
+			d.add(r, r.bytes, r.last+1)
+			return true, nil
+		}
+		bytes := int64(0)
+		err := l.e.index.entries(l.id, r.base, end, func(e *entry) (bool, error) {
+			bytes += int64(e.length)
+			return true, nil
+		})
+		d.add(r, bytes, end)
+		return false, err
+	})
+	return l.e.indexDamage(err)
+}

@@ -1,0 +1,91 @@
+package log
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func wantRecords(t *testing.T, want int) func(string, *Log) {
+	return func(when string, l *Log) {
+		t.Helper()
+		if _, got, _ := lastValues(t, l); got != want {
+			t.Errorf("%s: %d records, want %d", when, got, want)
+		}
+	}
+}
+
+// One key is updated seven times, a second apart, in batches of 70 bytes. Compaction runs a minute later.
+func TestActiveSegmentIsNotCompacted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		cfg  LogConfig
+		left int
+	}{
+		"one segment":         {LogConfig{SegmentTime: time.Hour}, 7},
+		"old but not rolled":  {LogConfig{SegmentTime: 10 * time.Second}, 7},
+		"rolled by time":      {LogConfig{SegmentTime: 4 * time.Second}, 1 + 2},
+		"rolled by size":      {LogConfig{SegmentBytes: 300}, 1 + 3},
+		"min lag":             {LogConfig{SegmentTime: time.Second, MinCompactionLag: 63 * time.Second}, 1 + 3},
+		"max lag":             {LogConfig{MaxCompactionLag: 10 * time.Second, MinDirtyRatio: 1}, 1},
+		"max lag not reached": {LogConfig{MaxCompactionLag: time.Hour}, 7},
+		"internal topic":      {LogConfig{SegmentTime: 10 * time.Second, Internal: true}, 1},
+	} {
+		for _, sealed := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", sealed ", sealed), func(t *testing.T) {
+				w := newWorld(t)
+				e := w.open(compacting)
+				l := mustLog(t, e, topic(1, 0))
+				for i := range 7 {
+					write(t, l, w.clock.Now(), "a", fmt.Sprint(i))
+					w.clock.Advance(time.Second)
+				}
+				if sealed {
+					must(t, e.sealActive())
+				}
+				w.clock.Advance(time.Minute)
+				c.cfg.Compact = true
+				acrossRestarts(t, w, l, func(when string, l *Log) {
+					l.NoteHighWatermark(7)
+					l.SetConfig(c.cfg)
+					mustClean(t, l.e)
+					wantRecords(t, c.left)(when, l)
+				})
+			})
+		}
+	}
+}
+
+func TestSegmentBoundariesSurviveCompaction(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(compacting)
+	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 300}) // four batches
+	must(t, err)
+	for i := range 14 {
+		write(t, l, w.clock.Now(), "a", "b")
+		mustClean(t, e)
+		acrossRestarts(t, w, l, wantRecords(t, min(i/4, 1)+i%4+1))
+	}
+}
+
+func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(compacting)
+	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
+	must(t, err)
+	other := mustLog(t, e, topic(2, 0))
+	for range 20 {
+		write(t, l, w.clock.Now(), "a", "b")
+		mustAppend(t, other, spec{size: 8000})
+	}
+	must(t, other.AdvanceStart(20))
+	must(t, e.sealActive())
+	must(t, e.Compact())
+	mustClean(t, e)
+	wantRecords(t, 20)("after reclaiming", l)
+	if n := e.Stats().Unlinks; n < 5 {
+		t.Errorf("only %d files were unlinked", n)
+	}
+}
