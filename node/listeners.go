@@ -8,7 +8,9 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
@@ -21,7 +23,7 @@ type listenerTLS map[string]*certs.TLS
 type entrances struct {
 	options map[string]*broker.ListenerOptions // by the listener's name
 	tls     listenerTLS
-	logins  *logins
+	logins  *saslconfig.Builder
 	audit   *audit.Log       // nil: there is none
 	tools   *controllerTools // nil unless this node is a controller
 }
@@ -38,6 +40,13 @@ func (n *Node) openEntrances(context.Context) error {
 		}
 	}
 	return nil
+}
+
+func newLogins(n *Node) (*saslconfig.Builder, error) {
+	return saslconfig.New(saslconfig.Options{
+		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: n.settings.listeners,
+		Image: func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
+	})
 }
 
 // prepare opens what listeners share.
@@ -75,7 +84,7 @@ func (e *entrances) open(n *Node, l config.Listener) (err error) {
 		}
 	}
 	if l.SASL() {
-		o.Login, err = e.logins.of(l)
+		o.Login, err = e.logins.Mechanisms(l)
 	}
 	return err
 }
@@ -87,7 +96,7 @@ func (e *entrances) check(next *config.Config) error {
 			return err
 		}
 	}
-	return e.logins.check(next)
+	return e.logins.Check(next)
 }
 
 func (e *entrances) close() {
@@ -96,7 +105,7 @@ func (e *entrances) close() {
 	for _, t := range e.tls {
 		t.Close()
 	}
-	e.logins.close()
+	e.logins.Close()
 }
 
 // hasOthers tells whether the settings name other nodes of the cluster.

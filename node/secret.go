@@ -8,6 +8,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -108,12 +109,12 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 }
 
 // secretOfLogin makes a secret of the user and password by which nodes log in to a listener. nil: they don't, or by something else.
-func secretOfLogin(n *Node, logins *logins, to config.Listener, mechanismOf string) (*nodes.Secret, error) {
+func secretOfLogin(n *Node, logins *saslconfig.Builder, to config.Listener, mechanismOf string) (*nodes.Secret, error) {
 	if !to.SASL() {
 		return nil, nil
 	}
 	mechanism := n.o.Config.String(mechanismOf)
-	modules, err := loginModules(n.o.Config.Listener(to.Name).Mechanism(mechanism), logins.file, to.Name, mechanism)
+	modules, err := logins.LoginModules(to.Name, mechanism)
 	if err != nil {
 		return nil, err
 	}

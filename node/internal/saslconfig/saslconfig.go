@@ -1,4 +1,7 @@
-package node
+// Package saslconfig turns Kafka's SASL properties and JAAS entries into the server-side mechanisms of a listener, and rejects configurations
+// with which no client could authenticate. It serves no connections: node passes the mechanisms to the broker and to the HTTP listeners.
+// Start with Builder.Mechanisms in saslconfig.go.
+package saslconfig
 
 import (
 	"cmp"
@@ -6,6 +9,7 @@ import (
 	"crypto/tls"
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,50 +18,61 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/jwks"
 )
 
-// logins makes the SASL mechanisms of one listener after another.
-type logins struct {
-	n       *Node
+// Options are what the mechanisms depend on.
+type Options struct {
+	Config    *config.Config
+	Env       env.Env
+	Logger    *slog.Logger
+	Listeners []config.Listener        // those that Check validates
+	Image     func() *controller.Image // the current metadata; not called before a client authenticates
+}
+
+// Builder builds the SASL mechanisms of listeners.
+type Builder struct {
+	o       Options
 	file    security.JAASFile // of sasl.jaas.file
 	issuers []*jwks.Issuer    // to be closed
 }
 
-func newLogins(n *Node) (*logins, error) {
-	l := &logins{n: n}
+// New reads the JAAS file, if one is configured.
+func New(o Options) (*Builder, error) {
+	b := &Builder{o: o}
 	const property = "sasl.jaas.file"
-	path := n.o.Config.String(property)
+	path := o.Config.String(property)
 	if path == "" {
-		return l, nil
+		return b, nil
 	}
-	text, err := n.o.Env.FS.ReadFile(path)
+	text, err := o.Env.FS.ReadFile(path)
 	if err == nil {
-		l.file, err = security.ParseJAASFile(string(text))
+		b.file, err = security.ParseJAASFile(string(text))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", property, err)
 	}
-	return l, nil
+	return b, nil
 }
 
-// close ends what fetches keys. Before the listeners were opened there is nothing.
-func (l *logins) close() {
-	if l != nil {
-		for _, i := range l.issuers {
+// Close stops refreshing the keys of token issuers. A nil Builder may be closed.
+func (b *Builder) Close() {
+	if b != nil {
+		for _, i := range b.issuers {
 			i.Close()
 		}
 	}
 }
 
-// check returns an error if clients could not log in with another configuration.
-func (l *logins) check(next *config.Config) error {
-	for _, listener := range l.n.settings.listeners {
+// Check returns an error if clients could not log in with another configuration.
+func (b *Builder) Check(next *config.Config) error {
+	for _, listener := range b.o.Listeners {
 		v := next.Listener(listener.Name)
 		if listener.SASL() && slices.Contains(v.List("sasl.enabled.mechanisms"), security.PlainMechanism) {
-			if err := checkPlain(v.Mechanism(security.PlainMechanism), l.file, listener.Name); err != nil {
+			if err := checkPlain(v.Mechanism(security.PlainMechanism), b.file, listener.Name); err != nil {
 				return err
 			}
 		}
@@ -65,16 +80,16 @@ func (l *logins) check(next *config.Config) error {
 	return nil
 }
 
-// of returns the mechanisms by which clients log in to a listener.
-func (l *logins) of(listener config.Listener) ([]broker.LoginMechanism, error) {
+// Mechanisms returns the mechanisms by which clients log in to a listener.
+func (b *Builder) Mechanisms(listener config.Listener) ([]broker.LoginMechanism, error) {
 	const property = "sasl.enabled.mechanisms"
-	v := l.n.o.Config.Listener(listener.Name)
+	v := b.o.Config.Listener(listener.Name)
 	var all []broker.LoginMechanism
 	for _, name := range v.List(property) {
 		if name == "GSSAPI" {
 			continue
 		}
-		begin, err := l.mechanism(listener.Name, name, v.Mechanism(name))
+		begin, err := b.mechanism(listener.Name, name, v.Mechanism(name))
 		if err != nil {
 			return nil, err
 		}
@@ -86,34 +101,39 @@ func (l *logins) of(listener config.Listener) ([]broker.LoginMechanism, error) {
 			listener.Name, strings.ToLower(listener.Name), property)}
 	}
 	if slices.Contains(v.List(property), "GSSAPI") {
-		l.n.log.Warn("GSSAPI (Kerberos) is not served; clients must log in by another mechanism", "listener", listener.Name)
+		b.o.Logger.Warn("GSSAPI (Kerberos) is not served; clients must log in by another mechanism", "listener", listener.Name)
 	}
 	return all, nil
 }
 
 // mechanism returns what begins a login.
-func (l *logins) mechanism(listener, name string, v config.View) (func() security.Mechanism, error) {
+func (b *Builder) mechanism(listener, name string, v config.View) (func() security.Mechanism, error) {
 	if name == security.PlainMechanism {
-		if err := checkPlain(v, l.file, listener); err != nil {
+		if err := checkPlain(v, b.file, listener); err != nil {
 			return nil, err
 		}
 		return func() security.Mechanism {
-			modules, _ := loginModules(v, l.file, listener, name) // it was checked before it was set
+			modules, _ := loginModules(v, b.file, listener, name) // it was checked before it was set
 			return &security.Plain{Password: security.PlainPasswords(modules)}
 		}, nil
 	}
 	if m, ok := security.ScramMechanismNamed(name); ok {
 		return func() security.Mechanism {
 			var nonce [16]byte
-			l.n.o.Env.Rand.Read(nonce[:])
-			return security.NewScram(m, l.accounts(m), hex.EncodeToString(nonce[:]))
+			b.o.Env.Rand.Read(nonce[:])
+			return security.NewScram(m, b.accounts(m), hex.EncodeToString(nonce[:]))
 		}, nil
 	}
 	if name == security.OAuthMechanism {
-		tokens, err := l.tokens(v, listener)
+		tokens, err := b.tokens(v, listener)
 		return func() security.Mechanism { return &security.OAuth{Tokens: tokens} }, err
 	}
 	return nil, v.Error("sasl.enabled.mechanisms", name+" is not served: it must be some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER")
+}
+
+// LoginModules returns the JAAS entries of a listener's mechanism in the current configuration.
+func (b *Builder) LoginModules(listener, mechanism string) ([]security.LoginModule, error) {
+	return loginModules(b.o.Config.Listener(listener).Mechanism(mechanism), b.file, listener, mechanism)
 }
 
 // loginModules returns the entries of JAAS that hold for a mechanism of a listener. As in Kafka, sasl.jaas.config counts only if it is set for
@@ -142,10 +162,10 @@ func checkPlain(v config.View, file security.JAASFile, listener string) error {
 }
 
 // accounts finds users and delegation tokens in the metadata.
-func (l *logins) accounts(m security.ScramMechanism) security.ScramAccounts {
-	image := l.n.quorum.Image()
-	key := l.n.o.Config.Secret("delegation.token.secret.key")
-	return security.ScramAccounts{Unknown: l.secretForUnknown(image), Find: func(name string, token bool) (security.ScramAccount, bool) {
+func (b *Builder) accounts(m security.ScramMechanism) security.ScramAccounts {
+	image := b.o.Image()
+	key := b.o.Config.Secret("delegation.token.secret.key")
+	return security.ScramAccounts{Unknown: b.secretForUnknown(image), Find: func(name string, token bool) (security.ScramAccount, bool) {
 		if !token {
 			c := image.ScramCredential(name, m)
 			if c == nil {
@@ -164,7 +184,7 @@ func (l *logins) accounts(m security.ScramMechanism) security.ScramAccounts {
 
 // secretForUnknown is the same on all nodes, and clients can't know it: the credential of the first user. Without users there is nobody to
 // hide.
-func (l *logins) secretForUnknown(image *controller.Image) config.Secret {
+func (b *Builder) secretForUnknown(image *controller.Image) config.Secret {
 	for _, c := range image.ScramCredentials() {
 		sum := sha256.Sum256([]byte("unknown users " + c.ServerKey.Reveal()))
 		return config.NewSecret(string(sum[:]))
@@ -181,20 +201,20 @@ const (
 )
 
 // tokens returns what checks the tokens of OAUTHBEARER. Tokens without a signature are Kafka's default; here they must be asked for.
-func (l *logins) tokens(v config.View, listener string) (security.TokenChecker, error) {
+func (b *Builder) tokens(v config.View, listener string) (security.TokenChecker, error) {
 	const property = "sasl.server.callback.handler.class"
 	class := v.String(property)
 	switch strings.TrimPrefix(class, classesForTokens) {
 	case "", tokensByKeys, tokensByKeysOld:
-		return l.issuer(v, listener)
+		return b.issuer(v, listener)
 	case tokensUnsigned:
-		l.n.log.Warn("clients log in with tokens that anybody can make: "+v.Name(property)+" is for tests only", "listener", listener)
-		return l.unsigned(v, listener)
+		b.o.Logger.Warn("clients log in with tokens that anybody can make: "+v.Name(property)+" is for tests only", "listener", listener)
+		return b.unsigned(v, listener)
 	}
 	return nil, v.Error(property, "Java classes can't be loaded, but for Kafka's "+classesForTokens+tokensByKeys)
 }
 
-func (l *logins) issuer(v config.View, listener string) (security.TokenChecker, error) {
+func (b *Builder) issuer(v config.View, listener string) (security.TokenChecker, error) {
 	const url, audience, issuer = "sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.expected.issuer"
 	if v.String(url) == "" {
 		return nil, &config.Error{Key: url, Text: fmt.Sprintf("nobody can log in by OAUTHBEARER to listener %s: set %s to where the keys of the issuer of tokens are", listener, url)}
@@ -204,12 +224,12 @@ func (l *logins) issuer(v config.View, listener string) (security.TokenChecker, 
 			return nil, &config.Error{Key: needed[0], Text: fmt.Sprintf("tokens for others would be good here, too: set %s, or %s=true", needed[0], needed[1])}
 		}
 	}
-	trust, err := l.trust(v, listener)
+	trust, err := b.trust(v, listener)
 	if err != nil {
 		return nil, err
 	}
 	i, err := jwks.Open(jwks.Options{
-		URL: v.String(url), TLS: trust, Env: l.n.o.Env, Logger: l.n.log,
+		URL: v.String(url), TLS: trust, Env: b.o.Env, Logger: b.o.Logger,
 		Claims: jwks.Claims{
 			Subject: v.String("sasl.oauthbearer.sub.claim.name"), Audiences: v.List(audience), Issuer: v.String(issuer),
 			Skew: time.Duration(v.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
@@ -221,13 +241,13 @@ func (l *logins) issuer(v config.View, listener string) (security.TokenChecker, 
 	if err != nil {
 		return nil, v.Error(url, err.Error())
 	}
-	l.issuers = append(l.issuers, i)
+	b.issuers = append(b.issuers, i)
 	return i, nil
 }
 
 // trust returns whom the fetch of keys trusts: ssl.truststore.* among the options of JAAS, else the system's authorities.
-func (l *logins) trust(v config.View, listener string) (*tls.Config, error) {
-	modules, err := loginModules(v, l.file, listener, security.OAuthMechanism)
+func (b *Builder) trust(v config.View, listener string) (*tls.Config, error) {
+	modules, err := loginModules(v, b.file, listener, security.OAuthMechanism)
 	if err != nil {
 		return nil, err
 	}
@@ -241,12 +261,12 @@ func (l *logins) trust(v config.View, listener string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return certs.Trust(own.Listener(listener), l.n.o.Env.FS)
+	return certs.Trust(own.Listener(listener), b.o.Env.FS)
 }
 
 // unsigned takes tokens as the options of JAAS say.
-func (l *logins) unsigned(v config.View, listener string) (security.TokenChecker, error) {
-	modules, err := loginModules(v, l.file, listener, security.OAuthMechanism)
+func (b *Builder) unsigned(v config.View, listener string) (security.TokenChecker, error) {
+	modules, err := loginModules(v, b.file, listener, security.OAuthMechanism)
 	if err != nil {
 		return nil, err
 	}
