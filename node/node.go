@@ -349,6 +349,9 @@ func (n *Node) AdminAddr() string {
 	return n.http.admin.Addr().String()
 }
 
+// Quorum returns the node's access to the cluster metadata. The node owns it: the caller must not close it.
+func (n *Node) Quorum() *quorum.Quorum { return n.quorum }
+
 // fail logs a fatal error and makes Wait return it.
 func (n *Node) fail(err error) {
 	n.log.Error("ending", "error", err)

@@ -94,7 +94,7 @@ const (
 // metadata does not name it any more. It returns true if the controller has done both. The last active broker does not ask: no other
 // broker can lead, and there may be no controller.
 func (n *Node) handOver(ctx context.Context) bool {
-	if n.lastBroker() {
+	if lastBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
@@ -111,9 +111,9 @@ func (n *Node) handOver(ctx context.Context) bool {
 }
 
 // lastBroker returns true if no other broker is active.
-func (n *Node) lastBroker() bool {
-	for b := range n.quorum.Image().Brokers() {
-		if b.ID != n.settings.nodeID && b.Active() {
+func lastBroker(image *controller.Image, id int32) bool {
+	for b := range image.Brokers() {
+		if b.ID != id && b.Active() {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 var lines = map[string]int{
 	"cmd/streambus":       9,
 	"sim":                 9,
+	"embedded":            9,
 	"examples":            9,
 	"deploy":              9,
 	"node":                8,

@@ -1,0 +1,117 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+)
+
+const (
+	maxReplicas     = 3
+	metadataPoll    = 2 * time.Millisecond
+	metadataTimeout = time.Minute
+)
+
+// Leader returns the node that leads a partition, according to the newest metadata on any running node. It returns nil if the partition
+// does not exist or has no running leader, as during a failover.
+func (c *Cluster) Leader(topic string, partition int) *Node {
+	var newest *controller.Image
+	for _, p := range c.running() {
+		if image := p.server.Quorum().Image(); newest == nil || image.LastIndex() > newest.LastIndex() {
+			newest = image
+		}
+	}
+	if newest == nil {
+		return nil
+	}
+	t, ok := newest.Topic(topic)
+	if !ok || partition < 0 || partition >= len(t.Partitions) {
+		return nil
+	}
+	if n := c.Node(int(t.Partitions[partition].Leader)); n != nil && n.Running() {
+		return n
+	}
+	return nil
+}
+
+// createTopics creates the missing topics of Options.Topics, and waits until every node knows all brokers and leaders. It submits the
+// command directly to the controller, so it needs no credentials if the listener requires authentication.
+func (c *Cluster) createTopics(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	if err := c.awaitMetadata(ctx, c.checkBrokers); err != nil {
+		return err
+	}
+	p := c.nodes[0].process.Load()
+	if p == nil {
+		return c.Wait()
+	}
+	quorum := p.server.Quorum()
+	var create controller.CreateTopics
+	for _, name := range slices.Sorted(maps.Keys(c.options.Topics)) {
+		partitions := c.options.Topics[name]
+		if t, ok := quorum.Image().Topic(name); !ok {
+			create.Topics = append(create.Topics, controller.CreateTopic{
+				Name: name, NumPartitions: int32(partitions), ReplicationFactor: int16(min(len(c.nodes), maxReplicas)),
+			})
+		} else if len(t.Partitions) < partitions {
+			return fmt.Errorf("topic %q exists with %d partitions, fewer than the %d in Options.Topics", name, len(t.Partitions), partitions)
+		}
+	}
+	if len(create.Topics) > 0 {
+		results, err := quorum.Submit(ctx, create)
+		if err != nil {
+			return fmt.Errorf("creating topics: %w", err)
+		}
+		for _, result := range results.([]controller.CreateTopicAnswer) {
+			if result.Err != nil {
+				return fmt.Errorf("creating topic %q: %w", result.Name, result.Err)
+			}
+		}
+	}
+	return c.awaitMetadata(ctx, c.checkLeaders)
+}
+
+func (c *Cluster) checkBrokers(image *controller.Image) error {
+	for _, n := range c.nodes {
+		if b, ok := image.Broker(int32(n.id)); !ok || !b.Active() {
+			return fmt.Errorf("broker %d is not active", n.id)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) checkLeaders(image *controller.Image) error {
+	for name := range c.options.Topics {
+		t, ok := image.Topic(name)
+		if !ok || slices.ContainsFunc(t.Partitions, func(p *controller.Partition) bool { return p.Leader < 0 }) {
+			return fmt.Errorf("topic %q has a partition without a leader", name)
+		}
+	}
+	return nil
+}
+
+// awaitMetadata waits until check accepts the metadata of every running node.
+func (c *Cluster) awaitMetadata(ctx context.Context, check func(*controller.Image) error) error {
+	for _, p := range c.running() {
+		for {
+			err := check(p.server.Quorum().Image())
+			if err == nil {
+				break
+			}
+			select {
+			case <-time.After(metadataPoll):
+			case <-ctx.Done():
+				return errors.Join(err, ctx.Err())
+			case <-c.ended.Done():
+				return context.Cause(c.ended)
+			}
+		}
+	}
+	return nil
+}
