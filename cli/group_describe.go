@@ -147,16 +147,24 @@ func describeGroups(ctx context.Context, client *kgo.Client, names []string) (Gr
 			found[name] = classicGroup(&g)
 		}
 	}
-	if len(others) > 0 && servesKey(ctx, admin, consumerGroupDescribeKey) {
-		describeConsumerGroups(ctx, admin, others, found, errs)
-	}
-	others = slices.DeleteFunc(others, func(name string) bool { return found[name].Group != "" || !groupMissing(errs[name]) })
-	if len(others) > 0 && servesKey(ctx, admin, streamsGroupDescribeKey) {
-		describeStreamsGroups(ctx, client, others, found, errs)
-	}
-	others = slices.DeleteFunc(others, func(name string) bool { return found[name].Group != "" || !groupMissing(errs[name]) })
-	if len(others) > 0 && servesKey(ctx, admin, shareGroupDescribeKey) {
-		describeShareGroups(ctx, admin, others, found, errs)
+	for _, groupType := range []struct {
+		key      int16
+		describe func()
+	}{
+		{consumerGroupDescribeKey, func() { describeConsumerGroups(ctx, admin, others, found, errs) }},
+		{streamsGroupDescribeKey, func() { describeStreamsGroups(ctx, client, others, found, errs) }},
+		{shareGroupDescribeKey, func() { describeShareGroups(ctx, admin, others, found, errs) }},
+	} {
+		if len(others) == 0 || !servesKey(ctx, admin, groupType.key) {
+			continue
+		}
+		groupType.describe()
+		for _, name := range others {
+			if errors.Is(errs[name], kerr.UnsupportedVersion) { // the feature for this group type is off
+				errs[name] = kerr.GroupIDNotFound
+			}
+		}
+		others = slices.DeleteFunc(others, func(name string) bool { return found[name].Group != "" || !groupMissing(errs[name]) })
 	}
 	list := GroupDescriptions{}
 	var all []error
