@@ -100,7 +100,22 @@ func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Electio
 	if o.DryRun {
 		return list, nil
 	}
-	return o.elect(ctx, admin, partitions, list)
+	list, err = o.elect(ctx, admin, partitions, list)
+	if o.Type == uncleanElection {
+		list.noteLeaders(ctx, admin)
+	}
+	return list, err
+}
+
+// noteLeaders replaces the predicted leaders with the elected ones, as far as the metadata shows them. The prediction cannot know which
+// replicas the controller skips because their disk was lost.
+func (l Elections) noteLeaders(ctx context.Context, admin *kadm.Client) {
+	details, _ := admin.ListTopicsWithInternal(Fresh(ctx)) // after an error the predictions stay
+	for i, e := range l {
+		if p, ok := details[e.Topic].Partitions[e.Partition]; ok && e.Result == elected && p.Leader >= 0 {
+			l[i].Next = p.Leader
+		}
+	}
 }
 
 // plan predicts the result of an election. The rules are those of Kafka's controller, which StreamBus's follows.

@@ -19,6 +19,9 @@ type AlterTopicOptions struct {
 	Configs       []string // key=value
 	DeleteConfigs []string // keys to reset to their default
 	DryRun        bool     // the broker checks everything and changes nothing
+	// ReplicationFactor is the new number of replicas of each partition; 0: as it is. Moves says how they are copied.
+	ReplicationFactor int
+	Moves             MoveOptions
 }
 
 // AlteredTopic is what was changed, or could be.
@@ -28,6 +31,10 @@ type AlteredTopic struct {
 	Partitions int32          `json:"partitions,omitempty"` // 0: as it was
 	Before     int            `json:"partitionsBefore"`
 	Configs    []ConfigChange `json:"configs,omitempty"`
+
+	ReplicationFactor       int      `json:"replicationFactor,omitempty"` // 0: as it was
+	ReplicationFactorBefore int      `json:"replicationFactorBefore,omitempty"`
+	Moves                   MoveList `json:"moves,omitempty"`
 }
 
 // WriteTable prints a sentence, and one line for each change.
@@ -41,14 +48,21 @@ func (a *AlteredTopic) WriteTable(w io.Writer) error {
 	if a.Partitions > 0 {
 		t.Row("partitions", "set", a.Partitions, a.Before)
 	}
+	if a.ReplicationFactor > 0 {
+		t.Row("replication factor", "set", a.ReplicationFactor, a.ReplicationFactorBefore)
+	}
 	for _, c := range a.Configs {
 		t.Row(c.Name, c.Op, shownValue(c.Value, false), shownValue(c.Before, false))
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil || len(a.Moves) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return a.Moves.WriteTable(w)
 }
 
-// AlterTopic adds partitions (CreatePartitions, key 37) and changes properties (IncrementalAlterConfigs, key 44). It has the broker
-// check both before it does either.
+// AlterTopic changes the replication factor (AlterPartitionReassignments, key 45) and waits for the new replicas, then adds partitions
+// (CreatePartitions, key 37) and changes properties (IncrementalAlterConfigs, key 44). It validates all three before it changes anything.
 func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTopic, error) {
 	changes, err := o.changes()
 	if err != nil {
@@ -59,9 +73,9 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 		return nil, err
 	}
 	defer done()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	short, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	details, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, o.Name)
+	details, err := kadm.NewClient(client).ListTopicsWithInternal(short, o.Name)
 	if err == nil {
 		err = details[o.Name].Err
 	}
@@ -71,17 +85,24 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 	r := ConfigResource{"topic", o.Name}
 	a := &AlteredTopic{Name: o.Name, DryRun: o.DryRun, Partitions: o.Partitions, Before: len(details[o.Name].Partitions), Configs: changes}
 	if len(changes) > 0 {
-		if err := noteBefore(ctx, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
+		if err := noteBefore(short, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
 			return nil, err
 		}
 	}
-	for _, dryRun := range []bool{true, false} {
-		if o.DryRun && !dryRun {
-			break
+	err = o.apply(ctx, client, t, r, changes, true)
+	if err == nil && o.ReplicationFactor > 0 {
+		a.ReplicationFactor = o.ReplicationFactor
+		a.ReplicationFactorBefore = len(details[o.Name].Partitions[0].Replicas)
+		a.Moves, err = planReplicationFactor(short, client, o.Name, o.ReplicationFactor)
+	}
+	if err == nil && !o.DryRun {
+		run := mover{o: o.Moves, admin: kadm.NewClient(client), client: client, timeout: t.timeout(), list: a.Moves}
+		if err = run.run(ctx); err == nil {
+			err = o.apply(ctx, client, t, r, changes, false)
 		}
-		if err := o.apply(ctx, client, t, r, changes, dryRun); err != nil {
-			return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
-		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
 	}
 	return a, nil
 }
@@ -89,6 +110,9 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 func (o *AlterTopicOptions) changes() ([]ConfigChange, error) {
 	if o.Partitions < 0 {
 		return nil, usagef("a topic has at least one partition")
+	}
+	if o.ReplicationFactor < 0 {
+		return nil, usagef("the replication factor is at least 1")
 	}
 	set, err := ParseConfigChanges(ConfigSet, o.Configs)
 	if err != nil {
@@ -106,13 +130,15 @@ func (o *AlterTopicOptions) changes() ([]ConfigChange, error) {
 		}
 	}
 	changes := append(set, unset...)
-	if o.Partitions == 0 && len(changes) == 0 {
-		return nil, usagef("nothing to change: give --partitions, --config or --delete-config")
+	if o.Partitions == 0 && o.ReplicationFactor == 0 && len(changes) == 0 {
+		return nil, usagef("nothing to change: give --partitions, --replication-factor, --config or --delete-config")
 	}
 	return changes, nil
 }
 
 func (o *AlterTopicOptions) apply(ctx context.Context, client *kgo.Client, t Target, r ConfigResource, changes []ConfigChange, dryRun bool) error {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
 	if o.Partitions > 0 {
 		if err := o.addPartitions(ctx, client, t, dryRun); err != nil {
 			return err

@@ -13,6 +13,11 @@ import (
 // moves adds the flags of commands that move replicas. The result reports to standard error.
 func (a *app) moves(c *cobra.Command, o *cli.MoveOptions) {
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would move")
+	a.movePace(c, o)
+}
+
+// movePace adds the flags that limit how fast replicas are copied.
+func (a *app) movePace(c *cobra.Command, o *cli.MoveOptions) {
 	c.Flags().IntVar(&o.Concurrent, "concurrent", cli.DefaultMoves, "how many partitions are copied at a time")
 	c.Flags().Int64Var(&o.Rate, "bytes-per-second", 0, "how much is copied on average; the next partition waits for it (0: no limit)")
 	o.Progress, o.Say = a.progress, a.say
@@ -111,7 +116,7 @@ func newClusterBalance(a *app) *cobra.Command {
 		Short: "Spread replicas and leaderships evenly over the nodes",
 		Long: `Makes a plan and carries it out. Its goals, in this order: no two replicas of a partition on one rack, as far as there are racks; nothing
 on drained nodes; no disk more than 80% full while another has room; about as many replicas, bytes and leaderships on each node.
---dry-run shows the moves with their reasons.`,
+It then elects the preferred leaders. --dry-run shows the moves with their reasons.`,
 		Example: `  streambus cluster balance --dry-run
   streambus cluster balance --concurrent 2 --bytes-per-second 50000000`,
 		Args:              takes(0, 0),

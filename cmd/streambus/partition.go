@@ -77,7 +77,8 @@ func newPartitionElect(a *app) *cobra.Command {
 		Short: "Elect the leaders of partitions",
 		Long: `preferred makes the first replica the leader if it is in sync. unclean chooses any replica that lives where there is no
 leader, and loses the records which that replica lacks: for good, and also for consumers that have read them. Start the
-replicas that are missing if you can, and elect only when their data is gone.
+replicas that are missing if you can, and elect only when their data is gone. A replica whose disk was replaced is the
+last choice, which --dry-run cannot see.
 
 --dry-run shows for each partition who would lead (NEXT) and why an election would fail, and changes nothing.`,
 		Example: `  streambus partition elect orders --dry-run

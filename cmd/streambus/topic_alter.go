@@ -14,14 +14,19 @@ func newTopicAlter(a *app) *cobra.Command {
 	var o cli.AlterTopicOptions
 	c := &cobra.Command{
 		Use:   "alter NAME",
-		Short: "Add partitions to a topic, and change its properties",
+		Short: "Change a topic's partition count, replication factor or properties",
+		Long: `--replication-factor adds or removes replicas, spread over racks and brokers, and waits until they are in sync. Clients keep running.
+If the command is interrupted, run it again. Properties and partitions change after the replicas.`,
 		Example: `  streambus topic alter orders --partitions 24
+  streambus topic alter orders --replication-factor 3
   streambus topic alter orders --config retention.ms=86400000 --delete-config cleanup.policy --dry-run`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: a.topicNames(false),
 	}
 	f := c.Flags()
 	f.Int32Var(&o.Partitions, "partitions", 0, "the new number of partitions, more than it has")
+	f.IntVar(&o.ReplicationFactor, "replication-factor", 0, "the new number of replicas of each partition")
+	a.movePace(c, &o.Moves)
 	f.StringArrayVar(&o.Configs, "config", nil, "a property to set, key=value; may be repeated")
 	f.StringArrayVar(&o.DeleteConfigs, "delete-config", nil, "a property to reset to its default; may be repeated")
 	f.BoolVar(&o.DryRun, "dry-run", false, "let the broker check everything and change nothing")
@@ -30,6 +35,9 @@ func newTopicAlter(a *app) *cobra.Command {
 		o.Name = args[0]
 		if f.Changed("partitions") && o.Partitions < 1 {
 			return nil, usage(c, errors.New("--partitions is at least 1"))
+		}
+		if f.Changed("replication-factor") && o.ReplicationFactor < 1 {
+			return nil, usage(c, errors.New("--replication-factor is at least 1"))
 		}
 		altered, err := cli.AlterTopic(ctx, a.target(), o)
 		if err != nil {
