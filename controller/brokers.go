@@ -38,12 +38,13 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	}
 	d.emit(&BrokerRegistered{Broker: b})
 	e := d.election()
-	e.leaving, e.registering, e.lostData = c.ID, c.ID, !c.Clean
-	// A broker with other data directories than before has lost its data, however cleanly it says that it stopped.
-	if known && len(old.Directories) > 0 && !shareDirectory(old.Directories, c.Directories) {
-		e.lostData, e.emptyDisk = true, true
+	e.leaving = c.ID
+	e.registering = c.ID
+	var before [][16]byte
+	if known {
+		before = old.Directories
 	}
-	d.electForBroker(c.ID, e)
+	d.electForDirectories(e, before, c.Directories, c.Clean)
 	d.renewSession(c.ID, b.Epoch)
 	return RegisterBrokerAnswer{Epoch: b.Epoch}, nil
 }
@@ -154,6 +155,10 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	}
 	delete(d.sessions, c.ID)
 	d.emit(&BrokerUnregistered{ID: c.ID, Epoch: b.Epoch})
+	// Its directory ids go with the registration, so a successor with an empty disk could not be recognized later.
+	e := d.election()
+	e.leaving = c.ID
+	d.electForDirectories(e, b.Directories, nil, true)
 	return nil
 }
 

@@ -294,4 +294,6 @@ type Defaults struct {
 	// InternalReplicas is how many replicas the coordinators' topics, by name, are to have when there are enough brokers. A
 	// topic that is not in the map keeps its replicas, because the operator has set its replication factor.
 	InternalReplicas map[string]int16
+	// InternalMinISR is the min.insync.replicas that the coordinators' topics, by name, get once they have that many replicas.
+	InternalMinISR map[string]int
 }

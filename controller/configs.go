@@ -61,22 +61,28 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	if err := d.checkResource(id); err != nil {
 		return err
 	}
-	keys := maps.Clone(now)
-	if keys == nil {
-		keys = map[string]string{}
+	for _, e := range d.img.configEvents(id, next) {
+		d.emit(e)
 	}
-	maps.Copy(keys, next)
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
+	return nil
+}
+
+// configEvents returns the events that replace the configs of a resource with next.
+func (img *Image) configEvents(id ConfigResource, next map[string]string) (events []Event) {
+	now := img.Config(id.Kind, id.Name)
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(now)), maps.Keys(next))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
 		old, had := now[key]
 		value, has := next[key]
 		switch {
 		case !has:
-			d.emit(&ConfigChanged{Resource: id, Key: key})
+			events = append(events, &ConfigChanged{Resource: id, Key: key})
 		case !had || old != value:
-			d.emit(&ConfigChanged{Resource: id, Key: key, Value: &value})
+			events = append(events, &ConfigChanged{Resource: id, Key: key, Value: &value})
 		}
 	}
-	return nil
+	return events
 }
 
 // electWhereAllowedNow elects leaders for partitions without one, if the change allows unclean elections there.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/streambus/streambus/internal/planted"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // election computes what becomes of partitions when what is known about one broker changes: it leaves, comes back under a
@@ -25,7 +26,7 @@ type election struct {
 	// What is known of the leaving broker.
 	leavingServes bool // it still serves, so it keeps leading what nobody else can lead
 	lostData      bool // it may lack acknowledged records, so it leaves each ELR as well
-	emptyDisk     bool // its data directories are new: it must not lead a partition that other replicas have, not even as the last known leader
+	emptyDisk     bool // its data directories are new: only an unclean election can make it the leader (lost_replicas.go)
 }
 
 func (d *decision) election() election {
@@ -71,12 +72,13 @@ const uncleanElection = "unclean.leader.election.enable"
 
 // topicRules are what a topic's configuration says about elections.
 type topicRules struct {
+	topic   kafkaproto.TopicID
 	minISR  int
 	unclean bool
 }
 
 func rulesOf(img *Image, d Defaults, t *Topic) topicRules {
-	r := topicRules{minISR: max(1, d.MinInSyncReplicas), unclean: d.UncleanElection}
+	r := topicRules{topic: t.ID, minISR: max(1, d.MinInSyncReplicas), unclean: d.UncleanElection}
 	if n, err := strconv.Atoi(dynamic(img, t.Name, minISR)); err == nil {
 		r.minISR = max(1, n)
 	}
@@ -132,13 +134,16 @@ func (e election) remaining(p *Partition, rules topicRules) (isr, elr, lastKnown
 	}
 	isr = without(p.ISR, e.leaving)
 	if e.img.Features()[EligibleReplicas] == 0 {
+		if e.emptyDisk {
+			return isr, without(elr, e.leaving), without(lastKnown, e.leaving)
+		}
 		if len(isr) == 0 {
 			isr = p.ISR
 		}
 		return isr, elr, lastKnown
 	}
 	isr, elr, lastKnown = updateELR(p, isr, e.leaving, e.lostData, rules.minISR)
-	if e.emptyDisk && len(p.Replicas) > 1 {
+	if e.emptyDisk {
 		lastKnown = without(lastKnown, e.leaving)
 	}
 	return isr, elr, lastKnown
@@ -161,6 +166,9 @@ func updateELR(p *Partition, isr []int32, leaving int32, lostData bool, minISR i
 	}
 	if p.Leader != NoLeader {
 		return isr, elr, []int32{p.Leader}
+	}
+	if len(p.LastKnownELR) == 0 && slices.Contains(p.ISR, leaving) {
+		return isr, elr, []int32{leaving} // a restored or recovered partition has an ISR, but has had no leader yet
 	}
 	return isr, elr, p.LastKnownELR
 }
@@ -189,9 +197,11 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 		return p.LastKnownELR[0]
 	}
 	if rules.unclean {
-		for _, r := range p.Replicas {
-			if e.active(r) {
-				return r
+		for _, lost := range []bool{false, true} { // an out-of-sync replica has more records than a lost one
+			for _, r := range p.Replicas {
+				if e.active(r) && e.img.ReplicaLost(rules.topic, p, r) == lost {
+					return r
+				}
 			}
 		}
 	}

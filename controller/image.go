@@ -3,6 +3,7 @@ package controller
 import (
 	"encoding/binary"
 	"iter"
+	"math"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
@@ -46,6 +47,15 @@ type Topic struct {
 	Partitions []*Partition
 	Internal   bool
 	Origin     *Origin // nil unless a link has to do with it
+}
+
+// ReplicationFactor returns the lowest number of replicas of any partition, without those that a reassignment is still adding.
+func (t *Topic) ReplicationFactor() int {
+	factor := math.MaxInt
+	for _, p := range t.Partitions {
+		factor = min(factor, len(p.Replicas)-len(p.Adding))
+	}
+	return factor
 }
 
 // Partition is the state of one partition (KIP-455, KIP-497, KIP-966). Lists of brokers are in the order in which they

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // addInternalReplicas gives the coordinators' topics more replicas when brokers are added. A topic that was created on the only broker would
@@ -19,6 +20,32 @@ func (d *decision) addInternalReplicas() error {
 	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalReplicas)) {
 		if t, ok := d.img.Topic(name); ok {
 			d.addReplicas(t, int(d.defaults.InternalReplicas[name]))
+		}
+	}
+	return nil
+}
+
+// raiseInternalMinISR gives a coordinator's topic its configured minimum ISR if this Step has given it enough replicas. A topic that is
+// created with fewer starts with min.insync.replicas=1. A value that an operator sets afterwards stays.
+func (d *decision) raiseInternalMinISR() error {
+	if len(d.events) == 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalMinISR)) {
+		want := d.defaults.InternalMinISR[name]
+		before, ok := d.Machine.img.Topic(name)
+		if !ok || before.ReplicationFactor() >= want || !slices.ContainsFunc(d.events, func(e Event) bool {
+			c, ok := e.(*PartitionChanged)
+			return ok && c.Topic == before.ID && len(c.Partition.Replicas) >= want
+		}) {
+			continue
+		}
+		if err := d.applyEmitted(); err != nil {
+			return err
+		}
+		if t, ok := d.img.Topic(name); ok && t.ReplicationFactor() >= want && d.img.Config(TopicConfig, name)[minISR] == "1" {
+			value := strconv.Itoa(want)
+			d.emit(&ConfigChanged{Resource: ConfigResource{TopicConfig, name}, Key: minISR, Value: &value})
 		}
 	}
 	return nil

@@ -53,6 +53,9 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		return machine.Result[Event]{Records: d.events, Timers: d.timers}
 	}
 	value, err := d.decide(in.Command)
+	if err == nil {
+		err = d.raiseInternalMinISR()
+	}
 	if d.unsupported != nil {
 		value, err = nil, d.unsupported
 	}

@@ -44,6 +44,15 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 			}
 			p.Leader, p.LeaderEpoch, p.PartitionEpoch = NoLeader, p.LeaderEpoch+kafkaproto.LeaderEpoch(restoredEpochs), p.PartitionEpoch+1
 			events[i] = &PartitionChanged{Topic: e.Topic, Partition: p}
+		case *ConfigChanged:
+			if e.Resource.Kind != lostReplicasConfig || o.Directory != nil {
+				continue
+			}
+			if l, ok := parseLostReplica(*e.Value); ok {
+				l.leaderEpoch += restoredEpochs // the replica stays lost
+				value := l.String()
+				events[i] = &ConfigChanged{Resource: e.Resource, Key: e.Key, Value: &value}
+			}
 		case *ProducerIDsAllocated:
 			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next+restoredProducerIDs)}
 		}

@@ -1,0 +1,143 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// A broker that registers with new data directories has lost its replicas, so it leaves every ISR and ELR, even as the last member. A
+// partition without another eligible replica then stays offline: an empty leader would restart at offset 0 and truncate its followers.
+//
+// The disk may only be unmounted. For each such partition the controller therefore records which directories hold the replica and
+// what standing it had. When the broker registers with those directories again, the replica gets that standing back. An unclean election
+// accepts the loss instead: it raises the leader epoch, which invalidates the record.
+//
+// The records are configs of a resource kind that requests cannot reach. Every release replays those, so the protection does not wait
+// for a new level of streambus.version.
+
+// lostReplicasConfig is the resource kind of the records. The resource name is the broker id, the key is lostReplicaKey.
+const lostReplicasConfig ConfigKind = 111
+
+// lostReplica records a replica of an offline partition whose data directories are missing.
+type lostReplica struct {
+	leaderEpoch kafkaproto.LeaderEpoch // the record is valid while the partition has no leader in this epoch
+	eligible    bool                   // it was in the ISR or ELR
+	lastLeader  bool
+	directories string // comma-separated ids
+}
+
+const lostReplicaFormat = "%d %t %t %s"
+
+func (l lostReplica) String() string {
+	return fmt.Sprintf(lostReplicaFormat, l.leaderEpoch, l.eligible, l.lastLeader, l.directories)
+}
+
+func parseLostReplica(text string) (l lostReplica, ok bool) {
+	_, err := fmt.Sscanf(text, lostReplicaFormat, &l.leaderEpoch, &l.eligible, &l.lastLeader, &l.directories)
+	return l, err == nil
+}
+
+func lostReplicaKey(topic kafkaproto.TopicID, p *Partition) string {
+	return fmt.Sprintf("%s-%d", topic, p.ID)
+}
+
+func directoryNames(ids [][16]byte) []string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = kafkaproto.TopicID(id).String()
+	}
+	return names
+}
+
+// foundIn reports whether all directories that may hold the replica are present.
+func (l lostReplica) foundIn(directories [][16]byte) bool {
+	present := directoryNames(directories)
+	return !slices.ContainsFunc(strings.Split(l.directories, ","), func(id string) bool { return !slices.Contains(present, id) })
+}
+
+func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int32) (lostReplica, bool) {
+	if p.Leader != NoLeader {
+		return lostReplica{}, false
+	}
+	records := img.Config(lostReplicasConfig, strconv.Itoa(int(broker)))
+	if len(records) == 0 {
+		return lostReplica{}, false
+	}
+	l, ok := parseLostReplica(records[lostReplicaKey(topic, p)])
+	return l, ok && l.leaderEpoch == p.LeaderEpoch
+}
+
+// ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing data directory.
+func (img *Image) ReplicaLost(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
+	_, lost := img.lostReplica(topic, p, broker)
+	return lost
+}
+
+// electForDirectories emits the partition changes for broker e.leaving, whose data directories change from before to now, and updates
+// its lost replicas. clean is RegisterBroker.Clean.
+func (d *decision) electForDirectories(e election, before, now [][16]byte, clean bool) {
+	broker := e.leaving
+	replaced := len(before) > 0 && !shareDirectory(before, now)
+	records := map[string]string{}
+	for t := range d.img.Topics() {
+		rules := rulesOf(d.img, d.defaults, t)
+		for _, p := range t.Partitions {
+			if !slices.Contains(p.Replicas, broker) {
+				continue
+			}
+			record, lost := d.img.lostReplica(t.ID, p, broker)
+			found := lost && record.foundIn(now)
+			e.emptyDisk = replaced && !found
+			e.lostData = e.emptyDisk || !clean
+			var next *Partition
+			switch {
+			case found:
+				next = e.reinstated(p, record, rules)
+			case lost:
+				records[lostReplicaKey(t.ID, p)] = record.String()
+			case e.affects(p):
+				next = e.changed(p, rules)
+			}
+			if next == nil {
+				continue
+			}
+			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+			if e.emptyDisk && next.Leader == NoLeader {
+				records[lostReplicaKey(t.ID, p)] = lostReplica{
+					leaderEpoch: next.LeaderEpoch,
+					eligible:    slices.Contains(p.ISR, broker) || slices.Contains(p.ELR, broker),
+					lastLeader:  p.Leader == broker || slices.Contains(p.LastKnownELR, broker),
+					directories: strings.Join(directoryNames(before), ","),
+				}.String()
+			}
+		}
+	}
+	resource := ConfigResource{lostReplicasConfig, strconv.Itoa(int(broker))}
+	for _, event := range d.img.configEvents(resource, records) {
+		d.emit(event)
+	}
+}
+
+// reinstated returns the partition after the registering broker has brought its lost replica back.
+func (e election) reinstated(p *Partition, l lostReplica, rules topicRules) *Partition {
+	n := *p
+	if e.img.Features()[EligibleReplicas] == 0 {
+		n.ISR = append(slices.Clone(p.ISR), e.registering)
+	} else {
+		if l.eligible {
+			n.ELR = append(slices.Clone(p.ELR), e.registering)
+		}
+		if l.lastLeader {
+			n.LastKnownELR = []int32{e.registering}
+		}
+	}
+	if next := e.changed(&n, rules); next != nil {
+		return next
+	}
+	n.PartitionEpoch++
+	return &n
+}
