@@ -179,6 +179,25 @@ func (n *Node) checkDirectories() error {
 	return nil
 }
 
+// recallDirectories rebuilds noteReplicaDirs from the broker's last registration if the first directory, which holds that note, was
+// replaced while others remain. If all were replaced, the controller keeps the partitions offline.
+func recallDirectories(n *Node) error {
+	first := n.dirs[0].dir
+	b, known := n.quorum.Image().Broker(n.settings.nodeID)
+	registered := func(id [16]byte) bool { return known && slices.Contains(b.Directories, id) }
+	if registered(first.ID()) || first.Note(noteReplicaDirs) != "" || !slices.ContainsFunc(n.directoryIDs(), registered) {
+		return nil
+	}
+	var ids []string
+	for _, id := range b.Directories {
+		ids = append(ids, kafkaproto.TopicID(id).String())
+	}
+	if err := first.SetNote(noteReplicaDirs, strings.Join(ids, ",")); err != nil {
+		return err
+	}
+	return n.checkDirectories()
+}
+
 // saveReplicaDirs writes down which directories hold replicas (noteReplicaDirs). It runs before replicas are created in them.
 func (n *Node) saveReplicaDirs() error {
 	var now []string

@@ -377,6 +377,25 @@ func TestAReplacedDirectoryIsMadeAnewAndTheOldOneDoesNotWin(t *testing.T) {
 	}
 }
 
+func TestReplacedFirstLogDirKeepsReplicasOffline(t *testing.T) {
+	t.Parallel()
+	quorum := startNode(t, env.NewMem(), "node.id=2", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	settings := []string{twoDirs, "process.roles=broker", "unsafe.allow.empty.metadata=true", "controller.quorum.bootstrap.servers=" + clusterAddr(t, quorum)}
+	fs := env.NewMem()
+	n := startNode(t, fs, settings...)
+	other := spread(t, n, "orders")
+	stopNode(t, n)
+	if err := fs.RemoveAll("data"); err != nil {
+		t.Fatal(err)
+	}
+	lost := slices.DeleteFunc([]kafkaproto.PartitionID{0, 1, 2, 3, 4, 5, 6, 7}, func(id kafkaproto.PartitionID) bool { return slices.Contains(other, id) })
+	for range 2 {
+		n = startNode(t, fs, settings...)
+		offlineAre(t, n, "orders", lost)
+		stopNode(t, n)
+	}
+}
+
 // Leader and followers move between their directories while records come: all replicas stay the same, and whole.
 func TestReplicasMoveWhileTheyAreReplicated(t *testing.T) {
 	nodes, _, _ := startThree(t, twoDirs)

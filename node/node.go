@@ -100,7 +100,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
 	}
 	for _, step := range steps {
-		if err := step(ctx); err != nil {
+		if err := cmp.Or(step(ctx), context.Cause(n.ending)); err != nil {
 			n.end(err)
 			n.close(context.Background())
 			return nil, err
@@ -132,6 +132,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve,
+		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail,
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
@@ -151,6 +152,10 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		return err
 	}
 	if err := removeFirstImage(n); err != nil {
+		return err
+	}
+	n.quorum.Watch(newOverrideWarnings(n.log, n.o.Config).apply)
+	if err := recallDirectories(n); err != nil {
 		return err
 	}
 	return n.joinCluster(n.quorum.Image().ClusterID())
@@ -257,8 +262,12 @@ func (n *Node) register(ctx context.Context) error {
 	if err := n.forgetLostDirectories(); err != nil {
 		return err
 	}
-	_, err = n.quorum.Submit(ctx, controller.UnfenceBroker{ID: n.settings.nodeID, Epoch: n.epoch})
-	return err
+	if _, err := n.quorum.Submit(ctx, controller.UnfenceBroker{ID: n.settings.nodeID, Epoch: n.epoch}); err != nil {
+		return err
+	}
+	logLostReplicas(n.log, n.quorum.Image(), n.settings.nodeID)
+	warnOfWeakTopics(n.log, n.quorum.Image(), n.settings.defaults)
+	return nil
 }
 
 // serve starts to accept connections from clients.

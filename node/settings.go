@@ -53,6 +53,10 @@ func readSettings(c *config.Config) (settings, error) {
 			UncleanElection:   c.Bool("unclean.leader.election.enable"),
 			SessionTimeout:    c.Duration("broker.session.timeout.ms"),
 			InternalReplicas:  internalReplicas(c),
+			InternalMinISR: map[string]int{
+				kafkaproto.TransactionsTopic: c.Int("transaction.state.log.min.isr"),
+				kafkaproto.ShareGroupsTopic:  c.Int("share.coordinator.state.topic.min.isr"),
+			},
 
 			TokenCheckInterval: c.Duration("delegation.token.expiry.check.interval.ms"),
 		},

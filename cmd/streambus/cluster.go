@@ -18,6 +18,7 @@ func newCluster(a *app) *cobra.Command {
 	}
 	c.AddCommand(
 		newClusterDescribe(a), newClusterDrain(a), newClusterUndrain(a), newClusterBalance(a), newClusterRemove(a), newClusterAddVoter(a), newClusterRemoveVoter(a),
+		newClusterRecover(a),
 	)
 	group(c)
 	return c

@@ -19,7 +19,7 @@ type hello struct {
 	NodeID      int32
 	DirectoryID [16]byte
 	Wanted      string // the ServerID that the caller means; empty if any will do. In the answer: answerText
-	Refusal     string // in the answer: why not; empty if accepted
+	Refusal     string // in the answer: why not; empty if accepted. In the request: fence.history
 	Member      bool   // in the answer: the caller is in the quorum's configuration
 }
 

@@ -1,9 +1,11 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -25,17 +27,25 @@ const (
 
 // join asks the members of a cluster, one after the other, to add this node, until the quorum's configuration has it with its current
 // address and ServerID, or it is told to follow. It returns false if the cluster refuses that, or the quorum closes.
-func (q *Quorum) join(addresses []string) bool {
+// Besides the configured addresses it tries the stored ones, which may belong to other clusters by now.
+func (q *Quorum) join(configured []string) bool {
+	addresses := slices.Concat(configured, membership{q}.knownAddresses())
 	for try := 0; ; try++ {
 		if q.joined() {
 			return true
 		}
-		address := addresses[try%len(addresses)]
-		err := q.askToJoin(address)
+		var address string
+		var err error
+		if q.leads() {
+			err = membership{q}.storeOwnAddress()
+		} else if len(addresses) > 0 {
+			address = addresses[try%len(addresses)]
+			err = q.askToJoin(address)
+		}
 		if q.follower.view.Load() != nil {
 			return true
 		}
-		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) {
+		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) && slices.Contains(configured, address) {
 			q.options.Logger.Error("this node may not join the cluster", "member", address, "error", err)
 			q.refuseJoin(err)
 			return false
@@ -52,7 +62,7 @@ func (q *Quorum) join(addresses []string) bool {
 func (q *Quorum) refuseJoin(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.joinRefused = err
+	q.joinRefused = cmp.Or(q.joinRefused, err)
 	close(q.changed)
 	q.changed = make(chan struct{})
 }
@@ -130,6 +140,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	if _, ok := nodeOf(id); !ok || len(address) > maxHelloText {
 		return answerFrame(f, 0, nil, kafkaproto.ErrInvalidRequest)
 	}
+	membership{q}.foundAt(string(id), address)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	q.mu.Lock()
@@ -173,6 +184,9 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	}
 	if mayFollow && mustFollow(q.fsm.image.Load(), members.Configuration().Servers, id, vote) {
 		return errNoRoom
+	}
+	if err := (membership{q}).releaseAddress(id, address); err != nil {
+		return err
 	}
 	voters, votes := 0, false
 	for _, s := range members.Configuration().Servers {

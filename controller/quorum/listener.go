@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -37,6 +38,9 @@ type stream struct {
 	founding  func() foundingState           // what the answer to a probe says about founding a cluster
 	serve     func(net.Conn, hello)          // handles the connections that are not for raft
 	serveTool atomic.Pointer[func(net.Conn)] // nil: tools are refused
+	fence     *fence                         // nil on a stream that only dials
+	claims    *claims
+	addresses addressBook
 
 	accepted    chan net.Conn
 	closing     chan struct{}
@@ -51,18 +55,14 @@ var errRefused = errors.New("refused")
 
 func newStream(q *Quorum) *stream {
 	o := q.options
-	s := &stream{
+	return &stream{
 		net: o.Env.Net, channel: o.Channel, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
-		self: q.hello, founding: q.founding.state, serve: q.serve,
+		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
 		accepted: make(chan net.Conn), closing: make(chan struct{}),
 	}
-	s.running.Add(1)
-	go s.listen()
-	return s
 }
 
 func (s *stream) listen() {
-	defer s.running.Done()
 	slots := make(chan struct{}, maxHandshakes)
 	for {
 		select {
@@ -149,7 +149,12 @@ func (s *stream) handshake(c net.Conn) {
 	}
 	answer := s.self(caller.serverID())
 	answer.Purpose = caller.Purpose
-	answer.Refusal = answer.refusal(caller)
+	answer.Refusal = s.fence.refusal(caller)
+	if answer.Refusal == "" {
+		answer.Refusal = answer.refusal(caller)
+		_, authenticated := c.(*tls.Conn)
+		s.claims.check(caller, authenticated)
+	}
 	answer.Wanted = answerText(s.founding(), caller.Purpose)
 	err = answer.write(c)
 	if answer.Refusal != "" {
@@ -225,8 +230,18 @@ func (s *stream) connect(address string, timeout time.Duration) (net.Conn, error
 	return nil, err
 }
 
-// call connects to a cluster listener and exchanges hellos.
+// call connects to a cluster listener and exchanges hellos. If the wanted server was found at another address, it tries that first.
 func (s *stream) call(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
+	if found := s.addresses.lookup(wanted); found != "" && found != address {
+		if c, answer, err := s.callAt(found, wanted, purpose, timeout); err == nil {
+			return c, answer, nil
+		}
+		s.addresses.forget(wanted)
+	}
+	return s.callAt(address, wanted, purpose, timeout)
+}
+
+func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
 	c, err := s.connect(address, timeout)
 	if err != nil {
 		if errors.Is(err, nodes.ErrSecret) {
@@ -237,6 +252,9 @@ func (s *stream) call(address, wanted string, purpose byte, timeout time.Duratio
 	}
 	me := s.self("")
 	me.Purpose, me.Wanted = purpose, wanted
+	if s.fence != nil {
+		me.Refusal = s.fence.history()
+	}
 	err = me.write(c)
 	var answer hello
 	if err == nil {
@@ -245,6 +263,9 @@ func (s *stream) call(address, wanted string, purpose byte, timeout time.Duratio
 	switch {
 	case err != nil:
 	case answer.Refusal != "":
+		if s.fence != nil {
+			s.fence.checkResponse(address, answer)
+		}
 		err = fmt.Errorf("%w: %s said: %s", errRefused, address, answer.Refusal)
 	case me.ClusterID != "" && answer.ClusterID != "" && me.ClusterID != answer.ClusterID:
 		err = fmt.Errorf("%w: %s is of cluster %s, this node of %s", errRefused, address, answer.ClusterID, me.ClusterID)
@@ -268,6 +289,9 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 		wanted, hostPort = "", string(address)
 	}
 	c, _, err := s.call(hostPort, wanted, purposeRaft, timeout)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		s.claims.redial(wanted, hostPort)
+	}
 	return c, err
 }
 

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,6 +120,7 @@ func (q *Quorum) config() *raft.Config {
 	c.SnapshotInterval = snapshotInterval
 	c.SnapshotThreshold = snapshotThreshold
 	c.TrailingLogs = trailingLogs
+	c.NoSnapshotRestoreOnStart = true // startRaft restores it
 	c.ShutdownOnRemove = false
 	c.NotifyCh = q.driver.leadership
 	c.NoLegacyTelemetry = true
@@ -127,7 +129,15 @@ func (q *Quorum) config() *raft.Config {
 }
 
 func (q *Quorum) startRaft(ctx context.Context) error {
+	if reason, fenced, err := readMarker(&q.options, fencedFile); err != nil || fenced {
+		return cmp.Or(err, errors.New(reason))
+	}
+	// The snapshot says which voters are fenced, so it is needed before the first connection.
+	if _, err := q.snapshots.restoreNewest(q.fsm); err != nil {
+		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
+	}
 	q.stream = newStream(q)
+	q.stream.running.Go(q.stream.listen)
 	config := q.config()
 	q.progress.now = q.options.Env.Clock.Now
 	q.progress.end = func() uint64 {
@@ -135,7 +145,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return last
 	}
 	q.transport = newTransport(q.stream, &q.progress, config.Logger)
-	if err := q.founding.checkAddresses(); err != nil {
+	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
 	}
 	if err := q.bootstrap(ctx); err != nil {
@@ -150,6 +160,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.running.Add(1)
 	go q.driver.run()
 	q.spawn(membership{q}.stay)
+	q.spawn(membership{q}.discover)
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)
@@ -165,6 +176,9 @@ func (q *Quorum) bootstrap(ctx context.Context) error {
 	}
 	if q.options.MustExist && empty {
 		return ErrNoState
+	}
+	if err := q.stream.claims.await(ctx); err != nil {
+		return err
 	}
 	if q.member() || len(q.follower.remembered()) > 0 {
 		return nil

@@ -64,6 +64,10 @@ type Options struct {
 	// OnFatal is called once, when the state on disk can't be trusted any more (a failed write or sync, a batch that this
 	// version can't read). The process must end; the quorum does nothing more.
 	OnFatal func(error)
+	// FixedAddress says that Listener has a configured port, so an existing cluster may know this node by it (claims.go).
+	FixedAddress bool
+	// OnFenced is called once if this node must stop because its metadata is not the cluster's (fence.go). It may be nil.
+	OnFenced func(error)
 }
 
 // Events tell telemetry what happens. Each may be nil; none may block.
@@ -261,6 +265,8 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 	}
 }
 
+const recoveryHint = "If the majority is permanently lost, run `streambus cluster recover` on a surviving node"
+
 // notReady adds to an error what this node waited for, which nodes answer, and what to do.
 func (q *Quorum) notReady(err error) error {
 	members := q.raft.Load().GetConfiguration()
@@ -278,7 +284,7 @@ func (q *Quorum) notReady(err error) error {
 		}
 	}
 	if len(voters) > 0 {
-		err = fmt.Errorf("%w. A majority of the voters must run and reach one another: %s", err, q.whoAnswers(voters))
+		err = fmt.Errorf("%w. A majority of the voters must run and reach one another: %s. %s", err, q.whoAnswers(voters), recoveryHint)
 	} else {
 		var others []founder
 		for _, address := range q.others() {
@@ -286,7 +292,7 @@ func (q *Quorum) notReady(err error) error {
 		}
 		err = fmt.Errorf("%w. This node is in no cluster yet, and nobody has taken it into one: %s. Members that answer have no leader as "+
 			"long as a majority of their voters does not run: start those. To found a new cluster, name all its first nodes, this one too, "+
-			"in controller.quorum.voters (--quorum)", err, q.whoAnswers(others))
+			"in controller.quorum.voters (--quorum). %s", err, q.whoAnswers(others), recoveryHint)
 	}
 	if last := q.stream.refused.Load(); last != nil {
 		err = fmt.Errorf("%w; last refusal: %w", err, *last)

@@ -13,7 +13,7 @@ const rejoinPause = 3 * time.Second
 // stay sees to it that this node becomes a member or follows, and is a member again if the cluster removes it.
 func (m membership) stay() {
 	q := m.q
-	if via := append(q.others(), q.follower.remembered()...); len(via) > 0 && !q.join(via) {
+	if !q.join(append(q.others(), q.follower.remembered()...)) {
 		return
 	}
 	if q.follower.view.Load() != nil {

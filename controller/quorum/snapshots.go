@@ -288,3 +288,16 @@ func (s *snapshots) any() (bool, error) {
 	names, err := s.fs.List(s.dir)
 	return slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, snapshotSuffix) }), err
 }
+
+// restoreNewest loads the newest snapshot into an FSM and returns its header, which is zero if there is no snapshot.
+func (s *snapshots) restoreNewest(into *fsm) (raft.SnapshotMeta, error) {
+	list, err := s.List()
+	if err != nil || len(list) == 0 {
+		return raft.SnapshotMeta{}, err
+	}
+	meta, r, err := s.Open(list[0].ID)
+	if err != nil {
+		return raft.SnapshotMeta{}, err
+	}
+	return *meta, into.Restore(r)
+}

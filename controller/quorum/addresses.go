@@ -1,0 +1,110 @@
+package quorum
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft stores the members' addresses in its log, and only a leader can change them. When a majority moves at once, no leader can be
+// elected over the stored addresses. So a node without a leader probes its configured addresses, and dials each member where it has
+// found it. A join request also reveals the address of its sender. Once there is a leader, each node has its new address stored (join.go).
+
+const discoveryInterval = 500 * time.Millisecond
+
+// addressBook has the addresses at which members were found. They take precedence over the stored ones until a connection fails.
+type addressBook struct {
+	mu    sync.Mutex
+	found map[string]string // by server id
+}
+
+func (b *addressBook) lookup(server string) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.found[server]
+}
+
+func (b *addressBook) set(server, address string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.found == nil {
+		b.found = map[string]string{}
+	}
+	b.found[server] = address
+}
+
+func (b *addressBook) forget(server string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.found, server)
+}
+
+// find returns the member with a server id.
+func (m membership) find(id raft.ServerID) (raft.Server, bool) {
+	for _, s := range m.servers() {
+		if s.ID == id {
+			return s, true
+		}
+	}
+	return raft.Server{}, false
+}
+
+// foundAt notes the address of a member if it differs from the stored one.
+func (m membership) foundAt(server, address string) {
+	s, member := m.find(raft.ServerID(server))
+	if !member || string(s.Address) == address || m.q.stream.addresses.lookup(server) == address {
+		return
+	}
+	m.q.stream.addresses.set(server, address)
+	if _, due := m.q.stream.repeats.allow("found " + server); due {
+		m.q.options.Logger.Info("quorum member found at a new address", "node", server, "address", address, "stored", s.Address)
+	}
+}
+
+// discover probes the configured addresses whenever this member has no leader, until the quorum closes.
+func (m membership) discover() {
+	q := m.q
+	var configured []founder
+	for _, address := range q.others() {
+		configured = append(configured, founder{-1, address})
+	}
+	for len(configured) > 0 && q.stream.pause(discoveryInterval) {
+		if _, _, known := q.Leader(); known || !q.member() {
+			continue
+		}
+		for i, a := range q.founding.probe(configured) {
+			if a.err == nil {
+				m.foundAt(a.serverID(), configured[i].address)
+			}
+		}
+	}
+}
+
+// storeOwnAddress updates the address of this node, which is the leader.
+func (m membership) storeOwnAddress() error {
+	if !m.q.hasDiskSpace() {
+		return errFull
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
+	defer cancel()
+	return m.q.addMember(ctx, m.q.id, raft.ServerAddress(m.q.options.Advertise), true, false)
+}
+
+// releaseAddress frees an address for member id if it is stored for another member that has moved. Raft rejects duplicate addresses, so
+// members that have swapped theirs would wait for each other. The other member has a placeholder until its own request is handled.
+func (m membership) releaseAddress(id raft.ServerID, address raft.ServerAddress) error {
+	servers := m.servers()
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Address == address && !sameNode(s.ID, id) })
+	if i < 0 {
+		return nil
+	}
+	holder := servers[i].ID
+	if now := m.q.stream.addresses.lookup(string(holder)); now == "" || now == string(address) {
+		return nil
+	}
+	// For an existing member AddNonvoter changes only the address.
+	return notController(m.q.raft.Load().AddNonvoter(holder, raft.ServerAddress("moved-"+holder), 0, joinTimeout).Error())
+}

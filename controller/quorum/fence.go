@@ -1,0 +1,96 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+)
+
+// A forced recovery (recover.go) removes voters without their consent. If they come back, they still have the old configuration, in
+// which they may be a majority. Every node of the recovered cluster therefore rejects their calls. A voter that gets this response
+// stops, and a marker file keeps it from starting again. Only a response to the node's own call has that effect, never a request.
+
+const (
+	fencedRefusal = "FENCED_VOTER"
+	fencedFile    = "fenced"
+	// noHistory replaces the recovery id in the hello of a node that has no metadata yet.
+	noHistory = "new"
+)
+
+// fence stops a node whose metadata is not the cluster's.
+type fence struct {
+	q            *Quorum
+	startedEmpty bool
+
+	mu     sync.Mutex
+	reason error
+}
+
+// history identifies the metadata that this node has, for its hello.
+func (f *fence) history() string {
+	image := f.q.fsm.image.Load()
+	if f.startedEmpty && image.ClusterID() == "" {
+		return noHistory
+	}
+	return image.RecoveryID()
+}
+
+// refusal returns the response to a fenced voter, or "" for any other caller.
+func (f *fence) refusal(caller hello) string {
+	image := f.q.fsm.image.Load()
+	if !image.VoterFenced(caller.serverID()) || caller.Refusal == image.RecoveryID() || caller.Refusal == noHistory {
+		return ""
+	}
+	return fencedRefusal + ": the quorum was recovered without " + caller.serverID()
+}
+
+// checkResponse stops this node if a node of its cluster says that it is fenced.
+func (f *fence) checkResponse(address string, response hello) {
+	cluster := f.q.hello("").ClusterID
+	if !strings.HasPrefix(response.Refusal, fencedRefusal) || cluster != "" && response.ClusterID != cluster {
+		return
+	}
+	f.stop(fencedFile, fmt.Errorf("this voter is fenced: node %d at %s reports that the quorum was recovered without it. Join the cluster with an empty "+
+		"data directory. To keep the partition logs, remove only %s and join once with --set unsafe.allow.empty.metadata=true",
+		response.NodeID, address, f.q.options.Dir))
+}
+
+// stop writes a marker file with the reason, and fails the start or ends the node.
+func (f *fence) stop(marker string, reason error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.reason != nil {
+		return
+	}
+	o := &f.q.options
+	f.reason = errors.Join(reason, o.Env.FS.WriteFileAtomic(filepath.Join(o.Dir, marker), []byte(reason.Error())))
+	f.q.refuseJoin(f.reason)
+	if o.OnFenced != nil {
+		o.OnFenced(f.reason)
+	}
+}
+
+// err returns why this node was stopped, or nil.
+func (f *fence) err() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.reason
+}
+
+func readMarker(o *Options, name string) (text string, exists bool, err error) {
+	data, err := o.Env.FS.ReadFile(filepath.Join(o.Dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", false, nil
+	}
+	return string(data), err == nil, err
+}
+
+func removeMarker(o *Options, name string) error {
+	if _, exists, err := readMarker(o, name); !exists {
+		return err
+	}
+	return errors.Join(o.Env.FS.VFS().Remove(filepath.Join(o.Dir, name)), o.Env.FS.SyncDir(o.Dir))
+}

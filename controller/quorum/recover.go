@@ -1,0 +1,192 @@
+package quorum
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// A recovered quorum continues this far beyond the survivor's term and index. Other members may have more of the old log than the
+// survivor. The gap makes raft replace their state with the recovered snapshot, and reject every message of the old quorum.
+const (
+	recoveredTerms   = 1 << 20
+	recoveredIndexes = 1 << 32
+)
+
+// Recovery is the plan for rebuilding the quorum from one node.
+type Recovery struct {
+	ClusterID string
+	Index     uint64 // of the survivor's last metadata entry
+	WasFenced bool   // an earlier recovery has removed the survivor
+	Fenced    []int32
+	Observers []int32 // other nodes that stay members, without a vote
+	Image     *controller.Image
+	Losses    []controller.PartitionLoss
+}
+
+// Recover makes a stopped node the only voter of its cluster, and fences all other voters except those in keep. It passes the plan to
+// approve first, and changes nothing if that returns an error. Of the options it uses Env, Dir, NodeID, DirectoryID, Channel and Logger.
+func Recover(o Options, keep []int32, approve func(Recovery) error) error {
+	if _, err := o.Env.FS.List(o.Dir); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoState, err)
+	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	result := make(chan error, 2) // after a fatal error the store blocks its caller
+	q := &Quorum{options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)), fatal: newFatal(func(err error) { result <- err }, o.Logger)}
+	q.fsm = newFSM(func(*controller.Image, controller.Changes) {}, q.fatal)
+	q.fs = newFullFS(o.Env.FS.VFS(), func(bool) { q.fatal.report(errFull) })
+	defer q.fs.close()
+	go func() {
+		err := q.openDirectory()
+		if err == nil {
+			err = errors.Join((&recovery{q: q}).run(keep, approve), q.store.close())
+		}
+		result <- err
+	}()
+	return <-result
+}
+
+// recovery is the raft state of a stopped node.
+type recovery struct {
+	q       *Quorum
+	members []raft.Server
+	index   uint64
+}
+
+func (r *recovery) run(keep []int32, approve func(Recovery) error) error {
+	q := r.q
+	if err := r.replay(); err != nil {
+		return err
+	}
+	if err := r.checkMembers(keep); err != nil {
+		return err
+	}
+	var id kafkaproto.TopicID
+	q.options.Env.Rand.Read(id[:])
+	o := controller.RecoverOptions{ID: id.String(), Index: r.index + recoveredIndexes, Survivor: q.options.NodeID, LostVoters: map[int32]string{}}
+	image := q.fsm.image.Load()
+	plan := Recovery{ClusterID: image.ClusterID(), Index: r.index}
+	var next raft.Configuration
+	for _, s := range r.members {
+		switch node, _ := nodeOf(s.ID); {
+		case s.ID == q.id:
+			s.Suffrage = raft.Voter
+		case s.Suffrage == raft.Voter && !slices.Contains(keep, node):
+			o.LostVoters[node] = string(s.ID)
+			plan.Fenced = append(plan.Fenced, node)
+			continue
+		default:
+			s.Suffrage = raft.Nonvoter
+			plan.Observers = append(plan.Observers, node)
+		}
+		next.Servers = append(next.Servers, s)
+		o.KeptServers = append(o.KeptServers, string(s.ID))
+	}
+	slices.Sort(plan.Fenced)
+	slices.Sort(plan.Observers)
+	var err error
+	if _, plan.WasFenced, err = readMarker(&q.options, fencedFile); err != nil {
+		return err
+	}
+	if plan.Image, plan.Losses, err = image.Recovered(o); err != nil {
+		return err
+	}
+	if err := approve(plan); err != nil {
+		return err
+	}
+	if err := r.checkStopped(); err != nil {
+		return err
+	}
+	return r.write(plan.Image, next)
+}
+
+// replay applies the snapshot and the whole log. The last entries may not be committed, but the lost voters may have acted on them.
+func (r *recovery) replay() error {
+	q := r.q
+	snapshot, err := q.snapshots.restoreNewest(q.fsm)
+	if err != nil {
+		return err
+	}
+	r.index = snapshot.Index
+	r.members = snapshot.Configuration.Servers
+	last, _ := q.store.LastIndex() // it has no error
+	for r.index < last {
+		r.index++
+		var entry raft.Log
+		err := q.store.GetLog(r.index, &entry)
+		switch {
+		case err != nil:
+		case entry.Type == raft.LogConfiguration:
+			r.members = raft.DecodeConfiguration(entry.Data).Servers
+		case entry.Type == raft.LogCommand:
+			err = q.fsm.applyBatch(entry.Index, entry.Term, entry.Data)
+		}
+		if err != nil && !errors.Is(err, controller.ErrStale) {
+			return fmt.Errorf("metadata entry %d: %w", r.index, err)
+		}
+	}
+	if q.fsm.image.Load().ClusterID() == "" {
+		return fmt.Errorf("%w in %s: run the command on a surviving voter", ErrNoState, q.options.Dir)
+	}
+	return nil
+}
+
+func (r *recovery) checkMembers(keep []int32) error {
+	if !slices.ContainsFunc(r.members, func(s raft.Server) bool { return s.ID == r.q.id }) {
+		return fmt.Errorf("%s is not a member of the quorum %s", replicaKey(r.q.id), replicaKeys(r.members))
+	}
+	for _, id := range keep {
+		if !slices.ContainsFunc(r.members, func(s raft.Server) bool { node, _ := nodeOf(s.ID); return node == id }) {
+			return fmt.Errorf("cannot keep node %d: it is not a member of the quorum %s", id, replicaKeys(r.members))
+		}
+	}
+	return nil
+}
+
+// checkStopped fails if another member responds: the quorum may not be lost at all, and a recovery would split the cluster.
+func (r *recovery) checkStopped() error {
+	q := r.q
+	dialer := stream{net: q.options.Env.Net, channel: q.options.Channel, self: q.hello}
+	for _, s := range r.members {
+		if s.ID == q.id {
+			continue
+		}
+		conn, response, err := dialer.call(string(s.Address), "", purposeProbe, foundingProbeTimeout)
+		if err == nil {
+			_ = conn.Close()
+		}
+		// A node that rejects this one as unauthenticated does not name its cluster.
+		if response.ClusterID == q.hello("").ClusterID || response.ClusterID == "" && errors.Is(err, errRefused) {
+			return fmt.Errorf("a node is still running at %s: stop all nodes before a recovery", s.Address)
+		}
+	}
+	return nil
+}
+
+// write stores the recovered state. The snapshot is the commit point: after a crash before it, the node has only a higher term.
+func (r *recovery) write(image *controller.Image, members raft.Configuration) error {
+	q := r.q
+	term, err := q.store.GetUint64([]byte("CurrentTerm"))
+	if err != nil {
+		return fmt.Errorf("raft term: %w", err)
+	}
+	term += recoveredTerms
+	if err := q.store.SetUint64([]byte("CurrentTerm"), term); err != nil {
+		return err
+	}
+	sink, err := q.snapshots.Create(1, image.LastIndex(), term, members, image.LastIndex(), nil)
+	if err != nil {
+		return err
+	}
+	if err := (&fsmSnapshot{image: image, fsm: q.fsm}).Persist(sink); err != nil {
+		return err
+	}
+	return errors.Join(q.store.DeleteRange(0, r.index), removeMarker(&q.options, fencedFile))
+}

@@ -1,0 +1,137 @@
+package quorum
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+)
+
+// stoppedQuorum grows a quorum from node 1 to size voters and stops it. It returns the nodes and their addresses.
+func stoppedQuorum(t *testing.T, size int) (all []*testNode, addresses []string) {
+	t.Helper()
+	var running []*Quorum
+	for i := range size {
+		n := newTestNode(t, env.NewMem())
+		n.id = int32(i + 1)
+		q := reopen(t, n, listen(t), addresses[:min(i, 1)]...)
+		all = append(all, n)
+		running = append(running, ready(t, q))
+		addresses = append(addresses, q.options.Advertise)
+	}
+	awaitStoredVoters(t, running)
+	for _, q := range slices.Backward(running) {
+		_ = q.Close()
+	}
+	return all, addresses
+}
+
+func reopen(t *testing.T, n *testNode, l net.Listener, join ...string) *Quorum {
+	t.Helper()
+	o := n.options(l)
+	o.Join = join
+	q, err := Open(context.Background(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = q.Close() })
+	return q
+}
+
+// awaitStoredVoters waits until each node has all as voters, and itself with its current address.
+func awaitStoredVoters(t *testing.T, all []*Quorum) {
+	t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for _, q := range all {
+		for !q.joined() || len(votersOf(membership{q}.servers())) != len(all) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s at %s has the members %v", q.id, q.options.Advertise, membership{q}.servers())
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
+// Not parallel: another test could take the ports that are swapped.
+func TestAllAddressesChange(t *testing.T) {
+	for _, change := range []string{"new", "swapped"} {
+		t.Run(change, func(t *testing.T) {
+			all, old := stoppedQuorum(t, 3)
+			var running []*Quorum
+			var join []string
+			for i, n := range all {
+				address := "127.0.0.1:0"
+				if change == "swapped" {
+					address = old[(i+1)%3]
+				}
+				l, err := net.Listen("tcp", address)
+				if err != nil {
+					t.Skipf("another process has taken the port: %v", err)
+				}
+				running = append(running, reopen(t, n, l, join...))
+				join = []string{running[0].options.Advertise}
+			}
+			awaitStoredVoters(t, running)
+		})
+	}
+}
+
+func TestRecoveryKeepsAndFencesVoters(t *testing.T) {
+	t.Parallel()
+	all, _ := stoppedQuorum(t, 5)
+	if err := Recover(all[1].options(nil), []int32{9}, nil); err == nil {
+		t.Error("an unknown node was kept")
+	}
+	err := Recover(all[1].options(nil), []int32{3}, func(plan Recovery) error {
+		if !slices.Equal(plan.Fenced, []int32{1, 4, 5}) || !slices.Equal(plan.Observers, []int32{3}) {
+			t.Errorf("plan: %+v", plan)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	survivor := ready(t, all[1].open())
+	kept := ready(t, reopen(t, all[2], listen(t), survivor.options.Advertise))
+	submit[controller.RegisterBrokerAnswer](t, kept, controller.RegisterBroker{ID: 3, Incarnation: [16]byte{1}})
+	if id := kept.Image().RecoveryID(); id == "" || id != survivor.Image().RecoveryID() {
+		t.Errorf("the kept voter has recovery id %q", id)
+	}
+	o := all[0].options(listen(t))
+	o.Join = []string{kept.options.Advertise}
+	old, err := Open(t.Context(), o)
+	if err == nil {
+		defer old.Close()
+		err = old.WaitReady(testContext(t))
+	}
+	if err == nil || !strings.Contains(err.Error(), "this voter is fenced") {
+		t.Errorf("an old voter: %v", err)
+	}
+}
+
+func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
+	t.Parallel()
+	for _, established := range []bool{false, true} {
+		n := newTestNode(t, env.NewMem())
+		n.change = func(o *Options) { o.FixedAddress = true }
+		q := ready(t, n.open())
+		q.stream.claims.bootstrapped.Store(&time.Time{})
+		if established {
+			epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
+			submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+			submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
+		}
+		caller := stream{net: env.System().Net, self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
+		if _, response, _ := caller.call(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Refusal == "" {
+			t.Fatal("the call was not rejected")
+		}
+		if err := q.stream.fence.err(); (err == nil) != established {
+			t.Errorf("established %v: %v", established, err)
+		}
+	}
+}
