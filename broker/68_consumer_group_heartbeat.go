@@ -22,6 +22,7 @@ import (
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 func handleConsumerGroupHeartbeat(s *Server, r *request) {
@@ -82,8 +83,9 @@ func consumerHeartbeat(s *Server, r *request, req *kmsg.ConsumerGroupHeartbeatRe
 	for _, t := range req.Topics {
 		in.Owned = append(in.Owned, assign.TopicPartitions{Topic: t.TopicID, Partitions: t.Partitions})
 	}
-	if req.SubscribedTopicRegex != nil && s.authorizer != nil {
-		in.MayDescribe = func(topic string) bool { return r.authorize(describeTopic, topic) == nil }
+	// Clients send their expression only once, but any heartbeat may refresh it. The search can outlive the request.
+	if subject := r.subject; s.authorizer != nil && r.principal.Type != nodes.PrincipalType {
+		in.MayDescribe = func(topic string) bool { return subject.allows(describeTopic, topic) }
 	}
 	return in
 }

@@ -139,3 +139,34 @@ func TestGroupsHaveTheirOwnTimes(t *testing.T) {
 		}
 	}
 }
+
+func TestRegexRefreshFollowsACLs(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("waits 10 s for a refresh")
+	}
+	b := withACLs(t)
+	root, alice := b.dialAs("root"), b.dialAs("alice")
+	allow := func(resource kmsg.ACLResourceType, name string) {
+		create := at(3, kmsg.NewPtrCreateACLsRequest())
+		create.Creations = append(create.Creations, newACL(resource, name, "User:alice", kmsg.ACLOperationRead))
+		mustBeCode(t, "create ACL", ask[*kmsg.CreateACLsResponse](root, create).Results[0].ErrorCode, nil)
+	}
+	allow(kmsg.ACLResourceTypeGroup, "g")
+	join := beatRequest(1, "g", "m", 0)
+	join.SubscribedTopicRegex = kmsg.StringPtr(".*")
+	resp := ask[*kmsg.ConsumerGroupHeartbeatResponse](alice, join)
+	if got := showAssigned(b, resp); got != "[]" {
+		t.Fatalf("assigned without an ACL: %s", got)
+	}
+	allow(kmsg.ACLResourceTypeTopic, "t")
+	b.createTopic("secret", 1)
+	resp.Assignment = nil
+	for deadline := time.Now().Add(time.Minute); resp.Assignment == nil && time.Now().Before(deadline); {
+		<-time.After(200 * time.Millisecond)
+		resp = ask[*kmsg.ConsumerGroupHeartbeatResponse](alice, beatRequest(1, "g", "m", resp.MemberEpoch))
+	}
+	if got := showAssigned(b, resp); got != "[t[0 1]]" {
+		t.Errorf("assigned %s", got)
+	}
+}

@@ -61,6 +61,11 @@ func (t *Topics) After(next *controller.Image, c controller.Changes) *Topics {
 	if slices.ContainsFunc(c.Brokers, func(id int32) bool { return rackOf(t.image, id) != rackOf(next, id) }) {
 		changed, n.hashes = true, &sync.Map{}
 	}
+	if next.Rules() != t.image.Rules() { // ACLs may reveal or hide any topic, so regular expressions need a full search
+		changed = true
+		n.since = version
+		n.created = nil
+	}
 	if !changed {
 		return t
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // topicHistory replays events, each time as one more batch.
@@ -94,5 +95,20 @@ func TestGroupsLearnWhichTopicsAreNew(t *testing.T) {
 	}
 	if names, ok := h.topics.CreatedSince(h.topics.Version() - mostCreations); len(names) != mostCreations || !ok {
 		t.Errorf("it knows of %d new topics, %v", len(names), ok)
+	}
+}
+
+func TestACLChangeRequiresFullRegexSearch(t *testing.T) {
+	t.Parallel()
+	h := topicHistory{t: t, image: controller.NewImage()}
+	h.happen(&controller.FeatureChanged{Name: controller.StreambusVersion, Level: 2})
+	acl := security.ACL{Resource: 2, Name: "topic-1", Pattern: 3, Principal: "User:alice", Host: "*", Operation: 3, Permission: 3}
+	before := h.happen(createdWith(1, 1, 1)...)
+	for _, event := range []controller.Event{&controller.ACLAdded{ID: [16]byte{1}, ACL: acl}, &controller.ACLRemoved{ID: [16]byte{1}}} {
+		after := h.happen(event)
+		if _, incremental := after.CreatedSince(before.Version()); incremental || after.Version() <= before.Version() {
+			t.Errorf("%T goes unnoticed", event)
+		}
+		before = after
 	}
 }

@@ -3,6 +3,7 @@ package consumer
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/streambus/streambus/groups/epochs"
 	"github.com/streambus/streambus/internal/machine"
@@ -23,7 +24,7 @@ func (g *Group) ConsumerHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbe
 		s.Answer(t, nil, err)
 		return
 	}
-	if mb != nil && mb.id == in.MemberID && in.saysNothing(mb) && g.isQuiet(mb) {
+	if mb != nil && mb.id == in.MemberID && in.saysNothing(mb) && g.isQuiet(s.Now, mb) {
 		g.extendSession(s, mb)
 		s.Answer(t, mb.quiet, nil)
 		return
@@ -64,7 +65,10 @@ func (in *Heartbeat) saysNothing(mb *member) bool {
 }
 
 // isQuiet tells whether a heartbeat of the member changes nothing.
-func (g *Group) isQuiet(mb *member) bool {
+func (g *Group) isQuiet(now time.Time, mb *member) bool {
+	if due, _ := g.refreshDue(now, mb.pattern); due {
+		return false
+	}
 	return mb.quiet != nil && mb.quiet.Interval == g.times().HeartbeatInterval && mb.classic == nil &&
 		mb.isReconciledTo(g.targetEpoch) && g.epoch <= g.targetEpoch && g.topicsSeen == g.cluster.Topics.Version() && !g.hasPartitionMetadata
 }
@@ -90,7 +94,7 @@ func (g *Group) subscriptionChanged(s *machine.Step, old, next *subscription, as
 	if p := g.patterns[old.pattern]; patternDiffers && p != nil && p.members <= 0 {
 		g.deleteMatches(s, old.pattern)
 	}
-	found := g.refreshPatterns(s, mayDescribe)
+	found := g.refreshPattern(s, next.pattern, mayDescribe)
 	if patternDiffers && !found {
 		p := g.patterns[next.pattern]
 		found = p == nil || p.matches != nil // an expression whose topics are known, or none

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"maps"
 	"regexp"
 	"regexp/syntax"
 	"slices"
@@ -32,14 +31,14 @@ type pattern struct {
 	seenAllAt time.Time // when all topics were looked at, not only new ones
 }
 
-// search is the search for the topics of some expressions, which may take several steps.
+// search is the search for the topics of an expression, which may take several steps.
 type search struct {
-	patterns []string
-	found    [][]string // by pattern
-	next     func() (string, bool)
-	version  int64
-	allowed  func(topic string) bool
-	at       time.Time // when it goes on
+	pattern string
+	found   []string
+	next    func() (string, bool)
+	version int64
+	allowed func(topic string) bool
+	at      time.Time // when it goes on
 }
 
 // pattern returns what is known of an expression, and notes it if it is new.
@@ -91,55 +90,47 @@ func compile(text string) (*regexp.Regexp, error) {
 	return regexp.Compile(`\A(?:` + text + `)\z`)
 }
 
-// refreshPatterns looks for topics that match members' expressions: for new expressions at once, for others when there are new topics or
-// group.consumer.regex.refresh.interval.ms is over. allowed tells whether the member that asks may see a topic. It returns true if members are now
-// subscribed to other topics.
-func (g *Group) refreshPatterns(s *machine.Step, allowed func(string) bool) (changed bool) {
-	if g.search != nil || len(g.patterns) == 0 {
-		return false
+// refreshDue tells whether the topics of an expression must be looked up: all of them for a new expression and after
+// group.consumer.regex.refresh.interval.ms, otherwise those that have changed. A clock that was set back does not postpone it.
+func (g *Group) refreshDue(now time.Time, text string) (due, full bool) {
+	p := g.patterns[text]
+	if p == nil || g.search != nil {
+		return false, false
 	}
 	version := g.cluster.Topics.Version()
-	var all []string
-	for _, text := range slices.Sorted(maps.Keys(g.patterns)) {
-		p := g.patterns[text]
-		switch {
-		case p.members <= 0:
-		case p.matches == nil, p.seen > version, s.Now.Sub(p.seenAllAt) > g.cluster.RegexRefresh:
-			all = append(all, text)
-		case p.seen < version && s.Now.Sub(p.seenAt) > leastRefresh:
-			if names, ok := g.cluster.Topics.CreatedSince(p.seen); ok {
-				changed = g.addNewTopics(s, text, names, allowed) || changed
-			} else {
-				all = append(all, text)
-			}
-		}
+	full = p.matches == nil || p.seen > version || now.Sub(p.seenAllAt).Abs() > g.cluster.RegexRefresh
+	return full || p.seen < version && now.Sub(p.seenAt).Abs() > leastRefresh, full
+}
+
+// refreshPattern looks up the topics of a member's expression if that is due, and returns true if they have changed. allowed tells whether the
+// member may describe a topic. Only a subscriber's heartbeat refreshes an expression, because other members may have other ACLs.
+func (g *Group) refreshPattern(s *machine.Step, text string, allowed func(string) bool) (changed bool) {
+	due, full := g.refreshDue(s.Now, text)
+	if !due {
+		return false
 	}
-	if len(all) > 0 {
-		g.search = &search{patterns: all, found: make([][]string, len(all)), next: g.cluster.Topics.Names(), version: version, allowed: allowed}
-		changed = g.goOnSearching(s) || changed
+	if names, ok := g.cluster.Topics.CreatedSince(g.patterns[text].seen); ok && !full {
+		return g.addNewTopics(s, text, names, allowed)
 	}
-	return changed
+	g.search = &search{pattern: text, next: g.cluster.Topics.Names(), version: g.cluster.Topics.Version(), allowed: allowed}
+	return g.goOnSearching(s)
 }
 
 // goOnSearching is one step of a search. The last one writes what was found.
 func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
 	x := g.search
-	for range max(matchesPerStep/len(x.patterns), 1) {
+	for range matchesPerStep {
 		name, ok := x.next()
 		if !ok {
 			g.search = nil
-			for i, text := range x.patterns {
-				if p := g.patterns[text]; p != nil && p.members > 0 {
-					changed = g.writeMatches(s, text, x.found[i], x.version) || changed
-					p.seenAllAt = s.Now
-				}
+			if p := g.patterns[x.pattern]; p != nil && p.members > 0 {
+				changed = g.writeMatches(s, x.pattern, x.found, x.version)
+				p.seenAllAt = s.Now
 			}
 			return changed
 		}
-		for i, text := range x.patterns {
-			if g.matches(text, name) && (x.allowed == nil || x.allowed(name)) {
-				x.found[i] = append(x.found[i], name)
-			}
+		if g.matches(x.pattern, name) && (x.allowed == nil || x.allowed(name)) {
+			x.found = append(x.found, name)
 		}
 	}
 	x.at = s.Now

@@ -21,7 +21,8 @@ type Snapshot interface {
 	Hash(t Topic) uint64
 	// Names returns a function that returns the next name, in order, until there is none.
 	Names() func() (string, bool)
-	// CreatedSince lists the topics that were created after a version, of which some may be gone; false if that is not known any more.
+	// CreatedSince lists the topics that were created after a version, of which some may be gone; false if that is not known any more,
+	// or if ACLs have changed since.
 	CreatedSince(version int64) ([]string, bool)
 }
 
