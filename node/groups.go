@@ -39,7 +39,7 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 			n.liveness.departed.changed(old, b)
 		})
 		n.manager.Apply(next, c)
-		if now := topics.After(next, c); now != topics || c.ConfigsOf(controller.BrokerConfig) || c.ConfigsOf(controller.GroupConfig) {
+		if now := topics.After(next, c); now != topics || cluster.OptionsChanged(c) {
 			topics = now
 			n.groups.Publish(groups.Metadata{Options: cluster.Options(n.o.Config, next), Topics: now})
 		}

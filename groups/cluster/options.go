@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/streambus/streambus/groups/consumer"
 	"github.com/streambus/streambus/groups/share"
 	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Options are the properties of group coordinators. Some groups have properties of their own, which image has.
@@ -28,8 +30,23 @@ func Options(c *config.Config, image *controller.Image) groups.Options {
 		MaxMetadataBytes: c.Int("offset.metadata.max.bytes"),
 		OffsetRetention:  time.Duration(c.Int64("offsets.retention.minutes")) * time.Minute,
 		RetentionCheck:   c.Duration("offsets.retention.check.interval.ms"),
-		MaxBatchBytes:    c.Int("message.max.bytes"),
+		MaxBatchBytes:    maxBatchBytes(c, image),
 	}
+}
+
+// OptionsChanged tells whether changes of the metadata may affect Options.
+func OptionsChanged(c controller.Changes) bool {
+	return c.ConfigsOf(controller.BrokerConfig) || c.ConfigsOf(controller.GroupConfig) ||
+		slices.Contains(c.Configs, controller.ConfigResource{Kind: controller.TopicConfig, Name: kafkaproto.OffsetsTopic})
+}
+
+// maxBatchBytes is the largest batch that __consumer_offsets accepts.
+func maxBatchBytes(c *config.Config, image *controller.Image) int {
+	topic, err := c.Topic(image.Config(controller.TopicConfig, kafkaproto.OffsetsTopic))
+	if err != nil {
+		return c.Int("message.max.bytes") // the partitions report the error, and use the broker's defaults too
+	}
+	return min(topic.MaxMessageBytes, int(topic.SegmentBytes))
 }
 
 func consumerOptions(c *config.Config, image *controller.Image) consumer.Options {

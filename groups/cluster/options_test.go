@@ -46,3 +46,25 @@ func TestOptionsFollowTheConfiguration(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsTopicLimitsBatchSize(t *testing.T) {
+	t.Parallel()
+	c, _, err := config.Load(config.Sources{Set: []string{"message.max.bytes=2000000"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &topicHistory{t: t, image: controller.NewImage()}
+	if got := Options(c, h.image).MaxBatchBytes; got != 2_000_000 {
+		t.Errorf("broker default: %d", got)
+	}
+	topic := controller.ConfigResource{Kind: controller.TopicConfig, Name: "__consumer_offsets"}
+	value := "9000000"
+	h.happen(&controller.TopicCreated{ID: [16]byte{1}, Name: topic.Name}, createdWith(1, 1, 1)[1])
+	h.happen(&controller.ConfigChanged{Resource: topic, Key: "max.message.bytes", Value: &value})
+	if got := Options(c, h.image).MaxBatchBytes; got != 9_000_000 {
+		t.Errorf("topic override: %d", got)
+	}
+	if !OptionsChanged(controller.Changes{Configs: []controller.ConfigResource{topic}}) {
+		t.Error("running coordinators do not get the change")
+	}
+}
