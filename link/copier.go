@@ -243,6 +243,9 @@ func (c *copier) failed(m *mirror, err error) {
 	if errors.As(err, &stopped{}) && !errors.As(m.err, &stopped{}) {
 		c.Logger.Warn("a mirror is not being copied", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
+	if c.Retrying != nil && err != nil && !errors.Is(err, errCut) && !errors.Is(err, context.Canceled) {
+		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
+	}
 	m.completeAt = m.complete()
 	m.lane, m.err, m.caughtUp = nil, err, false
 	m.retryAt = c.now().Add(min(leastPause<<min(m.failures, 10), mostPause))

@@ -51,7 +51,8 @@ type clusterNode struct {
 	engine  *log.Engine
 	carrier *carrier.Carrier
 	manager *Manager
-	missed  bool // images, while it was cut off
+	retried sync.Map // operations that Events.Retrying has reported
+	missed  bool     // images, while it was cut off
 
 	outside sync.RWMutex // held to read while something is done that others see
 	alive   bool
@@ -180,7 +181,10 @@ func (n *clusterNode) start() {
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
 		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
-		Events: Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) }},
+		Events: Events{
+			Offline:  func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) },
+			Retrying: func(operation string, _ error, _ ...any) { n.retried.Store(operation, true) },
+		},
 	})
 	n.manager.Apply(n.c.img, controller.Changes{All: true})
 	n.c.mu.Unlock()

@@ -156,6 +156,7 @@ func (s *suspects) submit(ids []kafkaproto.TopicPartition) error {
 	ctx, cancel := context.WithTimeout(s.m.ctx, s.m.replica.lag)
 	defer cancel()
 	_, err := s.m.quorum.Submit(ctx, controller.ReplicasDamaged{BrokerID: s.m.nodeID, BrokerEpoch: self.Epoch, Partitions: ids})
+	s.m.retrying("report_offline_replicas", err, "partitions", len(ids))
 	return err
 }
 

@@ -41,11 +41,11 @@ func (r *round) answered(a fetchAnswer) {
 	}
 	r.inFlight--
 	if a.Err != nil {
-		r.failed()
+		r.failed(a.Err)
 		return
 	}
 	if a.Response.ErrorCode != 0 {
-		r.failed() // the leader has ended the session, or has received two requests in the wrong order
+		r.failed(kafkaproto.ErrorForCode(a.Response.ErrorCode)) // the leader has ended the session, or has received two requests in the wrong order
 		return
 	}
 	r.answeredAt.Store(int64(r.m.elapsed()))
@@ -113,7 +113,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 		t := appending{f, make(chan error, 1)}
 		held, err := f.append(records, inline, func(err error) { t.written <- err })
 		if err != nil {
-			f.failed(now)
+			f.failed(now, err)
 			r.delay(f, now)
 			return
 		}
@@ -126,6 +126,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 		*cuts = append(*cuts, truncating{f, do})
 	default:
 		if failed {
+			f.report(answer.Err)
 			r.delay(f, now)
 			return
 		}
@@ -209,7 +210,7 @@ func (r *round) finishAppends(appends []appending) {
 	}
 	for i, t := range appends {
 		if errs[i] != nil {
-			t.f.failed(now)
+			t.f.failed(now, errs[i])
 			r.delay(t.f, now)
 			continue
 		}
@@ -278,11 +279,12 @@ func (r *round) cut(now time.Time, c truncating) {
 	if do.Do == replication.DoAskOffsets {
 		start, end, err := r.askOffsets(c.f)
 		if err != nil {
-			c.f.failed(now)
+			c.f.failed(now, err)
 			return
 		}
 		c.f.update(func(rf *replication.Follower) { do = rf.LeaderOffsets(now, c.f.metadataLeader.epoch, start, end) })
 		if do.Do == replication.DoNothing {
+			c.f.report(kafkaproto.ErrOffsetOutOfRange.With("the leader has offsets %d to %d, but rejected a fetch at %d", start, end, c.f.sent.Offset))
 			return
 		}
 	}

@@ -256,7 +256,8 @@ func (r *round) endSession() {
 }
 
 // failed pauses the whole lane, after a failure that does not belong to one partition.
-func (r *round) failed() {
+func (r *round) failed(err error) {
+	r.m.retrying("replica_fetch", err, "leader", r.id.node)
 	r.endSession()
 	most := r.m.replica.backoff
 	pause := min(leastBackoff<<min(r.failures, 10), most)

@@ -95,7 +95,11 @@ func (f *following) start() bool {
 		p.remembered = min(p.remembered, hole)
 		p.mu.Unlock()
 		if err := f.change(func() error { return p.truncate(hole) }); err != nil {
-			return false // the directory has failed, or a new leader epoch has begun
+			f.report(err)
+			if errors.Is(err, log.ErrFull) { // otherwise the directory has failed, or a new leader epoch has begun
+				p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved)
+			}
+			return false
 		}
 	}
 	local := p.localLog()
@@ -151,8 +155,14 @@ func (f *following) update(change func(*replication.Follower)) {
 	n.notify()
 }
 
-// failed delays the next fetch after an error, and reads the ends of the log again.
-func (f *following) failed(now time.Time) {
+// report reports an error after which the follower retries.
+func (f *following) report(err error) {
+	f.p.manager.retrying("replica_fetch", err, append(logAttrs(f.p), "leader", f.metadataLeader.id)...)
+}
+
+// failed reports an error, delays the next fetch, and reads the ends of the log again.
+func (f *following) failed(now time.Time, err error) {
+	f.report(err)
 	local := f.p.localLog()
 	f.update(func(r *replication.Follower) {
 		r.Failed(now)
@@ -231,7 +241,7 @@ func (f *following) cut(now time.Time, a replication.Action) {
 		return p.log().AdvanceStart(a.To)
 	})
 	if err != nil {
-		f.failed(now)
+		f.failed(now, err)
 		return
 	}
 	local := p.localLog()

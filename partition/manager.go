@@ -51,6 +51,8 @@ type Events struct {
 	Moved func(id kafkaproto.TopicPartition, to string)
 	// BadConfig: a topic's configs are invalid, so the broker's defaults apply to it.
 	BadConfig func(topic string, err error)
+	// Retrying: a background operation failed and will be retried. attrs are slog attributes.
+	Retrying func(operation string, err error, attrs ...any)
 }
 
 // Manager holds the partitions of this node.

@@ -61,6 +61,7 @@ func abortCopied(p *Partition, epoch, promotedAt kafkaproto.LeaderEpoch) {
 		}
 		m := Marker{ProducerID: open.ID, ProducerEpoch: open.Epoch, CoordinatorEpoch: max(open.CoordinatorEpoch, 0)}
 		if _, err := l.Append(log.Append{Data: m.Batch(now), Epoch: epoch, Now: now, Origin: log.OriginCoordinator, Done: func(error) {}}); err != nil {
+			p.manager.retrying("link_abort_transactions", err, logAttrs(p)...)
 			return
 		}
 	}

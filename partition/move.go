@@ -70,9 +70,7 @@ func (q *movers) run(d *Dir) {
 		if err == nil || v.ctx.Err() != nil || d.Failed() != nil || v.p.Dir().Failed() != nil {
 			continue
 		}
-		if f := q.m.events.Offline; f != nil {
-			f([]kafkaproto.TopicPartition{v.p.id}, kafkaproto.ErrReplicaNotAvailable.With("it could not be moved to %s yet: %w", d.Path, err))
-		}
+		q.m.retrying("log_dir_move", err, append(logAttrs(v.p), "dir", d.Path)...)
 		if errors.Is(err, log.ErrCorrupt) || errors.Is(err, kafkaproto.ErrCorruptMessage) {
 			q.m.suspects.add(v.p, v.log.Ends().Next)
 		}

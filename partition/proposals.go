@@ -96,6 +96,7 @@ func (q *proposals) send(rows []proposed) bool {
 	if err == nil && (!ok || len(answers) != len(rows)) {
 		err = fmt.Errorf("%w: %d answers to %d proposals", kafkaproto.ErrUnknownServerError, len(answers), len(rows))
 	}
+	q.m.retrying("isr_update", err, "partitions", len(rows))
 	accepted := err == nil
 	for i, r := range rows {
 		if err != nil {
@@ -105,6 +106,7 @@ func (q *proposals) send(rows []proposed) bool {
 		}
 		if answers[i].Err != nil || answers[i].Partition == nil {
 			accepted = false
+			q.m.retrying("isr_update", answers[i].Err, logAttrs(r.p)...)
 			r.p.decided(r.Proposal, replication.Decided{}, answers[i].Err)
 			continue
 		}

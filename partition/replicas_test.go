@@ -356,3 +356,19 @@ func (c *testCluster) has(id kafkaproto.TopicPartition, want map[kafkaproto.Offs
 		}
 	}
 }
+
+func TestFailedFetchesAndISRUpdatesAreReported(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "always")
+	id := part(c.topic("t", 1), 0)
+	c.mustProduce(id, "a")
+	c.nodes[2].retried.Clear()
+	c.net.isolate(1, true)
+	c.produceTo(1, id, replication.AcksLeader, batch("b"))
+	for node, operation := range map[int]string{1: "isr_update", 2: "replica_fetch"} {
+		eventually(t, operation, func() bool {
+			_, ok := c.nodes[node].retried.Load(operation)
+			return ok
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -99,8 +100,21 @@ func (m *Manager) retry() {
 	for _, id := range u.clear {
 		if p, err := m.Partition(id); err == nil && p.moving() == nil {
 			if err := m.clearShadow(id); err != nil {
+				m.retrying("log_dir_move", err, logAttrs(p)...)
 				m.clearLater(id, err)
 			}
 		}
 	}
+}
+
+// retrying reports the failure of an operation that will be retried, unless a shutdown or a new leader epoch has ended it.
+func (m *Manager) retrying(operation string, err error, attrs ...any) {
+	if report := m.events.Retrying; report != nil && err != nil && m.ctx.Err() == nil && !errors.Is(err, errOver) {
+		report(operation, err, attrs...)
+	}
+}
+
+// logAttrs returns the slog attributes that name a partition.
+func logAttrs(p *Partition) []any {
+	return []any{"topic", p.TopicName(), "partition", int32(p.id.Partition)}
 }

@@ -223,7 +223,7 @@ func (f *following) tieredTo(end kafkaproto.Offset) {
 func (r *round) adopt(now time.Time, f *following) {
 	c := r.m.carrier
 	if c == nil {
-		f.failed(now)
+		f.failed(now, errNoStore)
 		return
 	}
 	at, err := r.askOffset(f, EarliestLocalTimestamp)
@@ -242,7 +242,7 @@ func (r *round) adopt(now time.Time, f *following) {
 		})
 	}
 	if err != nil {
-		f.failed(now)
+		f.failed(now, err)
 		return
 	}
 	local := f.p.localLog()

@@ -58,4 +58,6 @@ type Events struct {
 	Failed func(partition int32, err error)
 	// Appended: a batch of so many records, the decisions of so many steps, was given to the log.
 	Appended func(partition int32, records, steps int)
+	// Retrying: a message such as a transaction marker could not be delivered. The machine decides whether to resend it. attrs are slog attributes.
+	Retrying func(operation string, err error, attrs ...any)
 }

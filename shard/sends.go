@@ -53,6 +53,9 @@ func (s *shard) deliver(incarnation uint64, sends []machine.Send, inline bool) {
 		return
 	}
 	s.host.o.Courier.Deliver(sends, inline, func(i int, answer any, err error) {
+		if report := s.host.o.Events.Retrying; report != nil && err != nil {
+			report("coordinator_request", err, "coordinator", s.host.o.Topic, "topic", sends[i].To.Topic, "partition", sends[i].To.Partition)
+		}
 		s.queueOutcome(incarnation, machine.Outcome{Send: sends[i], Answer: answer, Err: err})
 	})
 }

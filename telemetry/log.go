@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -59,7 +60,11 @@ func (m *Metrics) LogEvents() log.Events {
 		},
 		Trouble: func(what string, err error) {
 			e.troubles.Inc()
-			l.Warn("will be tried again", "what", what, "error", err)
+			if errors.Is(err, log.ErrCorrupt) { // a retry does not help, and it may be reported only once
+				l.Error("storage maintenance failed", "what", what, "error", err)
+				return
+			}
+			m.Retrying("storage", err, "what", what)
 		},
 	}
 }

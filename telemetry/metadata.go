@@ -58,6 +58,7 @@ func (m *Metrics) QuorumEvents() quorum.Events {
 func (m *Metrics) PartitionEvents() partition.Events {
 	l := m.log
 	return partition.Events{
+		Retrying: m.Retrying,
 		Offline: func(ids []kafkaproto.TopicPartition, err error) {
 			l.Error("partitions are offline", "count", len(ids), "first", ids[0].String(), "error", err)
 		},

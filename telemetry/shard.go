@@ -29,10 +29,10 @@ func newShardMetrics(r *prometheus.Registry, kind, topic string) shardMetrics {
 }
 
 // GroupEvents returns the handlers of the group coordinators' events.
-func (m *Metrics) GroupEvents() shard.Events { return m.groupShards.events() }
+func (m *Metrics) GroupEvents() shard.Events { return m.groupShards.events(m) }
 
 // ShareEvents returns the handlers of the share coordinators' events.
-func (m *Metrics) ShareEvents() shard.Events { return m.shareShards.events() }
+func (m *Metrics) ShareEvents() shard.Events { return m.shareShards.events(m) }
 
 // DeadLetters counts letters that were written, or given up.
 func (m *Metrics) DeadLetters(records int, err error) {
@@ -44,12 +44,13 @@ func (m *Metrics) DeadLetters(records int, err error) {
 }
 
 // TransactionEvents returns the handlers of the transaction coordinators' events.
-func (m *Metrics) TransactionEvents() shard.Events { return m.transactionShards.events() }
+func (m *Metrics) TransactionEvents() shard.Events { return m.transactionShards.events(m) }
 
-func (s *shardMetrics) events() shard.Events {
+func (s *shardMetrics) events(m *Metrics) shard.Events {
 	return shard.Events{
-		Loaded: func(_ int32, _ int, took time.Duration) { s.loads.Observe(took.Seconds()) },
-		Failed: func(int32, error) { s.failures.Inc() },
+		Retrying: m.Retrying,
+		Loaded:   func(_ int32, _ int, took time.Duration) { s.loads.Observe(took.Seconds()) },
+		Failed:   func(int32, error) { s.failures.Inc() },
 		Appended: func(_ int32, records, steps int) {
 			s.batches.Inc()
 			s.records.Add(float64(records))

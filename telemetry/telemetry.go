@@ -42,6 +42,7 @@ type Metrics struct {
 	letters                        *prometheus.CounterVec
 	clients                        *clientMetrics
 	latencies                      latencies
+	retries                        *retries
 	slow                           slowRequests
 	tracer                         *tracing.Exporter // nil if nothing is traced
 	passer                         *tracing.Exporter // nil if the metrics of clients are not passed on
@@ -79,6 +80,7 @@ func New(logger *slog.Logger) *Metrics {
 	m.shareShards = newShardMetrics(m.registry, "share", "__share_group_state")
 	m.letters = counters(m.registry, "streambus_share_dead_letters_total", "Dead letters of share groups, by whether they could be written.", "result")
 	m.transactionShards = newShardMetrics(m.registry, "transaction", "__transaction_state")
+	m.retries = newRetries(m.registry, logger)
 	m.slow.log = logger
 	m.watchTracing()
 	return m

@@ -2,8 +2,6 @@ package telemetry
 
 import (
 	"errors"
-	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -59,19 +57,12 @@ func (m *Metrics) StoreRequest(r objstore.Request) {
 	m.store.seconds.Observe(r.Took.Seconds())
 }
 
-// TierEvents returns the handlers of the carrier's events. A store that is down makes one line of the log in ten seconds.
+// TierEvents returns the handlers of the carrier's events.
 func (m *Metrics) TierEvents() carrier.Events {
-	var mu sync.Mutex
-	var last time.Time
 	return carrier.Events{
 		Failed: func(id kafkaproto.TopicPartition, what string, err error) {
 			m.store.troubles.Inc()
-			mu.Lock()
-			defer mu.Unlock()
-			if now := time.Now(); now.Sub(last) >= storeTroublePause {
-				last = now
-				m.log.Warn("the object store has not done something, which is tried again", "log", id.String(), "what", what, "error", err)
-			}
+			m.Retrying("tiered_storage", err, "log", id.String(), "what", what)
 		},
 		Stopped: func(id kafkaproto.TopicPartition, err error) {
 			m.log.Error("a log is not uploaded any more", "log", id.String(), "error", err)
@@ -83,5 +74,3 @@ func (m *Metrics) TierEvents() carrier.Events {
 		Uploaded: func(_ kafkaproto.TopicPartition, bytes int64) { m.store.uploaded.Add(float64(bytes)) },
 	}
 }
-
-const storeTroublePause = 10 * time.Second

@@ -30,7 +30,7 @@ const (
 	lastBackoff  = 500 * time.Millisecond
 )
 
-// Persister is a shard.Courier. All fields must be set before the first call.
+// Persister is a shard.Courier. Its fields must be set before the first call.
 type Persister struct {
 	Clock  env.Clock
 	NodeID int32
@@ -45,6 +45,8 @@ type Persister struct {
 		Submit(partition int32, input any, done func(value any, err error))
 	}
 	Partitions *partition.Manager
+	// Retrying is called before a failed request is retried. It may be nil.
+	Retrying func(operation string, err error, attrs ...any)
 }
 
 // coordinatorOf finds who keeps the state of a partition: a node, and the partition of __share_group_state.
@@ -92,6 +94,9 @@ func (q *question) answered(value any, err error) {
 	if !again(err) || !q.p.Clock.Now().Before(q.until) {
 		q.done(value, err)
 		return
+	}
+	if report := q.p.Retrying; report != nil {
+		report("share_state", err, "key", q.key.String())
 	}
 	q.p.Clock.AfterFunc(q.backoff, q.ask)
 	q.backoff = min(2*q.backoff, lastBackoff)

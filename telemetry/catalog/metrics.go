@@ -203,6 +203,9 @@ var Sections = []Section{
 			Meaning: "Damaged places found in files"},
 		{Name: "streambus_log_troubles_total", Kind: counter,
 			Meaning: "Operations that failed and are tried again. The node's log names them"},
+		{Name: "streambus_retries_total", Kind: counter, Labels: []string{"operation"},
+			Meaning: "Background operations that failed and are retried, such as `replica_fetch`. Leader changes cause a few; a steady rate means that one is stuck. " +
+				"The log has the cause under `operation failed, retrying`"},
 		{Name: "streambus_log_logs", Kind: gauge,
 			Meaning: "Logs in the data directories"},
 		{Name: "streambus_log_quarantined", Kind: gauge,

@@ -1,0 +1,91 @@
+package telemetry
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/txns"
+)
+
+const (
+	// retryLogInterval is the minimum time between two log lines for one operation and class of error.
+	retryLogInterval = 10 * time.Second
+	// transientGrace is how long transient errors must persist before they are logged. Every leader change causes a few.
+	transientGrace = 5 * time.Second
+	// retryResetAfter is the time without a failure after which the grace period starts over.
+	retryResetAfter = 15 * time.Second
+)
+
+// transientErrors are expected while metadata propagates or a node restarts.
+var transientErrors = []error{
+	kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrLeaderNotAvailable, kafkaproto.ErrUnknownLeaderEpoch, kafkaproto.ErrFencedLeaderEpoch,
+	kafkaproto.ErrUnknownTopicID, kafkaproto.ErrUnknownTopicOrPartition, kafkaproto.ErrNetworkException, kafkaproto.ErrNotController,
+	kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorNotAvailable, kafkaproto.ErrCoordinatorLoadInProgress,
+	kafkaproto.ErrFetchSessionIDNotFound, kafkaproto.ErrInvalidFetchSessionEpoch, kafkaproto.ErrInvalidUpdateVersion, kafkaproto.ErrIneligibleReplica,
+	txns.ErrNoPartition,
+}
+
+// retries counts and logs the failures of all background retry loops.
+type retries struct {
+	log   *slog.Logger
+	total *prometheus.CounterVec
+
+	mu      sync.Mutex
+	streaks map[retryKey]retryStreak
+}
+
+// retryKey separates transient errors from others, so that they can't suppress them.
+type retryKey struct {
+	operation string
+	transient bool
+}
+
+type retryStreak struct {
+	last, nextLog time.Time
+	failures      int // since the last log line
+}
+
+func newRetries(r *prometheus.Registry, logger *slog.Logger) *retries {
+	total := counters(r, "streambus_retries_total", "Background operations that failed and are retried, by operation.", "operation")
+	total.WithLabelValues("replica_fetch") // so that the metric exists before the first failure
+	return &retries{log: logger, total: total, streaks: map[retryKey]retryStreak{}}
+}
+
+// Retrying reports that a background operation failed and will be retried. It counts every call and logs a rate-limited warning.
+// operation is a metric label, so it must be a constant. attrs are slog attributes that name the affected object.
+func (m *Metrics) Retrying(operation string, err error, attrs ...any) {
+	m.retries.observe(time.Now(), operation, err, attrs...)
+}
+
+func (r *retries) observe(now time.Time, operation string, err error, attrs ...any) {
+	r.total.WithLabelValues(operation).Inc()
+	transient := slices.ContainsFunc(transientErrors, func(e error) bool { return errors.Is(err, e) })
+	if n := r.failuresToLog(now, retryKey{operation, transient}); n > 0 {
+		r.log.Warn("operation failed, retrying", slices.Concat([]any{"operation", operation}, attrs, []any{"error", err, "failures", n})...)
+	}
+}
+
+// failuresToLog adds a failure. It returns the number of failures since the last log line if another line is due, otherwise 0.
+func (r *retries) failuresToLog(now time.Time, key retryKey) (n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.streaks[key]
+	if key.transient && now.Sub(s.last) > retryResetAfter {
+		s = retryStreak{nextLog: now.Add(transientGrace)}
+	}
+	s.last = now
+	s.failures++
+	if !now.Before(s.nextLog) {
+		n = s.failures
+		s.failures = 0
+		s.nextLog = now.Add(retryLogInterval)
+	}
+	r.streaks[key] = s
+	return n
+}
