@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state. Call it after
-// opening the log and before the first append. A failure is reported as Events.Trouble and leaves the log as it was.
+// Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state. Nothing may
+// append meanwhile. A failure is reported as Events.Trouble and leaves the log as it was.
 func Repair(l *Log) {
 	if l.Ends().Written == 0 {
 		return

@@ -173,6 +173,7 @@ type servedPart struct {
 	flushed kafkaproto.Offset // as asked says
 	high    kafkaproto.Offset
 	tiered  kafkaproto.Offset
+	start   int64
 }
 
 func newFetchServer(n *clusterNode) *fetchServer {
@@ -284,7 +285,8 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 		out, told := s.read(key, part, req)
 		enough = enough || told
 		tiered := kafkaproto.TaggedOffset(&out.UnknownTags, kafkaproto.TagTieredEnd)
-		if told || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered) {
+		if told || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered || out.LogStartOffset != part.start) {
+			part.start = out.LogStartOffset
 			part.high, part.tiered = kafkaproto.Offset(out.HighWatermark), tiered
 			if out.ErrorCode != 0 {
 				part.high = -1

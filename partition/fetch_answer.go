@@ -99,6 +99,9 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 	if errors.Is(answer.Err, kafkaproto.ErrCorruptMessage) && p.ErrorCode == 0 {
 		f.suspect = f.sent.Offset
 	}
+	if answer.Err == nil && answer.Diverging == nil {
+		answer.Err = f.dropUnverified(answer.LogStart)
+	}
 	var do replication.Action
 	failed := false
 	f.update(func(rf *replication.Follower) {
@@ -130,12 +133,21 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 			r.delay(f, now)
 			return
 		}
-		f.advanceStart()
-		if r.nothingToFetch(f) {
-			return
+		if r.followStart(f, now) && !r.nothingToFetch(f) {
+			r.includeInNext(f)
 		}
-		r.includeInNext(f)
 	}
+}
+
+// followStart follows the leader's log start offset. If that fails, it schedules a retry and returns false: the leader sends nothing more
+// for an idle partition.
+func (r *round) followStart(f *following, now time.Time) bool {
+	err := f.advanceStart()
+	if err != nil {
+		f.failed(now, err)
+		r.delay(f, now)
+	}
+	return err == nil
 }
 
 // nothingToFetch returns whether the partition can't be fetched now, or would be fetched with the same values as last time. The next request
@@ -216,8 +228,9 @@ func (r *round) finishAppends(appends []appending) {
 		}
 		local := t.f.p.localLog()
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
-		t.f.advanceStart()
-		r.includeInNext(t.f)
+		if r.followStart(t.f, now) {
+			r.includeInNext(t.f)
+		}
 	}
 }
 

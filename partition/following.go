@@ -26,8 +26,9 @@ type following struct {
 	// consumedAt is Manager.elapsed when a consumer last read here; 0: there is none (nearest.go).
 	consumedAt time.Duration
 
-	queued bool        // in lane.todo; lane.mu guards it
-	noting atomic.Bool // see tieredTo
+	queued          bool         // in lane.todo; lane.mu guards it
+	noting          atomic.Bool  // see tieredTo
+	leaderTieredEnd atomic.Int64 // likewise
 
 	// The goroutine that holds round.mu owns the rest.
 	sent           replication.Fetch // the last fetch
@@ -189,8 +190,9 @@ func (f *following) append(records []byte, hold bool, written func(error)) (held
 
 var errOver = errors.New("the leader epoch is over")
 
-// advanceStart moves the log start offset to the leader's, but not above the high watermark.
-func (f *following) advanceStart() {
+// advanceStart moves the log start offset to the leader's, but not above the high watermark. Retention may have moved it already. The
+// next fetch must report it in either case, because DeleteRecords waits for that.
+func (f *following) advanceStart() error {
 	p := f.p
 	var to kafkaproto.Offset
 	p.mu.Lock()
@@ -198,14 +200,31 @@ func (f *following) advanceStart() {
 		to = f.f.LogStart()
 	}
 	p.mu.Unlock()
-	if to <= p.log().Ends().Start {
-		return
+	if to <= min(f.sent.LogStart, p.log().Ends().Start) {
+		return nil
 	}
 	if err := f.change(func() error { return p.log().AdvanceStart(to) }); err != nil {
-		return // it is tried again with the next answer
+		return err
 	}
 	local := p.localLog()
 	f.update(func(r *replication.Follower) { r.Restored(local) })
+	return nil
+}
+
+// dropUnverified empties a log that ends at the leader's log start offset with records of an earlier epoch. The leader has no epochs
+// below its start, so it can't tell whether those records diverge. They may end inside its first batch, or leave a transaction open
+// that it has closed.
+func (f *following) dropUnverified(leaderStart kafkaproto.Offset) error {
+	if leaderStart != f.sent.Offset || f.sent.LastEpoch < 0 || f.sent.LastEpoch == f.sent.CurrentEpoch {
+		return nil
+	}
+	return f.change(func() error {
+		if err := f.p.log().AdvanceStart(leaderStart); err != nil {
+			return err
+		}
+		log.Repair(f.p.log())
+		return nil
+	})
 }
 
 // change calls do, which changes the log, while no new leader epoch can begin.

@@ -210,13 +210,31 @@ func tieredEnd(l *log.Log) kafkaproto.Offset {
 
 // tieredTo notes what the leader says of the store. It does not wait for the disk: until the note is written, this replica keeps more than it has to.
 func (f *following) tieredTo(end kafkaproto.Offset) {
-	if end < 0 || end == tieredEnd(f.p.log()) || !f.noting.CompareAndSwap(false, true) {
+	if end < 0 {
 		return
 	}
-	go func() {
-		defer f.noting.Store(false)
-		_ = f.change(func() error { return log.Carry(f.p.log()).SetEnd(end) }) // the next answer says it again
-	}()
+	f.leaderTieredEnd.Store(int64(end))
+	if end != tieredEnd(f.p.log()) && f.noting.CompareAndSwap(false, true) {
+		go f.writeTieredEnd()
+	}
+}
+
+// writeTieredEnd writes the leader's tiered end until the log has the latest one. The leader does not repeat it for an idle partition.
+func (f *following) writeTieredEnd() {
+	m := f.p.manager
+	for {
+		end := f.leaderTieredEnd.Load()
+		err := f.change(func() error { return log.Carry(f.p.log()).SetEnd(kafkaproto.Offset(end)) })
+		f.report(err)
+		if errors.Is(err, log.ErrFull) && m.ctx.Err() == nil {
+			m.pause(retryAfter)
+			continue
+		}
+		f.noting.Store(false)
+		if f.leaderTieredEnd.Load() == end || !f.noting.CompareAndSwap(false, true) {
+			return
+		}
+	}
 }
 
 // adopt has the log go on where the leader's begins on its disk, as only the store has what is before.
