@@ -22,12 +22,14 @@ type checks struct {
 	read     int // records that consumers were shown
 	progress int // records that members of consumer groups (KIP-848) have committed
 	stored   int // records that only the object store had in the end
-	parts    map[kafkaproto.TopicPartition]*partHistory
-	lastTold map[groupPart]*commitHistory
-	shares   map[groupGeneration]map[kafkaproto.TopicPartition]string
-	leaders  map[leadership]leaderOf
-	txns     transactionChecks
-	queue    queueChecks
+	// How often a check found a record below the log start, or replaced by compaction.
+	deleted, compacted int
+	parts              map[kafkaproto.TopicPartition]*partHistory
+	lastTold           map[groupPart]*commitHistory
+	shares             map[groupGeneration]map[kafkaproto.TopicPartition]string
+	leaders            map[leadership]leaderOf
+	txns               transactionChecks
+	queue              queueChecks
 }
 
 // partHistory is what was seen of a partition.

@@ -36,7 +36,7 @@ func (c *checks) compareReplicas() {
 // compare reads the records below a replica's high watermark that were not compared yet.
 func (c *checks) compare(id kafkaproto.TopicPartition, l *process, high kafkaproto.Offset) {
 	h := c.part(id)
-	if h.waived != "" {
+	if h.waived != "" || isCleanupTopic(c.s, id) {
 		return
 	}
 	at := h.compared[l]
@@ -191,6 +191,9 @@ func (c *checks) checkEnd() {
 		c.checkEndOf(h)
 	}
 	c.txns.checkEnd()
+	for _, w := range c.s.cleanups {
+		w.checkReplicas(true)
+	}
 }
 
 func (c *checks) checkEndOf(h *partHistory) {

@@ -140,7 +140,7 @@ func (c *transactionChecks) stillOpen() string {
 		if err != nil {
 			return fmt.Sprintf("%s at node %d: %v", c.s.name(id), n.id, err)
 		}
-		if st := p.Status(); st.LastStable != st.HighWatermark {
+		if st := p.Status(); st.LastStable != st.HighWatermark && !isCleanupTopic(c.s, id) {
 			if why := c.whyUnstable(p); why != "" {
 				return fmt.Sprintf("%s is stable up to %d, and its high watermark is %d: %s", c.s.name(id), st.LastStable, st.HighWatermark, why)
 			}

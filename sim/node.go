@@ -178,10 +178,15 @@ func (l *process) open(d *disk) (err error) {
 	}
 	engine, err := log.Open(log.Options{
 		Directory: l.dir, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
-		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), Events: log.Events{
+		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
 			Recovered:  func(r log.Recovery) { l.clean = r.Clean },
 			Corruption: func(err *log.CorruptionError) { s.fromInside("%s: %v", l.n.name(), err) },
-			Trouble:    func(what string, err error) { s.note(l.n.name(), "trouble: %s: %v", what, err) },
+			Trouble: func(what string, err error) {
+				s.note(l.n.name(), "trouble: %s: %v", what, err)
+				if errors.Is(err, log.ErrCorrupt) {
+					s.fromInside("%s: %s: %v", l.n.name(), what, err)
+				}
+			},
 		},
 		OnFailed: func(err error) { s.fromInside("%s: the directory failed: %v", l.n.name(), err) },
 	})

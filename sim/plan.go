@@ -51,6 +51,7 @@ type plan struct {
 	fileBytes     int64
 	snapshotGap   int
 	topics        []topicPlan
+	cleanups      []cleanupPlan
 	groupShards   int
 	producers     int
 	membersOf     []int  // members of each group
@@ -141,6 +142,11 @@ func makePlan(o Options) plan {
 		p.moves = 3 + d.below(15)
 	}
 	p.elastic = d.percent(30)
+	for _, c := range cleanupPlans {
+		if d.percent(30) {
+			p.cleanups = append(p.cleanups, c)
+		}
+	}
 	return p
 }
 
@@ -223,6 +229,7 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "%d movers, version %d of transactions with a timeout of %v, %d partitions with %d coordinators\n", p.movers, p.transactionVersion, p.transactionTimeout, p.movedPartitions, p.transactionShards)
 	fmt.Fprintf(&b, "a share group of %d members, with %d coordinators; %d times a leader with their answers is replaced\n", p.sharers, p.shareShards, p.successions)
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
+	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
 	fmt.Fprintf(&b, "faults: %s\n", p.faults)
 	return b.String()
 }

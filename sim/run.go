@@ -24,7 +24,9 @@ type Result struct {
 	Read     int // records that consumers were shown
 	Progress int // records that members of consumer groups (KIP-848) have committed
 	Stored   int // records that only the object store had in the end
-	Length   time.Duration
+	// How often a check found a record below the log start, or replaced by compaction.
+	Deleted, Compacted int
+	Length             time.Duration
 	// Disturbed says that a step took so long, in real time, that Go may have taken the processor away from a goroutine in the
 	// middle of it and let others go first. Another run of the seed may then differ.
 	Disturbed bool
@@ -77,7 +79,7 @@ func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
-		Disturbed: s.slowest >= slice,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Disturbed: s.slowest >= slice,
 	}
 }
 
@@ -96,6 +98,9 @@ func (s *Sim) run() {
 	s.addGroups()
 	s.addMovers()
 	s.addSharers()
+	for _, w := range s.cleanups {
+		w.next()
+	}
 	s.compareNowAndThen()
 	if s.plan.operated() {
 		s.operator.start()
@@ -177,11 +182,21 @@ func (s *Sim) createTopics() bool {
 	if s.plan.sharers > 0 {
 		plans = append(plans, own(kafkaproto.ShareGroupsTopic, s.plan.shareShards))
 	}
+	firstCleanup := len(plans)
+	for _, p := range s.plan.cleanups {
+		plans = append(plans, own(p.name, 1))
+	}
 	var c controller.CreateTopics
 	for i, t := range plans {
 		create := controller.CreateTopic{Name: t.name, NumPartitions: -1, ReplicationFactor: -1, Configs: map[string]*string{}}
 		if i > 0 && i <= len(s.plan.topics) {
 			create.Configs = t.configs()
+		}
+		id := kafkaproto.TopicID{15: byte(i + 1)}
+		if i >= firstCleanup {
+			w := &cleanupWriter{client: client{s: s, name: t.name}, plan: s.plan.cleanups[i-firstCleanup], id: kafkaproto.TopicPartition{Topic: id}}
+			create.Configs = w.plan.configs()
+			s.cleanups = append(s.cleanups, w)
 		}
 		for p := range t.partitions {
 			var on []int32
@@ -191,7 +206,7 @@ func (s *Sim) createTopics() bool {
 			create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(p), Brokers: on})
 		}
 		c.Topics = append(c.Topics, create)
-		c.IDs = append(c.IDs, kafkaproto.TopicID{15: byte(i + 1)})
+		c.IDs = append(c.IDs, id)
 	}
 	done := false
 	s.nodes[1].process.submit(c, func(v any, err error) {
@@ -225,6 +240,9 @@ func (s *Sim) compareNowAndThen() {
 	}
 	s.later(probeTime, "probe", s.compareNowAndThen)
 	s.check.compareReplicas()
+	for _, w := range s.cleanups {
+		w.checkReplicas(false)
+	}
 	if (dice{s, streamCheck, 0}).percent(10) {
 		s.check.compareDisks(nil)
 	}
@@ -241,6 +259,11 @@ func (s *Sim) notRecovered() string {
 	for _, p := range s.producers {
 		if !p.drained() {
 			return p.name + " has records that are not acknowledged"
+		}
+	}
+	for _, w := range s.cleanups {
+		if !w.done {
+			return "a request for topic " + w.name + " keeps failing"
 		}
 	}
 	for _, m := range s.movers {

@@ -41,6 +41,7 @@ type Sim struct {
 	slowest   time.Duration // real time of one step
 	armed     armed
 	internalTopics
+	cleanups    []*cleanupWriter
 	sharers     []*sharer
 	movers      []*mover
 	moverOf     map[kafkaproto.ProducerID]*mover

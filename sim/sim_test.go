@@ -69,11 +69,16 @@ func few(n int) int {
 
 // The seeds of every test run.
 func TestPromisesAreKept(t *testing.T) {
-	var acked, faults, stored, progress int
+	var acked, faults, stored, progress, deleted, compacted int
 	for seed := range uint64(few(48)) {
 		r := run(t, Options{Seed: 1 + seed})
 		acked, faults, stored = acked+r.Acked, faults+r.Faults, stored+r.Stored
 		progress += r.Progress
+		deleted += r.Deleted
+		compacted += r.Compacted
+	}
+	if deleted == 0 || compacted == 0 {
+		t.Errorf("the checks met %d deleted and %d compacted records", deleted, compacted)
 	}
 	if progress < 50*few(48) {
 		t.Errorf("members of consumer groups have committed only %d records", progress)

@@ -142,7 +142,7 @@ func (st *store) stored(id kafkaproto.TopicPartition, each func(record)) (next k
 
 // retentionInterval is short where there are tiers, so that disks lose what the store has.
 func (p *plan) retentionInterval() time.Duration {
-	if p.topics[0].tiered {
+	if p.topics[0].tiered || len(p.cleanups) > 0 {
 		return 2 * time.Second
 	}
 	return 0
