@@ -171,7 +171,10 @@ func readCold(p *Partition, r *ReadRequest, bound kafkaproto.Offset, res *ReadRe
 		Offset: r.Offset, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Committed: r.ReadCommitted,
 	})
 	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) { // between the last record in the store and the first on the disk are offsets without one
-		read, err = p.readLog(log.ReadRequest{From: p.log().Ends().Local, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch})
+		local := *r
+		local.Offset = p.log().Ends().Local
+		p.readUpTo(&local, bound, res)
+		return
 	}
 	switch {
 	case err != nil:

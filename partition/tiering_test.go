@@ -272,3 +272,24 @@ func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
 	case <-time.After(100 * time.Millisecond):
 	}
 }
+
+func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
+	t.Parallel()
+	c, id := startTieredCluster(t)
+	c.mustProduce(id, "a")
+	p := c.on(1, id)
+	marker := Marker{ProducerID: 7}
+	records := append(build(producer(7, 0, 0, true), "aborted"), marker.Batch(0)...)
+	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: records, Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
+		t.Fatal(err)
+	}
+	end := c.mustProduce(id, "b")
+	var res ReadResult
+	eventually(t, "records from the disk", func() bool {
+		readCold(p, &ReadRequest{MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
+		return len(bytesOf(t, res)) > 0
+	})
+	if len(res.Aborted) != 1 {
+		t.Errorf("aborted transactions: %v", res.Aborted)
+	}
+}
