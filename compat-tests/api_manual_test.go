@@ -42,6 +42,7 @@ func curlLines(t *testing.T, page string) (lines []string) {
 
 // Every line with curl in the manual is run as it stands there, in the order of the pages.
 func TestTheCurlLinesOfTheManualWork(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	needTool(t, "curl")
 	proxy := freePorts(t, 1)[0]

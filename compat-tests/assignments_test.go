@@ -16,6 +16,7 @@ var (
 
 // TestKafkasAssignorsStillAnswerTheSame holds the answers with which the product's own tests compare it against Kafka's classes.
 func TestKafkasAssignorsStillAnswerTheSame(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the program as it starts it
 	t.Run("partitions", func(t *testing.T) {

@@ -167,6 +167,7 @@ func rightsOfUsers() (all []string) {
 }
 
 func TestEveryRequestNeedsKafkasRights(t *testing.T) {
+	parallel(t)
 	users := rightsOfUsers()
 	for line := range strings.Lines(authorizationRequests[1:]) {
 		requestFrom(t, line, nil) // it fails before anything takes time

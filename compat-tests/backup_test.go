@@ -28,6 +28,7 @@ const (
 // TestABackupBringsAClusterBack removes all disks of a cluster at once, while members of a group read orders, and write two records for each in one
 // transaction. After the restore the group has read just those orders that have their pairs, and what was acknowledged 15 s before is there.
 func TestABackupBringsAClusterBack(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	store := "file://" + t.TempDir()
 	c := startThree(t, "--set", "backup.enable=true", "--set", "remote.log.storage.url="+store, "--set", "backup.interval.ms=5000",

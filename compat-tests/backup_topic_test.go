@@ -26,6 +26,7 @@ func (b *broker) mustRun(args ...string) string {
 
 // TestABackupRestoresOneTopic brings back what a tiered topic and another one had at a time, into the running cluster, from a copy of the store.
 func TestABackupRestoresOneTopic(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	dir, other, key := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte("a secret that all nodes have"), 0o600); err != nil {

@@ -56,9 +56,7 @@ func TestWhatComesBeforeALoginHarmsNobody(t *testing.T) {
 	running.Wait()
 	logins, longest, most := welcomed()
 	t.Logf("SEED=%d: %d cases; meanwhile %d clients have logged in, the slowest within %v", seed, cases.Load(), logins, longest.Round(time.Millisecond))
-	if longest > most {
-		t.Errorf("a client needed %v to log in, and %v is promised", longest, most)
-	}
+	reportLatency(t, "slowest authentication", longest, most)
 	g.unharmed(lasts)
 }
 

@@ -18,6 +18,7 @@ import (
 
 // TestTheBundleHasNoSecrets starts a node with secrets wherever they may stand, and looks for them in what it gives away for support.
 func TestTheBundleHasNoSecrets(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	dir := t.TempDir()
 	var planted []string

@@ -78,6 +78,7 @@ type churn struct {
 }
 
 func TestAGroupWhoseMembersComeAndGo(t *testing.T) {
+	parallel(t)
 	notKafka(t) // which is not killed here
 	for name, opts := range map[string][]kgo.Opt{
 		"consumer":    {kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())},
@@ -177,17 +178,14 @@ type holdings struct {
 	fenced  int
 }
 
-func (h *holdings) take(e churnEvent, most time.Duration) {
+func (h *holdings) take(e churnEvent) {
 	switch e.what {
 	case churnAssigned:
 		for _, p := range e.partitions {
 			if old := h.owner[p]; old != nil && old != e.member {
 				h.doubted[[2]any{p, old}] = fmt.Sprintf("partition %d was given to %s while %s had it", p, e.member.name, old.name)
 			} else if since, ok := h.free[p]; ok {
-				gap := e.at.Sub(since)
-				if h.longest = max(h.longest, gap); gap > most {
-					h.found.add("partition %d had no owner for %v", p, gap)
-				}
+				h.longest = max(h.longest, e.at.Sub(since))
 			}
 			delete(h.free, p)
 			h.owner[p] = e.member
@@ -212,17 +210,17 @@ func (h *holdings) take(e churnEvent, most time.Duration) {
 	}
 }
 
-func (ch *churn) follow(most time.Duration) *holdings {
+func (ch *churn) follow() *holdings {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	h := &holdings{owner: map[int32]*churnMember{}, free: map[int32]time.Time{}, doubted: map[[2]any]string{}, found: &findings{}}
 	for _, e := range ch.events {
-		h.take(e, most)
+		h.take(e)
 	}
 	return h
 }
 
-func (ch *churn) owned() int { return len(ch.follow(time.Hour).owner) }
+func (ch *churn) owned() int { return len(ch.follow().owner) }
 
 // judge allows for the time in which the machine did not let anybody work.
 func (ch *churn) judge(quiet [][2]time.Time, held time.Duration) {
@@ -232,7 +230,8 @@ func (ch *churn) judge(quiet [][2]time.Time, held time.Duration) {
 		// If two die in a rebalance and one has joined already, the group waits for the other's session. Only then does the first one's begin, as in Kafka.
 		most = 2*churnSession + churnSpare/2
 	}
-	h := ch.follow(most + 5*held)
+	h := ch.follow()
+	reportLatency(ch.t, "longest time without an owner", h.longest, most+5*held)
 	for _, words := range h.doubted {
 		h.found.add("%s", words)
 	}
@@ -249,9 +248,7 @@ func (ch *churn) judge(quiet [][2]time.Time, held time.Duration) {
 	slices.Sort(settled)
 	ch.t.Logf("%d members over %d partitions, %d changes: no owner for %v at most, settled within %v (median), %v (longest); %d partitions of members that were fenced; the machine stood still for %v",
 		ch.size.members, ch.size.partitions, len(ch.events), h.longest, middle(settled), last(settled), h.fenced, held)
-	if full && middle(settled) > churnSettled+held {
-		h.found.add("a rebalance without a death takes %v, the median of %v", middle(settled), settled)
-	}
+	reportLatency(ch.t, "median rebalance without a death", middle(settled), churnSettled+held)
 	if !h.found.none() {
 		ch.t.Errorf("%v", h.found)
 	}

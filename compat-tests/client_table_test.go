@@ -61,6 +61,26 @@ func (r *clientRun) sumUp(step string, all *clientRun) {
 	r.note(step, outcome)
 }
 
+// compare fails the test if the version or the outcome of a step differs from the published one.
+func (r *clientRun) compare(t *testing.T, name string, published *clientRun) {
+	t.Helper()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.Version == "" || againstKafka {
+		return // did not run against StreamBus
+	}
+	if published == nil || !strings.HasPrefix(r.Version, clientNamed(t, name).Version) {
+		t.Errorf("%s %s is not in %s; run with -update", name, r.Version, resultsFile)
+		return
+	}
+	for step, outcome := range r.Steps {
+		// A step that fails has already failed its own test.
+		if outcome != fails && outcome != published.Steps[step] {
+			t.Errorf("%s, %s: this run has %q, %s has %q; run with -update", name, step, outcome, resultsFile, published.Steps[step])
+		}
+	}
+}
+
 // runs are all clients' of this process.
 type runs struct {
 	mu  sync.Mutex
@@ -78,15 +98,18 @@ func (r *runs) of(c client) *clientRun {
 	return r.all[c.Name]
 }
 
-// keep writes what was found over what the file has of the clients that ran, with -update.
+// keep compares this run with the file that the manual's table is made of. With -update it writes both instead.
 func (r *runs) keep(t *testing.T) {
 	t.Helper()
-	if !*update {
-		return
-	}
-	kept := readRuns(t)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	kept := readRuns(t)
+	if !*update {
+		for name, run := range r.all {
+			run.compare(t, name, kept[name])
+		}
+		return
+	}
 	for name, run := range r.all {
 		if run.Version == "" {
 			continue // did not run
@@ -163,8 +186,8 @@ const (
 	tableEnd   = "<!-- clients: end -->\n"
 )
 
-// TestTheClientTableIsOfARun holds the table of docs/clients.md against the run that is kept, and both against the drivers'.
-func TestReadmesClientTableIsOfARun(t *testing.T) {
+// The table of docs/clients.md is rendered from client_table.json, which runs.keep compares with each run of the clients.
+func TestClientTableMatchesItsResultsFile(t *testing.T) {
 	if *update {
 		t.Skip("the tests that run the clients write it")
 	}

@@ -48,6 +48,7 @@ var (
 )
 
 func javaWrite(t *testing.T, b *broker, topic string, c *corpus) {
+	needJava(t)
 	runClient(t, c.path, javaArgs(t, "256m", "org.apache.kafka.tools.ConsoleProducer",
 		"--bootstrap-server", b.addr, "--topic", topic)...)
 }

@@ -3,6 +3,7 @@ package compat
 import (
 	"cmp"
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -232,6 +233,16 @@ func (c *cluster) healthy(topic string) (leaders map[int32]int32, controller int
 		return s.controller == controller && controller > 0
 	})
 	return leaders, controller
+}
+
+// awaitLeadersOtherThan waits until every partition of the topic has a leader, and none has the given node.
+func (c *cluster) awaitLeadersOtherThan(node int32, topic string) {
+	c.t.Helper()
+	eventually(c.t, clusterWithin, "other nodes take over the leaderships", func() bool {
+		s := c.look(node%clusterNodes+1, topic)
+		leaders := slices.Collect(maps.Values(s.leader))
+		return s.err == nil && len(leaders) > 0 && !slices.Contains(leaders, node) && !slices.Contains(leaders, -1)
+	})
 }
 
 // elect gives the partitions of a topic to the leaders that are preferred.

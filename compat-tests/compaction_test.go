@@ -28,6 +28,7 @@ type whatIsLeft struct {
 // leaves. With COMPACTION_PEER=host:port of another broker (Apache Kafka with log.cleaner.backoff.ms=500, say) the same is done
 // there, and both have to end up with the same.
 func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
+	parallel(t)
 	b := startBroker(t, "--set", "log.cleaner.backoff.ms=300")
 	records := 40_000
 	if full {

@@ -116,6 +116,7 @@ func startWithRights(t *testing.T, rights map[string][]string) *broker {
 
 // Who may read one topic finds nothing of others by any link of the console.
 func TestTheConsoleShowsOnlyWhatAUserMaySee(t *testing.T) {
+	parallel(t)
 	b := startWithRights(t, map[string][]string{"alice": {"topic:orders read"}})
 	pages := walkConsole(t, b, "alice")
 	for address, page := range pages {
@@ -140,6 +141,7 @@ func TestTheConsoleShowsOnlyWhatAUserMaySee(t *testing.T) {
 
 // Nobody finds a form that the brokers would refuse.
 func TestTheConsoleOffersOnlyWhatAUserMayDo(t *testing.T) {
+	parallel(t)
 	looks := []string{"topic:* read", "topic:* describe_configs", "group:* describe", "group:* describe_configs", "transactional_id:* describe", "cluster:kafka-cluster describe", "cluster:kafka-cluster describe_configs"}
 	b := startWithRights(t, map[string][]string{
 		"viewer": looks,

@@ -162,7 +162,5 @@ func TestTheConsoleFollowsABusyTopic(t *testing.T) {
 	if most > mostPageMemory {
 		t.Errorf("the page has %d MB", most>>20)
 	}
-	if full && p95 > 100 {
-		t.Errorf("clicks take %v ms", p95)
-	}
+	reportSpeed(t, p95 <= 100, "p95 of clicks: %v ms (target 100 ms)", p95)
 }

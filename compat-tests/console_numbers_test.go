@@ -52,6 +52,7 @@ func described[T any](b *broker, command ...string) (one T) {
 
 // The offsets of a topic with transactions also count their markers, which nobody reads: the console and the command line must do the same with them.
 func TestTheConsoleHasTheNumbersOfTheCommandLine(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := startBroker(t)
 	createTopic(t, b, "orders", 2)

@@ -26,12 +26,11 @@ func TestContainers(t *testing.T) {
 		return
 	}
 	e := startEngine(t)
-	late := make([][]string, len(modules)) // modes
-	t.Run("all", func(t *testing.T) {      // returns when all have ended
-		for i, m := range modules {
+	t.Run("all", func(t *testing.T) { // returns when all have ended
+		for _, m := range modules {
 			t.Run(m.language, func(t *testing.T) {
-				t.Parallel()
-				late[i] = m.startTheImage(t, e.in(t), m.modes, true)
+				parallel(t)
+				m.startTheImage(t, e.in(t))
 			})
 		}
 		t.Run("compose", func(t *testing.T) {
@@ -43,15 +42,6 @@ func TestContainers(t *testing.T) {
 			commandsPrintWhatKafkasPrint(t, e.in(t))
 		})
 	})
-	for i, m := range modules { // alone, a broker starts as fast as the machine lets it
-		for try := 0; len(late[i]) > 0; try++ {
-			if try == 6 {
-				t.Errorf("%s: %s never started within %v", m.language, late[i], startsWithin)
-				break
-			}
-			late[i] = m.startTheImage(t, e, late[i], false)
-		}
-	}
 	if left := strings.TrimSpace(e.docker("ps", "--all", "--quiet")); left != "" {
 		t.Errorf("containers are left: %s", left)
 	}
@@ -76,26 +66,23 @@ var modules = []module{
 // startsWithin is what the image promises to programs that wait for it.
 const startsWithin = time.Second
 
-// startTheImage starts it in each of the modes, and may have a client use it. It returns the modes in which that took longer than startsWithin.
+// startTheImage starts it in each of the modes, and has a client use it.
 // A module's shell runs its script as soon as the file is there, and once in a while the engine still writes it. No broker has begun then,
 // so that start gets a second try.
-func (m module) startTheImage(t *testing.T, e *engine, modes []string, use bool) (late []string) {
+func (m module) startTheImage(t *testing.T, e *engine) {
 	t.Helper()
-	late, left, err := m.tryTheImage(t, e, modes, use)
+	left, err := m.tryTheImage(t, e, m.modes)
 	if err != nil && len(left) > 0 && strings.Contains(err.Error(), m.script+": Text file busy") {
 		t.Logf("%s: the script was run while it was written", left[0])
-		var more []string
-		more, left, err = m.tryTheImage(t, e, left, use)
-		late = append(late, more...)
+		left, err = m.tryTheImage(t, e, left)
 	}
 	if err != nil || len(left) > 0 {
 		t.Fatalf("not started: %s: %v", left, err)
 	}
-	return late
 }
 
 // tryTheImage runs the language's program once. left are the modes that it has not started.
-func (m module) tryTheImage(t *testing.T, e *engine, modes []string, use bool) (late, left []string, _ error) {
+func (m module) tryTheImage(t *testing.T, e *engine, modes []string) (left []string, _ error) {
 	t.Helper()
 	command := exec.Command(m.program(), slices.Concat([]string{m.language, m.image}, modes)...)
 	home, err := os.UserCacheDir()
@@ -128,20 +115,14 @@ func (m module) tryTheImage(t *testing.T, e *engine, modes []string, use bool) (
 			t.Errorf("%q, want %s", said, mode)
 			break
 		}
-		took := e.startedAfter(said[1], m.script)
-		t.Logf("%s: started after %v", mode, took.Round(time.Millisecond))
-		if took > startsWithin {
-			late = append(late, mode)
-		}
-		if use {
-			writesAndReads(t, published{said[2], 1}, m.client)
-		}
+		reportLatency(t, mode+" started", e.startedAfter(said[1], m.script), startsWithin)
+		writesAndReads(t, published{said[2], 1}, m.client)
 	}
 	stdin.Close()
 	if err := command.Wait(); err != nil {
-		return late, left, fmt.Errorf("%w: %s", err, &errs)
+		return left, fmt.Errorf("%w: %s", err, &errs)
 	}
-	return late, left, nil
+	return left, nil
 }
 
 // program is what starts the language's program.

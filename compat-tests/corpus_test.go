@@ -28,30 +28,52 @@ var (
 	corpusDir  string
 )
 
-// realInput is the corpus; on a machine without apt's lists it is left out.
+// minCorpusLines is the size below which the package lists count as missing.
+const minCorpusLines = 1000
+
+// realInput is the corpus. A machine without apt's lists gets the paragraphs of this project's source instead.
 func realInput(t testing.TB) *corpus {
 	t.Helper()
 	c, err := loadCorpus()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.lines) < 1000 {
-		leaveOut(t, "apt-cache dumpavail knows %d packages: not enough input (make setup, as root)", len(c.lines))
-	}
 	return c
 }
 
-func makeCorpus() (*corpus, error) {
-	dump, err := exec.Command("apt-cache", "dumpavail").Output()
-	if err != nil || len(dump) == 0 {
-		if dump, err = os.ReadFile("/var/lib/dpkg/available"); err != nil {
-			return &corpus{}, nil
-		}
-	}
+func packageCorpus() *corpus {
+	dump, _ := exec.Command("apt-cache", "dumpavail").Output() // the caller checks the size
 	c := &corpus{}
 	for stanza := range strings.SplitSeq(string(dump), "\n\n") {
 		if strings.TrimSpace(stanza) != "" {
 			c.add(stanza)
+		}
+	}
+	return c
+}
+
+func sourceCorpus() (*corpus, error) {
+	files, err := filepath.Glob("../*/*.go")
+	if err != nil {
+		return nil, err
+	}
+	c := &corpus{}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			return nil, err
+		}
+		for paragraph := range strings.SplitSeq(string(source), "\n\n") {
+			c.add("Package: " + filepath.Base(file) + "\nDescription: " + strings.ReplaceAll(paragraph, "\n", "\n "))
+		}
+	}
+	return c, nil
+}
+
+func makeCorpus() (c *corpus, err error) {
+	if c = packageCorpus(); len(c.lines) < minCorpusLines {
+		if c, err = sourceCorpus(); err != nil {
+			return nil, err
 		}
 	}
 	if corpusDir, err = os.MkdirTemp("", "streambus-corpus"); err != nil {

@@ -20,7 +20,11 @@ import (
 // producers at once. Afterwards everything acknowledged is at its offset; what the idempotent producers sent is there once
 // and in order.
 func TestKillNineLosesNothingAcknowledged(t *testing.T) {
-	const kills = 20
+	parallel(t)
+	crashUnderLoad(t, 20)
+}
+
+func crashUnderLoad(t *testing.T, kills int) {
 	c := realInput(t)
 	needTool(t, "kcat")
 	b := startBroker(t)
@@ -50,9 +54,7 @@ func TestKillNineLosesNothingAcknowledged(t *testing.T) {
 	running.Wait()
 	t.Logf("%d kills; slowest start until ready %v; %d and %d records acknowledged, %d sent by kcat",
 		kills, slowest.Round(time.Millisecond), len(idempotent.acked), len(plain.acked), kcat.sent)
-	if slowest > 10*time.Second && !againstKafka {
-		t.Errorf("a start after kill -9 took %v", slowest)
-	}
+	reportLatency(t, "slowest start after kill -9", slowest, 10*time.Second)
 	idempotent.check(true)
 	plain.check(false)
 	kcat.check()

@@ -43,6 +43,7 @@ dpkg --no-triggers --root="$root" --purge streambus
 `
 
 func TestTheDebianPackage(t *testing.T) {
+	parallel(t)
 	needLinux(t)
 	for _, tool := range []string{"dpkg", "unshare", "systemd-analyze"} {
 		needTool(t, tool)

@@ -8,6 +8,7 @@ import (
 
 // TestDeletedRecordsAreNotBackAfterAFailover: when DeleteRecords is answered, no replica that can lead next has them any more.
 func TestDeletedRecordsAreNotBackAfterAFailover(t *testing.T) {
+	parallel(t)
 	c := startCluster(t, nil)
 	c.createTopic("deleted", 1)
 	c.healthy("deleted")

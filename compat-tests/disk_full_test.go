@@ -70,7 +70,7 @@ type fullDisk struct {
 }
 
 const (
-	// fullDiskAnswer bounds an answer that needs no room.
+	// fullDiskAnswer is the target latency of a request that needs no disk space.
 	fullDiskAnswer = 2 * time.Second
 	// fullDiskResumes bounds the time from when there is room until records are taken.
 	fullDiskResumes = 10 * time.Second
@@ -218,11 +218,10 @@ func (d *fullDisk) startReaders() {
 				return
 			}
 			defer w.close()
-			w.limit = fullDiskAnswer
-			for ctx.Err() == nil {
+			for n := 0; ctx.Err() == nil || n < 10; n++ { // the disk stays full until all have ended
 				began := time.Now()
 				err := ask(w)
-				for errors.Is(err, errCoordinator) && time.Since(began) < fullDiskAnswer {
+				for errors.Is(err, errCoordinator) && time.Since(began) < clusterWithin {
 					time.Sleep(10 * time.Millisecond)
 					err = ask(w)
 				}
@@ -281,7 +280,7 @@ func (d *fullDisk) endReaders() {
 	defer clear(d.answers)
 	defer clear(d.slowest)
 	for what, n := range d.answers {
-		d.t.Logf("without a byte left: %d of %s, the slowest in %v", n, what, d.slowest[what].Round(time.Millisecond))
+		reportLatency(d.t, fmt.Sprintf("slowest of %d %s requests on a full disk", n, what), d.slowest[what], fullDiskAnswer)
 	}
 	for _, what := range []string{"fetch", "metadata", "group offset"} {
 		if d.answers[what] < 10 {
@@ -303,10 +302,7 @@ func (d *fullDisk) free() {
 	took := time.Since(began)
 	waitResumed(d.t, d.w, "filler", d.filler)
 	d.taken++
-	d.t.Logf("with room again the first acknowledgement came after %v", took.Round(time.Millisecond))
-	if took > fullDiskResumes {
-		d.t.Errorf("with room again the first acknowledgement came after %v", took)
-	}
+	reportLatency(d.t, "first acknowledgement after space was freed", took, fullDiskResumes)
 	d.afterwards++
 	topic := fmt.Sprintf("afterwards-%d", d.afterwards)
 	createTopic(d.t, d.b, topic, 1)

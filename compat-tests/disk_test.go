@@ -15,6 +15,7 @@ const kafkaStorageError = 56
 // TestFullDisk fills a file system of 1 GiB: producers get KAFKA_STORAGE_ERROR, reads go on, and writing resumes by itself
 // when there is room again, be it that something else went or that a topic did.
 func TestFullDisk(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	disk := smallDisk(t, "tmpfs", 1<<30)
 	ballast := filepath.Join(disk, "ballast")
@@ -119,7 +120,7 @@ func smallDisk(t *testing.T, kind string, bytes int64) string {
 	t.Helper()
 	needLinux(t)
 	if os.Getuid() != 0 {
-		t.Skip("only root can mount a small disk")
+		leaveOut(t, "only root can mount a small disk")
 	}
 	dir := t.TempDir()
 	mount := func() error { return mountTmpfs(dir, fmt.Sprintf("size=%d", bytes)) }

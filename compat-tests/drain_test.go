@@ -22,6 +22,7 @@ func streambus(t testing.TB, sys system, args ...string) (string, error) {
 // TestANodeIsDrainedUnderLoad empties a node while two clients produce, consume and commit. With three nodes that is refused, because all
 // topics have three replicas; with a fourth one it is done. No client may see an error, and nothing may be lost, doubled or out of order.
 func TestANodeIsDrainedUnderLoad(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	c := startThree(t, scenarioFlags...)
 	var loads []*rollingLoad

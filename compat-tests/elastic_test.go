@@ -147,9 +147,7 @@ func TestANodeIsReplacedUnderLoad(t *testing.T) {
 	f.end()
 	compare := func(name string, loads ...*load) {
 		before, during := f.p99(loads, calm, began), f.p99(loads, began, ended)
-		if t.Logf("%s: p99 %v before, %v in the %v of the work", name, before, during, ended.Sub(began).Round(time.Second)); during >= 2*before {
-			t.Errorf("%s: p99 has doubled", name)
-		}
+		reportSpeed(t, during < 2*before, "%s: p99 %v before, %v in the %v of the work (target: less than twice)", name, before, during, ended.Sub(began).Round(time.Second))
 	}
 	if full {
 		compare("all records", f.loads...)

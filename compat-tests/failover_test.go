@@ -153,11 +153,11 @@ func (f *failover) gaps(from, to time.Time) string {
 	return out.String()
 }
 
-// kill ends a node as a crash would, and starts it again when the clients must have got over it.
+// kill ends a node as a crash would, and starts it again when the clients have resumed without it.
 func (f *failover) kill(id int32) {
 	b := f.c.node(id)
 	b.kill9()
-	time.Sleep(failoverMost + 500*time.Millisecond)
+	f.flowing()
 	b.start()
 }
 
@@ -198,21 +198,17 @@ func last(d []time.Duration) time.Duration {
 	return d[len(d)-1].Round(time.Millisecond)
 }
 
-// within holds the times of a fault against what is promised. A median of two says nothing, so it counts in full only.
+// within reports the times of a fault beside their targets.
 func (f *failover) within(name string, median, most time.Duration) {
 	for _, l := range f.loads {
 		for _, w := range f.rounds[name] {
-			if got := f.counts(w)[l.name]; got > most+w.patience() {
-				f.t.Errorf("%s: %s waited %v, and %v is promised", name, l.name, got, most)
-			}
+			reportLatency(f.t, name+": "+l.name+" waited", f.counts(w)[l.name], most+w.patience())
 		}
 		all, ones := f.of(name, l.name)
 		if f.single {
 			all = ones
 		}
-		if full && middle(all) > median {
-			f.t.Errorf("%s: the median of %s is %v, and %v is promised", name, l.name, middle(all), median)
-		}
+		reportLatency(f.t, name+": median of "+l.name, middle(all), median)
 	}
 }
 
@@ -255,9 +251,7 @@ func TestFailover(t *testing.T) {
 		run  func(*testing.T)
 	}{{"dead nodes", failoverOfDeadNodes}, {"paused nodes", failoverOfPausedNodes}, {"nodes cut off", failoverOfNodesCutOff}} {
 		t.Run(part.name, func(t *testing.T) {
-			if !full {
-				t.Parallel()
-			}
+			parallel(t)
 			part.run(t)
 		})
 	}
@@ -265,7 +259,9 @@ func TestFailover(t *testing.T) {
 
 func failoverOfDeadNodes(t *testing.T) {
 	f := startFailover(t, nil, 0, 1)
-	f.rest = metadataAge + 500*time.Millisecond
+	if full {
+		f.rest = metadataAge + 500*time.Millisecond
+	}
 	f.eachRole(failoverMedian, failoverMost, f.kill)
 }
 
@@ -273,6 +269,7 @@ func failoverOfDeadNodes(t *testing.T) {
 // connections to all of them. With one partition alone, franz-go would find its connection to the next leader broken by that
 // node's own restart before, and pause for 250 ms.
 func TestControlledRestartsGoUnnoticed(t *testing.T) {
+	parallel(t)
 	f := startFailover(t, nil, 0, 1, 2, 3)
 	f.single = true
 	f.eachRole(restartMost, restartMost, f.c.restart)
@@ -319,6 +316,7 @@ func failoverOfPausedNodes(t *testing.T) {
 			victim := int32(i%clusterNodes + 1)
 			f.c.signal(victim, syscall.SIGSTOP)
 			time.Sleep(failoverSession + 2*time.Second)
+			f.c.awaitLeadersOtherThan(victim, f.topic)
 			f.c.signal(victim, syscall.SIGCONT)
 		})
 	}
@@ -339,6 +337,7 @@ func failoverOfNodesCutOff(t *testing.T) {
 				}
 			}
 			time.Sleep(failoverSession + 2*time.Second)
+			f.c.awaitLeadersOtherThan(int32(victim), f.topic)
 			f.c.net.heal()
 		})
 	}

@@ -8,6 +8,7 @@ import (
 
 // A producer whose successor has begun is told so at once when it commits offsets, whatever the successor is doing meanwhile.
 func TestFencedProducersAreToldWhenTheyCommitOffsets(t *testing.T) {
+	parallel(t)
 	for _, version := range []int{2, 1} {
 		b := startBroker(t, scenarioFlags...)
 		if version == 1 {
@@ -43,11 +44,8 @@ func TestFencedProducersAreToldWhenTheyCommitOffsets(t *testing.T) {
 						t.Error("a fenced producer commits")
 					}
 				}
-				if took := time.Since(began); took > 10*time.Second {
-					t.Errorf("told after %v", took)
-				} else {
-					t.Logf("told after %v", took)
-				}
+				reportLatency(t, "fencing error", time.Since(began), 10*time.Second)
+				// The successor's transaction is still open, so the error did not wait for its end.
 				next.must("txn_commit", fields{"producer": second}, nil)
 			})
 		}

@@ -26,6 +26,7 @@ func marked(attributes uint16) []byte {
 // TestUnusualBatchesAreTaken that Kafka takes: those that a program sends on as it has fetched them, and those of clients that leave out
 // what the broker does not need. What comes out of a fetch is a batch that every client can read.
 func TestUnusualBatchesAreTaken(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	sameOffsets := plainBatch([]byte("a"), []byte("b"))
@@ -81,6 +82,7 @@ func TestUnusualBatchesAreTaken(t *testing.T) {
 
 // TestUnusualBatchesAreRefused that no consumer could make sense of, with Kafka's codes.
 func TestUnusualBatchesAreRefused(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "refused", 1)
 	createTopic(t, b, "stamped", 1, "message.timestamp.type", "LogAppendTime")
@@ -110,6 +112,7 @@ func TestUnusualBatchesAreRefused(t *testing.T) {
 
 // TestEachCompressedRecordHasALimit of max.decompressed.message.bytes, whatever the whole batch has; others do not.
 func TestEachCompressedRecordHasALimit(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "decompressed", 1, "max.decompressed.message.bytes", "1000")
 	w := openWire(t, b.addr)

@@ -10,6 +10,7 @@ import (
 
 // A server.properties of Kafka 4 names the controllers' addresses and no ids.
 func TestNewNodesFoundAClusterFromTheirAddresses(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	c := &cluster{t: t}
 	var servers []string
@@ -62,6 +63,7 @@ func (b *broker) awaitLog(text string) {
 }
 
 func TestADirectoryOfKafkaIsRefusedUnchanged(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := newBroker(t)
 	if err := os.MkdirAll(filepath.Join(b.dir, "orders-0"), 0o755); err != nil {

@@ -172,16 +172,12 @@ func TestWhatAGatewayCosts(t *testing.T) {
 	}
 	for _, command := range []string{"produce --bytes 100000000", "produce --topic small --batch 10 --duration 2s", "consume"} {
 		share := median(command+" --connections EACH", 5, func(direct, through result) float64 { return through.RecordsPerSecond / direct.RecordsPerSecond })
-		if t.Logf("%s: %.2f of the direct rate", command, share); share < 0.5 {
-			t.Errorf("%s makes less than half of the direct rate", command)
-		}
+		reportSpeed(t, share >= 0.5, "%s: %.2f of the direct rate (target 0.5)", command, share)
 	}
 	for _, command := range []string{"e2e --topic e2e --rate 1 --duration 15s", "e2e --topic e2e --rate 300 --duration 5s"} {
 		later := median(command, 1, func(direct, through result) float64 {
 			return float64(through.Latency.P50Micros-direct.Latency.P50Micros) / 1000
 		})
-		if t.Logf("%s: %.2f ms later", command, later); later > 10 {
-			t.Errorf("%s: a record takes more than 10 ms longer", command)
-		}
+		reportSpeed(t, later <= 10, "%s: %.2f ms later (target 10 ms)", command, later)
 	}
 }

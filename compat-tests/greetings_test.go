@@ -26,6 +26,7 @@ func greetingsFolder(t *testing.T, language string) string {
 
 // The examples write and read by gRPC, with what each language's own tools make of the .proto files.
 func TestTheExamplesOfGRPCWork(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := startBroker(t)
 	for name, command := range map[string]func(t *testing.T) (command, environment []string){

@@ -76,17 +76,21 @@ func TestHalfOpenConnectionsAreCheapAndEnd(t *testing.T) {
 	}
 	first, last := time.Hour, time.Duration(0)
 	for range count {
-		d := <-ended
-		first, last = min(first, d), max(last, d)
+		select {
+		case d := <-ended:
+			first = min(first, d)
+			last = max(last, d)
+		case <-time.After(loginTime + hangUpWithin):
+			t.Fatal("unauthenticated connections stay open")
+		}
 	}
 	logins, longest, most := welcomed()
 	t.Logf("they were closed after %v to %v; meanwhile %d clients have logged in, the slowest within %v", first.Round(time.Millisecond), last.Round(time.Millisecond), logins, longest.Round(time.Millisecond))
-	if late := loginTime + 3*time.Second + 5*machine.held(began, time.Now()); first < loginTime || last > late {
-		t.Errorf("connections without a login were closed after %v to %v, and not after %v", first, last, loginTime)
+	if first < loginTime {
+		t.Errorf("an unauthenticated connection was closed after %v, before its timeout of %v", first, loginTime)
 	}
-	if longest > most {
-		t.Errorf("a client needed %v to log in, and %v is promised", longest, most)
-	}
+	reportLatency(t, "last unauthenticated connection closed", last, loginTime+3*time.Second+5*machine.held(began, time.Now()))
+	reportLatency(t, "slowest authentication", longest, most)
 	g.unharmed(time.Since(began))
 }
 

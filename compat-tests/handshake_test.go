@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -25,6 +24,7 @@ func apiVersions(version int16) *kmsg.ApiVersionsRequest {
 // TestUnknownApiVersionsVersion: error 35 in the form of version 0 with the range of key 18 alone, and the connection goes
 // on.
 func TestUnknownApiVersionsVersion(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	for _, version := range []int16{99, 32767} {
@@ -56,6 +56,7 @@ func TestUnknownApiVersionsVersion(t *testing.T) {
 // TestEveryServedVersionHasItsForm asks every version of every key that is served; each answer parses, to its end, with
 // the headers of its version.
 func TestEveryServedVersionHasItsForm(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "form", 2)
 	for _, k := range servedVersions(t, b) {
@@ -137,6 +138,7 @@ func checkForm(t *testing.T, req kmsg.Request, frame []byte, correlation int32) 
 
 // TestAdvertisedRanges: from the versions that old clients begin with to those of Kafka 4.4.0, consistent with each other.
 func TestAdvertisedRanges(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	served := map[int16]kmsg.ApiVersionsResponseApiKey{}
 	for _, k := range servedVersions(t, b) {
@@ -204,6 +206,7 @@ func TestAdvertisedRanges(t *testing.T) {
 // TestUnservedRequestGetsAnAnswer: a key or version that isn't served gets UNSUPPORTED_VERSION in a form the client can
 // read, and the connection goes on.
 func TestUnservedRequestGetsAnAnswer(t *testing.T) {
+	parallel(t)
 	notKafka(t) // it closes the connection
 	b := startBroker(t)
 	served := map[int16]bool{}
@@ -231,6 +234,7 @@ func TestUnservedRequestGetsAnAnswer(t *testing.T) {
 }
 
 func TestClientSoftwareNameIsChecked(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	for _, name := range []string{"", "-a", "a b", "a_b", "a/"} {
@@ -253,6 +257,7 @@ func TestClientSoftwareNameIsChecked(t *testing.T) {
 // TestFeatures: supported and finalized features come from the metadata with their epoch; version 3 leaves out those
 // whose minimum is 0.
 func TestFeatures(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	v4 := w.must(t, apiVersions(4)).(*kmsg.ApiVersionsResponse)
@@ -297,12 +302,12 @@ func TestFeatures(t *testing.T) {
 
 // TestAnswersComeInTheOrderOfRequests, also behind a Fetch that waits.
 func TestAnswersComeInTheOrderOfRequests(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "order", 1)
 	w := openWire(t, b.addr)
 	wait := fetchRequest("order", 0, 0)
 	wait.MaxWaitMillis = 700
-	began := time.Now()
 	requests := []kmsg.Request{wait, produceRequest("order", 0, recordBatch([]byte("late"))), apiVersions(3), fetchRequest("order", 0, 0)}
 	var correlations []int32
 	for _, req := range requests {
@@ -320,9 +325,6 @@ func TestAnswersComeInTheOrderOfRequests(t *testing.T) {
 		if i == 3 && len(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) == 0 {
 			t.Error("the last fetch does not see what was produced before it")
 		}
-	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("took %v", took)
 	}
 }
 

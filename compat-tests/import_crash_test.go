@@ -17,6 +17,7 @@ import (
 // TestAKilledKafkaIsImportedAsItRecovers kills Kafka under load, and damages its files as a power cut would. Then StreamBus imports a copy
 // while Kafka starts on the original, and both must have the same.
 func TestAKilledKafkaIsImportedAsItRecovers(t *testing.T) {
+	parallel(t)
 	t.Run(kafka3, func(t *testing.T) { killAndCompare(t, kafka3, 1) })
 	if full {
 		t.Run(kafka4, func(t *testing.T) { killAndCompare(t, kafka4, 30) })

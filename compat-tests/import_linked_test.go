@@ -54,6 +54,7 @@ func (s *site) awaitFirstCheck() {
 }
 
 func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
+	parallel(t)
 	const batches, size = 100, 900_000
 	disk := smallDisk(t, "tmpfs", 512<<20)
 	s := newSiteOn(t, disk, "log.retention.check.interval.ms=200", "log.wal.file.bytes=1048576")
@@ -103,6 +104,7 @@ func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
 // TestDamageInImportedSegmentsIsNamedAndReplaced: a second broker copies the imported segments, and bits flip in them before their first
 // check. Nobody reads until they are replaced.
 func TestDamageInImportedSegmentsIsNamedAndReplaced(t *testing.T) {
+	parallel(t)
 	const batches, damaged = 30, 5
 	flips := map[string]int{"record": 5000, "base-offset": 7} // by topic, the byte of the batch
 	s := newSites(t, kafka4, 1)[0]

@@ -69,8 +69,10 @@ func TestImportOfManySegments(t *testing.T) {
 	}
 	slices.Sort(times)
 	t.Logf("first fetch: %v from the segment of 1 GiB; from 1,000 others the median is %v, the longest %v", large, times[500], times[999])
-	if took > 10*time.Second || grown > 100e6 || max(large, times[999]) > 500*time.Millisecond {
-		t.Error("want 10 s, 100 MB and 0.5 s at most")
+	reportLatency(t, "import", took, 10*time.Second)
+	reportLatency(t, "slowest first fetch", max(large, times[999]), 500*time.Millisecond)
+	if grown > 100e6 {
+		t.Errorf("the import used %d bytes of disk, want at most 100 MB", grown)
 	}
 
 	half := fmt.Sprint(segments / 2 * each * len(small))

@@ -18,6 +18,7 @@ const (
 
 // TestClientsOfAnotherClusterOrNodeBootstrapAgain: KIP-1242.
 func TestClientsOfAnotherClusterOrNodeBootstrapAgain(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	metadata := kmsg.NewPtrMetadataRequest()
@@ -43,6 +44,7 @@ func TestClientsOfAnotherClusterOrNodeBootstrapAgain(t *testing.T) {
 
 // TestTooManyElementsCloseTheConnection: a request is within all other limits, but has more elements or tagged fields than Kafka takes.
 func TestTooManyElementsCloseTheConnection(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	header := func(key, version int16, rest ...byte) []byte {
 		head := binary.BigEndian.AppendUint16(nil, uint16(key))
@@ -80,6 +82,7 @@ func TestTooManyElementsCloseTheConnection(t *testing.T) {
 
 // TestACLsAreDisabledWithoutAnAuthorizer has the answers that MirrorMaker 2 takes for "no ACLs here".
 func TestACLsAreDisabledWithoutAnAuthorizer(t *testing.T) {
+	parallel(t)
 	w := openWire(t, startBroker(t).addr)
 	describe := kmsg.NewPtrDescribeACLsRequest()
 	describe.Version, describe.ResourceType, describe.ResourcePatternType, describe.Operation, describe.PermissionType = 3, 1, 1, 1, 1
@@ -101,6 +104,7 @@ func TestACLsAreDisabledWithoutAnAuthorizer(t *testing.T) {
 
 // TestReassignPartitionsMovesBetweenDirectories has kafka-reassign-partitions plan, begin and verify a move between two directories.
 func TestReassignPartitionsMovesBetweenDirectories(t *testing.T) {
+	parallel(t)
 	b := newBroker(t)
 	other := b.dir
 	if !againstKafka {

@@ -40,9 +40,7 @@ func TestFranzGosOwnIntegrationTestsOnThreeNodes(t *testing.T) {
 }
 
 func kgoSuite(t *testing.T, start func(t *testing.T) system) {
-	if !full {
-		t.Parallel()
-	}
+	parallel(t)
 	sys := start(t)
 	records, within := "5000", 5*time.Minute
 	if full {

@@ -208,8 +208,5 @@ func TestALinkKeepsUpWithApacheKafka(t *testing.T) {
 	slices.Sort(lags)
 	slices.Sort(commits)
 	lag, commit := lags[len(lags)*99/100], commits[len(commits)*99/100]
-	t.Logf("first copy %.0f MB/s; p99 of the lag %.2f s, of committed offsets %.2f s", speed, lag, commit)
-	if speed < 100 || lag >= 1 || commit >= 1 {
-		t.Error("want 100 MB/s, and both below 1 s")
-	}
+	reportSpeed(t, speed >= 100 && lag < 1 && commit < 1, "first copy %.0f MB/s (target 100); p99 of the lag %.2f s, of committed offsets %.2f s (target 1 s)", speed, lag, commit)
 }

@@ -113,9 +113,8 @@ func (all steadyClients) check(c *cluster) {
 		slices.Sort(s.readGaps)
 		produce, read := slices.Max(s.producerGaps), slices.Max(s.readGaps)
 		s.t.Logf("%s: a producer waits %v, at most %v; a member %v, at most %v", s.name, middle(s.producerGaps), produce, middle(s.readGaps), read)
-		if produce >= time.Second || read >= 5*time.Second {
-			s.t.Errorf("%s: want less than 1 s and 5 s: %v, %v", s.name, s.producerGaps, s.readGaps)
-		}
+		reportLatency(s.t, s.name+": longest wait of a producer", produce, time.Second)
+		reportLatency(s.t, s.name+": longest wait of a member", read, 5*time.Second)
 	}
 	if len(loads) > 0 {
 		checkTopic(c.t, c, steadyTopic, make([]int64, steadyPartitions), loads)
@@ -130,7 +129,6 @@ func checkWaits(l *rollingLoad, goneOn []time.Duration) {
 	l.t.Logf("%s has gone on after %v, at most %v", l.client.Name, middle(goneOn), slices.Max(goneOn))
 	// A new producer of librdkafka takes up to a second to start, whatever the broker does. Its steady client has the figure.
 	slow := l.slowest >= time.Second && l.client.Name != "confluent-kafka"
-	if full && (slow || slices.Max(goneOn) >= 5*time.Second) {
-		l.t.Errorf("%s: want less than 1 s and 5 s: %v, %v", l.client.Name, l.slowest, goneOn)
-	}
+	reportSpeed(l.t, !slow, "%s: slowest send %v (target 1 s)", l.client.Name, l.slowest)
+	reportLatency(l.t, l.client.Name+" resumed", slices.Max(goneOn), 5*time.Second)
 }

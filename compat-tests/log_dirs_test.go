@@ -16,6 +16,7 @@ import (
 // TestLogDirs has a broker with two data directories: replicas are spread over them, move while they are written, are where they
 // were after kill -9, and those of a directory that is missing wait for it. kafka-log-dirs shows it all.
 func TestLogDirs(t *testing.T) {
+	parallel(t)
 	b := newBroker(t)
 	other := filepath.Join(filepath.Dir(b.dir), "other")
 	b.flags = append(b.flags, "--data-dir", b.dir+","+other)

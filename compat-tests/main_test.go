@@ -17,8 +17,8 @@ var program = os.Getenv("STREAMBUS_BIN")
 // known to be what Kafka does.
 var againstKafka = os.Getenv("COMPAT_BROKER") == "kafka"
 
-// full runs the tests at the size that the goals name, not at the one that suits every `make test`.
-var full = os.Getenv("COMPAT_FULL") != ""
+// full runs the tests at the size that the goals name, not at the one that suits `make test-all`.
+var full = os.Getenv("COMPAT_FULL") != "" || benchmarking
 
 // inCI turns what is left out on a poorer machine into failures.
 var inCI = os.Getenv("CI") == "true"
@@ -32,6 +32,10 @@ func TestMain(m *testing.M) {
 	flag.Visit(func(f *flag.Flag) { asked = asked || f.Name == "test.parallel" })
 	if !asked {
 		flag.Set("test.parallel", atOnce)
+	}
+	if err := selectTier(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
 	}
 	os.Exit(run(m))
 }

@@ -127,8 +127,8 @@ func TestAThousandMembersJoinOneAfterTheOther(t *testing.T) {
 	slices.Sort(took)
 	p99 := took[len(took)*99/100]
 	t.Logf("%d members joined within %v; %d heartbeats of others took %v (median), %v (99 of 100)", members, joinedAfter, len(took), middle(took), p99)
-	if bound > 0 && p99 > bound {
-		t.Errorf("heartbeats of others take %v, %v is promised", p99, bound)
+	if bound > 0 {
+		reportLatency(t, "p99 of other groups' heartbeats", p99, bound)
 	}
 }
 
@@ -176,9 +176,7 @@ func TestTenThousandMembersCostLittle(t *testing.T) {
 	beating.Wait()
 	share := (cpuTime(t, b.pid()) - used).Seconds() / time.Since(from).Seconds()
 	t.Logf("%d members cost %.0f%% of a core, and %d MiB", groups*ofEach, 100*share, (memory(t, b.pid(), "VmRSS")-before)>>20)
-	if share > 0.5 {
-		t.Error("half a core is the most that is promised")
-	}
+	reportSpeed(t, share <= 0.5, "%.2f cores (target 0.5)", share)
 }
 
 // cpuTime is what a process has used of all processors.

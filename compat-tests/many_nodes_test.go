@@ -25,6 +25,7 @@ func commandSays(t testing.TB, sys system, command string, lines ...string) {
 
 // One node votes, four are members without a vote, and nodes 6 and 7 only follow the events.
 func TestBrokersThatAreNoMembersOfTheQuorum(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	first := startBroker(t)
 	c := &cluster{t: t, nodes: []*broker{first}}

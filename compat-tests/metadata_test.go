@@ -42,6 +42,7 @@ func describe(t testing.TB, w *wire, version int16, topic string) (*kmsg.Metadat
 // TestMetadataCreatesTopics: asked with allowAutoTopicCreation (always true before version 4) a topic appears, and what
 // is said until it is there is retriable.
 func TestMetadataCreatesTopics(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	for _, version := range []int16{0, 1, 3, 4, 12} {
@@ -71,6 +72,7 @@ func TestMetadataCreatesTopics(t *testing.T) {
 // TestCreatedTopicIsUsableAtOnce: after CreateTopics has answered, a produce to each partition over another connection
 // works or gives a retriable error; within a moment it works.
 func TestCreatedTopicIsUsableAtOnce(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	for i := range 20 {
@@ -99,6 +101,7 @@ var retriable = map[int16]bool{3: true, 5: true, 6: true, 7: true, 19: true, 56:
 
 // TestAdvertisedAddress is what clients are told, not what the broker listens on.
 func TestAdvertisedAddress(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := newBroker(t, "--advertise", "broker.example.com:19092")
 	b.start()
@@ -110,6 +113,7 @@ func TestAdvertisedAddress(t *testing.T) {
 
 // TestNothingIsZeroThatMeansNone: what is absent is -1, not Go's zero.
 func TestNothingIsZeroThatMeansNone(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "none", 1)
 	w := openWire(t, b.addr)
@@ -143,6 +147,7 @@ func TestNothingIsZeroThatMeansNone(t *testing.T) {
 
 // TestAuthorizedOperations: without ACLs everything is allowed to everyone who asks.
 func TestAuthorizedOperations(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "operations", 1)
 	w := openWire(t, b.addr)
@@ -174,6 +179,7 @@ func TestAuthorizedOperations(t *testing.T) {
 // TestClusterIdentity: the controller is one of the brokers listed, and the cluster id is 22 characters of base64url that
 // outlive a restart.
 func TestClusterIdentity(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	var id string
 	for round := range 2 {
@@ -206,6 +212,7 @@ func TestClusterIdentity(t *testing.T) {
 }
 
 func TestDescribeClusterForControllers(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.Version = 1
@@ -218,6 +225,7 @@ func TestDescribeClusterForControllers(t *testing.T) {
 
 // TestTopicIDs: produce, fetch and metadata by id; an id that nobody has is UNKNOWN_TOPIC_ID, which clients retry.
 func TestTopicIDs(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "by-id", 1)
 	w := openWire(t, b.addr)
@@ -260,6 +268,7 @@ func TestTopicIDs(t *testing.T) {
 
 // TestRecreatedTopicHasAnotherID: a client that holds the old id is told, and one that asks by name goes on.
 func TestRecreatedTopicHasAnotherID(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "again", 1)
 	w := openWire(t, b.addr)
@@ -292,6 +301,7 @@ func TestRecreatedTopicHasAnotherID(t *testing.T) {
 
 // TestLogStartOffset stands in fetch answers and moves with DeleteRecords.
 func TestLogStartOffset(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "start", 1)
 	w := openWire(t, b.addr)

@@ -33,6 +33,7 @@ func sentByRack(t *testing.T, c *cluster, topic string) (west, east float64) {
 }
 
 func TestConsumersReadFromTheirOwnRack(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	needTool(t, "kcat")
 	c := startRacks(t)
@@ -115,6 +116,7 @@ func arrivals(t *testing.T, c *cluster, topic, rack string) func() time.Time {
 
 // Each record is written when the one before has arrived, so no later record brings the follower the high watermark.
 func TestRecordsArriveSoonAtAFollower(t *testing.T) {
+	parallel(t)
 	c := startRacks(t)
 	const topic = "soon"
 	c.createTopic(topic, 1)
@@ -135,19 +137,25 @@ func TestRecordsArriveSoonAtAFollower(t *testing.T) {
 		return after > before
 	}
 	eventually(t, clusterWithin, "the consumer reads from its rack", fromFollower)
-	count, most := 50, followersWait/2
+	count := 50
 	if full {
-		count, most = 1000, 20*time.Millisecond
+		count = 1000
 	}
 	var delays []time.Duration
+	// If each record waited for the follower's fetch to expire, the loop would take many times this deadline.
+	deadline := time.Now().Add(time.Duration(count) * followersWait / 8)
 	for range count {
+		if time.Now().After(deadline) {
+			t.Fatal("the follower learns the high watermark only when its fetch expires")
+		}
 		time.Sleep(10 * time.Millisecond)
 		delays = append(delays, delay())
 	}
 	slices.Sort(delays)
 	t.Logf("later than from the leader: median %v, p99 %v, at most %v", delays[count/2], delays[count*99/100], delays[count-1])
-	if delays[count-1] > most || !fromFollower() {
-		t.Errorf("records came more than %v later, or not from the follower", most)
+	reportLatency(t, "longest delay behind the leader", delays[count-1], 20*time.Millisecond)
+	if !fromFollower() {
+		t.Error("the consumer no longer reads from the follower")
 	}
 
 	c.node(1).kill9() // the leader

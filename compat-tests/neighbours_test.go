@@ -2,6 +2,9 @@ package compat
 
 import (
 	"encoding/json"
+	"errors"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -11,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // benchResult is what `streambus bench` prints as JSON, as far as it is needed here.
@@ -23,7 +27,7 @@ type benchResult struct {
 
 // neighbour is a producer of 5,000 records a second whose latency is measured while others keep the broker busy.
 type neighbour struct {
-	t      *testing.T
+	t      testing.TB
 	addr   string
 	lasts  time.Duration
 	rounds int
@@ -58,9 +62,67 @@ func (n *neighbour) p99() time.Duration {
 	return time.Duration(r.Latency.P99) * time.Microsecond
 }
 
-// TestClientsThatReconnectTogetherLeaveAProducerAlone has clients connect and log in over TLS all at once, 5,000 in the full size. Their
-// mechanism is PLAIN, because SCRAM costs a client, and so this machine, much more than the broker.
-func TestClientsThatReconnectTogetherLeaveAProducerAlone(t *testing.T) {
+// Clients that stop in the middle of the TLS handshake or of SASL hold nothing that a producer or another login needs.
+func TestPendingLoginsDoNotBlockOtherClients(t *testing.T) {
+	g := startGate(t)
+	b := g.nodes[0]
+	createTopic(t, b, "witness", 1)
+	hello := g.record()[1][0]
+	var pending []net.Conn
+	for range 20 {
+		inTLS, err := dialAndSay(g.encrypted[0], hello)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer inTLS.Close()
+		inSASL, err := g.beginLogin(g.encrypted[0], g.clientTLS())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer inSASL.Close()
+		pending = append(pending, inTLS, inSASL)
+	}
+	witness(t, b, 0)
+	w, err := g.logIn(g.encrypted[0], "alice")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.close()
+	for i, c := range pending {
+		c.SetReadDeadline(time.Now().Add(time.Millisecond))
+		if _, err := io.Copy(io.Discard, c); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("pending connection %d ended before the other clients were served: %v", i, err)
+		}
+	}
+}
+
+// One client is throttled for hours. Another one writes to the same partition meanwhile, and is not throttled.
+func TestAThrottledClientLeavesOthersAlone(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t)
+	createTopic(t, b, "shared", 1)
+	setQuotas(t, b, []string{"client-id=greedy 10"})
+	request := produceRequest("shared", 0, recordBatch(make([]byte, 100_000)))
+	greedy := openWire(t, b.addr)
+	greedy.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID("greedy"))
+	if throttle := greedy.must(t, request).(*kmsg.ProduceResponse).ThrottleMillis; throttle < 3_600_000 {
+		t.Fatalf("throttled for %d ms, want more than an hour", throttle)
+	}
+	if _, err := greedy.send(produceRequest("shared", 0, recordBatch([]byte("held back")))); err != nil {
+		t.Fatal(err)
+	}
+	other := openWire(t, b.addr)
+	for offset := int64(1); offset <= 50; offset++ {
+		resp := other.must(t, request).(*kmsg.ProduceResponse)
+		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 || p.BaseOffset != offset || resp.ThrottleMillis != 0 {
+			t.Fatalf("the other client: code %d, offset %d (want %d), throttled for %d ms", p.ErrorCode, p.BaseOffset, offset, resp.ThrottleMillis)
+		}
+	}
+}
+
+// TestClientsThatReconnectTogetherAllAuthenticate has clients connect and log in over TLS all at once, 5,000 in the full size, beside a
+// producer. Their mechanism is PLAIN, because SCRAM costs a client, and so this machine, much more than the broker.
+func TestClientsThatReconnectTogetherAllAuthenticate(t *testing.T) {
 	clients, niceness, n := 20, "0", neighbour{t: t, lasts: time.Second, rounds: 1}
 	if full {
 		clients, n.lasts, n.rounds = 5000, 10*time.Second, 5
@@ -91,21 +153,15 @@ func TestClientsThatReconnectTogetherLeaveAProducerAlone(t *testing.T) {
 	for ; !full && logins == 0 && n.lasts < 10*time.Second; ratio = n.compare(logIn) {
 		n.lasts *= 2 // a busy machine may get none done in a second
 	}
-	t.Logf("%d logins of %d clients at a time; the producer's p99 is %.2f times what it is alone", logins, clients, ratio)
+	reportSpeed(t, ratio <= 2, "%d logins of %d clients at a time; the producer's p99 is %.2f times what it is alone (target 2)", logins, clients, ratio)
 	if logins == 0 || full && logins < int64(clients*n.rounds) {
 		t.Errorf("%d logins: not every client is back", logins)
 	}
-	if full && ratio > 2 {
-		t.Errorf("the producer's p99 is %.2f times what it was", ratio)
-	}
 }
 
-// TestAThrottledClientLeavesOthersAlone has a client write far beyond its quota.
-func TestAThrottledClientLeavesOthersAlone(t *testing.T) {
-	n := neighbour{t: t, lasts: time.Second, rounds: 1}
-	if full {
-		n.lasts, n.rounds = 10*time.Second, 5
-	}
+// BenchmarkProducerBesideAThrottledClient reports a producer's p99 beside a client that writes far beyond its quota, relative to its p99 alone.
+func BenchmarkProducerBesideAThrottledClient(t *testing.B) {
+	n := neighbour{t: t, lasts: 10 * time.Second, rounds: 5}
 	b := startBroker(t)
 	n.addr = b.addr
 	createTopic(t, b, "throttled", 1)
@@ -126,8 +182,6 @@ func TestAThrottledClientLeavesOthersAlone(t *testing.T) {
 			sent++
 		}
 	})
-	t.Logf("%d records of 10 kB were sent beside it; the producer's p99 is %.2f times what it is alone", sent, ratio)
-	if full && ratio > 1.1 {
-		t.Errorf("the producer's p99 is %.2f times what it was", ratio)
-	}
+	t.ReportMetric(ratio, "p99-ratio")
+	reportSpeed(t, ratio <= 1.1, "%d records of 10 kB were sent beside it; the producer's p99 is %.2f times what it is alone (target 1.1)", sent, ratio)
 }

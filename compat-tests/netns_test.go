@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -23,13 +24,16 @@ type network struct {
 // outside is the number of the place of the test and the clients; nodes count from 1.
 const outside = 0
 
+// networks numbers the namespaces and subnets of this process, so that parallel tests share none.
+var networks atomic.Int32
+
 // noNamespaces says why no links can be cut here, and nothing where they can: that takes Linux, root and the right to make
 // network namespaces, which root of a container may lack.
 func noNamespaces() string {
 	if runtime.GOOS != "linux" || os.Getuid() != 0 {
 		return "cutting links takes network namespaces, and those take root"
 	}
-	name := fmt.Sprintf("sb%x-try", os.Getpid())
+	name := fmt.Sprintf("sb%x-try%d", os.Getpid(), networks.Add(1))
 	if out, err := exec.Command("ip", "netns", "add", name).CombinedOutput(); err != nil {
 		return fmt.Sprintf("no network namespace can be made, so no link is cut: %v: %s", err, out)
 	}
@@ -45,9 +49,10 @@ func newNetwork(t testing.TB) *network {
 	if why := noNamespaces(); why != "" {
 		leaveOut(t, "%s", why)
 	}
-	pid := os.Getpid()
+	number := int(networks.Add(1))
+	subnet := os.Getpid() + number
 	n := &network{
-		t: t, prefix: fmt.Sprintf("sb%x", pid), subnet: fmt.Sprintf("198.%d.%d", 18+pid/250%2, pid%250), cuts: map[[2]int]bool{},
+		t: t, prefix: fmt.Sprintf("sb%xn%x", os.Getpid(), number), subnet: fmt.Sprintf("198.%d.%d", 18+subnet/250%2, subnet%250), cuts: map[[2]int]bool{},
 	}
 	t.Cleanup(n.remove)
 	n.ip("netns", "add", n.router())

@@ -30,6 +30,7 @@ func listOffset(t testing.TB, w *wire, topic string, timestamp int64, isolation 
 
 // TestOffsetsByTime are exact to the record inside (compressed) batches; nothing at or after the time is -1 and -1.
 func TestOffsetsByTime(t *testing.T) {
+	parallel(t)
 	const start = 1_700_000_000_000
 	for _, codec := range []int16{codecNone, codecGzip, codecZstd} {
 		b := startBroker(t)
@@ -66,6 +67,7 @@ func TestOffsetsByTime(t *testing.T) {
 
 // TestSpecialTimestamps: -1 latest, -2 earliest, -3 the record of the largest timestamp, -4 earliest local, -5 latest tiered.
 func TestSpecialTimestamps(t *testing.T) {
+	parallel(t)
 	const start = 1_700_000_000_000
 	b := startBroker(t)
 	createTopic(t, b, "special", 1)

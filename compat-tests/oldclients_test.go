@@ -111,6 +111,7 @@ func gunzip(t testing.TB, b []byte) []byte {
 
 // TestMessageSets: what Produce 0 to 2 sends, plain and compressed, is read by Fetch of every age.
 func TestMessageSets(t *testing.T) {
+	parallel(t)
 	notKafka(t) // Kafka 4 refuses
 	const at = 1_700_000_000_000
 	b := startBroker(t)
@@ -177,6 +178,7 @@ func checkOldFetch(t *testing.T, w *wire, topic string, version int16, sent int8
 
 // TestNewRecordsForOldFetchers: compressed batches with headers, as messages without them.
 func TestNewRecordsForOldFetchers(t *testing.T) {
+	parallel(t)
 	notKafka(t) // Kafka 4 has dropped these versions
 	b := startBroker(t)
 	createTopic(t, b, "new", 1)
@@ -200,6 +202,7 @@ func TestNewRecordsForOldFetchers(t *testing.T) {
 }
 
 func TestOldListOffsets(t *testing.T) {
+	parallel(t)
 	notKafka(t) // Kafka 4 begins with version 1
 	b := startBroker(t)
 	createTopic(t, b, "old-offsets", 1)
@@ -220,6 +223,7 @@ func TestOldListOffsets(t *testing.T) {
 
 // TestLibrdkafkaWithoutNegotiation runs kcat as old as it can be told to be.
 func TestLibrdkafkaWithoutNegotiation(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	needTool(t, "kcat")
 	c := realInput(t)
@@ -249,6 +253,7 @@ func TestLibrdkafkaWithoutNegotiation(t *testing.T) {
 
 // TestSaramaWithoutNegotiation: Sarama before 1.46 sends what its configured version says.
 func TestSaramaWithoutNegotiation(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	versions := []sarama.KafkaVersion{sarama.V2_0_0_0, sarama.V2_8_0_0}
 	if !againstKafka {

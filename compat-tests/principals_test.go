@@ -81,6 +81,7 @@ func subjectOf(t *testing.T, text string) []byte {
 // TestPrincipalsOfCertificates compares who clients with certificates are with testdata/principals.txt, which Apache Kafka has written
 // (-record-transcripts): on a listener as it is, and on one with rules. A delegation token tells its owner.
 func TestPrincipalsOfCertificates(t *testing.T) {
+	parallel(t)
 	s := makeStores(t)
 	b := prepareBroker(t, 1)
 	mapped := freePorts(t, 1)[0]

@@ -53,7 +53,7 @@ func openFiles(t testing.TB, pid int) int {
 func needLinux(t testing.TB) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
-		t.Skip("reads /proc")
+		leaveOut(t, "needs Linux")
 	}
 }
 

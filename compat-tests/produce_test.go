@@ -55,6 +55,7 @@ func sequenced(id int64, epoch int16, sequence int32, values ...string) []byte {
 // TestSequences: a batch sent again is answered with its first offset and not written again, a gap is
 // OUT_OF_ORDER_SEQUENCE_NUMBER, an old epoch INVALID_PRODUCER_EPOCH; all of it after a crash too.
 func TestSequences(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "sequence", 1)
 	w := openWire(t, b.addr)
@@ -105,6 +106,7 @@ func TestSequences(t *testing.T) {
 // TestRetryWithoutAnswerIsWrittenOnce: the producer's connection breaks before it has its answer; the batch it sends
 // again is the one that was written.
 func TestRetryWithoutAnswerIsWrittenOnce(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "retry", 1)
 	first := openWire(t, b.addr)
@@ -125,6 +127,7 @@ func TestRetryWithoutAnswerIsWrittenOnce(t *testing.T) {
 }
 
 func TestMaxMessageBytes(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "limited", 1, "max.message.bytes", "2000")
 	createTopic(t, b, "default", 1)
@@ -145,6 +148,7 @@ func TestMaxMessageBytes(t *testing.T) {
 
 // TestCompactedTopicNeedsKeys: the answer names the records without a key, and nothing of the batch is written.
 func TestCompactedTopicNeedsKeys(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "compacted", 1, "cleanup.policy", "compact")
 	w := openWire(t, b.addr)
@@ -168,6 +172,7 @@ func TestCompactedTopicNeedsKeys(t *testing.T) {
 
 // TestLogAppendTime: the answer has the broker's time, and so have the batch and the time index; the client's is gone.
 func TestLogAppendTime(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "appended", 1, "message.timestamp.type", "LogAppendTime")
 	w := openWire(t, b.addr)
@@ -198,6 +203,7 @@ func TestLogAppendTime(t *testing.T) {
 }
 
 func TestTimestampWindow(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "window", 1, "message.timestamp.before.max.ms", "60000", "message.timestamp.after.max.ms", "60000")
 	w := openWire(t, b.addr)
@@ -242,6 +248,7 @@ func checkWindowText(t *testing.T, timestamp int64, p kmsg.ProduceResponseTopicP
 
 // TestAcksZeroHasNoAnswer: the next answer on the connection is the next request's.
 func TestAcksZeroHasNoAnswer(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "silent", 1)
 	w := openWire(t, b.addr)
@@ -263,6 +270,7 @@ func TestAcksZeroHasNoAnswer(t *testing.T) {
 
 // TestZstd is sent as it is to all who fetch record batches, as Kafka 4 does, and is an error to fetchers of message sets.
 func TestZstd(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "zstd", 1)
 	w := openWire(t, b.addr)
@@ -295,6 +303,7 @@ func TestZstd(t *testing.T) {
 
 // TestEveryPartitionHasItsOwnAnswer in one request, errors among them, in every flexible version.
 func TestEveryPartitionHasItsOwnAnswer(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "own", 2)
 	w := openWire(t, b.addr)
@@ -337,6 +346,7 @@ func TestEveryPartitionHasItsOwnAnswer(t *testing.T) {
 
 // TestRetentionGoesByTheLogsTime: old timestamps of the client's expire a topic of CreateTime, not one of LogAppendTime.
 func TestRetentionGoesByTheLogsTime(t *testing.T) {
+	parallel(t)
 	notKafka(t) // it first looks after 30 s
 	b := startBroker(t, "--set", "log.retention.check.interval.ms=100")
 	createTopic(t, b, "created", 1, "retention.ms", "3600000")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 // quotaLevels are the quotas of a broker, in bytes per second, and the clients that are measured with what they may use. Each client is held by another
@@ -28,9 +29,10 @@ var quotaLevels = []struct {
 	{[]string{"client-id=app 200000", "client-id=* 100000"}, map[string]float64{"carol/app": 200000, "carol/other": 100000}},
 }
 
-// TestClientsAreHeldWithinTheirQuotas runs kafka-producer-perf-test and kafka-consumer-perf-test under quotas of each level. Each must be within a tenth of
-// its quota.
+// TestClientsAreHeldWithinTheirQuotas runs kafka-producer-perf-test and kafka-consumer-perf-test under quotas of each level. None may exceed its quota by more
+// than a tenth, which a slow machine cannot cause. TestThrottleTimeFollowsTheMostSpecificQuota shows that no lower quota applies.
 func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
+	parallel(t)
 	// A client may use up the quota of ten windows of a second at once, and up to that of one more before the first window is forgotten, eleven
 	// seconds after its last request. Then it goes on with as much again. So the twelfth second's share is let through after twelve seconds; eleven would be
 	// let through at any time from the first second on. A JVM that has just started can be more than a second late, so one such round is too short.
@@ -58,10 +60,56 @@ func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
 	said := runTogether(t, programs)
 	for i, name := range names {
 		rate := rateOf(said[i+1])
-		t.Logf("%s %.0f bytes/s, the quota is %.0f", name, rate, limits[i])
-		if math.Abs(rate/limits[i]-1) > 0.1 {
+		reportSpeed(t, rate >= 0.9*limits[i], "%s %.0f bytes/s, the quota is %.0f", name, rate, limits[i])
+		if rate == 0 || rate > 1.1*limits[i] {
 			t.Errorf("%s %.0f bytes/s, and may %.0f:\n%s", name, rate, limits[i], strings.Join(said[i+1], "\n"))
 		}
+	}
+}
+
+// The throttle time of a client's first request is a function of its size and the quota, so it tells which quota applies.
+func TestThrottleTimeFollowsTheMostSpecificQuota(t *testing.T) {
+	t.Parallel()
+	const window, excess = 10, 20 // seconds' worth of the quota
+	for _, level := range quotaLevels {
+		b, sasl := startWithUsers(t, []string{"alice", "bob", "carol"}, "super.users=User:ANONYMOUS;User:alice;User:bob;User:carol")
+		createTopic(t, b, "written", 1, "max.message.bytes", "20000000")
+		setQuotas(t, b, level.quotas)
+		for client, limit := range level.clients {
+			user, id, _ := strings.Cut(client, "/")
+			throttles := make(throttleTimes, 1)
+			producer := openClient(t, b, kgo.SeedBrokers(sasl), kgo.ClientID(id), kgo.SASL(plain.Auth{User: user, Pass: "p"}.AsMechanism()),
+				kgo.ProducerBatchMaxBytes(20_000_000), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.WithHooks(throttles))
+			record := &kgo.Record{Topic: "written", Value: make([]byte, int(limit)*(window+excess))}
+			if err := producer.ProduceSync(t.Context(), record).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			if got := throttles.await(t); math.Abs(got.Seconds()/excess-1) > 0.1 {
+				t.Errorf("%s is throttled for %v, want %d s under a quota of %.0f", client, got, excess, limit)
+			}
+		}
+	}
+}
+
+// throttleTimes receives the throttle times of a client's responses, as far as it has room.
+type throttleTimes chan time.Duration
+
+// OnBrokerThrottle implements kgo.HookBrokerThrottle.
+func (c throttleTimes) OnBrokerThrottle(_ kgo.BrokerMetadata, throttle time.Duration, _ bool) {
+	select {
+	case c <- throttle:
+	default:
+	}
+}
+
+func (c throttleTimes) await(t *testing.T) time.Duration {
+	t.Helper()
+	select {
+	case throttle := <-c:
+		return throttle
+	case <-time.After(clusterWithin):
+		t.Fatal("the client was not throttled")
+		return 0
 	}
 }
 
@@ -83,7 +131,7 @@ func fillForQuotas(t *testing.T, b *broker, seconds int) {
 }
 
 // setQuotas reads "ENTITY LIMIT", or "ENTITY" for no limit any more.
-func setQuotas(t *testing.T, b *broker, quotas []string) {
+func setQuotas(t testing.TB, b *broker, quotas []string) {
 	t.Helper()
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.Version = 1

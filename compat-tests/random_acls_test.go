@@ -23,6 +23,7 @@ const (
 // each of a hundred topics is compared with testdata/random_acls.txt, which Apache Kafka has written (-record-transcripts): how many topics the user
 // sees, and a checksum of the operations.
 func TestRandomACLsAllowWhatKafkaAllows(t *testing.T) {
+	parallel(t)
 	r := rand.New(rand.NewPCG(17, 4))
 	var users []string
 	for i := range randomACLUsers {

@@ -18,6 +18,7 @@ const reassignTool = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"
 // TestReassignPartitionsMovesBetweenNodes has kafka-reassign-partitions plan a move, begin it with a throttle, cancel it, and carry it
 // out, while a producer writes.
 func TestReassignPartitionsMovesBetweenNodes(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	c := startThree(t, "--set", "min.insync.replicas=1")
 	x := startTools(t, c)

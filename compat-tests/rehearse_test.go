@@ -62,7 +62,8 @@ func TestRehearse(t *testing.T) {
 			writeWords(t, r.c, "orders", rehearsedPartitions, "afterwards", rehearsedPartitions)
 			took := time.Since(r.began)
 			lost, oldest := r.countLost()
-			if lost > 0 && (d.mayLose == 0 || full && oldest > d.mayLose) || full && took > d.within {
+			reportLatency(t, "recovery", took, d.within)
+			if lost > 0 && (d.mayLose == 0 || full && oldest > d.mayLose) {
 				t.Errorf("%d records are lost, the oldest of %v before; the recovery took %v", lost, oldest, took)
 			}
 			mu.Lock()

@@ -165,10 +165,7 @@ func (s *securedNodes) renewCertificates(round int) {
 		}
 		return len(old) == 0
 	})
-	s.t.Logf("renewal %d: the new certificates were served after %v at most", round+1, slowest.Round(time.Millisecond))
-	if slowest > servedWithin {
-		s.t.Errorf("a new certificate was served after %v", slowest)
-	}
+	reportLatency(s.t, fmt.Sprintf("renewal %d: new certificates served", round+1), slowest, servedWithin)
 }
 
 // serial is the number of the certificate that a new connection sees.
@@ -210,10 +207,7 @@ func (s *securedNodes) takeAway(user, topic string) {
 	for range s.encrypted {
 		slowest = max(slowest, (<-refused).Sub(began))
 	}
-	s.t.Logf("without its ACL a producer was refused on all nodes after %v", slowest.Round(time.Millisecond))
-	if most := takenWithin + 5*machine.held(began, time.Now()); slowest > most {
-		s.t.Errorf("a producer without an ACL was refused after %v, and %v is promised", slowest, most)
-	}
+	reportLatency(s.t, "deleted ACL enforced on all nodes", slowest, takenWithin+5*machine.held(began, time.Now()))
 }
 
 // writeUntilRefused says in writing that a first record was written, and returns when one was refused.

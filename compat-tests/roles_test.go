@@ -13,6 +13,7 @@ import (
 // TestControllersAndBrokersOfTheirOwn starts what a Kafka user has who keeps controllers apart: three server.properties with
 // process.roles=controller and three with process.roles=broker. Then a fourth broker comes.
 func TestControllersAndBrokersOfTheirOwn(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	controllers := &cluster{t: t}
 	brokers := &cluster{t: t}

@@ -29,6 +29,7 @@ func runProgram(t *testing.T, args ...string) []byte {
 // neither the metadata nor the data directory knows of them any more, also not after a crash. With COMPAT_FULL each takes less than
 // two seconds, the best of three times, on a node that has 5,000 others.
 func TestFiveThousandPartitionsComeAndGo(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	const partitions, bound = 5000, 2 * time.Second
 	b := startBroker(t)
@@ -58,10 +59,8 @@ func TestFiveThousandPartitionsComeAndGo(t *testing.T) {
 			t.Errorf("%v logs after the deletion, %v before", logs, before)
 		}
 	}
-	t.Logf("5,000 partitions created in %v, deleted in %v", created.Round(time.Millisecond), deleted.Round(time.Millisecond))
-	if full && (created > bound || deleted > bound) {
-		t.Errorf("created in %v, deleted in %v, want %v", created, deleted, bound)
-	}
+	reportLatency(t, "5,000 partitions created", created, bound)
+	reportLatency(t, "5,000 partitions deleted", deleted, bound)
 	b.kill9()
 	b.start()
 	if logs := metric(t, b, "streambus_log_logs"); logs != before {
@@ -79,6 +78,7 @@ func TestFiveThousandPartitionsComeAndGo(t *testing.T) {
 // second of its start, the best of five times, every partition has told its end and given its last batch, and has acknowledged a
 // record with acks=all.
 func TestEveryPartitionIsReadySoonAfterKillNine(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	partitions, size, rounds, bound := 2000, int64(8_000_000), 2, 30*time.Second
 	if full {
@@ -115,9 +115,7 @@ func TestEveryPartitionIsReadySoonAfterKillNine(t *testing.T) {
 			r.Answered, r.Listed, r.Fetched, r.Produced)
 		best = min(best, time.Duration(r.Produced*float64(time.Second)))
 	}
-	if best > bound {
-		t.Errorf("all partitions were ready after %v at best, want %v", best, bound)
-	}
+	reportLatency(t, "all partitions ready, at best", best, bound)
 	if files := openFiles(t, b.pid()); files >= 100 {
 		t.Errorf("%d open files after a crash, want fewer than 100", files)
 	}

@@ -25,6 +25,7 @@ import (
 // TestSecretsAreFoundNowhere gives a broker secrets of every kind, each with a mark, and does what could show them: good and bad logins, tokens,
 // settings that are changed, refused and described. Then it looks for them in all that the broker has written and answered.
 func TestSecretsAreFoundNowhere(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	s, i := makeStores(t), startIssuer(t)
 	hidden := newHidden(t)

@@ -14,6 +14,7 @@ var answersFor = flag.String("answers", "", "file of questions about security, w
 // TestJavaStillAnswersTheSame holds the answers with which the product's own tests compare it against this machine's Java and Kafka's
 // classes: names of certificates, rules for them, JAAS configurations, ACLs.
 func TestJavaStillAnswersTheSame(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	needTool(t, "javac") // a JDK compiles the program as it starts it
 	file := "../security/testdata/java.tsv"

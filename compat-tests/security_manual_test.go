@@ -13,6 +13,7 @@ import (
 
 // The first commands of docs/security.md are run as they stand there, in an empty folder.
 func TestTheCommandsOfTheSecurityPageWork(t *testing.T) {
+	parallel(t)
 	page, err := os.ReadFile("../docs/security.md")
 	if err != nil {
 		t.Fatal(err)

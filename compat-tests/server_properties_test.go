@@ -15,6 +15,7 @@ import (
 // TestServerPropertiesOfKafkaUsersWork starts brokers from the files in testdata/serverproperties, which hold the security settings that people
 // have, and sends records there and back with the client.properties beside each.
 func TestServerPropertiesOfKafkaUsersWork(t *testing.T) {
+	parallel(t)
 	s := makeStores(t)
 	x := startTools(t, nil)
 	files, err := filepath.Glob("testdata/serverproperties/*/server.properties")

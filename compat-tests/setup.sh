@@ -1,17 +1,32 @@
 #!/usr/bin/env bash
-# Installs what the tests need beside Go: kcat, a JDK, Maven, strace, systemd, Prometheus, Docker, Chromium, Python and Node.js with Debian's packages, and apt's
-# package lists (their descriptions are the tests' real input), as root on a Debian; then the client libraries of the
-# drivers, at the versions that drivers/ pins, into the user's cache directory. What is there already costs no time. What
-# can't be had is named, and the tests leave it out; with CI=true that is a failure.
+# Installs what the tests need beside Go.
+#
+#   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
+#   setup.sh [all]   for `make test-all`: also strace, systemd, Prometheus, Docker, Chromium, Kerberos, Python and Node.js,
+#                    and the client libraries that drivers/ pins, which go into the user's cache directory
+#
+# System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
+# are skipped; with CI=true that is a failure. It runs on macOS's bash 3.2 too.
 set -euo pipefail
+tier="${1:-all}"
+case "$tier" in
+  smoke | all) ;;
+  *) echo "usage: $0 [smoke|all]" >&2 && exit 2 ;;
+esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
 
 missing_tools() {
   command -v kcat >/dev/null || echo kcat
-  command -v curl >/dev/null || echo curl
-  command -v javac >/dev/null || echo default-jdk-headless
+  javac -version >/dev/null 2>&1 || echo default-jdk-headless # macOS has a javac that only says to install one
   command -v mvn >/dev/null || echo maven
+  if [ "$tier" = smoke ]; then return; fi
+  command -v curl >/dev/null || echo curl
+  command -v ip >/dev/null || echo iproute2
+  [ -x /usr/sbin/krb5kdc ] || echo krb5-kdc
+  [ -x /usr/sbin/kadmin.local ] || echo krb5-admin-server
+  command -v kinit >/dev/null || echo krb5-user
+  compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || echo libsasl2-modules-gssapi-mit
   command -v strace >/dev/null || echo strace
   command -v python3 >/dev/null || echo python3
   can_make_venv || echo python3-venv
@@ -168,7 +183,7 @@ have() {
   quietly "$what" "$@" && "${check[@]}" || left_out+=("$what")
 }
 
-mapfile -t missing < <(missing_tools)
+missing=($(missing_tools))
 lists=yes
 if command -v apt-get >/dev/null; then has_lists || lists=no; fi
 if [ ${#missing[@]} -gt 0 ] || [ "$lists" = no ]; then
@@ -176,26 +191,28 @@ if [ ${#missing[@]} -gt 0 ] || [ "$lists" = no ]; then
     apt_install "${missing[@]}" || echo "setup: apt-get failed"
   fi
 fi
-mapfile -t left_out < <(missing_tools)
+left_out=($(missing_tools))
 
-have "the Python clients" python_works -- into "$(python_folder)" python_install
-have "axe-core" browser_works -- into "$(browser_folder)" browser_install
-have "the JavaScript clients" node_works -- into "$(node_folder)" node_install
-for version in $java_versions; do
-  have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
-  java_archive "$version"
-done
-for language in java python node; do
-  have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
-done
-for language in python node java; do
-  have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
-done
+if [ "$tier" = all ]; then
+  have "the Python clients" python_works -- into "$(python_folder)" python_install
+  have "axe-core" browser_works -- into "$(browser_folder)" browser_install
+  have "the JavaScript clients" node_works -- into "$(node_folder)" node_install
+  for version in $java_versions; do
+    have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
+    java_archive "$version"
+  done
+  for language in java python node; do
+    have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
+  done
+  for language in python node java; do
+    have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
+  done
+fi
 
 if [ ${#left_out[@]} -gt 0 ]; then
-  printf 'setup: not on this machine, so the tests that need it are left out: %s\n' "${left_out[@]}"
+  printf 'setup: not installed, so the tests that need it are skipped: %s\n' "${left_out[@]}"
   if [ "${CI:-}" = true ]; then
-    echo "setup: CI=true, and nothing may be left out"
+    echo "setup: CI=true, and nothing may be skipped"
     exit 1
   fi
 fi

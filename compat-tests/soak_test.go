@@ -254,8 +254,8 @@ func (s *soak) up(lost bool) {
 		what += ", with an index made anew"
 	}
 	s.atMost(what, took.Milliseconds())
-	if !lost && took > soakFirstAck {
-		s.found.add("the first acknowledgement came %v after a start", took)
+	if !lost {
+		reportLatency(s.t, "first acknowledgement after a start", took, soakFirstAck)
 	}
 	s.b.waitReady(readyWithin)
 	s.readLog()

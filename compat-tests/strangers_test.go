@@ -45,6 +45,7 @@ func refusedStart(t *testing.T, flags ...string) string {
 // TestNodesThatDoNotBelongAreRefused starts processes with the wrong directory for the cluster or for the node: each ends with exit
 // code 1 and the reason, and the cluster goes on.
 func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
+	parallel(t)
 	if againstKafka {
 		t.Skip("Kafka is told of its cluster by other means")
 	}
@@ -71,6 +72,7 @@ func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
 
 // TestAKafkaClientOnTheClusterListenerIsNamed: a client with the wrong port tries for ever; the log says so once in a while.
 func TestAKafkaClientOnTheClusterListenerIsNamed(t *testing.T) {
+	parallel(t)
 	if againstKafka {
 		t.Skip("this is about StreamBus's cluster listener")
 	}

@@ -14,6 +14,7 @@ import (
 const unitFile = "../deploy/systemd/streambus.service"
 
 func TestSystemdTakesTheUnit(t *testing.T) {
+	parallel(t)
 	needTool(t, "systemd-analyze")
 	unit, err := os.ReadFile(unitFile)
 	if err != nil {
@@ -34,6 +35,7 @@ func TestSystemdTakesTheUnit(t *testing.T) {
 
 // The unit refuses system calls that a broker has no use for. This lists those that it makes, from the start to the end.
 func TestTheUnitAllowsTheSystemCallsOfABroker(t *testing.T) {
+	parallel(t)
 	needTool(t, "strace")
 	allowed := allowedCalls(t, "@system-service")
 	manager := filepath.Join(t.TempDir(), "notify")

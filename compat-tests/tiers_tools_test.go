@@ -39,6 +39,7 @@ func tieredFlags(t testing.TB) []string {
 
 // TestToolsSayOfTiersWhatTheySayOnKafka has Kafka's tools make, change and measure tiered topics.
 func TestToolsSayOfTiersWhatTheySayOnKafka(t *testing.T) {
+	parallel(t)
 	b := startBroker(t, tieredFlags(t)...)
 	x := startTools(t, b)
 	create := "org.apache.kafka.tools.TopicCommand --create --partitions 1 --config remote.storage.enable=true --topic "

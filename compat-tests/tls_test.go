@@ -103,6 +103,7 @@ func jaas(module, user, password string) string {
 // TestSecureListeners starts a broker from a server.properties as Kafka's manual describes it. Clients connect with certificates, and by logging
 // in over TLS.
 func TestSecureListeners(t *testing.T) {
+	parallel(t)
 	s := makeStores(t)
 	b := prepareBroker(t, 1)
 	ports := freePorts(t, 2)
@@ -219,6 +220,7 @@ func (s stores) goTLS(t testing.TB) *tls.Config {
 }
 
 func TestJavaReadsTheStoresOfStreamBus(t *testing.T) {
+	parallel(t)
 	needTool(t, "keytool")
 	dir := t.TempDir()
 	runClient(t, "", program, "cert", "create-ca", "--dir", dir)

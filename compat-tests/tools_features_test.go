@@ -73,6 +73,7 @@ func toolsOfFeatures(t *testing.T, x *toolbox) {
 
 // TestOurCommandForFeatures shows and sets levels as kafka-features does.
 func TestOurCommandForFeatures(t *testing.T) {
+	parallel(t)
 	c := newCommands(t, startBroker(t))
 	for _, step := range []struct{ command, want, refusal string }{
 		{"describe", "metadata.version 33 (4.4-IV2) 7-33 (3.3-IV3 to 4.4-IV2)", ""},
@@ -93,6 +94,7 @@ func TestOurCommandForFeatures(t *testing.T) {
 
 // TestTransactionsGoOnWhileTheirVersionChanges has one producer that stays, and a new one at each level.
 func TestTransactionsGoOnWhileTheirVersionChanges(t *testing.T) {
+	parallel(t)
 	if againstKafka {
 		t.Skip("at level 0 Apache Kafka can't write the state of a producer that has used level 2")
 	}

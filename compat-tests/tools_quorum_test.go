@@ -14,6 +14,7 @@ import (
 // TestKafkaToolsChangeTheQuorum has kafka-metadata-quorum, kafka-cluster and kafka-features change three nodes that found their quorum by
 // controller.quorum.bootstrap.servers: Apache Kafka changes the voters of such a quorum only.
 func TestKafkaToolsChangeTheQuorum(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	c := startDynamicQuorum(t)
 	x := startTools(t, c)
@@ -201,6 +202,7 @@ func toolsOfADeadBroker(t *testing.T, x *toolbox, c *cluster) {
 
 // TestOurCommandsForNodes has streambus cluster change voters and remove a node.
 func TestOurCommandsForNodes(t *testing.T) {
+	parallel(t)
 	if againstKafka {
 		t.Skip("it is about nodes of StreamBus")
 	}

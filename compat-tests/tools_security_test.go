@@ -7,6 +7,7 @@ import (
 
 // TestKafkaToolsOfSecurity runs kafka-acls, and kafka-configs for users, client ids and addresses.
 func TestKafkaToolsOfSecurity(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	b := startBroker(t, "--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "super.users=User:ANONYMOUS")
 	x := startTools(t, b)

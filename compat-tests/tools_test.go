@@ -16,6 +16,7 @@ import (
 
 // TestKafkaTools runs the tools that come with Apache Kafka and looks at what they print.
 func TestKafkaTools(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	b := startBroker(t, scenarioFlags...)
 	x := startTools(t, b)

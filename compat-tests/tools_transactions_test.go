@@ -11,6 +11,7 @@ import (
 // TestKafkasToolForTransactions runs kafka-transactions on one transaction that its producer goes on with, one whose producer is dead, and one
 // that hangs.
 func TestKafkasToolForTransactions(t *testing.T) {
+	parallel(t)
 	needJava(t)
 	b := startBroker(t, "--set", "transaction.partition.verification.enable=false")
 	createTopic(t, b, "orders", 1)

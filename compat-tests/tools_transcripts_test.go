@@ -156,6 +156,7 @@ const tokenCommands = `
 `
 
 func TestSecurityToolsPrintWhatTheyPrintWithKafka(t *testing.T) {
+	parallel(t)
 	b := startSecured(t)
 	s := b.stores
 	createTopic(t, b, "orders", 1)
@@ -235,6 +236,7 @@ func plainOutput(said toolSaid, folders ...string) string {
 
 // A console consumer draws the number of its group from 0 to 99,999.
 func TestADrawnGroupNameIsLeftOutOfOutput(t *testing.T) {
+	parallel(t)
 	for _, name := range []string{"console-consumer-0", "console-consumer-1986", "console-consumer-99999"} {
 		if got, want := plainOutput(toolSaid{out: name}), "exit code 0\n\tID\n"; got != want {
 			t.Errorf("%s becomes %q, want %q", name, got, want)

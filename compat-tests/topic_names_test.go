@@ -35,6 +35,7 @@ var answersToNames = map[string][2]int16{
 
 // TestTopicNamesAreJudgedAsKafkaDoes asks every API that takes a topic's name for topics that do not exist.
 func TestTopicNamesAreJudgedAsKafkaDoes(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	w := openWire(t, b.addr)
 	for valid, names := range [][]string{possibleNames, invalidNames} {

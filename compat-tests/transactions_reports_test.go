@@ -77,6 +77,7 @@ func (g *transcript) mustRead(row string, want ...string) {
 
 // TestALateEndTxnLeavesTheNextTransactionAlone: an EndTxn that was sent twice, or comes late, belongs to the epoch that it has ended (T1).
 func TestALateEndTxnLeavesTheNextTransactionAlone(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	p := g.initialize("late")
@@ -100,6 +101,7 @@ func TestALateEndTxnLeavesTheNextTransactionAlone(t *testing.T) {
 
 // TestTwoEndsAtOnceAreOne: two clients with the same producer end a transaction, in the same way and in both.
 func TestTwoEndsAtOnceAreOne(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	var want []string
@@ -124,6 +126,7 @@ func TestTwoEndsAtOnceAreOne(t *testing.T) {
 
 // TestATransactionWithoutRecordsCommits, whether its partitions were only added, or offsets were to be committed and were not (T2).
 func TestATransactionWithoutRecordsCommits(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 2) + ":01"
 	for _, version := range []int16{4, 5} {
@@ -142,6 +145,7 @@ func TestATransactionWithoutRecordsCommits(t *testing.T) {
 // TestRequestsBeforeATransactionIsCompleteAreToBeRepeated: whatever a client asks while markers are missing is CONCURRENT_TRANSACTIONS,
 // and never a success without effect (T3).
 func TestRequestsBeforeATransactionIsCompleteAreToBeRepeated(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	blocked, free := g.topic("blocked", 1)+":0", g.topic("free", 1)+":0"
 	p := g.initialize("completing")
@@ -164,6 +168,7 @@ func TestRequestsBeforeATransactionIsCompleteAreToBeRepeated(t *testing.T) {
 
 // TestTransactionTimeoutsAboveTheMaximumAreRefused by the default of 15 minutes (T4).
 func TestTransactionTimeoutsAboveTheMaximumAreRefused(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	for timeout, code := range map[int32]int16{900_000: 0, 900_001: invalidTransactionTimeout, 0: invalidTransactionTimeout} {
 		req := initOf("long")
@@ -176,6 +181,7 @@ func TestTransactionTimeoutsAboveTheMaximumAreRefused(t *testing.T) {
 
 // TestAbortsWorkInEveryAdvertisedVersion of EndTxn (T5).
 func TestAbortsWorkInEveryAdvertisedVersion(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	for _, key := range g.ask("a", 4, apiVersions(4)).(*kmsg.ApiVersionsResponse).ApiKeys {
@@ -199,6 +205,7 @@ func TestAbortsWorkInEveryAdvertisedVersion(t *testing.T) {
 
 // TestCoordinatorsThatComeBackNeverSayUnknownServerError: some clients take a commit that is answered so for done (T6).
 func TestCoordinatorsThatComeBackNeverSayUnknownServerError(t *testing.T) {
+	parallel(t)
 	b, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	var want []string
@@ -241,6 +248,7 @@ func TestCoordinatorsThatComeBackNeverSayUnknownServerError(t *testing.T) {
 // TestAnotherClientEndsATransactionByItsProducerIDAndEpoch, as Flink does after a failure: it has them from a checkpoint, and never asks
 // InitProducerId (T7). What happens when the epochs of an id are used up is a transcript: testdata/txnwire/last-epoch.txt.
 func TestAnotherClientEndsATransactionByItsProducerIDAndEpoch(t *testing.T) {
+	parallel(t)
 	b, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	for _, version := range []int16{4, 5} {
@@ -263,6 +271,7 @@ func TestAnotherClientEndsATransactionByItsProducerIDAndEpoch(t *testing.T) {
 // TestFencedProducersAreToldSoByEachPathInItsWay: partitions say INVALID_PRODUCER_EPOCH, coordinators PRODUCER_FENCED where the version of
 // the request knows it (T8).
 func TestFencedProducersAreToldSoByEachPathInItsWay(t *testing.T) {
+	parallel(t)
 	_, g := startTransactions(t)
 	row := g.topic("t", 1) + ":0"
 	old := g.initialize("fenced")
@@ -297,6 +306,7 @@ func TestFencedProducersAreToldSoByEachPathInItsWay(t *testing.T) {
 
 // TestProducersAndOpenTransactionsAreListed: idle producers and idempotent ones too, and which transaction holds a partition up (T9).
 func TestProducersAndOpenTransactionsAreListed(t *testing.T) {
+	parallel(t)
 	b, g := startTransactions(t)
 	topic := g.topic("t", 1)
 	row := topic + ":0"

@@ -94,6 +94,7 @@ func leaveOpen(t testing.TB, sys system, id, topic string) *kgo.Client {
 
 // TestHangingTransactionsAreFoundAndAborted has one transaction that its producer goes on with, and one that nobody will end.
 func TestHangingTransactionsAreFoundAndAborted(t *testing.T) {
+	parallel(t)
 	b := startBroker(t, "--set", "transaction.partition.verification.enable=false")
 	createTopic(t, b, "orders", 1)
 	producer := leaveOpen(t, b, "billing-1", "orders")

@@ -45,16 +45,12 @@ func TestProducersGoOnAfterADeathWithAThousandOpenTransactions(t *testing.T) {
 	for round := range rounds {
 		began := time.Now()
 		longest := f.round(round)
-		if held := pulse.held(began, time.Now()); longest > txnFailoverMost+5*held {
-			t.Errorf("round %d took %v, at most %v is promised", round, longest, txnFailoverMost)
-		}
+		reportLatency(t, fmt.Sprintf("round %d", round), longest, txnFailoverMost+5*pulse.held(began, time.Now()))
 		took = append(took, longest)
 	}
 	f.finish(rounds)
 	slices.Sort(took)
-	if full && middle(took) > txnFailoverMedian {
-		t.Errorf("the median is %v, and %v is promised", middle(took), txnFailoverMedian)
-	}
+	reportLatency(t, "median round", middle(took), txnFailoverMedian)
 }
 
 func startTxnFailover(t *testing.T) *txnFailover {
