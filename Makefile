@@ -3,6 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
+.NOTPARALLEL:
 
 BIN      := $(CURDIR)/bin/streambus
 FUZZTIME ?= 10s
@@ -20,7 +21,7 @@ VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h)
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-14s %s\n", $$1, $$2}'
 	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat)"
 
 .PHONY: run
@@ -48,14 +49,44 @@ build: ## Build bin/streambus
 	@go build -o $(BIN) ./cmd/streambus
 
 .PHONY: setup
-setup: ## Install what the tests need beside Go (apt as root: kcat, Java, Maven, strace)
-	@compat-tests/setup.sh
+setup: ## Install what test-all needs beside Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)
+	@compat-tests/setup.sh all
+
+# $(call gotest,NAME) is `go test` with a summary of skipped and failed tests. It records durations in bin/results/NAME.json.
+# vet is left to `make check`.
+GOTESTSUM := $(CURDIR)/bin/gotestsum
+gotest = STREAMBUS_BIN='$(BIN)' '$(GOTESTSUM)' --format-hide-empty-pkg --jsonfile='$(CURDIR)/bin/results/$(1).json' -- -vet=off -count=1 -timeout=60m
+
+bin/gotestsum:
+	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
 
 .PHONY: test
-test: build setup ## Run all tests, the stock clients' too
-	go test ./...
-	cd compat-tests && STREAMBUS_BIN=$(BIN) go test -count=1 -timeout=60m ./...
-	cd compat-tests/helm && STREAMBUS_BIN=$(BIN) go test -count=1 ./...
+test: build bin/gotestsum ## Run the short Go tests with invariants on, and smoke tests of the binary with stock clients
+	@compat-tests/setup.sh smoke
+	@$(call gotest,short) -p=4 -short -tags=invariants ./...
+	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
+
+.PHONY: test-rest
+test-rest: build setup bin/gotestsum ## Run what test-all has beyond test
+	@long="$$(go run ./internal/cmd/longtests $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
+	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
+	@cd compat-tests/helm && $(call gotest,helm) ./...
+
+.PHONY: test-all
+test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
+
+.PHONY: ci
+ci: ## Run what continuous integration runs: check, test-all and race; a test that lacks a tool fails
+	@.ci/run
+
+.PHONY: nightly
+nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, full sizes, chaos and soak
+	$(MAKE) -k fuzz sim sim-bugs race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
+	$(MAKE) -k model chaos soak DURATION=30m
+
+.PHONY: slowest
+slowest: bin/gotestsum ## List the slowest tests of the last runs
+	@cat bin/results/*.json | '$(GOTESTSUM)' tool slowest --threshold=5s
 
 .PHONY: check
 check: ## Format, vet (linux and darwin), staticcheck, import layers, generated code
@@ -76,9 +107,14 @@ check: ## Format, vet (linux and darwin), staticcheck, import layers, generated 
 proto: ## Make the Go code of the admin API out of its .proto files
 	go run ./admin/api/generate
 
+# The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
+RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./link ./log ./node/... ./partition ./peer \
+  ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
+RACEFLAGS ?= -short
+
 .PHONY: race
-race: ## Run the product's tests under the race detector, invariants on
-	go test -race ./...
+race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
+	@$(call gotest,race) -race $(RACEFLAGS) $(RACE)
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME
@@ -107,6 +143,10 @@ bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the par
 	@go build -o bin/ ./bench/compare
 	@exec bin/compare -growth='$(or $(ROWS),.)' -streambus='$(BIN)' $(ARGS)
 
+.PHONY: bench-targets
+bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
+
 .PHONY: bench-go
 bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)
 	go test -run='^$$' -bench='$(BENCH)' -benchmem ./...
@@ -125,11 +165,11 @@ compat-full: build setup ## Run the stock clients' tests at the sizes of the goa
 
 .PHONY: failover
 failover: build setup ## Measure failover of three nodes, each fault thirty times, and print the table
-	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
 
 .PHONY: rehearse
 rehearse: build ## Lose a disk, all disks, the metadata, a region and a topic, recover, and print the table (WHAT=raft, TIMES=30)
-	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN=$(BIN) go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
 
 .PHONY: chaos
 chaos: build setup ## Three nodes under faults of all kinds (DURATION=1h, SEED=n, CHAOS_FAULTS=words of their names)

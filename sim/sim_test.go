@@ -99,7 +99,7 @@ func TestNothingIsLostWhenThePowerFailsEverywhere(t *testing.T) {
 // others are compared with it too, until two are the same.
 func TestASeedIsOneRun(t *testing.T) {
 	if invariants.Enabled {
-		t.Skip("the race detector runs goroutines in any order")
+		t.Skip("builds with invariants or the race detector are not deterministic")
 	}
 	// Goroutines that wake one another share one slice of the scheduler, so that it may end though no step took long.
 	const fewRuns, mostRuns = 4, 12

@@ -56,6 +56,8 @@ var lines = map[string]int{
 var outside = map[string]string{
 	"internal/arch": "it is tests only",
 	"docs":          "it is tests only",
+
+	"internal/cmd/longtests": "the Makefile runs it",
 }
 
 // forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.

@@ -31,6 +31,9 @@ func TestAlertsAreRulesThatPrometheusTakes(t *testing.T) {
 		}
 		seen[a.Name] = true
 	}
+	if testing.Short() {
+		t.Skip("make test-all installs promtool")
+	}
 	promtool, err := exec.LookPath("promtool")
 	if err != nil && os.Getenv("CI") == "true" {
 		t.Fatal("promtool is missing: compat-tests/setup.sh installs it")
