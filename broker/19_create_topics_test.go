@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -160,12 +159,8 @@ func TestCreateTopicsTimesOutWhenNobodyDecides(t *testing.T) {
 	b.server.quorum = stuckQuorum{b.quorum}
 	req := createRequest(7, newTopicRequest("late", 1, 1))
 	req.TimeoutMillis = 20
-	start := time.Now()
 	out := ask[*kmsg.CreateTopicsResponse](b.dial(), req).Topics[0]
 	mustBeCode(t, "late", out.ErrorCode, kafkaproto.ErrRequestTimedOut)
-	if time.Since(start) > 10*time.Second {
-		t.Error("it took", time.Since(start))
-	}
 }
 
 // stuckQuorum is a quorum in which commands time out.

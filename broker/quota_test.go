@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -25,20 +26,37 @@ func (b *testBroker) setQuota(kind security.QuotaKind, limit float64) {
 }
 
 func TestAProducerAboveItsQuotaIsAnsweredAndThenHeldBack(t *testing.T) {
-	b := startBroker(t)
+	clock := env.NewFakeClock(time.Now())
+	b := startBroker(t, withClock(clock))
 	b.createTopic("t", 1)
 	b.setQuota(security.ProducerByteRate, 1_450) // measured over ten seconds
 	c := b.dial()
 	c.produce(produceRequest("t", 0, batchOf("small")))
 	large := produceRequest("t", 0, batchOf(strings.Repeat("x", 15_000)))
-	began := time.Now()
-	first := ask[*kmsg.ProduceResponse](c, large)
-	if took := time.Since(began); first.ThrottleMillis < 200 || took > 150*time.Millisecond {
-		t.Fatalf("answered after %v, throttled for %d ms", took, first.ThrottleMillis)
+	first := ask[*kmsg.ProduceResponse](c, large) // the clock stands still, so the response precedes the throttle time
+	if first.ThrottleMillis < 200 {
+		t.Fatalf("throttled for %d ms", first.ThrottleMillis)
 	}
-	ask[*kmsg.MetadataResponse](c, metadataRequest())
-	if took := time.Since(began); took < time.Duration(first.ThrottleMillis-50)*time.Millisecond {
-		t.Errorf("the next request was answered after %v, not after %d ms", took, first.ThrottleMillis)
+	throttle := time.Duration(first.ThrottleMillis) * time.Millisecond
+	began := clock.Now()
+	next := c.send(metadataRequest())
+	responded := make(chan struct{})
+	go func() {
+		defer close(responded)
+		_, _ = c.in.Peek(1) // receive reports an error
+	}()
+	eventually(t, "the next request gets a response", func() bool {
+		select {
+		case <-responded:
+			return true
+		default:
+			clock.Advance(throttle / 100)
+			return false
+		}
+	})
+	c.receive(next, metadataRequest())
+	if muted := clock.Now().Sub(began); muted < throttle {
+		t.Errorf("the connection was muted for %v, want %v", muted, throttle)
 	}
 }
 

@@ -174,12 +174,10 @@ func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	r.replyChunks([]kafkaproto.Chunk{{Bytes: make([]byte, 64<<20)}}, 64<<20, nil)
 	eventually(t, "the socket is full", func() bool { return r.conn.sending.Load() != 0 })
 	time.Sleep(50 * time.Millisecond)
-	start := time.Now()
-	r.conn.close(errIdle)
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("closing took %v", took)
+	r.conn.close(errIdle) // returns before the client reads
+	if n, _ := io.Copy(io.Discard, c.in); n >= 64<<20 {
+		t.Error("the whole response was sent after the connection was closed")
 	}
-	_, _ = io.Copy(io.Discard, c.in)
 }
 
 // forgetStrangers lets the log have a line about the tests' address again.

@@ -3,8 +3,8 @@ package broker
 import (
 	"encoding/binary"
 	"net"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,11 +23,13 @@ func TestWhatIsAroundAPieceOfAFileTravelsWithIt(t *testing.T) {
 	defer file.Close()
 	head, tail := make([]byte, 100), make([]byte, 40)
 	binary.BigEndian.PutUint32(head, uint32(len(head)+piece+len(tail)-4))
+	var served atomic.Pointer[conn]
 	row := api{key: 3, name: "file", maxVersion: 13, handle: func(_ *Server, r *request) {
+		served.Store(r.conn)
 		r.replyChunks([]kafkaproto.Chunk{{Bytes: head}, {Span: env.Span{File: file, Len: piece}}, {Bytes: tail}}, len(head)+piece+len(tail), nil)
 	}}
 	c := startServer(t, []api{row}).dial()
-	began, fewest := time.Now(), uint32(1000)
+	fewest := uint32(1000)
 	for range answers {
 		before := packetsIn(t, c.nc)
 		c.send(metadataRequest())
@@ -38,9 +40,14 @@ func TestWhatIsAroundAPieceOfAFileTravelsWithIt(t *testing.T) {
 	if fewest > 3 {
 		t.Errorf("an answer took %d packets at best", fewest)
 	}
-	if took := time.Since(began); took > answers*100*time.Millisecond {
-		t.Errorf("%d answers took %s: their ends wait in the socket", answers, took)
-	}
+	eventually(t, "the socket is uncorked, so the end of a response does not wait in it", func() bool {
+		var corked int
+		must(t, served.Load().raw.Control(func(socket uintptr) {
+			corked, err = unix.GetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_CORK)
+		}))
+		must(t, err)
+		return corked == 0
+	})
 }
 
 // packetsIn returns how many packets with data have arrived on a connection.

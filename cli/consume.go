@@ -166,12 +166,16 @@ func (c *consumption) clientOptions() []kgo.Opt {
 	return opts
 }
 
-func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches, error) {
-	most := idleCheck
-	if time.Since(c.moved) < idleCheck {
-		most = flushCheck
+// pollTimeout is how long a poll waits when no record has arrived for idle.
+func pollTimeout(idle time.Duration) time.Duration {
+	if idle < idleCheck {
+		return flushCheck
 	}
-	wait, cancel := context.WithTimeout(ctx, most)
+	return idleCheck
+}
+
+func (c *consumption) poll(ctx context.Context, client *kgo.Client) (kgo.Fetches, error) {
+	wait, cancel := context.WithTimeout(ctx, pollTimeout(time.Since(c.moved)))
 	defer cancel()
 	fetches := client.PollFetches(wait)
 	if ctx.Err() != nil {

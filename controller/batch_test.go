@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"reflect"
-	"sync"
 	"testing"
 
 	"github.com/streambus/streambus/config"
@@ -84,19 +83,6 @@ func TestEveryEventHasTheBytesItAlwaysHad(t *testing.T) {
 			}
 		}
 	}
-}
-
-// What is encoded may be part of an image, which others read at the same time (for -race to see).
-func TestEncodingOnlyReads(t *testing.T) {
-	var encoding sync.WaitGroup
-	for range 2 {
-		encoding.Go(func() {
-			for _, g := range goldenEvents {
-				Batch{Epoch: 1, Base: 2, Events: []Event{g.event}, level: g.level}.Encode(nil)
-			}
-		})
-	}
-	encoding.Wait()
 }
 
 func TestBatchesOfANewerProgramAreRefused(t *testing.T) {

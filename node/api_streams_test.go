@@ -92,11 +92,7 @@ func TestStreamsEndWhenTheNodeStops(t *testing.T) {
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
 	lines.Scan()
-	begin := time.Now()
-	stopNode(t, n)
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("the node took %v to stop", took)
-	}
+	stopBeforeDeadline(t, n)
 	if !lines.Scan() || !strings.Contains(lines.Text(), "the node is stopping") {
 		t.Errorf("the last line is %s, %v", lines.Text(), lines.Err())
 	}

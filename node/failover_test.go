@@ -66,8 +66,8 @@ func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 			}
 		}
 	}
-	if took >= fenceTimeout {
-		t.Errorf("the answer took %v", took)
+	if others[0].liveness.anySuspect() {
+		t.Error("metadata responses still wait although the broker is fenced")
 	}
 	// Clients that wait for a connection to the dead broker go on only while it is named.
 	if !tellsOf(resp, id) {
@@ -95,10 +95,20 @@ func TestMetadataWaitsOnlyOnceForWhatNobodyDecides(t *testing.T) {
 	}
 	leader.server.Close()
 	askMetadata(t, c, others[0])
-	began := time.Now()
+	live := &others[0].liveness
+	suspicion := func() suspect {
+		live.mu.Lock()
+		defer live.mu.Unlock()
+		return live.suspects[leader.settings.nodeID]
+	}
+	await(t, "the suspicion expires", others[:1], func(*controller.Image) bool {
+		askMetadata(t, c, others[0])
+		return suspicion() != suspect{} && !live.anySuspect()
+	})
+	first := suspicion()
 	askMetadata(t, c, others[0])
-	if took := time.Since(began); took > fenceTimeout/2 {
-		t.Errorf("the second answer took %v", took)
+	if second := suspicion(); second != first {
+		t.Errorf("another request renewed the suspicion: %+v, then %+v", first, second)
 	}
 }
 

@@ -284,11 +284,7 @@ func TestAStopDoesNotWaitForMembersThatWaitToJoin(t *testing.T) {
 			t.Fatalf("no member came: %+v, %v", groups, err)
 		}
 	}
-	began := time.Now()
-	stopNode(t, n) // fails if it takes longer than 10 s
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("the stop took %v", took)
-	}
+	stopBeforeDeadline(t, n)
 }
 
 func TestGroupsAreCountedByState(t *testing.T) {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -61,6 +62,16 @@ func stopNode(t testing.TB, n *Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil && n.alive() == nil {
+		t.Errorf("stopping the node: %v", err)
+	}
+}
+
+// stopBeforeDeadline fails the test if the stop waits for something that only its deadline ends.
+func stopBeforeDeadline(t testing.TB, n *Node) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := errors.Join(n.Stop(ctx), ctx.Err()); err != nil {
 		t.Errorf("stopping the node: %v", err)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 )
@@ -111,12 +110,9 @@ func TestCompletionGivesUpOnABrokerThatIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	begun := time.Now()
-	if code, out, _ := call(t, "", "__complete", "topic", "describe", "-b", l.Addr().String(), ""); code != exitClean || !strings.HasPrefix(out, ":1") {
+	// Only the timeout of completions can end this call.
+	if code, out, _ := call(t, "", "__complete", "topic", "describe", "--timeout", "24h", "-b", l.Addr().String(), ""); code != exitClean || !strings.HasPrefix(out, ":1") {
 		t.Errorf("%d %q", code, out)
-	}
-	if took := time.Since(begun); took > 2*completionTimeout {
-		t.Errorf("took %s", took)
 	}
 }
 

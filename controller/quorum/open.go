@@ -125,6 +125,9 @@ func (q *Quorum) config() *raft.Config {
 	c.NotifyCh = q.driver.leadership
 	c.NoLegacyTelemetry = true
 	c.Logger = newRaftLogger(q.options.Logger, q.stream.repeats, q.stream.isClosing)
+	if q.options.configureRaft != nil {
+		q.options.configureRaft(c)
+	}
 	return c
 }
 

@@ -68,6 +68,8 @@ type Options struct {
 	FixedAddress bool
 	// OnFenced is called once if this node must stop because its metadata is not the cluster's (fence.go). It may be nil.
 	OnFenced func(error)
+
+	configureRaft func(*raft.Config) // lets a test disable a timer of raft, to show that nothing waits for it
 }
 
 // Events tell telemetry what happens. Each may be nil; none may block.

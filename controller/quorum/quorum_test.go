@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -155,11 +157,13 @@ func mustCreate(t *testing.T, q *Quorum, names ...string) {
 
 func TestNewQuorumOfOneLeadsAtOnceAndMakesACluster(t *testing.T) {
 	n := newTestNode(t, env.NewMem())
-	start := time.Now()
-	q := ready(t, n.open())
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("took %v to lead; that is waiting for an election", took)
+	n.change = func(o *Options) {
+		o.configureRaft = func(c *raft.Config) { // no election starts by timeout
+			c.HeartbeatTimeout = time.Hour
+			c.ElectionTimeout = time.Hour
+		}
 	}
+	q := ready(t, n.open())
 	img := q.Image()
 	if len(img.ClusterID()) != 22 {
 		t.Errorf("cluster id %q", img.ClusterID())

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
@@ -303,7 +304,9 @@ func mustCreateNothing(t *testing.T, q *Quorum) {
 
 // TestFollowersHearAtOnceOfWhatIsCommitted, even if all that comes next changes nothing and so goes through no log.
 func TestFollowersHearAtOnceOfWhatIsCommitted(t *testing.T) {
-	_, quorums := openThreeNodes(t)
+	_, quorums := openThreeWith(t, func(o *Options) {
+		o.configureRaft = func(c *raft.Config) { c.CommitTimeout = time.Hour } // raft does not announce commits by itself
+	})
 	leader := leaderOf(t, quorums)
 	beat := controller.BrokerHeartbeat{ID: leader.options.NodeID, Epoch: register(t, leader, 1)}
 	follower := quorums[int(leader.options.NodeID)%3]
@@ -318,16 +321,9 @@ func TestFollowersHearAtOnceOfWhatIsCommitted(t *testing.T) {
 	}
 	defer beating.Wait()
 	defer cancel()
-	var waits []time.Duration
 	for i := range 21 {
 		name := fmt.Sprintf("t%d", i)
 		mustCreate(t, leader, name)
-		began := time.Now()
 		awaitTopic(t, follower, name)
-		waits = append(waits, time.Since(began))
-	}
-	slices.Sort(waits)
-	if late := waits[len(waits)*3/4]; late > commitTimeout/2 {
-		t.Errorf("a follower hears of a topic after %v", late)
 	}
 }
