@@ -12,11 +12,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"time"
 
 	"connectrpc.com/connect/v2/connecthttp"
 
+	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
 	"github.com/streambus/streambus/admin/rest"
 	"github.com/streambus/streambus/admin/rpc"
@@ -84,9 +84,7 @@ func New(o Options) *Server {
 	mux.Handle("GET /metrics", o.Metrics)
 	mux.HandleFunc("GET /healthz", answer(o.Alive))
 	mux.HandleFunc("GET /readyz", answer(o.Ready))
-	for path, handler := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace} {
-		mux.HandleFunc("GET /debug/pprof/"+path, guarded(o.MayProfile, handler))
-	}
+	mux.HandleFunc("GET "+profiles.Prefix, guarded(o.MayProfile, profiles.Serve))
 	if o.API != nil {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
