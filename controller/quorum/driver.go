@@ -166,7 +166,7 @@ func (d *driver) leadershipChanged(leads bool) {
 // awaitBarrier waits until everything that earlier leaders committed is applied here. The machine must not decide anything before.
 func (d *driver) awaitBarrier() {
 	var term uint64
-	if d.q.raft.Load().Barrier(0).Error() == nil && d.q.raft.Load().State() == raft.Leader {
+	if awaitFuture(d.q.raft.Load().Barrier(0), d.q.closing) == nil && d.q.raft.Load().State() == raft.Leader {
 		term = d.q.raft.Load().CurrentTerm()
 	}
 	if !d.q.founding.mayLead(term) {
@@ -271,7 +271,7 @@ func (d *driver) startRound(calls []*call, more bool) {
 	r.future = d.q.raft.Load().Apply(data, 0)
 	d.inFlight = r
 	go func() {
-		_ = r.future.Error() // waits; finishRound looks at the error
+		_ = awaitFuture(r.future, d.q.closing) // finishRound looks at the error
 		select {
 		case d.finished <- r:
 		case <-d.q.closing:

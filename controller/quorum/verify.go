@@ -61,7 +61,7 @@ func (q *Quorum) confirmLeadership() bool {
 	began := q.options.Env.Clock.Now()
 	for range verifyTries {
 		answer := make(chan error, 1)
-		go func() { answer <- q.raft.Load().VerifyLeader().Error() }() // never answered if raft shuts down meanwhile
+		go func() { answer <- awaitFuture(q.raft.Load().VerifyLeader(), q.closing) }()
 		select {
 		case err := <-answer:
 			if err != nil {
