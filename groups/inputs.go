@@ -36,6 +36,8 @@ type OffsetCommit struct {
 	// KnowsEpochs is set from version 9 on, which members of consumer groups must use. There a group that does not exist is GROUP_ID_NOT_FOUND, else
 	// ILLEGAL_GENERATION.
 	KnowsEpochs bool
+	// Deprecated: Use KnowsEpochs.
+	KnowsGroupIDNotFound bool
 }
 
 // CommitOffset is one offset to be stored.
@@ -186,4 +188,13 @@ type Options struct {
 	OffsetRetention  time.Duration // offsets.retention.minutes
 	RetentionCheck   time.Duration // offsets.retention.check.interval.ms
 	MaxBatchBytes    int           // largest batch that the log takes; 0: a little less than Kafka's default
+
+	// Deprecated: Use Classic.InitialRebalanceDelay.
+	InitialRebalanceDelay time.Duration
+	// Deprecated: Use Classic.MinSessionTimeout.
+	MinSessionTimeout time.Duration
+	// Deprecated: Use Classic.MaxSessionTimeout.
+	MaxSessionTimeout time.Duration
+	// Deprecated: Use Classic.MaxSize.
+	MaxSize int
 }

@@ -37,6 +37,7 @@ func New(o Options) *Machine {
 
 // Configure changes the properties from the next Step on.
 func (m *Machine) Configure(o Options) {
+	o.applyDeprecated()
 	m.o, m.consumer.Options, m.step.BatchBytes = o, o.Consumer, defaultBatchBytes
 	m.consumer.ClassicMaxSize, m.share.Options, m.streams.Options = o.Classic.MaxSize, o.Share, o.Streams
 	if o.MaxBatchBytes > 0 {

@@ -30,7 +30,7 @@ func (m *Machine) checkCommit(in *OffsetCommit) (mayCommit, error) {
 		return nil, kafkaproto.ErrInvalidGroupID
 	case g == nil && in.Generation < 0:
 		return nil, nil
-	case g == nil && in.KnowsEpochs:
+	case g == nil && (in.KnowsEpochs || in.KnowsGroupIDNotFound):
 		return nil, kafkaproto.ErrGroupIDNotFound
 	case g == nil:
 		return nil, kafkaproto.ErrIllegalGeneration

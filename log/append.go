@@ -198,7 +198,7 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 	for i := range items {
 		items[i].unawaited = a.Unawaited
 	}
-	if err := l.e.queue.pushAll(items, a.Inline); err != nil {
+	if err := l.e.queue.pushAll(items, a.Inline || a.Hold); err != nil {
 		return Appended{}, err
 	}
 	l.next = next

@@ -176,6 +176,8 @@ type Append struct {
 	// released its locks. Until then it must not wait for anything that may wait for the log to be written. So a request with several
 	// partitions must not append inline: its second append may wait for a lock whose owner waits until the first one is written.
 	Inline bool
+	// Deprecated: Use Inline.
+	Hold bool
 	// Unawaited says that nobody waits until the data is flushed. Under FlushAlways it is flushed with the next data that somebody waits for,
 	// or a moment later (unawaitedFlush).
 	Unawaited bool

@@ -103,7 +103,7 @@ func TestEveryStartIsANewEpochAndKeepsWhatWasAcknowledged(t *testing.T) {
 	for epoch := range 4 {
 		p := n.partition(id, 0)
 		sees(t, p, kafkaproto.Offset(epoch), want...)
-		if s := p.Status(); int(s.LeaderEpoch) != epoch || !s.Leading {
+		if s := p.Status(); int(s.LeaderEpoch) != epoch || !s.Leading || !p.Leads() {
 			t.Fatalf("status %+v", s)
 		}
 		v := fmt.Sprint(epoch)

@@ -209,7 +209,7 @@ func TestAPartitionWithoutPeersFollowsNobody(t *testing.T) {
 	p := *image
 	p.Leader, p.LeaderEpoch, p.Replicas = 2, p.LeaderEpoch+1, []int32{1, 2}
 	n.happen(&controller.PartitionChanged{Topic: id, Partition: p})
-	if got := n.partition(id, 0); got.follows != nil || got.Status().Leading {
+	if got := n.partition(id, 0); got.follows != nil || got.Status().Leading || got.Leads() {
 		t.Error("it follows")
 	}
 }

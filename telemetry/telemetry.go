@@ -106,6 +106,10 @@ type Source struct {
 	Broker func() broker.Stats
 	// Certificates returns when the certificates of the listeners that have TLS expire. nil on a node that is no broker.
 	Certificates func() map[string]time.Time
+	// Partitions, if set, counts the partitions on this node.
+	//
+	// Deprecated: Use Replicas.
+	Partitions func() int
 }
 
 // Replicas has the methods of partition.Manager that are needed here.
@@ -118,6 +122,9 @@ type Replicas interface {
 
 // Watch adds the metrics that are read at each scrape. Call it once, when the node has started.
 func (m *Metrics) Watch(s Source) {
+	if s.Image == nil {
+		s.Image = controller.NewImage // callers written for release f43de9e have none
+	}
 	gauge := func(name, help string, read func() float64) {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 	}
@@ -133,7 +140,12 @@ func (m *Metrics) Watch(s Source) {
 		}
 		return logs
 	}
-	gauge("streambus_partitions", "Partitions with a replica on this node.", func() float64 { return float64(len(partitions())) })
+	gauge("streambus_partitions", "Partitions with a replica on this node.", func() float64 {
+		if s.Partitions != nil {
+			return float64(s.Partitions())
+		}
+		return float64(len(partitions()))
+	})
 	gauge("streambus_offline_directories", "Data directories of this node of which nothing is served: they have failed, or could not be opened.",
 		func() float64 { return float64(s.Offline()) })
 	gauge("streambus_active_controller", "1 on the active controller, 0 on all other nodes.", func() float64 { return bit(active()) })

@@ -2,6 +2,7 @@ package arch
 
 import (
 	"go/ast"
+	"strings"
 	"testing"
 )
 
@@ -34,12 +35,12 @@ func TestTypesStaySmall(t *testing.T) {
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
-				if n.Recv != nil {
+				if n.Recv != nil && !deprecated(n.Doc) {
 					methods[s.pkg+"."+receiver(n)]++
 				}
 			case *ast.TypeSpec:
 				if st, ok := n.Type.(*ast.StructType); ok {
-					fields[s.pkg+"."+n.Name.Name] = st.Fields.NumFields()
+					fields[s.pkg+"."+n.Name.Name] = countFields(st)
 				}
 			}
 			return true
@@ -47,6 +48,18 @@ func TestTypesStaySmall(t *testing.T) {
 	}
 	checkSizes(t, "methods", methods, mostMethods, typesWithMoreMethods)
 	checkSizes(t, "fields", fields, mostFields, structsWithMoreFields)
+}
+
+// deprecated members are not counted: they exist only for compatibility with a release, and can't be removed.
+func deprecated(doc *ast.CommentGroup) bool { return strings.Contains(doc.Text(), "Deprecated: ") }
+
+func countFields(st *ast.StructType) (n int) {
+	for _, field := range st.Fields.List {
+		if !deprecated(field.Doc) {
+			n += max(len(field.Names), 1)
+		}
+	}
+	return n
 }
 
 // checkSizes holds each type to the limit, or to the number that its exception names.
