@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -216,4 +217,17 @@ func TestInMemoryClusterUsesHostFiles(t *testing.T) {
 	produce(t, c, "a", kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism()))
 	_, err := os.Stat(audit)
 	must(t, err)
+}
+
+func BenchmarkStart(b *testing.B) {
+	for name, nodes := range map[string]int{"one": 1, "three": 3} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				c := streambustest.Start(b, embedded.Options{Nodes: nodes, Topics: orders, Logger: slog.New(slog.DiscardHandler)})
+				b.StopTimer()
+				_ = c.Close() // the cleanup reports its error
+				b.StartTimer()
+			}
+		})
+	}
 }

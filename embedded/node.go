@@ -113,13 +113,14 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	p := &process{network: newNetwork(n.ports())}
 	if n.adminPort != nil {
-		p.adminURL = "http://" + n.adminPort.addr()
+		p.adminURL = n.cluster.options.adminScheme() + "://" + n.adminPort.addr()
 	}
 	e := env.System()
 	e.FS = n.storage.fs()
 	e.Net = p.network
 	logger := slog.New(mutingHandler{n.cluster.options.Logger.Handler(), &p.killed}).With("node.id", n.id)
-	if p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger}); err != nil {
+	p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv)})
+	if err != nil {
 		p.disconnect()
 		return n.wrap(errors.Join(err, ctx.Err(), context.Cause(n.cluster.closed)))
 	}

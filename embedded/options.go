@@ -34,6 +34,18 @@ type Options struct {
 	Admin bool
 	// Logger receives the log of all nodes. Nil discards it.
 	Logger *slog.Logger
+	// Getenv supplies the OTEL_* variables that configure tracing. If it is nil there are none, because the process's belong to the host.
+	Getenv func(name string) string
+}
+
+// variables adapts Options.Getenv to package node.
+type variables func(name string) string
+
+func (v variables) Getenv(name string) string {
+	if v == nil {
+		return ""
+	}
+	return v(name)
 }
 
 const (
@@ -78,6 +90,13 @@ func (o Options) normalize() (Options, error) {
 		err = fmt.Errorf("invalid Options.Dir %q: log.dirs can't hold a path with a comma", o.Dir)
 	}
 	return o, err
+}
+
+func (o Options) adminScheme() string {
+	if o.Config["listener.name.admin.ssl.keystore.location"] != "" || o.Config["listener.name.admin.ssl.keystore.key"] != "" {
+		return "https"
+	}
+	return "http"
 }
 
 // loadConfig builds the node's configuration. Each start needs a new one, because dynamic properties are applied to it.

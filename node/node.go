@@ -31,11 +31,13 @@ import (
 // them without a limit.
 const startTimeout = 30 * time.Second
 
-// Options configure a Node. All fields are required.
+// Options configure a Node. All fields but Variables are required.
 type Options struct {
 	Config *config.Config
 	Env    env.Env
 	Logger *slog.Logger
+	// Variables supplies OpenTelemetry's environment variables. Nil selects those of the process.
+	Variables interface{ Getenv(name string) string }
 }
 
 // Node is one StreamBus process: a broker, a controller or both.

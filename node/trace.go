@@ -11,14 +11,14 @@ func trace(n *Node) (err error) {
 	if n.o.Config.Float("trace.sample.ratio") > 0 {
 		err = export(n, tracing.Traces, n.metrics.Trace)
 	}
-	if err == nil && os.Getenv("OTEL_METRICS_EXPORTER") == "otlp" {
+	if err == nil && n.o.getenv("OTEL_METRICS_EXPORTER") == "otlp" {
 		err = export(n, tracing.Metrics, n.metrics.PassOn)
 	}
 	return err
 }
 
 func export(n *Node, signal tracing.Signal, use func(*tracing.Exporter)) error {
-	s, err := tracing.ReadSettings(signal, os.Getenv, n.settings.nodeID)
+	s, err := tracing.ReadSettings(signal, n.o.getenv, n.settings.nodeID)
 	if err != nil {
 		return err
 	}
@@ -28,4 +28,11 @@ func export(n *Node, signal tracing.Signal, use func(*tracing.Exporter)) error {
 	use(e)
 	n.running.Go(func() { e.Run(n.ending) })
 	return nil
+}
+
+func (o *Options) getenv(name string) string {
+	if o.Variables == nil {
+		return os.Getenv(name)
+	}
+	return o.Variables.Getenv(name)
 }
