@@ -29,6 +29,7 @@ var modules = map[string]struct {
 	"github.com/spf13/cobra":                  {[]string{"cmd/streambus"}, "the command line; cli has no flags"},
 	"github.com/prometheus/client_golang":     {[]string{"telemetry"}, "metrics; lower layers fire events"},
 	"github.com/zeebo/xxh3":                   {[]string{"groups/topics"}, "the hash that Kafka has in the records of groups"},
+	"github.com/google/pprof":                 {[]string{"admin/internal/profiles"}, "subtracting profiles"},
 	"github.com/twmb/avro":                    {[]string{"admin/schemas"}, "values of Avro; 1.3 MB of the binary"},
 	"google.golang.org/protobuf":              {[]string{"telemetry", "admin"}, "the wire format of what clients push, and of the admin API"},
 	"connectrpc.com/connect":                  {[]string{"admin", "examples", "bench"}, "gRPC, gRPC-Web and Connect for the admin API"},

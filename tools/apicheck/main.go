@@ -1,0 +1,54 @@
+// Command apicheck fails if the exported Go API of a module is incompatible with a baseline, by the rules of golang.org/x/exp/apidiff.
+// The baseline is a committed archive of the release's declarations, so the check also works in a shallow clone or a source archive.
+// `make api-check` runs it, and `make api-baseline` writes the baseline of a release.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+)
+
+func main() {
+	write := flag.Bool("write", false, "write the baseline instead of checking against it")
+	flag.Parse()
+	if flag.NArg() != 2 {
+		fmt.Fprintln(os.Stderr, "usage: apicheck [-write] BASELINE MODULE_DIR")
+		os.Exit(2)
+	}
+	run := check
+	if *write {
+		run = writeBaseline
+	}
+	if err := run(flag.Arg(0), flag.Arg(1)); err != nil {
+		fmt.Fprintln(os.Stderr, "apicheck:", err)
+		os.Exit(1)
+	}
+}
+
+func check(baseline, dir string) error {
+	released, err := readBaseline(baseline)
+	if err != nil {
+		return fmt.Errorf("reading the baseline %s: %w", baseline, err)
+	}
+	current, err := load(dir)
+	if err != nil {
+		return err
+	}
+	var breaks []string
+	for _, change := range apidiff.ModuleChanges(released, current).Changes {
+		if !change.Compatible {
+			breaks = append(breaks, change.Message)
+		}
+	}
+	if len(breaks) > 0 {
+		slices.Sort(breaks)
+		return fmt.Errorf("the Go API is incompatible with %s; keep the released names and mark them Deprecated:\n%s", baseline, strings.Join(breaks, "\n"))
+	}
+	fmt.Printf("%d packages are compatible with %s\n", len(released.Packages), baseline)
+	return nil
+}
