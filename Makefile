@@ -33,12 +33,47 @@ image: ## Build the image streambus/streambus, which takes the place of Kafka's 
 	@docker/rootfs.sh
 	@docker build -t streambus/streambus docker
 
-.PHONY: deb
-deb: build ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
-	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w -X main.version=$(VERSION)' -o bin/deb/streambus ./cmd/streambus
-	@$(BIN) completion bash >bin/deb/completion
-	@go run ./deploy/deb -version='$(VERSION)' -arch='$(ARCH)' -maintainer="$$(git log -1 --format='%an <%ae>')" -time="$$(git log -1 --format=%ct)" \
-	  -binary=bin/deb/streambus -completion=bin/deb/completion
+.PHONY: deb rpm
+deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
+rpm: ## Build bin/streambus_VERSION_ARCH.rpm, likewise
+deb rpm: bin/completion.bash
+	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w -X main.version=$(VERSION)' -o bin/$@/streambus ./cmd/streambus
+	@deploy/packages/build.sh $@ '$(VERSION)' '$(ARCH)' bin/$@/streambus $< bin
+
+bin/completion.bash: build
+	@$(BIN) completion bash >$@
+
+# Tools run at a pinned version and stay out of go.mod, which programs that embed StreamBus inherit.
+GORELEASER  ?= go run github.com/goreleaser/goreleaser/v2@v2.15.1
+ACTIONLINT  ?= go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+GOVULNCHECK ?= go run golang.org/x/vuln/cmd/govulncheck@v1.10.0
+
+.PHONY: release-snapshot
+release-snapshot: bin/completion.bash ## Build the archives, packages and checksums of a release into bin/dist, without publishing
+	$(GORELEASER) release --clean --snapshot
+
+.PHONY: release
+release: bin/completion.bash ## Build the tagged commit and upload it as a draft release (needs GITHUB_TOKEN)
+	$(GORELEASER) release --clean
+
+.PHONY: workflow-check
+workflow-check: ## Check the GitHub workflow with actionlint
+	$(ACTIONLINT) -shellcheck= -pyflakes= .github/workflows/*.yml
+
+.PHONY: vulncheck
+vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vulnerability database online)
+	$(GOVULNCHECK) ./...
+
+API_RELEASE := 8e9ee6e
+
+.PHONY: api-check
+api-check: ## Fail if the exported Go API is incompatible with the last release
+	cd tools/apicheck && go test . && go run . $(API_RELEASE).txtar.gz ../..
+
+.PHONY: api-baseline
+api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that commit)
+	dir="$$(mktemp -d)"; trap 'rm -rf "$$dir"' EXIT; git archive $(API_RELEASE) | tar -xC "$$dir" && \
+	  go -C tools/apicheck run . -write $(API_RELEASE).txtar.gz "$$dir"
 
 .PHONY: cluster
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C ends them)
@@ -71,6 +106,7 @@ test-rest: build setup bin/gotestsum ## Run what test-all has beyond test
 	@long="$$(go run ./internal/cmd/longtests $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
+	@cd compat-tests/embedding && $(call gotest,embedding) .
 
 .PHONY: test-all
 test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
@@ -92,7 +128,7 @@ slowest: bin/gotestsum ## List the slowest tests of the last runs
 VET_DARWIN := GOOS=darwin go vet -gcflags='all=-N -l -dwarf=false'
 
 .PHONY: check
-check: ## Format, vet (linux and darwin), staticcheck, import layers, generated code
+check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, import layers, generated code, Go API, workflow
 	@files="$$(gofmt -l .)"; if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 	go vet ./...
 	$(VET_DARWIN) ./...
@@ -103,6 +139,7 @@ check: ## Format, vet (linux and darwin), staticcheck, import layers, generated 
 	go test ./internal/arch/... ./docs/...
 	cd compat-tests && go vet ./... && $(VET_DARWIN) ./...
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./... && $(VET_DARWIN) ./...
+	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
 	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" ./...
 
@@ -118,6 +155,7 @@ RACEFLAGS ?= -short
 .PHONY: race
 race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
 	@$(call gotest,race) -race -gcflags=all=-dwarf=false $(RACEFLAGS) $(RACE)
+	@cd compat-tests/embedding && $(call gotest,race-embedding) -race -gcflags=all=-dwarf=false .
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME

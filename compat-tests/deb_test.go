@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -97,12 +98,12 @@ func makeDeb(t *testing.T, dir, version, binary string) string {
 	if err := os.WriteFile(completion, []byte("# none\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	make := exec.Command("go", "run", "./deploy/deb", "-version", version, "-maintainer", "StreamBus <tests@streambus.example>",
-		"-time", "1700000000", "-binary", binary, "-completion", completion, "-out", dir)
-	make.Dir = ".."
-	out, err := make.CombinedOutput()
+	build := exec.Command("../deploy/packages/build.sh", "deb", version, runtime.GOARCH, binary, completion, dir)
+	build.Env = append(os.Environ(), "MAINTAINER=StreamBus <tests@streambus.example>", "SOURCE_DATE_EPOCH=1700000000")
+	build.Stderr = t.Output()
+	out, err := build.Output()
 	if err != nil {
-		t.Fatalf("making the package: %v\n%s", err, out)
+		t.Fatalf("making the package: %v", err)
 	}
 	return strings.TrimSpace(string(out))
 }

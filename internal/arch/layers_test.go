@@ -12,7 +12,6 @@ var lines = map[string]int{
 	"sim":                 9,
 	"embedded":            9,
 	"examples":            9,
-	"deploy":              9,
 	"node":                8,
 	"admin":               7,
 	"telemetry":           7,

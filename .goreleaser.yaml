@@ -1,0 +1,39 @@
+# Run through `make release-snapshot` or `make release`, which first write bin/completion.bash.
+version: 2
+project_name: streambus
+dist: bin/dist
+
+builds:
+  - &build
+    id: darwin
+    main: ./cmd/streambus
+    env: [CGO_ENABLED=0]
+    goos: [darwin]
+    goarch: [amd64, arm64]
+    flags: [-trimpath]
+    ldflags: ["-s -w -X main.version={{ .Version }}"]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+  - <<: *build
+    id: linux
+    goos: [linux]
+    # Hooks instead of an nfpms section, so that releases, `make deb` and the package test share deploy/packages/nfpm.yaml.
+    # The tilde makes a pre-release sort before its release.
+    hooks:
+      post:
+        - deploy/packages/build.sh deb {{ replace .Version "-" "~" }} {{ .Arch }} "{{ .Path }}" bin/completion.bash bin/dist
+        - deploy/packages/build.sh rpm {{ replace .Version "-" "~" }} {{ .Arch }} "{{ .Path }}" bin/completion.bash bin/dist
+
+archives:
+  - formats: [tar.gz]
+    files: [LICENSE, README.md, docs/*.md]
+
+checksum:
+  name_template: checksums.txt
+  extra_files: &packages
+    - glob: bin/dist/*.deb
+    - glob: bin/dist/*.rpm
+
+release:
+  draft: true
+  prerelease: auto
+  extra_files: *packages
