@@ -162,22 +162,30 @@ func (s *Server) startSweeperLocked() {
 }
 
 func (s *Server) sweep() {
-	now := s.env.Clock.Now().UnixNano()
+	now := s.env.Clock.Now()
 	type victim struct {
 		c   *conn
 		err error
 	}
 	var victims []victim
+	var authenticated []*conn
 	s.mu.Lock()
 	for c := range s.conns {
-		if err := c.overdue(now, s.limits.idle); err != nil {
+		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
+		} else if c.credentials.present() {
+			authenticated = append(authenticated, c)
 		}
 	}
 	if !s.closed {
 		s.sweeper.Reset(sweepInterval)
 	}
 	s.mu.Unlock()
+	for _, c := range authenticated { // outside the lock: a reloaded trust store has every certificate verified again
+		if err := c.credentials.revoked(now); err != nil {
+			victims = append(victims, victim{c, err})
+		}
+	}
 	for _, v := range victims {
 		v.c.close(v.err)
 	}

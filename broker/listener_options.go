@@ -25,14 +25,15 @@ type ListenerOptions struct {
 
 var plaintextOptions ListenerOptions
 
-// entrance is how a client comes in to a connection: by TLS, and by logging in. But for loginUntil it is the reader's own.
+// entrance is how a client comes in to a connection: by TLS, and by logging in. But for loginUntil and credentials it is the reader's own.
 type entrance struct {
-	options    *ListenerOptions
-	tls        *tls.Conn // conn.nc, if the listener has TLS
-	gate       int64     // see login.go
-	login      login
-	gateway    *gateway.Client // nil until a request is forwarded
-	loginUntil atomic.Int64    // when the client must be ready to send requests, 0 if it is
+	options     *ListenerOptions
+	tls         *tls.Conn // conn.nc, if the listener has TLS
+	gate        int64     // see login.go
+	login       login
+	gateway     *gateway.Client // nil until a request is forwarded
+	loginUntil  atomic.Int64    // when the client must be ready to send requests, 0 if it is
+	credentials credentials
 }
 
 // entrances are a server's options for all listeners.
@@ -47,6 +48,12 @@ type entrances struct {
 	gatewayMemory   memory // of requests to gateway listeners: they wait for other requests, which need memory, too
 
 	links Links // where a standby sends its clients
+}
+
+// PrincipalOf returns the principal of a client certificate on this listener.
+func (o *ListenerOptions) PrincipalOf(c *x509.Certificate) (security.Principal, error) {
+	name, err := o.nameOf(c)
+	return security.User(name), err
 }
 
 // nameOf returns the user whom a certificate names.

@@ -153,6 +153,7 @@ func refuseLogin(format string, args ...any) error {
 func (c *conn) loggedIn(by *LoginMechanism, l *security.Login) (lifetime time.Duration) {
 	now := c.s.env.Clock.Now()
 	c.principal, c.byToken = &l.Principal, l.ByToken
+	c.credentials.sasl.Store(l)
 	c.login = login{mechanism: by, again: c.login.again}
 	c.gate = openGate
 	if by.MaxSession > 0 || !l.Expires.IsZero() {

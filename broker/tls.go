@@ -52,10 +52,14 @@ func (c *conn) handshake() bool {
 		c.readEnded(handshakeError(err))
 		return false
 	}
+	shown := c.tls.ConnectionState().PeerCertificates
+	if len(shown) > 0 {
+		c.credentials.certificate.Store(&security.Login{Credential: c.options.TLS.Credential(shown)})
+	}
 	if c.login.needed {
 		return true
 	}
-	if shown := c.tls.ConnectionState().PeerCertificates; len(shown) > 0 {
+	if len(shown) > 0 {
 		name, err := c.options.nameOf(shown[0])
 		if err != nil {
 			c.close(strangerError{err})

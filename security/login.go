@@ -18,6 +18,8 @@ type Login struct {
 	Principal Principal
 	Expires   time.Time // when the credential ends; zero if it doesn't
 	ByToken   bool      // by a delegation token, which may not ask for another one
+	// Credential detects revocation; nil if the mechanism can't. For SASL mechanisms its Check must not block.
+	Credential Credential
 }
 
 // LoginError says why a login failed.

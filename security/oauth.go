@@ -23,6 +23,12 @@ type TokenChecker interface {
 	CheckToken(now time.Time, token string) (user string, expires time.Time, err error)
 }
 
+// RevocableTokens is a TokenChecker whose tokens can become invalid before they expire.
+type RevocableTokens interface {
+	// Authenticate is CheckToken with the token's Credential.
+	Authenticate(now time.Time, token string) (*Login, error)
+}
+
 // InsufficientScope is the error of a good token that does not allow what a client needs here.
 type InsufficientScope struct{ Needed string }
 
@@ -37,7 +43,7 @@ func (o *OAuth) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	user, expires, err := o.Tokens.CheckToken(now, token)
+	login, err := o.authenticate(now, token)
 	if err != nil {
 		o.failed = &LoginError{Reason: err.Error(), ForClient: `{"status":"invalid_token"}`}
 		var scope *InsufficientScope
@@ -46,10 +52,18 @@ func (o *OAuth) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 		}
 		return []byte(o.failed.ForClient), nil, nil
 	}
-	if as != "" && as != user {
+	if user := login.Principal.Name; as != "" && as != user {
 		return nil, nil, refusedPublicly("Authentication failed: Client requested an authorization id (%s) that is different from the token's principal name (%s)", as, user)
 	}
-	return []byte{}, &Login{Principal: User(user), Expires: expires}, nil
+	return []byte{}, login, nil
+}
+
+func (o *OAuth) authenticate(now time.Time, token string) (*Login, error) {
+	if revocable, ok := o.Tokens.(RevocableTokens); ok {
+		return revocable.Authenticate(now, token)
+	}
+	user, expires, err := o.Tokens.CheckToken(now, token)
+	return &Login{Principal: User(user), Expires: expires}, err
 }
 
 var (

@@ -38,7 +38,8 @@ type ScramAccounts struct {
 type ScramAccount struct {
 	Credential ScramCredential
 	Principal  Principal
-	Expires    time.Time // zero if it doesn't
+	Expires    time.Time  // zero if it doesn't
+	Validity   Credential // becomes Login.Credential; may be nil
 }
 
 // NewScram begins a login. The nonce is random, printable and without commas.
@@ -61,7 +62,23 @@ func (s *Scram) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return answer, &Login{Principal: s.account.Principal, Expires: s.account.Expires, ByToken: s.byToken}, nil
+	return answer, &Login{Principal: s.account.Principal, Expires: s.account.Expires, ByToken: s.byToken, Credential: s.account.Validity}, nil
+}
+
+// VerifyPassword authenticates a user, or else a delegation token, by a clear-text password, for protocols without a SCRAM exchange. It returns
+// nil if the password is wrong. The caller checks the expiry.
+func (s *Scram) VerifyPassword(name string, password config.Secret) *Login {
+	for _, token := range []bool{false, true} {
+		account, ok := s.accounts.Find(name, token)
+		if !ok {
+			continue
+		}
+		stored := account.Credential
+		if given, err := NewScramCredential(s.mechanism, password, stored.Salt, stored.Iterations); err == nil && given.StoredKey.Equal(stored.StoredKey) {
+			return &Login{Principal: account.Principal, Expires: account.Expires, ByToken: token, Credential: account.Validity}
+		}
+	}
+	return nil
 }
 
 // first answers "n,,n=user,r=nonce" with the salt.

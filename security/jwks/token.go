@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/streambus/streambus/security"
 )
 
 // Claims are what a token must say.
@@ -27,20 +29,33 @@ var algorithms = []jose.SignatureAlgorithm{
 
 // CheckToken returns the user whom a token names, and when it expires. It may wait for the issuer's keys.
 func (i *Issuer) CheckToken(now time.Time, token string) (user string, expires time.Time, err error) {
+	login, err := i.Authenticate(now, token)
+	if err != nil {
+		return "", time.Time{}, err
+	}
+	return login.Principal.Name, login.Expires, nil
+}
+
+// Authenticate implements security.RevocableTokens.
+func (i *Issuer) Authenticate(now time.Time, token string) (*security.Login, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return "", time.Time{}, errors.New("it is not a token with a signature that can be checked")
+		return nil, errors.New("it is not a token with a signature that can be checked")
 	}
 	keys := i.keysFor(signed.Signatures[0].Header.KeyID)
 	if len(keys) == 0 {
-		return "", time.Time{}, fmt.Errorf("the issuer has no key %.100q", signed.Signatures[0].Header.KeyID)
+		return nil, fmt.Errorf("the issuer has no key %.100q", signed.Signatures[0].Header.KeyID)
 	}
 	for _, k := range keys {
 		if payload, err := signed.Verify(k); err == nil {
-			return i.o.Claims.check(now, payload)
+			user, expires, err := i.o.Claims.check(now, payload)
+			if err != nil {
+				return nil, err
+			}
+			return &security.Login{Principal: security.User(user), Expires: expires, Credential: &signingKey{i, k.Key}}, nil
 		}
 	}
-	return "", time.Time{}, errors.New("the signature of the token is not the issuer's")
+	return nil, errors.New("the signature of the token is not the issuer's")
 }
 
 // check looks at the claims of a token whose signature is good.

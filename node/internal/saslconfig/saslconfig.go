@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -112,17 +111,11 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 		if err := checkPlain(v, b.file, listener); err != nil {
 			return nil, err
 		}
-		return func() security.Mechanism {
-			modules, _ := loginModules(v, b.file, listener, name) // it was checked before it was set
-			return &security.Plain{Password: security.PlainPasswords(modules)}
-		}, nil
+		users := &plainUsers{view: v, file: b.file, listener: listener}
+		return func() security.Mechanism { return &plainLogin{users: users} }, nil
 	}
 	if m, ok := security.ScramMechanismNamed(name); ok {
-		return func() security.Mechanism {
-			var nonce [16]byte
-			b.o.Env.Rand.Read(nonce[:])
-			return security.NewScram(m, b.accounts(m), hex.EncodeToString(nonce[:]))
-		}, nil
+		return b.Scram(m), nil
 	}
 	if name == security.OAuthMechanism {
 		tokens, err := b.tokens(v, listener)
@@ -163,22 +156,22 @@ func checkPlain(v config.View, file security.JAASFile, listener string) error {
 
 // accounts finds users and delegation tokens in the metadata.
 func (b *Builder) accounts(m security.ScramMechanism) security.ScramAccounts {
-	image := b.o.Image()
 	key := b.o.Config.Secret("delegation.token.secret.key")
-	return security.ScramAccounts{Unknown: b.secretForUnknown(image), Find: func(name string, token bool) (security.ScramAccount, bool) {
+	return security.ScramAccounts{Unknown: b.secretForUnknown(b.o.Image()), Find: func(name string, token bool) (security.ScramAccount, bool) {
+		image := b.o.Image()
 		if !token {
 			c := image.ScramCredential(name, m)
 			if c == nil {
 				return security.ScramAccount{}, false
 			}
-			return security.ScramAccount{Credential: *c, Principal: security.User(name)}, true
+			return security.ScramAccount{Credential: *c, Principal: security.User(name), Validity: &scramUser{b.o.Image, name, m, c.StoredKey}}, true
 		}
 		t := image.Token(name)
 		if t == nil || key.Reveal() == "" {
 			return security.ScramAccount{}, false
 		}
 		c, err := security.TokenCredential(m, key, name)
-		return security.ScramAccount{Credential: c, Principal: t.Owner, Expires: time.UnixMilli(t.Expiry)}, err == nil
+		return security.ScramAccount{Credential: c, Principal: t.Owner, Expires: time.UnixMilli(t.Expiry), Validity: &delegationToken{b.o.Image, name}}, err == nil
 	}}
 }
 

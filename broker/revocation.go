@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/security"
+)
+
+// credentials are what a connection has authenticated with. The reader sets them and the sweeper checks them, so requests pay nothing for
+// revocation. The expiry of a SASL session is left to conn.gate, because an idle client may still re-authenticate after it (KIP-368).
+type credentials struct {
+	certificate atomic.Pointer[security.Login]
+	sasl        atomic.Pointer[security.Login]
+	invalid     atomic.Bool // at the previous sweep
+}
+
+func (c *credentials) present() bool { return c.certificate.Load() != nil || c.sasl.Load() != nil }
+
+// revoked returns an error at the second sweep in a row that finds a credential invalid. The delay lets a client that changes its own password
+// receive the response.
+func (c *credentials) revoked(now time.Time) error {
+	for _, login := range [...]*security.Login{c.certificate.Load(), c.sasl.Load()} {
+		if login == nil || login.Credential == nil {
+			continue
+		}
+		if err := login.Credential.Check(now); err != nil {
+			if !c.invalid.Swap(true) {
+				return nil
+			}
+			return fmt.Errorf("session ended: %w", err)
+		}
+	}
+	c.invalid.Store(false)
+	return nil
+}
