@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect/v2/connecthttp"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
 	"github.com/streambus/streambus/admin/rest"
@@ -35,13 +36,21 @@ type Options struct {
 	Ready func() error
 	// MayProfile returns nil if a request may see profiles of the process. ErrNoLogin asks the client to log in. nil: everybody may.
 	MayProfile func(*http.Request) error
-	// API has the calls of the API. nil: there is none, and the two functions below are not called.
+	// MayScrape is MayProfile for /metrics.
+	MayScrape func(*http.Request) error
+	// API has the calls of the API. nil: there is none.
 	API *rpc.Server
 	// Login returns who makes a request. Its errors are ErrNoLogin, an ErrRefused, or say why the login has failed.
 	Login func(*http.Request) (rpc.User, error)
 	// LogIn checks the password of a user, and returns a cookie by which Login knows him. LogOut returns the cookie that ends this.
 	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
 	LogOut func(*http.Request) *http.Cookie
+	// EndSession invalidates the cookie of a request before LogOut removes it from the browser. It may be nil.
+	EndSession func(*http.Request) error
+	// Sessions serves other nodes' requests for /sessions/ID. It may be nil.
+	Sessions http.Handler
+	// RESTLogin is Login for the REST proxy's listener. nil: Login is used.
+	RESTLogin func(*http.Request) (rpc.User, error)
 	// KnownHost tells whether the listener is called by a name, beside localhost.
 	KnownHost func(name string) bool
 	// Refused is told of each request that is refused for its "host" or "origin".
@@ -65,7 +74,21 @@ const (
 	maxHeaderBytes = 16 << 10
 	headerTimeout  = 5 * time.Second
 	idleTimeout    = time.Minute
+	maxFrameBytes  = 16 << 10 // of HTTP/2: a connection allocates a frame's buffer before any authentication
 )
+
+// limits are documented in docs/api.md.
+var limits = budget.Limits{
+	Connections:            2048,
+	Requests:               1024,
+	MemoryBytes:            96 << 20, // half of it must hold the largest decoded message
+	MemoryWait:             10 * time.Second,
+	MessageBytes:           rest.MostBytes,
+	Timeout:                time.Minute,
+	UnauthenticatedBytes:   16 << 10,
+	UnauthenticatedTimeout: 10 * time.Second,
+	CheckInterval:          500 * time.Millisecond,
+}
 
 // Server is the admin listener.
 type Server struct {
@@ -81,10 +104,10 @@ type Server struct {
 // New makes a server; Serve starts it.
 func New(o Options) *Server {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", o.Metrics)
+	mux.HandleFunc("GET /metrics", guarded(o.MayScrape, o.Login, o.Metrics.ServeHTTP))
 	mux.HandleFunc("GET /healthz", answer(o.Alive))
 	mux.HandleFunc("GET /readyz", answer(o.Ready))
-	mux.HandleFunc("GET "+profiles.Prefix, guarded(o.MayProfile, profiles.Serve))
+	mux.HandleFunc("GET "+profiles.Prefix, guarded(o.MayProfile, o.Login, profiles.Serve))
 	if o.API != nil {
 		calls := http.NewServeMux()
 		calls.Handle("/v1/", rest.New(o.API.Server))
@@ -94,16 +117,22 @@ func New(o Options) *Server {
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, g)
 		}
-		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, Schemas: o.Schemas})
+		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession, Schemas: o.Schemas})
 		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: console})
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
+	limiter := budget.NewLimiter(limits)
+	limiter.Protect(s.http)
 	if o.API != nil {
-		s.nodesHTTP = newHTTP(o, nodeCalls(o.API))
+		s.nodesHTTP = newHTTP(o, nodeCalls(o.API, o.Sessions))
 	}
 	if o.RESTProxy {
 		s.proxy = proxy.New(o.API)
-		s.proxyHTTP = newHTTP(o, &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
+		if o.RESTLogin == nil {
+			o.RESTLogin = o.Login
+		}
+		s.proxyHTTP = newHTTP(o, &guard{login: o.RESTLogin, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
+		limiter.Protect(s.proxyHTTP)
 	}
 	return s
 }
@@ -115,6 +144,7 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 	protocols.SetUnencryptedHTTP2(true) // for gRPC
 	return &http.Server{
 		Protocols:         protocols,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrameBytes},
 		Handler:           handler,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout,
@@ -124,13 +154,17 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 }
 
 // guarded makes a handler that first asks whether the client may.
-func guarded(may func(*http.Request) error, handler http.HandlerFunc) http.HandlerFunc {
+func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User, error), handler http.HandlerFunc) http.HandlerFunc {
 	if may == nil {
 		return handler
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := may(r)
 		if err == nil {
+			if err := admitCaller(login, r); err != nil {
+				http.Error(w, err.Error(), http.StatusTooManyRequests)
+				return
+			}
 			handler(w, r)
 			return
 		}
@@ -142,6 +176,17 @@ func guarded(may func(*http.Request) error, handler http.HandlerFunc) http.Handl
 		}
 		http.Error(w, err.Error(), status)
 	}
+}
+
+// admitCaller charges an authorized request to its user, so that a running profile ends with the credential. Without a user, it keeps the
+// budget of an unauthenticated request.
+func admitCaller(login func(*http.Request) (rpc.User, error), r *http.Request) error {
+	if login != nil {
+		if user, err := login(r); err == nil {
+			return budget.Of(r.Context()).Admit(user.Principal, user.Credential)
+		}
+	}
+	return nil
 }
 
 // answer makes a handler that answers ok, or 503 and the error.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rest"
 )
 
@@ -28,19 +30,46 @@ func (jsonCodec) MarshalWrite(_ context.Context, dst io.Writer, msg any) error {
 }
 
 // UnmarshalRead implements connect.Codec. The transport has limited src.
-func (jsonCodec) UnmarshalRead(_ context.Context, src io.Reader, msg any) error {
-	data, err := io.ReadAll(src)
+func (jsonCodec) UnmarshalRead(ctx context.Context, src io.Reader, msg any) error {
+	data, err := readMessage(src)
 	if err != nil || len(data) == 0 {
 		return err
 	}
+	if err := budget.Of(ctx).Decode(len(data), budget.JSONElements(data, budget.MaxDepth)); err != nil {
+		return err
+	}
 	return api.ReadJSON(data, msg.(proto.Message))
+}
+
+// binaryCodec is the Protobuf codec, with a check of the decoded size before decoding.
+type binaryCodec struct{ *connectproto.BinaryCodec }
+
+// UnmarshalRead implements connect.Codec.
+func (c binaryCodec) UnmarshalRead(ctx context.Context, src io.Reader, msg any) error {
+	data, err := readMessage(src)
+	if err != nil {
+		return err
+	}
+	m := msg.(proto.Message)
+	if err := budget.Of(ctx).Decode(len(data), budget.ProtoElements(data, m.ProtoReflect().Descriptor(), budget.MaxDepth)); err != nil {
+		return err
+	}
+	return c.UnmarshalOptions.Unmarshal(data, m)
+}
+
+// readMessage avoids copying a message that the transport has buffered. The result is valid until the codec returns.
+func readMessage(src io.Reader) ([]byte, error) {
+	if buffer, ok := src.(*bytes.Buffer); ok {
+		return buffer.Next(buffer.Len()), nil
+	}
+	return io.ReadAll(src)
 }
 
 // leastCompressed is the size from which answers are compressed, for clients that ask for it.
 const leastCompressed = 1 << 10
 
 var callOptions = []connecthttp.Option{
-	connecthttp.WithCodecs(connectproto.NewBinaryCodec(), jsonCodec{}),
+	connecthttp.WithCodecs(binaryCodec{connectproto.NewBinaryCodec()}, jsonCodec{}),
 	connecthttp.WithReadMaxBytes(rest.MostBytes),
 	connecthttp.WithCompressMinBytes(leastCompressed),
 	connecthttp.WithConditionalOptions(uncompressedBatches),

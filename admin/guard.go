@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"time"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -24,30 +24,23 @@ type guard struct {
 // ServeHTTP implements http.Handler.
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
+	request := budget.Of(ctx)
 	user, err := g.admit(r)
 	var refused ErrRefused
 	switch {
 	case err == nil:
-		ctx = rpc.WithUser(ctx, user)
+		if err := request.Admit(user.Principal, user.Credential); err != nil {
+			ctx = rpc.WithRefusal(ctx, err)
+		} else {
+			ctx = rpc.WithUser(ctx, user)
+		}
 	case errors.As(err, &refused):
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrClusterAuthorizationFailed.With("%s", refused))
 	default:
 		w.Header().Set("WWW-Authenticate", `Basic realm="StreamBus", charset="UTF-8"`)
 		ctx = rpc.WithRefusal(ctx, kafkaproto.ErrSaslAuthenticationFailed.With("%w", err))
 	}
-	out := &patientWriter{w, http.NewResponseController(w)}
-	defer func() { _ = out.control.SetWriteDeadline(time.Time{}) }() // the connection may have further requests
-	if r.ContentLength > 0 && !isStream(r) {
-		_ = out.control.SetReadDeadline(time.Now().Add(patience))
-	}
-	ctx = rpc.WithInterrupt(ctx, func() { _ = out.control.SetReadDeadline(time.Unix(1, 0)) })
-	g.next.ServeHTTP(out, r.WithContext(ctx))
-}
-
-// isStream tells whether the client may send as slowly as it likes.
-func isStream(r *http.Request) bool {
-	kind := r.Header.Get("Content-Type")
-	return strings.HasPrefix(kind, "application/grpc") || strings.HasPrefix(kind, "application/connect+") || kind == "application/x-ndjson"
+	g.next.ServeHTTP(w, r.WithContext(rpc.WithInterrupt(ctx, request.InterruptRead)))
 }
 
 // admit refuses what a page of another site may have sent: such a page can make a browser call any address, also by a name that it lets
@@ -75,31 +68,3 @@ func isAddress(name string) bool {
 	_, err := netip.ParseAddr(name)
 	return err == nil
 }
-
-// patience is how long a client may take nothing of an answer, and how long the body of a request that is no stream may take to arrive. Then the
-// connection is closed, so that it holds no records and no place.
-var patience = time.Minute
-
-// patientWriter gives each write its own time, because a stream may last for days.
-type patientWriter struct {
-	http.ResponseWriter
-	control *http.ResponseController
-}
-
-// Write implements http.ResponseWriter.
-func (w *patientWriter) Write(b []byte) (int, error) {
-	_ = w.control.SetWriteDeadline(time.Now().Add(patience))
-	return w.ResponseWriter.Write(b)
-}
-
-// Flush implements http.Flusher.
-func (w *patientWriter) Flush() { _ = w.FlushError() }
-
-// FlushError is what http.ResponseController looks for.
-func (w *patientWriter) FlushError() error {
-	_ = w.control.SetWriteDeadline(time.Now().Add(patience))
-	return w.control.Flush()
-}
-
-// Unwrap is what http.ResponseController looks for.
-func (w *patientWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

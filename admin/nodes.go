@@ -13,7 +13,7 @@ import (
 )
 
 // nodeCalls serves the calls that other nodes make: those of the services that Kafka has no requests for.
-func nodeCalls(api *rpc.Server) http.Handler {
+func nodeCalls(api *rpc.Server, sessions http.Handler) http.Handler {
 	calls, mux := http.NewServeMux(), http.NewServeMux()
 	connecthttp.Mount(calls, api.Server, callOptions...)
 	for spec := range api.Specs() {
@@ -22,6 +22,9 @@ func nodeCalls(api *rpc.Server) http.Handler {
 				calls.ServeHTTP(w, r.WithContext(rpc.WithNode(r.Context())))
 			})
 		}
+	}
+	if sessions != nil {
+		mux.Handle("/sessions/{id}", sessions)
 	}
 	return mux
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
 // consumer is a consumer instance. Its Kafka client is made when it is told what to read: as a member of the group after a subscription, or
@@ -28,6 +29,8 @@ type consumer struct {
 	autoCommit bool
 	timeout    time.Duration // of a request for records
 	minBytes   int
+
+	credential security.Credential // of the latest request, or nil; guarded by consumers.mu
 
 	mu      sync.Mutex // held while a request is handled; guards the fields below
 	used    time.Time

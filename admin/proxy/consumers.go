@@ -11,14 +11,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/security"
 )
 
 const (
-	mostConsumers  = 128
+	maxConsumers   = 256             // of all principals
 	instanceTime   = 5 * time.Minute // after which a consumer that nobody uses is closed
-	sweepPeriod    = 30 * time.Second
+	sweepPeriod    = time.Second
 	defaultTimeout = time.Second // of a request for records
 	mostTimeout    = time.Minute
 )
@@ -39,19 +40,25 @@ type consumers struct {
 
 func (c *consumers) init() {
 	c.all = map[consumerKey]*consumer{}
-	c.sweep = time.AfterFunc(sweepPeriod, c.closeIdle)
+	c.sweep = time.AfterFunc(sweepPeriod, c.closeExpired)
 }
 
 func (c *consumers) add(key consumerKey, one *consumer) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	owned := 0
+	for other := range c.all {
+		if other.owner == key.owner {
+			owned++
+		}
+	}
 	switch {
 	case c.closed:
 		return &failure{http.StatusServiceUnavailable, http.StatusServiceUnavailable, "the node is stopping"}
 	case c.all[key] != nil:
 		return &failure{http.StatusConflict, codeExists, "Consumer with specified consumer ID already exists in the specified consumer group."}
-	case len(c.all) >= mostConsumers:
-		return &failure{http.StatusTooManyRequests, http.StatusTooManyRequests, fmt.Sprintf("%d consumers are open on this node already", mostConsumers)}
+	case !budget.WithinShare(owned, 1, maxConsumers-len(c.all)):
+		return &failure{http.StatusTooManyRequests, http.StatusTooManyRequests, fmt.Sprintf("too many consumers are open on this node: %s has %d", key.owner, owned)}
 	}
 	c.all[key] = one
 	return nil
@@ -66,14 +73,16 @@ func (c *consumers) remove(key consumerKey) bool {
 	return ok
 }
 
-func (c *consumers) closeIdle() {
+// closeExpired closes the consumers that are idle or whose credential is no longer valid.
+func (c *consumers) closeExpired() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return
 	}
+	now := time.Now()
 	for key, one := range c.all {
-		if one.idleSince(time.Now().Add(-instanceTime)) {
+		if one.idleSince(now.Add(-instanceTime)) || one.credential != nil && one.credential.Check(now) != nil {
 			delete(c.all, key)
 			go one.close()
 		}
@@ -154,6 +163,7 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 	if body.Timeout > 0 {
 		one.timeout = min(time.Duration(body.Timeout)*time.Millisecond, mostTimeout)
 	}
+	one.credential = user.Credential
 	one.minBytes = max(body.MinBytes, 1)
 	if err := s.consumers.add(one.key, one); err != nil {
 		return nil, err
@@ -175,6 +185,9 @@ func (s *Server) withConsumer(handle func(*consumer, *http.Request) (any, error)
 		}
 		s.consumers.mu.Lock()
 		one := s.consumers.all[consumerKey{user.Principal, r.PathValue("group"), r.PathValue("instance")}]
+		if one != nil {
+			one.credential = user.Credential // a refreshed token keeps the consumer alive
+		}
 		s.consumers.mu.Unlock()
 		if one == nil {
 			return nil, errNoConsumer

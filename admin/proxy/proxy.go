@@ -7,6 +7,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -155,7 +157,7 @@ func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
 		}
 		status, contentType := http.StatusOK, plainType
 		if err != nil {
-			f := failureOf(err)
+			f := failureOf(cmp.Or(budget.Of(r.Context()).Failure(), err))
 			status, body = f.status, f
 		}
 		if t, ok := body.(typed); ok {
@@ -177,6 +179,9 @@ func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
 
 const mostBytes = 4 << 20 // of a body
 
+// listDepth is where bodies have their lists. Deeper JSON is the keys and values of records, which are not decoded.
+const listDepth = 2
+
 // readBody reads the body of a request into v. An empty one leaves v as it is, and is not an error if it may be empty.
 func readBody(r *http.Request, v any, mayBeEmpty bool) error {
 	text, err := io.ReadAll(io.LimitReader(r.Body, mostBytes+1))
@@ -187,6 +192,9 @@ func readBody(r *http.Request, v any, mayBeEmpty bool) error {
 		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", mostBytes)}
 	case len(text) == 0 && mayBeEmpty:
 		return nil
+	}
+	if err := budget.Of(r.Context()).Decode(len(text), budget.JSONElements(text, listDepth)); err != nil {
+		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, err.Error()}
 	}
 	if err := json.Unmarshal(text, v); err != nil {
 		return &failure{http.StatusBadRequest, http.StatusBadRequest, "malformed JSON: " + err.Error()}

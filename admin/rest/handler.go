@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/admin/api"
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -75,11 +76,22 @@ func (c *call) Receive(msg any) error {
 		return c.h.record(produce, c.r, c.query, body)
 	}
 	if len(body) > 0 {
-		if err := api.ReadJSON(body, m); err != nil {
-			return invalid("%v", err)
+		if err := decode(c.r, body, m); err != nil {
+			return err
 		}
 	}
 	return c.h.fields(m, c.r, c.query)
+}
+
+// decode reads JSON into a message, if the request's budget has room for the result.
+func decode(r *http.Request, data []byte, m proto.Message) error {
+	if err := budget.Of(r.Context()).Decode(len(data), budget.JSONElements(data, budget.MaxDepth)); err != nil {
+		return err
+	}
+	if err := api.ReadJSON(data, m); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
 }
 
 // record makes a request to write one record. The body is its value, and the query has its other fields.

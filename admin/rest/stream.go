@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -40,9 +39,7 @@ const outBuffer = 32 << 10
 func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.Values) {
 	// A client may still send while it reads.
 	if h.body != noBody && r.ProtoMajor == 1 {
-		control := http.NewResponseController(w)
-		_ = control.EnableFullDuplex()
-		_ = control.SetReadDeadline(time.Time{})
+		_ = http.NewResponseController(w).EnableFullDuplex()
 		// If a call returns before it has read the whole body, net/http goes on reading in the background, and would do so during the next
 		// request of this connection.
 		w.Header().Set("Connection", "close")
@@ -79,8 +76,8 @@ func (s *stream) Receive(msg any) error {
 		if len(strings.TrimSpace(string(line))) == 0 {
 			continue
 		}
-		if err := api.ReadJSON(line, m); err != nil {
-			return invalid("%v", err)
+		if err := decode(s.r, line, m); err != nil {
+			return err
 		}
 		if s.h.body == laterBody {
 			return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/security"
 )
@@ -23,7 +24,7 @@ type Dial func(ctx context.Context, who security.Client, address string) (net.Co
 const AnyBroker = "cluster:1"
 
 const (
-	mostClients   = 64
+	mostClients   = 128
 	idleTime      = 5 * time.Minute
 	requestTime   = 30 * time.Second // of one call that is no stream
 	clientName    = "streambus-admin"
@@ -33,6 +34,7 @@ const (
 // clients keeps a Kafka client for each user who was here of late.
 type clients struct {
 	dial   Dial
+	inUse  *budget.Pool // a principal has a client for each of its addresses
 	topics func(context.Context, security.Client) cli.Topics
 
 	mu     sync.Mutex
@@ -49,7 +51,7 @@ type client struct {
 }
 
 func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
-	return &clients{dial: dial, topics: topics, open: map[security.Client]*client{}}
+	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(mostClients), open: map[security.Client]*client{}}
 }
 
 // target returns a target for the functions of package cli that acts as a user. release must be called when the call has ended.
@@ -75,15 +77,20 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 			c.sweep = time.AfterFunc(closingPeriod, c.closeIdle)
 		}
 	}
+	if user.calls == 0 && !c.inUse.TryAcquire(who.Principal, 1) {
+		return t, nil, limitError("%s has calls from too many addresses: try again later", who.Principal)
+	}
 	user.calls++
 	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
-	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}, sync.OnceFunc(func() { c.release(user) }), nil
+	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}, sync.OnceFunc(func() { c.release(who.Principal, user) }), nil
 }
 
-func (c *clients) release(user *client) {
+func (c *clients) release(who security.Principal, user *client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	user.calls--
+	if user.calls--; user.calls == 0 {
+		c.inUse.Release(who, 1)
+	}
 	user.lastCall = time.Now()
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"connectrpc.com/connect/v2"
+
+	"github.com/streambus/streambus/admin/internal/budget"
 )
 
 type interruptKey struct{}
@@ -19,8 +21,9 @@ func WithInterrupt(ctx context.Context, interrupt func()) context.Context {
 // receiver is a stream whose Receive never runs after the call has returned: net/http panics if a body is read then.
 type receiver struct {
 	connect.ServerStream
-	mu    sync.Mutex // held by Receive
-	ended chan struct{}
+	mu      sync.Mutex // held by Receive
+	ended   chan struct{}
+	request *budget.Request // nil unless the client streams
 }
 
 // Receive implements connect.ServerStream.
@@ -36,6 +39,7 @@ func (r *receiver) Receive(msg any) (err error) {
 	case <-r.ended:
 		return io.EOF
 	default:
+		r.request.NextMessage()
 		return r.ServerStream.Receive(msg)
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/security"
@@ -65,17 +66,17 @@ type Server struct {
 	o       Options
 	clients *clients
 	nodes   *http.Client
-	streams chan struct{} // holds one for each stream
+	streams *budget.Pool
 	ending  context.Context
 	end     context.CancelFunc
 }
 
-// mostStreams limits how many streams run at a time: each has clients and records of its own.
-const mostStreams = 64
+// maxStreams limits the concurrent streams of all principals: each has clients and records of its own.
+const maxStreams = 128
 
 // New makes a server. Close ends it.
 func New(o Options) *Server {
-	s := &Server{o: o, clients: newClients(o.Dial, o.Topics), nodes: nodeClient(o.DialNode), streams: make(chan struct{}, mostStreams)}
+	s := &Server{o: o, clients: newClients(o.Dial, o.Topics), nodes: nodeClient(o.DialNode), streams: budget.NewPool(maxStreams)}
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.Server = connect.NewServer(s.around)
 	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})
@@ -101,6 +102,8 @@ func (s *Server) Close() {
 type User struct {
 	security.Client
 	LoggedIn bool // false: nobody had to say who he or she is
+	// Credential ends the user's requests and consumers when it becomes invalid. It may be nil.
+	Credential security.Credential
 }
 
 type (
@@ -158,6 +161,10 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 				s.o.Logger.Error("a call panicked; this is a bug", "call", spec.Procedure, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 				err = recovered(p)
 			}
+			// A cancelled stream may return nil, which would look like its regular end.
+			if failure := budget.Of(ctx).Failure(); failure != nil && (err != nil || spec.StreamType != connect.StreamTypeUnary) {
+				err = failure
+			}
 			if err != nil {
 				err = Error(err)
 			}
@@ -173,13 +180,14 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 			return errLogin
 		}
 		if spec.StreamType != connect.StreamTypeUnary {
-			select {
-			case s.streams <- struct{}{}:
-				defer func() { <-s.streams }()
-			default:
-				return limitError("%d streams are open already: try again later", mostStreams)
+			if !s.streams.TryAcquire(user.Principal, 1) {
+				return limitError("too many streams are open for %s: close one, or try again later", user.Principal)
 			}
+			defer s.streams.Release(user.Principal, 1)
 			receiving := &receiver{ServerStream: stream, ended: make(chan struct{})}
+			if spec.StreamType != connect.StreamTypeServer {
+				receiving.request = budget.Of(ctx)
+			}
 			defer receiving.end(ctx)
 			stream = receiving
 		}

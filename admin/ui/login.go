@@ -11,10 +11,13 @@ import (
 
 const loginPath = "/login"
 
+// isSessionPath reports whether a page is served without authentication. A logout must not be skipped when its session can't be verified.
+func isSessionPath(path string) bool { return path == loginPath || path == "/logout" }
+
 // mustLogIn tells whether a browser's request has failed because nobody has logged in. Programs get the error itself, and send a password with
 // each request.
 func (v *visit) mustLogIn(err error) bool {
-	if v.r.URL.Path == loginPath {
+	if isSessionPath(v.r.URL.Path) {
 		return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed)
 	}
 	return errors.Is(err, kafkaproto.ErrSaslAuthenticationFailed) && strings.Contains(v.r.Header.Get("Accept"), "text/html") && v.r.Header.Get("Authorization") == ""
@@ -67,6 +70,11 @@ func logIn(v *visit) error {
 }
 
 func logOut(v *visit) error {
+	if v.EndSession != nil {
+		if err := v.EndSession(v.r); err != nil {
+			return kafkaproto.ErrNetworkException.With("logout failed, reload this page to retry: %w", err)
+		}
+	}
 	http.SetCookie(v.w, v.LogOut(v.r))
 	v.goTo = loginPath
 	return nil

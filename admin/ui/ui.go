@@ -12,7 +12,6 @@ import (
 	"html/template"
 	"net/http"
 	"strconv"
-	"time"
 
 	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/proto"
@@ -44,6 +43,8 @@ type Options struct {
 	// LogIn checks a password and returns the cookie of a session. LogOut returns the cookie that ends it.
 	LogIn  func(r *http.Request, user, password string) (*http.Cookie, error)
 	LogOut func(*http.Request) *http.Cookie
+	// EndSession invalidates the cookie of a request, and all copies of it. It may be nil.
+	EndSession func(*http.Request) error
 	// Address returns that of a broker, as clients reach it. Empty: none is up.
 	Address func() string
 	// Schemas has those by which records were written. nil: there is no registry.
@@ -104,7 +105,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	v.Title, v.Path = "StreamBus", r.URL.Path
 	user, err := rpc.UserOf(r.Context())
 	if v.mustLogIn(err) {
-		if err = nil; r.URL.Path != loginPath {
+		if err = nil; !isSessionPath(r.URL.Path) {
 			http.Redirect(w, r, v.loginFor(), http.StatusSeeOther)
 			return
 		}
@@ -143,8 +144,6 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 func (v *visit) begin() error {
 	v.streamed = true
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	// The time for the body of the request has ended with the body.
-	_ = http.NewResponseController(v.w).SetReadDeadline(time.Time{})
 	return v.send("begin", &v.page)
 }
 
