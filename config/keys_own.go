@@ -6,6 +6,8 @@ var ownKeys = []Key{
 		Doc: "Names by which the admin API is called, beside localhost, addresses and the brokers' advertised names. *: any name."},
 	{Name: "admin.listener", Type: String, Default: "127.0.0.1:8080", Meaning: Own,
 		Doc: "Address of the admin listener: health, metrics, API, console. Empty: none."},
+	{Name: "admin.metrics.authentication", Type: String, Default: "none", Valid: oneOf{"none", "required"}, Meaning: Own,
+		Doc: "required: /metrics needs a user with DESCRIBE on the cluster. none: it is open, with the names of topics and groups."},
 	{Name: "audit.file", Type: String, NoDefault: true, Meaning: Own,
 		Doc: "File for who logged in, was refused, and changed what: a JSON object a line. Unset: none."},
 	{Name: "backup.enable", Type: Boolean, Default: "false", Meaning: Own,

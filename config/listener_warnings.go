@@ -26,6 +26,7 @@ func withoutListener(c *Config) []Warning {
 		return nil // that error is told already
 	}
 	var warnings []Warning
+	listeners = append(listeners, HTTPListeners(c)...)
 	for name, v := range c.values {
 		if v.origin == OriginDefault {
 			continue
@@ -54,6 +55,8 @@ func whyUnread(listeners []Listener, name string, k *Key, v value) string {
 		return "the name of the listener must be in lower case here"
 	case !readForListeners(k.Name):
 		return k.Name + " is the same for all listeners"
+	case (listeners[i].Name == AdminHTTP || listeners[i].Name == RESTHTTP) && !ofTLS(k.Name) && !strings.HasPrefix(k.Name, "sasl."):
+		return "HTTP listeners read only ssl.* and sasl.* properties"
 	case ofTLS(k.Name) && !listeners[i].TLS():
 		return "the listener is " + listeners[i].Protocol + ", which has no TLS"
 	case ofSASL(k.Name) && !listeners[i].SASL():

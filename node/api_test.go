@@ -16,6 +16,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/adminauth"
 )
 
 // apiUser calls the admin API of a node as curl does.
@@ -208,12 +209,12 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 
 	guesser := admin
 	guesser.password = "wrong"
-	for range mostGuesses {
+	for range adminauth.MaxFailures {
 		guesser.expect("GET /v1/topics", "", 401, "wrong user or password")
 	}
 	guesser.expect("GET /v1/topics", "", 403, "wait for")
 	admin.expect("GET /v1/topics", "", 403, "wait for") // nobody finds out that this was the right one
-	for reason, want := range map[string]float64{"host": 1, "origin": 1, "password": mostGuesses} {
+	for reason, want := range map[string]float64{"host": 1, "origin": 1, "password": adminauth.MaxFailures} {
 		if got := metricSum(t, []*Node{n}, `streambus_admin_refused_total{reason="`+reason+`"}`); got != want {
 			t.Errorf("%v refusals are counted for the %s, want %v", got, reason, want)
 		}

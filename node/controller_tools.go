@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -28,10 +29,10 @@ func serveTools(n *Node) {
 	}
 	o := broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, Quorum: n.quorum, Logger: n.log,
-		Listeners: t.entrances.options, Audit: t.entrances.audit,
+		Listeners: t.entrances.options, Audit: cmp.Or(n.entrances.audit, t.entrances.audit),
 	}
 	if n.settings.broker {
-		o.CheckListeners, o.Audit = n.entrances.check, n.entrances.audit
+		o.CheckListeners = n.entrances.check
 	}
 	t.server = broker.NewControllerServer(o)
 	n.quorum.ServeTools(t.server.Serve)
@@ -56,7 +57,7 @@ func (t *controllerTools) open(n *Node) error {
 	if !knowsCallers(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, knowsCallers)) {
 		return errors.New("nodes or clients must prove who they are, and listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
 	}
-	if err := t.entrances.prepare(n, !n.settings.broker); err != nil {
+	if err := t.entrances.prepare(n, n.entrances.audit == nil); err != nil {
 		return err
 	}
 	return t.entrances.open(n, l)

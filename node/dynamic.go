@@ -18,6 +18,9 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 		n.log.Warn("what is set on brokers can't be used on this one", "key", name)
 	}
 	n.running.Go(n.entrances.tls.reload) // opening a store takes too long for here
+	if sessions := n.http.sessions.Load(); sessions != nil {
+		n.running.Go(sessions.Prune)
+	}
 	n.metrics.SetSlowRequests(n.o.Config.Duration("slow.request.ms"))
 	if n.objects.carrier != nil {
 		n.objects.carrier.SetLimits(storeLimits(n.o.Config))

@@ -3,16 +3,25 @@ package node
 import (
 	"errors"
 	"net"
+	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/node/internal/adminauth"
 )
 
 // httpListeners are the admin listener, and that for the calls of the REST Proxy. Each is nil if there is none.
-type httpListeners struct{ admin, restProxy net.Listener }
+type httpListeners struct {
+	admin, restProxy net.Listener
+	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
+}
 
 // open binds the listeners, and doesn't accept connections yet.
 func (h *httpListeners) open(n *Node) (err error) {
@@ -35,6 +44,9 @@ func (h *httpListeners) open(n *Node) (err error) {
 
 // close is for listeners that nobody serves.
 func (h *httpListeners) close() error {
+	if sessions := h.sessions.Load(); sessions != nil {
+		sessions.Close()
+	}
 	var errs []error
 	for _, l := range []net.Listener{h.admin, h.restProxy} {
 		if l != nil {
@@ -48,27 +60,50 @@ func (h *httpListeners) serve(n *Node) error {
 	if h.admin == nil {
 		return nil
 	}
-	login := newAdminLogin(n)
-	l, err := login.secured(h.admin, "admin")
+	if !n.settings.broker { // a broker has done this for its Kafka listeners
+		if err := n.entrances.prepare(n, true); err != nil {
+			return err
+		}
+	}
+	access := &httpAccess{
+		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.entrances.options, audit: n.entrances.audit,
+		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
+	}
+	sessions := adminauth.NewSessions(adminauth.SessionOptions{
+		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: adminDialer{n}.dialNode,
+	})
+	h.sessions.Store(sessions)
+	authenticators, err := n.entrances.openHTTP(n, access, sessions)
 	if err != nil {
 		return err
 	}
-	n.admin = admin.New(admin.Options{
-		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, MayProfile: login.mayProfile,
-		API: newAdminAPI(n), Login: login.user, LogIn: login.begin, LogOut: login.endedSession, KnownHost: login.knownHost, RESTProxy: h.restProxy != nil,
-		Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config),
-	})
-	n.running.Go(func() { n.admin.Serve(l) })
+	auth := authenticators[config.AdminHTTP]
+	o := admin.Options{
+		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: newAdminAPI(n),
+		Login: auth.User, LogIn: auth.LogIn, LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
+		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config),
+		MayProfile: func(r *http.Request) error {
+			if !access.required() {
+				return nil
+			}
+			return access.authorize(auth, r, kmsg.ACLOperationAlter) // profiles show the memory of the process
+		},
+	}
+	if n.o.Config.String("admin.metrics.authentication") == "required" {
+		o.MayScrape = func(r *http.Request) error { return access.authorize(auth, r, kmsg.ACLOperationDescribe) }
+	}
+	if h.restProxy != nil {
+		o.RESTProxy = true
+		o.RESTLogin = authenticators[config.RESTHTTP].User
+	}
+	n.admin = admin.New(o)
+	n.running.Go(func() { n.admin.Serve(withHTTPS(h.admin, n.entrances.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
 	if h.restProxy != nil {
-		l, err := login.secured(h.restProxy, "rest")
-		if err != nil {
-			return err
-		}
-		n.running.Go(func() { n.admin.ServeRESTProxy(l) })
+		n.running.Go(func() { n.admin.ServeRESTProxy(withHTTPS(h.restProxy, n.entrances.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
-	if login.moreOpenThanClients() {
+	if access.moreOpenThanClients() {
 		n.log.Warn("other machines reach the admin listener, or rest.listener, and no listener for clients: so a login is asked for. " +
 			"Make the first user on this machine: streambus user add NAME")
 	}

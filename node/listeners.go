@@ -44,7 +44,7 @@ func (n *Node) openEntrances(context.Context) error {
 
 func newLogins(n *Node) (*saslconfig.Builder, error) {
 	return saslconfig.New(saslconfig.Options{
-		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: n.settings.listeners,
+		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
 		Image: func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
 	})
 }
@@ -64,8 +64,14 @@ func (e *entrances) prepare(n *Node, withAudit bool) (err error) {
 }
 
 func (e *entrances) open(n *Node, l config.Listener) (err error) {
-	o, v := &broker.ListenerOptions{}, n.o.Config.Listener(l.Name)
-	e.options[l.Name] = o
+	e.options[l.Name], err = e.build(n, l)
+	return err
+}
+
+// build opens the TLS stores and SASL mechanisms of a Kafka or HTTP listener.
+func (e *entrances) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
+	o = &broker.ListenerOptions{}
+	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
 		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: adminDialer{n}.forward}
 	}
@@ -75,18 +81,18 @@ func (e *entrances) open(n *Node, l config.Listener) (err error) {
 			BetweenBrokers: l.Name == n.settings.interBroker && n.settings.hasOthers(),
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		e.tls[l.Name] = o.TLS
 		const rules = "ssl.principal.mapping.rules"
 		if o.Names, err = security.ParsePrincipalMapping(v.String(rules)); err != nil {
-			return v.Error(rules, err.Error())
+			return nil, v.Error(rules, err.Error())
 		}
 	}
 	if l.SASL() {
 		o.Login, err = e.logins.Mechanisms(l)
 	}
-	return err
+	return o, err
 }
 
 // check returns an error if the listeners could not work with another configuration.

@@ -1,0 +1,83 @@
+package node
+
+import (
+	"crypto/tls"
+	"net"
+	"slices"
+
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/node/internal/adminauth"
+	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/security/certs"
+)
+
+// openHTTP opens the key stores and mechanisms of the HTTP listeners, and returns their authenticators by name.
+func (e *entrances) openHTTP(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
+	sources, err := e.httpSources(n.o.Config, &n.settings)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]*adminauth.Authenticator{}
+	for _, l := range config.HTTPListeners(n.o.Config) {
+		const mechanisms = "sasl.enabled.mechanisms"
+		sources.View = n.o.Config.Listener(l.Name)
+		if l.SASL() && slices.Contains(sources.View.List(mechanisms), "GSSAPI") {
+			return nil, sources.View.Error(mechanisms, "GSSAPI is not available over HTTP")
+		}
+		if sources.Own, err = e.build(n, l); err != nil {
+			return nil, err
+		}
+		o := adminauth.Options{Listener: l.Name, Sources: sources, Required: access.required, Now: n.o.Env.Clock.Now, Audit: func(event audit.Event) {
+			if event.Event == audit.Failed {
+				n.metrics.AdminRefused("password")
+			}
+			e.audit.Note(event)
+		}}
+		if l.Name == config.AdminHTTP {
+			o.Sessions = sessions
+		}
+		if !l.SASL() && sources.InterBroker != nil && len(sources.InterBroker.Login) > 0 {
+			n.log.Info("HTTP listener accepts only users of client listeners", "listener", l.Name, "excluded", n.settings.interBroker,
+				"override", "listener.name."+l.Name+"."+mechanisms)
+		}
+		all[l.Name] = adminauth.New(o)
+	}
+	return all, nil
+}
+
+// httpSources divides the Kafka listeners into those for clients and the one reserved for brokers. A node's only listener serves both, and a
+// single node that names no inter-broker listener has none.
+func (e *entrances) httpSources(c *config.Config, s *settings) (adminauth.Sources, error) {
+	var sources adminauth.Sources
+	named := c.IsSet("inter.broker.listener.name") || c.Origin("security.inter.broker.protocol") != config.OriginDefault
+	reserved := len(s.listeners) > 1 && (named || s.hasOthers())
+	for _, l := range s.listeners {
+		switch o := e.options[l.Name]; {
+		case o == nil: // not opened without a broker
+		case reserved && l.Name == s.interBroker:
+			sources.InterBroker = o
+		default:
+			sources.Clients = append(sources.Clients, o)
+		}
+	}
+	for _, m := range []security.ScramMechanism{security.ScramSHA512, security.ScramSHA256} {
+		sources.Scram = append(sources.Scram, broker.LoginMechanism{Name: m.String(), Begin: e.logins.Scram(m)})
+	}
+	controllers, err := config.ControllerListener(c)
+	sources.ControllerTLS = controllers.TLS() && c.Listener(controllers.Name).String("ssl.client.auth") != "none"
+	return sources, err
+}
+
+// withHTTPS adds TLS to a listener, unless t is nil.
+func withHTTPS(l net.Listener, t *certs.TLS) net.Listener {
+	if t == nil {
+		return l
+	}
+	return tls.NewListener(l, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		c := t.Server().Clone()
+		c.NextProtos = []string{"h2", "http/1.1"}
+		return c, nil
+	}})
+}

@@ -1,0 +1,162 @@
+// Package adminauth authenticates HTTP requests: the admin API, gRPC, the console and the REST proxy. It has no users or rules of its own. It
+// passes passwords, tokens and certificates to the mechanisms of the Kafka listeners, so each yields the same security.Login at every port.
+// It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with adminauth.go; sources.go selects the
+// listeners whose users are accepted, passwords.go limits guessing, and sessions.go has the console's cookies.
+package adminauth
+
+import (
+	"errors"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
+)
+
+// Options configure an Authenticator.
+type Options struct {
+	Listener string // as in listener.name.NAME.*
+	Sources  Sources
+	Sessions *Sessions // nil: cookies are ignored
+	// Required reports whether requests without a credential are rejected.
+	Required func() bool
+	Now      func() time.Time
+	// Audit receives successful and failed authentications.
+	Audit func(audit.Event)
+}
+
+// Authenticator authenticates the requests of one HTTP listener.
+type Authenticator struct {
+	o         Options
+	passwords *passwords
+
+	mu      sync.Mutex
+	audited map[security.Client]time.Time // every request authenticates, so successes are logged once per auditInterval
+}
+
+const auditInterval = 10 * time.Minute
+
+// New returns an authenticator.
+func New(o Options) *Authenticator {
+	return &Authenticator{o: o, passwords: newPasswords(&o.Sources), audited: map[security.Client]time.Time{}}
+}
+
+// User returns the caller of a request: ANONYMOUS if it has no credential and none is required.
+func (a *Authenticator) User(r *http.Request) (rpc.User, error) {
+	user, err := a.Authenticate(r)
+	if err != nil && r.Header.Get("Authorization") == "" && !hasCertificate(r) && !a.o.Required() {
+		return rpc.User{Client: security.Client{Principal: security.Anonymous, Address: remoteAddress(r)}}, nil
+	}
+	return user, err
+}
+
+// Authenticate is User for requests that always need a credential.
+func (a *Authenticator) Authenticate(r *http.Request) (rpc.User, error) {
+	if err := a.checkTransport(r); err != nil {
+		return rpc.User{}, err
+	}
+	login, err := a.verify(r)
+	if err == nil {
+		err = login.Check(a.o.Now())
+	}
+	claimed, _, _ := r.BasicAuth()
+	if err := a.report(r, claimed, login, err); err != nil {
+		return rpc.User{}, err
+	}
+	return rpc.User{Client: security.Client{Principal: login.Principal, Address: remoteAddress(r)}, LoggedIn: true, Credential: login}, nil
+}
+
+// LogIn verifies a password and returns the cookie of a new session.
+func (a *Authenticator) LogIn(r *http.Request, user, password string) (*http.Cookie, error) {
+	if err := a.checkTransport(r); err != nil {
+		return nil, err
+	}
+	verified, err := a.passwords.verify(a.o.Now(), remoteAddress(r), user, password)
+	if err := a.report(r, user, verified.login, err); err != nil {
+		return nil, err
+	}
+	return a.o.Sessions.begin(r, verified), nil
+}
+
+func (a *Authenticator) checkTransport(r *http.Request) error {
+	if r.TLS == nil && !remoteAddress(r).IsLoopback() {
+		return admin.ErrRefused("passwords are taken from other machines over https only: set listener.name." + a.o.Listener + ".ssl.keystore.location")
+	}
+	return nil
+}
+
+// verify uses the Authorization header, or else the cookie, or else the certificate.
+func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
+	now := a.o.Now()
+	if user, password, ok := r.BasicAuth(); ok {
+		verified, err := a.passwords.verify(now, remoteAddress(r), user, password)
+		return verified.login, err
+	}
+	if header := r.Header.Get("Authorization"); header != "" {
+		scheme, token, _ := strings.Cut(header, " ")
+		if !strings.EqualFold(scheme, "Bearer") {
+			return nil, errors.New("unsupported Authorization header: use Basic or Bearer")
+		}
+		return a.o.Sources.verifyToken(now, token)
+	}
+	if a.o.Sessions != nil {
+		if session, ok := a.o.Sessions.find(r); ok && a.o.Sources.offers(session.mechanism) {
+			return session.login, nil
+		}
+	}
+	if hasCertificate(r) {
+		return a.o.Sources.verifyCertificate(now, r.TLS.PeerCertificates, a.o.Listener)
+	}
+	return nil, admin.ErrNoLogin
+}
+
+// report audits the outcome of an authentication, and returns the error for the client.
+func (a *Authenticator) report(r *http.Request, claimed string, login *security.Login, err error) error {
+	if _, lockedOut := errors.AsType[admin.ErrRefused](err); lockedOut || errors.Is(err, admin.ErrNoLogin) {
+		return err // no credential was checked
+	}
+	from := remoteAddress(r)
+	event := audit.Event{Event: audit.LoggedIn, Host: from.String(), Listener: broker.AdminListener, API: r.URL.Path}
+	if err == nil {
+		if a.auditDue(security.Client{Principal: login.Principal, Address: from}) {
+			event.Principal = login.Principal.String()
+			a.o.Audit(event)
+		}
+		return nil
+	}
+	event.Event = audit.Failed
+	event.Reason = err.Error()
+	a.o.Audit(event)
+	if private, ok := errors.AsType[*security.LoginError](err); ok {
+		return errors.New(private.ForClient)
+	}
+	return err
+}
+
+func (a *Authenticator) auditDue(who security.Client) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.o.Now()
+	if last, ok := a.audited[who]; ok && now.Sub(last) < auditInterval {
+		return false
+	}
+	if len(a.audited) >= maxEntries {
+		clear(a.audited)
+	}
+	a.audited[who] = now
+	return true
+}
+
+func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
+
+// remoteAddress returns the zero address, which is not loopback, for a connection that is not TCP.
+func remoteAddress(r *http.Request) netip.Addr {
+	address, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return address.Addr().Unmap().WithZone("")
+}

@@ -1,0 +1,98 @@
+package adminauth
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/security"
+)
+
+func TestLockoutIsPerUserAndAddress(t *testing.T) {
+	t.Parallel()
+	p := newPasswords(&Sources{Own: &broker.ListenerOptions{Login: []broker.LoginMechanism{{Name: security.PlainMechanism, Begin: func() security.Mechanism {
+		return &security.Plain{Password: func(string) (config.Secret, bool) { return config.NewSecret("secret"), true }}
+	}}}}})
+	now := time.Now()
+	here := netip.MustParseAddr("192.0.2.1")
+	for range MaxFailures {
+		_, _ = p.verify(now, here, "bob", "wrong")
+	}
+	for i := range 2 * maxEntries {
+		_, _ = p.verify(now, here, fmt.Sprint("made-up-", i), "wrong")
+	}
+	if len(p.failures) > maxEntries {
+		t.Errorf("%d counters", len(p.failures))
+	}
+	for _, c := range []struct {
+		user     string
+		from     netip.Addr
+		after    time.Duration
+		accepted bool
+	}{{"alice", here, 0, true}, {"bob", here.Next(), 0, true}, {"bob", here, 0, false}, {"bob", here, lockoutTime, true}} {
+		if _, err := p.verify(now.Add(c.after), c.from, c.user, "secret"); (err == nil) != c.accepted {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+type revocable struct{ err error }
+
+func (r *revocable) Check(time.Time) error { return r.err }
+
+func TestSessionsEndOnAllNodes(t *testing.T) {
+	t.Parallel()
+	clock := env.NewFakeClock(time.Now())
+	owner := NewSessions(SessionOptions{NodeID: 1, Now: clock.Now})
+	server := httptest.NewServer(owner)
+	defer server.Close()
+	other := NewSessions(SessionOptions{NodeID: 2, Now: clock.Now, DialNode: func(int32) (net.Conn, error) { return net.Dial("tcp", server.Listener.Addr().String()) }})
+	defer other.Close()
+	password := &revocable{}
+	logIn := func() *http.Request {
+		clock.Advance(time.Second)
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.AddCookie(owner.begin(r, passwordLogin{&security.Login{Principal: security.User("bob"), Credential: password}, "SCRAM-SHA-512"}))
+		return r
+	}
+	for how, end := range map[string]func(*http.Request){
+		"logout":                 func(r *http.Request) { _ = owner.End(r) },
+		"logout at another node": func(r *http.Request) { _ = other.End(r) },
+		"expiry":                 func(*http.Request) { clock.Advance(sessionLifetime) },
+		"user removed and restored": func(*http.Request) {
+			password.err = errors.New("removed")
+			owner.Prune()
+			password.err = nil
+		},
+		"too many logins": func(*http.Request) {
+			for range maxSessions {
+				logIn()
+			}
+		},
+	} {
+		for _, at := range []*Sessions{owner, other} {
+			r := logIn()
+			running, ok := at.find(r)
+			if !ok || running.login.Principal != security.User("bob") {
+				t.Fatalf("node %d does not know a new session", at.o.NodeID)
+			}
+			end(r)
+			if _, ok := at.find(r); ok || running.login.Check(clock.Now()) == nil {
+				t.Errorf("%s: the session is still valid at node %d", how, at.o.NodeID)
+			}
+		}
+	}
+	r := logIn()
+	server.Close()
+	if _, ok := other.find(r); ok || other.End(r) == nil {
+		t.Error("a session is accepted, or reported as ended, although its node is unreachable")
+	}
+}

@@ -1,0 +1,109 @@
+package adminauth
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/admin"
+)
+
+const (
+	// MaxFailures is the number of wrong passwords after which a user is locked out at one address.
+	MaxFailures = 10
+	lockoutTime = time.Minute
+	maxEntries  = 10_000 // of each cache
+	// evictionSample is how many counters are compared when one has to be dropped.
+	evictionSample = 32
+)
+
+// digest stands in for client input as a map key: it has a fixed size and keeps no password.
+type digest [sha256.Size]byte
+
+// passwords verifies the passwords that come with every request. SCRAM takes thousands of hashes by design, so a result is cached while its
+// credential is valid. Failures count per user and address: users behind one proxy don't lock each other out.
+type passwords struct {
+	sources *Sources
+	key     []byte
+	// attempts serialize the attempts of a user at an address, so that concurrent guesses can't outrun the counter.
+	attempts [256]sync.Mutex
+
+	mu       sync.Mutex
+	verified map[digest]passwordLogin // by user and password
+	failures map[digest]failures      // by user and address
+}
+
+type failures struct {
+	count int
+	last  time.Time
+}
+
+func (f failures) countAt(now time.Time) int {
+	if now.Sub(f.last) >= lockoutTime {
+		return 0
+	}
+	return f.count
+}
+
+func newPasswords(sources *Sources) *passwords {
+	return &passwords{sources: sources, key: []byte(rand.Text()), verified: map[digest]passwordLogin{}, failures: map[digest]failures{}}
+}
+
+func (p *passwords) digest(user, other string) digest {
+	h := hmac.New(sha256.New, p.key)
+	fmt.Fprintf(h, "%d %s%s", len(user), user, other)
+	return digest(h.Sum(nil))
+}
+
+// verify rejects even the right password during a lockout. Otherwise the response would still confirm a guess.
+func (p *passwords) verify(now time.Time, from netip.Addr, user, password string) (passwordLogin, error) {
+	client := p.digest(user, from.String())
+	given := p.digest(user, password)
+	p.attempts[client[0]].Lock()
+	defer p.attempts[client[0]].Unlock()
+	p.mu.Lock()
+	failed := p.failures[client]
+	cached, ok := p.verified[given]
+	p.mu.Unlock()
+	if failed.countAt(now) >= MaxFailures {
+		wait := lockoutTime - now.Sub(failed.last)
+		return passwordLogin{}, admin.ErrRefused(fmt.Sprintf("%d logins of this user from %v have failed: wait for %d s", failed.count, from, int(wait.Seconds())+1))
+	}
+	if ok && cached.login.Check(now) == nil {
+		return cached, nil
+	}
+	result, err := p.sources.verifyPassword(now, user, password)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err != nil {
+		if len(p.failures) >= maxEntries {
+			p.evictCounterLocked(now)
+		}
+		p.failures[client] = failures{failed.countAt(now) + 1, now}
+		return passwordLogin{}, err
+	}
+	if len(p.verified) >= maxEntries {
+		clear(p.verified)
+	}
+	p.verified[given] = result
+	return result, nil
+}
+
+// evictCounterLocked drops a low counter, so that a flood of made-up names does not lift a lockout.
+func (p *passwords) evictCounterLocked(now time.Time) {
+	var lowest digest
+	seen := 0
+	for client, f := range p.failures {
+		if seen == 0 || f.countAt(now) < p.failures[lowest].countAt(now) {
+			lowest = client
+		}
+		if seen++; seen == evictionSample {
+			break
+		}
+	}
+	delete(p.failures, lowest)
+}

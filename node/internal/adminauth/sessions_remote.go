@@ -1,0 +1,114 @@
+package adminauth
+
+// Nodes query each other's sessions over the cluster listener:
+//
+//	GET    /sessions/ID   200 and a sessionInfo, or 404
+//	DELETE /sessions/ID   204
+//
+// A node of an earlier release responds with 404, which is right: it has no such session.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path"
+	"time"
+
+	"github.com/streambus/streambus/security"
+)
+
+const (
+	nodeTimeout = 5 * time.Second
+	// maxNodeConnections bounds the load that made-up cookies can put on another node.
+	maxNodeConnections = 4
+	maxInfoBytes       = 1 << 20
+)
+
+type sessionInfo struct {
+	Principal string    `json:"principal"`
+	Mechanism string    `json:"mechanism"`
+	Expires   time.Time `json:"expires"`
+}
+
+// ServeHTTP serves the queries of other nodes. Sessions of PLAIN users are not shared, because those users are configured per node.
+func (s *Sessions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	id := sessionID(path.Base(r.URL.Path))
+	if r.Method == http.MethodDelete {
+		s.remove(id)
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	found, ok := s.findLocal(id)
+	if !ok || found.mechanism == security.PlainMechanism {
+		w.WriteHeader(http.StatusNotFound)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(sessionInfo{found.login.Principal.String(), found.mechanism, found.login.Expires})
+}
+
+// Close closes the connections to other nodes.
+func (s *Sessions) Close() { s.nodes.CloseIdleConnections() }
+
+func newNodeClient(dial func(node int32) (net.Conn, error)) *http.Client {
+	return &http.Client{Timeout: nodeTimeout, Transport: &http.Transport{
+		DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
+			var node int32
+			if _, err := fmt.Sscanf(address, "node-%d:", &node); err != nil {
+				return nil, err
+			}
+			return dial(node)
+		},
+		MaxConnsPerHost: maxNodeConnections, MaxIdleConnsPerHost: maxNodeConnections, IdleConnTimeout: 30 * time.Second,
+	}}
+}
+
+// remoteSession is a session of another node. It is invalid while that node is unreachable.
+type remoteSession struct {
+	client *http.Client
+	node   int32
+	id     sessionID
+}
+
+func (s *remoteSession) send(ctx context.Context, method string) (status int, body []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, method, fmt.Sprintf("http://node-%d/sessions/%s", s.node, s.id), http.NoBody)
+	if err != nil {
+		return 0, nil, err
+	}
+	response, err := s.client.Do(request)
+	if err != nil { // it has internal addresses, and the client may be unauthenticated
+		return 0, nil, fmt.Errorf("node %d, which holds the session, is unreachable", s.node)
+	}
+	defer response.Body.Close()
+	body, err = io.ReadAll(io.LimitReader(response.Body, maxInfoBytes))
+	return response.StatusCode, body, err
+}
+
+func (s *remoteSession) lookUp(ctx context.Context) (passwordLogin, error) {
+	status, body, err := s.send(ctx, http.MethodGet)
+	if err != nil {
+		return passwordLogin{}, err
+	}
+	if status != http.StatusOK {
+		return passwordLogin{}, security.ErrCredentialRevoked
+	}
+	var info sessionInfo
+	if err := json.Unmarshal(body, &info); err != nil {
+		return passwordLogin{}, err
+	}
+	principal, err := security.ParsePrincipal(info.Principal)
+	return passwordLogin{&security.Login{Principal: principal, Expires: info.Expires, Credential: s}, info.Mechanism}, err
+}
+
+func (s *remoteSession) end(ctx context.Context) error {
+	_, _, err := s.send(context.WithoutCancel(ctx), http.MethodDelete) // also if the browser is closed right after the click
+	return err
+}
+
+// Check implements security.Credential. It may block for nodeTimeout.
+func (s *remoteSession) Check(time.Time) error {
+	_, err := s.lookUp(context.Background())
+	return err
+}

@@ -1,0 +1,162 @@
+package adminauth
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/security"
+)
+
+// Sources are the listeners from which an HTTP listener takes its users.
+type Sources struct {
+	// Own is the HTTP listener itself, and View its configuration. If it has SASL mechanisms, only those are used.
+	Own  *broker.ListenerOptions
+	View config.View
+	// Clients are the node's Kafka listeners for clients.
+	Clients []*broker.ListenerOptions
+	// InterBroker is the listener reserved for brokers, or nil. Its users are not accepted.
+	InterBroker *broker.ListenerOptions
+	// ControllerTLS reports that the general ssl.* properties may be meant for the certificates of nodes.
+	ControllerTLS bool
+	// Scram are the cluster's SCRAM mechanisms. They are accepted even if no listener offers them, unless InterBroker uses SCRAM.
+	Scram []broker.LoginMechanism
+}
+
+func isScram(m broker.LoginMechanism) bool {
+	_, ok := security.ScramMechanismNamed(m.Name)
+	return ok
+}
+
+// mechanisms returns the accepted mechanisms. A SCRAM mechanism appears once, since its users are the same on all listeners.
+func (s *Sources) mechanisms() []broker.LoginMechanism {
+	if len(s.Own.Login) > 0 {
+		return s.Own.Login
+	}
+	var all []broker.LoginMechanism
+	if s.InterBroker == nil || !slices.ContainsFunc(s.InterBroker.Login, isScram) {
+		all = slices.Clone(s.Scram)
+	}
+	for _, l := range s.Clients {
+		for _, m := range l.Login {
+			if !isScram(m) || !hasMechanism(all, m.Name) {
+				all = append(all, m)
+			}
+		}
+	}
+	return all
+}
+
+func hasMechanism(list []broker.LoginMechanism, name string) bool {
+	return slices.ContainsFunc(list, func(m broker.LoginMechanism) bool { return m.Name == name })
+}
+
+func (s *Sources) offers(mechanism string) bool { return hasMechanism(s.mechanisms(), mechanism) }
+
+// passwordLogin is a verified password and the mechanism that accepted it.
+type passwordLogin struct {
+	login     *security.Login
+	mechanism string
+}
+
+var errWrongPassword = errors.New("wrong user or password")
+
+// verifyPassword accepts users of PLAIN and SCRAM, and the ID and HMAC of a delegation token.
+func (s *Sources) verifyPassword(now time.Time, user, password string) (passwordLogin, error) {
+	for _, m := range s.mechanisms() {
+		var login *security.Login
+		if m.Name == security.PlainMechanism {
+			_, login, _ = m.Begin().Step(now, []byte("\x00"+user+"\x00"+password)) // another mechanism may know the user
+		} else if scram, ok := m.Begin().(*security.Scram); ok {
+			login = scram.VerifyPassword(user, config.NewSecret(password))
+		}
+		if login != nil && login.Check(now) == nil {
+			return passwordLogin{login, m.Name}, nil
+		}
+	}
+	return passwordLogin{}, errWrongPassword
+}
+
+func (s *Sources) verifyToken(now time.Time, token string) (*security.Login, error) {
+	failure := &security.LoginError{Reason: "OAUTHBEARER is not enabled", ForClient: "invalid bearer token"}
+	for _, m := range s.mechanisms() {
+		if m.Name != security.OAuthMechanism {
+			continue
+		}
+		exchange := m.Begin()
+		_, login, err := exchange.Step(now, []byte("n,,\x01auth=Bearer "+token+"\x01\x01"))
+		if login != nil {
+			return login, nil
+		}
+		if err == nil { // the mechanism reports the reason once its challenge is acknowledged
+			_, _, err = exchange.Step(now, []byte{1})
+		}
+		failure.Reason = fmt.Sprint(err)
+	}
+	return nil, failure
+}
+
+func requestsCertificates(l *broker.ListenerOptions) bool {
+	return l != nil && l.TLS != nil && l.TLS.Server().ClientAuth != tls.NoClientCert
+}
+
+// verifyCertificate maps a certificate to the principal that it has on the client listeners, so that the same ACLs apply. If none of them
+// authenticates by that certificate, the HTTP listener's own trust counts, unless it may be inherited from settings for other listeners.
+func (s *Sources) verifyCertificate(now time.Time, chain []*x509.Certificate, listener string) (*security.Login, error) {
+	const rules = "ssl.principal.mapping.rules"
+	valid := allOf{s.Own.TLS.Credential(chain)}
+	var mappings []*broker.ListenerOptions
+	for _, l := range s.Clients {
+		if !requestsCertificates(l) || len(l.Login) > 0 {
+			continue
+		}
+		if trusted := l.TLS.Credential(chain); trusted.Check(now) == nil {
+			valid = append(valid, trusted)
+			mappings = append(mappings, l)
+		}
+	}
+	if len(mappings) == 0 && !s.hasOwnTrust() {
+		return nil, fmt.Errorf("no client listener authenticates by this certificate: use a password or token, or set listener.name.%s.ssl.truststore.location", listener)
+	}
+	if len(mappings) == 0 || s.View.Own(rules) {
+		mappings = []*broker.ListenerOptions{s.Own}
+	}
+	login := &security.Login{Credential: &valid}
+	for i, l := range mappings {
+		principal, err := l.PrincipalOf(chain[0])
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 && principal != login.Principal {
+			return nil, fmt.Errorf("client listeners map this certificate to both %s and %s: set listener.name.%s.%s", login.Principal, principal, listener, rules)
+		}
+		login.Principal = principal
+	}
+	return login, nil
+}
+
+// hasOwnTrust reports whether the trust store of the HTTP listener is meant for its users: it is set for it, or serves no other listener.
+func (s *Sources) hasOwnTrust() bool {
+	if s.View.Own("ssl.truststore.location") || s.View.Own("ssl.truststore.certificates") {
+		return true
+	}
+	return !s.ControllerTLS && !requestsCertificates(s.InterBroker) && !slices.ContainsFunc(s.Clients, requestsCertificates)
+}
+
+// allOf is valid while all of its credentials are.
+type allOf []security.Credential
+
+// Check implements security.Credential.
+func (all *allOf) Check(now time.Time) error {
+	for _, c := range *all {
+		if err := c.Check(now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
