@@ -146,7 +146,7 @@ func (m *PrincipalMapping) Name(subject string) (string, error) {
 		if r.invalid != nil {
 			return "", fmt.Errorf("the rule for %s: %w", subject, r.invalid)
 		}
-		name := r.replaceAll(subject)
+		name := r.replace(subject, true)
 		if r.change != nil {
 			name = r.change(name)
 		}
@@ -158,9 +158,9 @@ func (m *PrincipalMapping) Name(subject string) (string, error) {
 // ErrNoRule says that no rule of ssl.principal.mapping.rules is for a subject.
 var ErrNoRule = errors.New("no rule of ssl.principal.mapping.rules applies to")
 
-// replaceAll does what Java's String.replaceAll does. Unlike in Go, a match may be empty right behind another one: .* matches a text, and
+// replace is Java's String.replaceAll or replaceFirst. Unlike in Go, a match may be empty right behind another one: .* matches a text, and
 // then once more the nothing behind it.
-func (r *mappingRule) replaceAll(subject string) string {
+func (r *mappingRule) replace(subject string, all bool) string {
 	var out strings.Builder
 	copied, from := 0, 0 // up to here
 	for from <= len(subject) {
@@ -177,6 +177,9 @@ func (r *mappingRule) replaceAll(subject string) string {
 			}
 		}
 		copied, from = at[1], at[1]
+		if !all {
+			break
+		}
 		if at[0] == at[1] {
 			from += max(1, len(firstRune(subject[from:])))
 		}
