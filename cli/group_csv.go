@@ -119,7 +119,7 @@ func (f *resetFile) add(columns, fields []string) error {
 		}
 		return ""
 	}
-	group := field(columnGroup)
+	group := unescapeGroup(field(columnGroup))
 	if !slices.Contains(columns, columnGroup) {
 		group = f.group
 	}
@@ -242,7 +242,7 @@ type resetCSV OffsetReset
 func (r *resetCSV) WriteTable(w io.Writer) error {
 	out := csv.NewWriter(w)
 	for _, o := range r.Offsets {
-		row := []string{o.Group, o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
+		row := []string{escapeGroup(o.Group), o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
 		if r.oneGroup {
 			row = row[1:]
 		}
@@ -252,4 +252,23 @@ func (r *resetCSV) WriteTable(w io.Writer) error {
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// escapeGroup writes a group id with control characters as $'a\x1b', which is safe to print and fits in one line. Any client can choose such
+// an id, and CSV has no escapes. Other ids stay as they are, unless they look like an escaped one.
+func escapeGroup(id string) string {
+	if EscapeControl(id) == id && !strings.HasPrefix(id, "$'") {
+		return id
+	}
+	quoted := strconv.Quote(id)
+	return "$'" + quoted[1:len(quoted)-1] + "'"
+}
+
+// unescapeGroup reverses escapeGroup, and leaves every other field as it is.
+func unescapeGroup(field string) string {
+	id, err := strconv.Unquote(`"` + strings.TrimSuffix(strings.TrimPrefix(field, "$'"), "'") + `"`)
+	if err != nil || escapeGroup(id) != field {
+		return field
+	}
+	return id
 }

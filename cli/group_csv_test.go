@@ -106,3 +106,16 @@ func TestAWrongLineOfAnOffsetsFileIsNamed(t *testing.T) {
 		t.Errorf("a line without a group, where several are reset: %v", err)
 	}
 }
+
+func TestExportEscapesControlCharactersReversibly(t *testing.T) {
+	t.Parallel()
+	for _, group := range []string{"a\x1b[2J", "two\nlines", "\xff\u009b", "\"a\",'b'\t", `$'a\x1b'`, `back\nslash`, "grüße"} {
+		text := table(t, (&OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "t", Offset: 7}}}).CSV())
+		if line := strings.TrimSuffix(text, "\n"); EscapeControl(line) != line {
+			t.Errorf("%q is exported as %q", group, line)
+		}
+		if plan, err := readResetFile(strings.NewReader(text), ""); plan[group][topicPartition{"t", 0}] != 7 {
+			t.Errorf("%q is read back as %v, %v", group, plan, err)
+		}
+	}
+}
