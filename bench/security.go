@@ -59,7 +59,7 @@ func (c *conn) logIn(ctx context.Context, m sasl.Mechanism, addr string) error {
 	if err != nil {
 		return err
 	}
-	for done := false; !done; {
+	for done := false; !done || len(message) > 0; { // GSSAPI ends with a message from the client
 		req := kmsg.NewPtrSASLAuthenticateRequest()
 		req.Version, req.SASLAuthBytes = 1, message
 		resp := kmsg.NewPtrSASLAuthenticateResponse()
@@ -71,6 +71,9 @@ func (c *conn) logIn(ctx context.Context, m sasl.Mechanism, addr string) error {
 				return fmt.Errorf("%w: %s", err, *resp.ErrorMessage)
 			}
 			return err
+		}
+		if done {
+			break
 		}
 		if done, message, err = session.Challenge(resp.SASLAuthBytes); err != nil {
 			return err

@@ -74,6 +74,8 @@ type LinkAccess struct {
 	User       string   `json:"user,omitempty"`
 	Token      bool     `json:"token,omitempty"`
 	Password   string   `json:"password,omitempty"`
+
+	Kerberos *LinkKerberos `json:"kerberos,omitempty"`
 }
 
 // LinkAccess reads the files that the target names.
@@ -86,7 +88,7 @@ func (t Target) LinkAccess() (*LinkAccess, error) {
 		a.Bootstrap, err = t.Addresses()
 	}
 	if err == nil && t.SASL != (SASL{}) {
-		a.Password, err = t.SASL.ReadPassword()
+		err = a.readCredentials(t.SASL)
 	}
 	for to, file := range map[*[]byte]string{&a.CA: t.TLS.CA, &a.Cert: t.TLS.Cert, &a.Key: t.TLS.Key} {
 		if err == nil && file != "" {
@@ -98,13 +100,16 @@ func (t Target) LinkAccess() (*LinkAccess, error) {
 
 // Options returns those of a link's client. It reads no file.
 func (a *LinkAccess) Options() ([]kgo.Opt, error) {
-	t := Target{Bootstrap: a.Bootstrap, SASL: SASL{Mechanism: a.Mechanism, User: a.User, Token: a.Token, Password: a.Password}}
+	t := Target{Bootstrap: a.Bootstrap}
 	seeds, err := t.Addresses()
 	if err != nil {
 		return nil, err
 	}
-	opts, err := t.securityOptions()
-	opts = append(opts, kgo.SeedBrokers(seeds...), kgo.ClientID(kafkaproto.LinkClient), kgo.DialTimeout(dialTimeout))
+	opts := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.ClientID(kafkaproto.LinkClient), kgo.DialTimeout(dialTimeout)}
+	login, err := a.login()
+	if login != nil {
+		opts = append(opts, kgo.SASL(login))
+	}
 	if err != nil || !a.TLS {
 		return opts, err
 	}

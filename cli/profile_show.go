@@ -35,6 +35,8 @@ type ShownSASL struct {
 	Token        bool   `json:"token,omitempty"`
 	Password     string `json:"password,omitempty"`
 	PasswordFile string `json:"passwordFile,omitempty"`
+
+	Kerberos Kerberos `json:"kerberos,omitzero"`
 }
 
 // Show returns a profile without its secrets.
@@ -54,7 +56,7 @@ func (p *Profiles) Show(name string) (*ShownProfile, error) {
 		s.TLS = &ShownTLS{CA: t.CA, Cert: t.Cert, Key: t.Key, ServerName: t.ServerName, Insecure: t.Insecure}
 	}
 	if l := profile.SASL; l != (SASL{}) {
-		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile}
+		s.SASL = &ShownSASL{Mechanism: l.Mechanism, User: l.User, Token: l.Token, PasswordFile: l.PasswordFile, Kerberos: l.Kerberos}
 		if s.SASL.Mechanism == "" {
 			s.SASL.Mechanism = Mechanisms[0]
 		}
@@ -95,6 +97,10 @@ func (s *ShownProfile) WriteTable(w io.Writer) error {
 		}
 		row("sasl password", s.SASL.Password)
 		row("sasl password file", s.SASL.PasswordFile)
+		row("kerberos keytab", s.SASL.Kerberos.Keytab)
+		row("kerberos service", s.SASL.Kerberos.Service)
+		row("kerberos config", s.SASL.Kerberos.Config)
+		row("kerberos ticket cache", s.SASL.Kerberos.TicketCache)
 	}
 	return t.Flush()
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/term"
 )
 
 // Progress shows how much of a long task is done: as a bar on a terminal, and else as a line every few seconds. A nil Progress
@@ -35,7 +37,7 @@ const (
 // NewProgress starts to report to w. total is the amount of work in units; 0 if it is unknown. Amounts of the unit "B" are printed as
 // sizes.
 func NewProgress(w io.Writer, unit string, total int64) *Progress {
-	p := &Progress{w: w, unit: unit, total: total, now: time.Now, terminal: IsTerminal(w), interval: lineInterval}
+	p := &Progress{w: w, unit: unit, total: total, now: time.Now, terminal: CanRedraw(w), interval: lineInterval}
 	if p.terminal {
 		p.interval = barInterval
 	}
@@ -47,16 +49,11 @@ func NewProgress(w io.Writer, unit string, total int64) *Progress {
 // IsTerminal reports whether w is a terminal.
 func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	if !ok || os.Getenv("TERM") == "dumb" {
-		return false
-	}
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	null, err := os.Stat(os.DevNull) // a device, but not a terminal
-	return err != nil || !os.SameFile(info, null)
+	return ok && term.IsTerminal(int(f.Fd()))
 }
+
+// CanRedraw reports whether w is a terminal that can overwrite a line.
+func CanRedraw(w io.Writer) bool { return IsTerminal(w) && os.Getenv("TERM") != "dumb" }
 
 // Add records that n more units are done.
 func (p *Progress) Add(n int64) {

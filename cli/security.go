@@ -17,7 +17,7 @@ import (
 )
 
 // Mechanisms are the values of SASL.Mechanism.
-var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"}
+var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI"}
 
 // TLS has the settings of encrypted connections. The zero value means connections without encryption.
 type TLS struct {
@@ -95,6 +95,8 @@ type SASL struct {
 	Token        bool   `yaml:"token,omitempty"`         // user and password are the id and the HMAC of a delegation token
 	Password     string `yaml:"password,omitempty"`      // or
 	PasswordFile string `yaml:"password-file,omitempty"` // a file that contains only the password; a line end after it is ignored
+
+	Kerberos Kerberos `yaml:"kerberos,omitempty"` // with GSSAPI, where User is the principal
 }
 
 // ReadPassword returns the password, or the token with OAUTHBEARER, from wherever it is.
@@ -119,11 +121,17 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 		return nil, nil
 	}
 	mechanism := strings.ToUpper(s.Mechanism)
-	if s.User == "" && mechanism != "OAUTHBEARER" {
+	if s.User == "" && mechanism != "OAUTHBEARER" && !s.UsesKerberos() {
 		return nil, usagef("SASL needs a user")
 	}
 	if s.Token && !strings.HasPrefix(mechanism, "SCRAM-") {
 		return nil, usagef("a delegation token needs the mechanism SCRAM-SHA-256 or SCRAM-SHA-512")
+	}
+	if s.UsesKerberos() {
+		return s.kerberosLogin()
+	}
+	if s.Kerberos != (Kerberos{}) {
+		return nil, usagef("Kerberos settings need --sasl-mechanism GSSAPI")
 	}
 	password, err := s.ReadPassword()
 	if err != nil {

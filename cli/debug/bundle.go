@@ -101,7 +101,7 @@ func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleAnswer,
 	if err != nil {
 		return nil, err
 	}
-	if bearer := strings.EqualFold(t.SASL.Mechanism, "OAUTHBEARER"); bearer || t.SASL.User != "" {
+	if bearer := strings.EqualFold(t.SASL.Mechanism, "OAUTHBEARER"); bearer || t.SASL.User != "" && !t.SASL.UsesKerberos() {
 		password, err := t.SASL.ReadPassword()
 		if err != nil {
 			return nil, err

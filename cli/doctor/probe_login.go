@@ -62,7 +62,7 @@ func (s *session) authenticate(a *Answer, c *conn) error {
 		return errors.New("the broker does not know SaslAuthenticate")
 	}
 	session, message, err := s.login.Authenticate(s.ctx, s.place.host)
-	for done := false; !done && err == nil; {
+	for done := false; (!done || len(message) > 0) && err == nil; { // GSSAPI ends with a message from the client
 		req, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
 		req.Version, req.SASLAuthBytes = version, message
 		if err := c.ask(req, resp); err != nil {
@@ -76,6 +76,9 @@ func (s *session) authenticate(a *Answer, c *conn) error {
 		}
 		if s.login.Name() == "OAUTHBEARER" && len(resp.SASLAuthBytes) > 0 { // only a refusal has a text (RFC 7628)
 			return errors.New(string(resp.SASLAuthBytes))
+		}
+		if done {
+			break
 		}
 		done, message, err = session.Challenge(resp.SASLAuthBytes)
 	}

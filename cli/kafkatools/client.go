@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 )
@@ -130,6 +132,9 @@ func (c *call) login(p properties) (cli.SASL, error) {
 	if err != nil {
 		return s, err
 	}
+	if s.UsesKerberos() {
+		return c.kerberosLogin(p, module)
+	}
 	option := func(name string) string { return module.Options[name].Reveal() }
 	s.User, s.Password = option("username"), option("password")
 	s.Token = strings.HasPrefix(s.Mechanism, "SCRAM") && strings.EqualFold(option("tokenauth"), "true")
@@ -143,6 +148,36 @@ func (c *call) login(p properties) (cli.SASL, error) {
 	return s, nil
 }
 
+// kerberosLogin reads the options of Java's Krb5LoginModule.
+func (c *call) kerberosLogin(p properties, module security.LoginModule) (cli.SASL, error) {
+	if module.Class != kerberos.LoginModule {
+		return cli.SASL{}, configError("sasl.mechanism", kerberos.Mechanism, "it needs the JAAS login module "+kerberos.LoginModule)
+	}
+	option := func(name string) string { return module.Options[name].Reveal() }
+	k := cli.Kerberos{
+		Service:     cmp.Or(option("serviceName"), p["sasl.kerberos.service.name"]),
+		Config:      c.systemProperty("java.security.krb5.conf"),
+		TicketCache: option("ticketCache"),
+	}
+	if strings.EqualFold(option("useKeyTab"), "true") {
+		k.Keytab = option("keyTab")
+	}
+	if k.Keytab == "" && !strings.EqualFold(option("useTicketCache"), "true") {
+		return cli.SASL{}, configError("sasl.jaas.config", "[hidden]", "set useKeyTab=true and keyTab, or useTicketCache=true")
+	}
+	return cli.SASL{Mechanism: kerberos.Mechanism, User: option("principal"), Kerberos: k}, nil
+}
+
+// systemProperty returns the value of the last -Dname=value in KAFKA_OPTS.
+func (c *call) systemProperty(name string) (value string) {
+	for _, option := range strings.Fields(c.Env("KAFKA_OPTS")) {
+		if text, ok := strings.CutPrefix(option, "-D"+name+"="); ok {
+			value = strings.Trim(text, `"'`)
+		}
+	}
+	return value
+}
+
 func (c *call) loginModule(p properties) (security.LoginModule, error) {
 	if text := p["sasl.jaas.config"]; text != "" {
 		m, err := security.ParseJAASConfig(text)
@@ -151,13 +186,8 @@ func (c *call) loginModule(p properties) (security.LoginModule, error) {
 		}
 		return m, nil
 	}
-	const property = "-Djava.security.auth.login.config="
-	for _, option := range strings.Fields(c.Env("KAFKA_OPTS")) {
-		name, ok := strings.CutPrefix(option, property)
-		if !ok {
-			continue
-		}
-		text, err := os.ReadFile(strings.Trim(name, `"'`))
+	if name := c.systemProperty("java.security.auth.login.config"); name != "" {
+		text, err := os.ReadFile(name)
 		if err != nil {
 			return security.LoginModule{}, err
 		}

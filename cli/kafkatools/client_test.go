@@ -75,7 +75,8 @@ func TestSettingsOfJavaClientsAreUnderstood(t *testing.T) {
 	for want, lines := range map[string][]string{
 		"Could not find a 'KafkaClient' entry":     common,
 		"certificate signed by unknown authority":  {"security.protocol=SSL"},
-		"sasl.mechanism: only PLAIN":               {"security.protocol=SASL_PLAINTEXT"},
+		"sasl.mechanism: only PLAIN":               {"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=AWS_MSK_IAM"},
+		"needs the JAAS login module":              {"security.protocol=SASL_PLAINTEXT", "sasl.jaas.config=" + jaas},
 		"security.protocol: it must be":            {"security.protocol=TLS"},
 		"Java classes can't be loaded":             {"sasl.login.class=a.B"},
 		"default.api.timeout.ms: it is no whole n": {"default.api.timeout.ms=x"},

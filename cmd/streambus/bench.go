@@ -87,7 +87,7 @@ func (t *benchTarget) progress(w io.Writer) func(bench.Progress) {
 	if t.quiet {
 		return nil
 	}
-	terminal := cli.IsTerminal(w)
+	terminal := cli.CanRedraw(w)
 	return func(p bench.Progress) {
 		note := ""
 		if p.WarmUp {

@@ -59,6 +59,8 @@ func (a *app) credentials(c *cobra.Command) {
 	f.StringVar(&n.sasl.User, "sasl-user", "", "who logs in")
 	f.BoolVar(&n.sasl.Token, "sasl-token", false, "user and password are the id and the HMAC of a delegation token")
 	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password, or the token of OAUTHBEARER (or set STREAMBUS_SASL_PASSWORD)")
+	f.StringVar(&n.sasl.Kerberos.Keytab, "sasl-keytab", "", "keytab of --sasl-user for GSSAPI; the ticket cache of kinit if empty")
+	f.StringVar(&n.sasl.Kerberos.Service, "sasl-service", "", "Kerberos service name of the brokers; kafka if empty")
 }
 
 // target returns the cluster that the command works on. It is valid after resolve.
@@ -121,6 +123,8 @@ func (n *connection) override(c *cobra.Command, t *cli.Target) {
 		{"sasl-mechanism", &t.SASL.Mechanism, &n.sasl.Mechanism},
 		{"sasl-user", &t.SASL.User, &n.sasl.User},
 		{"sasl-password-file", &t.SASL.PasswordFile, &n.sasl.PasswordFile},
+		{"sasl-keytab", &t.SASL.Kerberos.Keytab, &n.sasl.Kerberos.Keytab},
+		{"sasl-service", &t.SASL.Kerberos.Service, &n.sasl.Kerberos.Service},
 	} {
 		if c.Flags().Changed(f.flag) {
 			*f.to = *f.from

@@ -7,9 +7,10 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/streambus/streambus/cli"
 )
@@ -19,19 +20,31 @@ import (
 func (a *app) passwordSource(c *cobra.Command) func(ctx context.Context) (string, error) {
 	var file string
 	c.Flags().StringVar(&file, "password-file", "", "file with the password; - is standard input, which is also read if it is no terminal")
-	return func(ctx context.Context) (string, error) {
-		if terminal, ok := a.in.(*os.File); ok && file == "" && cli.IsTerminal(terminal) {
-			return a.askPassword(ctx, terminal)
+	return func(ctx context.Context) (string, error) { return a.readPassword(ctx, file) }
+}
+
+// maxPasswordBytes bounds a password on standard input.
+const maxPasswordBytes = 64 << 10
+
+// readPassword reads a file or, for "" and "-", standard input. A terminal never echoes the password.
+func (a *app) readPassword(ctx context.Context, file string) (string, error) {
+	var text []byte
+	var err error
+	switch in, _ := a.in.(*os.File); {
+	case file != "" && file != "-":
+		text, err = cli.ReadTextFile(file)
+	case in != nil && cli.IsTerminal(in):
+		return a.askPassword(ctx, in)
+	default:
+		limited := &io.LimitedReader{R: a.in, N: maxPasswordBytes + 1}
+		if text, err = cli.ReadText(limited); limited.N == 0 {
+			err = fmt.Errorf("standard input has more than %s", cli.FormatBytes(maxPasswordBytes))
 		}
-		text, err := cli.ReadText(io.LimitReader(a.in, 64<<10))
-		if file != "" && file != "-" {
-			text, err = cli.ReadTextFile(file)
-		}
-		if err != nil {
-			return "", fmt.Errorf("password: %w", err)
-		}
-		return strings.TrimRight(string(text), "\r\n"), nil
 	}
+	if err != nil {
+		return "", fmt.Errorf("password: %w", err)
+	}
+	return strings.TrimRight(string(text), "\r\n"), nil
 }
 
 func (a *app) askPassword(ctx context.Context, terminal *os.File) (string, error) {
@@ -49,38 +62,34 @@ func (a *app) askPassword(ctx context.Context, terminal *os.File) (string, error
 // readHidden reads a line that the terminal does not show. The terminal shows what is typed again afterwards, also after an interrupt.
 func (a *app) readHidden(ctx context.Context, terminal *os.File, prompt string) (string, error) {
 	fd := int(terminal.Fd())
-	before, err := unix.IoctlGetTermios(fd, getTermios)
+	before, err := term.GetState(fd)
 	if err != nil {
 		return "", fmt.Errorf("password: %w", err)
 	}
-	hidden := *before
-	hidden.Lflag &^= unix.ECHO
-	hidden.Lflag |= unix.ICANON | unix.ISIG
-	if err := unix.IoctlSetTermios(fd, setTermios, &hidden); err != nil {
-		return "", fmt.Errorf("password: %w", err)
-	}
-	defer func() {
-		_ = unix.IoctlSetTermios(fd, setTermios, before)
-		fmt.Fprintln(a.err)
-	}()
-	fmt.Fprint(a.err, prompt)
-	type answer struct {
-		line string
-		err  error
-	}
-	read := make(chan answer, 1)
+	var line []byte
+	read := make(chan error, 1)
 	go func() {
-		line := make([]byte, 4096) // a terminal gives one line at a time, and no longer ones
-		n, err := terminal.Read(line)
-		read <- answer{strings.TrimRight(string(line[:n]), "\r\n"), err}
+		var err error
+		line, err = term.ReadPassword(fd)
+		read <- err
 	}()
+	// Wait until ReadPassword has turned the echo off. Otherwise a quick answer to the prompt would be shown, and an interrupt could restore
+	// the terminal too early. A terminal without echo does not change, hence the limit.
+	for range 1000 {
+		if now, err := term.GetState(fd); err != nil || *now != *before || len(read) > 0 {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	fmt.Fprint(a.err, prompt)
+	defer fmt.Fprintln(a.err)
 	select {
 	case <-ctx.Done():
-		return "", ctx.Err()
-	case got := <-read:
-		if got.err != nil {
-			return "", fmt.Errorf("password: %w", got.err)
+		return "", errors.Join(ctx.Err(), term.Restore(fd, before))
+	case err := <-read:
+		if err != nil {
+			return "", fmt.Errorf("password: %w", err)
 		}
-		return got.line, nil
+		return string(line), nil
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func openTerminal(t *testing.T) (user, program *os.File) {
 
 func echoes(t *testing.T, terminal *os.File) bool {
 	t.Helper()
-	state, err := unix.IoctlGetTermios(int(terminal.Fd()), getTermios)
+	state, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +67,7 @@ func (p *prompts) Write(text []byte) (int, error) {
 }
 
 func TestATerminalIsAskedTwiceAndShowsNoPassword(t *testing.T) {
-	t.Setenv("TERM", "xterm")
+	t.Setenv("TERM", "dumb")
 	for want, answers := range map[string][]string{"secret": {"secret", "secret"}, "the two passwords differ": {"secret", "secrte"}} {
 		user, program := openTerminal(t)
 		a := &app{stdio: stdio{in: program, out: &bytes.Buffer{}, err: &prompts{t, user, program, answers}}}
@@ -95,5 +96,26 @@ func TestATerminalShowsWhatIsTypedAfterAnInterrupt(t *testing.T) {
 	}
 	if _, err := user.WriteString("\n"); err != nil { // ends the read that is left
 		t.Error(err)
+	}
+}
+
+func TestPasswordSources(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte("secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	in := strings.NewReader(strings.Repeat("x", maxPasswordBytes+1))
+	a := &app{stdio: stdio{in: in}}
+	if got, err := a.readPassword(t.Context(), file); got != "secret" || in.Len() != maxPasswordBytes+1 {
+		t.Errorf("from a file: %q, %v; %d bytes of standard input are left", got, err, in.Len())
+	}
+	if _, err := a.readPassword(t.Context(), "-"); err == nil {
+		t.Error("an oversized password was truncated")
+	}
+	user, program := openTerminal(t)
+	a = &app{stdio: stdio{in: program, err: &prompts{t, user, program, []string{"a\tß", "a\tß"}}}}
+	if got, err := a.readPassword(t.Context(), "-"); got != "a\tß" {
+		t.Errorf("from a terminal: %q, %v", got, err)
 	}
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -124,7 +122,7 @@ read from standard input with --sasl-password-file - and kept in the file; with 
 		if err := a.keepPassword(c, &profile.SASL); err != nil {
 			return err
 		}
-		if err := anywhere(&profile.TLS.CA, &profile.TLS.Cert, &profile.TLS.Key, &profile.SASL.PasswordFile); err != nil {
+		if err := anywhere(&profile.TLS.CA, &profile.TLS.Cert, &profile.TLS.Key, &profile.SASL.PasswordFile, &profile.SASL.Kerberos.Keytab); err != nil {
 			return err
 		}
 		return p.Put(name, profile, replace)
@@ -149,16 +147,17 @@ func anywhere(names ...*string) error {
 // keepPassword stores a password in the profile that it reads from standard input.
 func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
 	if s.PasswordFile == "-" {
-		text, err := cli.ReadText(io.LimitReader(a.in, 64<<10))
+		password, err := a.readPassword(c.Context(), "-")
 		if err != nil {
-			return fmt.Errorf("password: %w", err)
+			return err
 		}
-		s.PasswordFile, s.Password = "", strings.TrimRight(string(text), "\r\n")
+		s.PasswordFile = ""
+		s.Password = password
 		if s.Password == "" {
 			return usage(c, errors.New("no password came from standard input"))
 		}
 	}
-	if s.User == "" && *s != (cli.SASL{}) && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
+	if s.User == "" && *s != (cli.SASL{}) && !s.UsesKerberos() && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
 		return usage(c, errors.New("a login needs --sasl-user"))
 	}
 	return nil
