@@ -28,6 +28,7 @@ func handleOffsetCommit(s *Server, r *request) {
 		r.fail(err)
 		return
 	}
+	r.audit.administrative = s.audit != nil && r.conn.commits.mayBeReset(req, r.received)
 	c := offsetCommit{r: r, req: req, resp: kmsg.NewPtrOffsetCommitResponse()}
 	c.layOutResponse(s.quorum.Image())
 	if len(c.rows) == 0 {

@@ -28,6 +28,7 @@ func handleLeaveGroup(s *Server, r *request) {
 		r.reply(leaveResponse(req.Version, nil, kafkaproto.ErrInvalidGroupID))
 		return
 	}
+	r.audit.administrative = removesOthers(req)
 	input := leaveInput(req)
 	s.askGroup(req.Group, input, func(value any, err error) {
 		answers, err := answerOf[[]classic.LeaveAnswer](value, err)

@@ -18,5 +18,6 @@ func handleWriteTxnMarkers(s *Server, r *request) {
 		r.fail(err)
 		return
 	}
+	r.audit.administrative = !fromBroker(r)
 	s.courier.WriteMarkers(r.req.(*kmsg.WriteTxnMarkersRequest), func(resp *kmsg.WriteTxnMarkersResponse) { r.reply(resp) })
 }

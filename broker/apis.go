@@ -14,7 +14,7 @@ type api struct {
 	// pipelined: the connection's next request may start before this one is answered, so the handler must not block for
 	// long. Without it the handler may wait (a round of raft), and the next request starts only after the answer.
 	pipelined bool
-	// changes: the request changes the cluster, so the audit log has it.
+	// changes: the request changes the cluster, so the audit log has it. internal/changes must describe it.
 	changes bool
 	// needs: the rights that a request must have, see authorize.go.
 	needs rule

@@ -1,109 +1,162 @@
 package broker
 
-// What the audit log is told: logins, refusals, and requests that change something. What lists leave out is no refusal.
+// The events of the audit log: authentications, denials and changes (docs/audit.md). A resource that a list leaves out is no denial.
 
 import (
-	"reflect"
+	"crypto/tls"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/changes"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
+	"github.com/streambus/streambus/security/nodes"
 )
 
-// event is what the audit log has of every request.
+// requestAudit is what the audit log needs beyond a request and its response.
+type requestAudit struct {
+	budget audit.Budget
+	// administrative is set by handlers of APIs that mostly carry routine traffic, for a request that is recorded as a change.
+	administrative bool
+	tokenID        string // of the delegation token that the request changes
+}
+
+// event has the fields that all events of a request share.
 func (r *request) event(kind audit.Kind) audit.Event {
 	return audit.Event{
 		Event: kind, Principal: r.principal.String(), Host: r.conn.ip, Listener: r.conn.listener, Client: textOf(r.header.ClientID), API: r.api.name,
 	}
 }
 
-// noteDenied notes that a principal lacks a right.
+func errorName(code int16) string {
+	if code == 0 {
+		return ""
+	}
+	return kafkaproto.ErrorForCode(code).Name
+}
+
+// noteDenied records that a principal lacks a permission.
 func (r *request) noteDenied(need right, resource string, err error) {
 	if r.conn.s.audit == nil {
 		return
 	}
 	e := r.event(audit.Denied)
-	e.Operation, e.Resource, e.Code = need.operation.String(), need.resource.String()+":"+resource, kafkaproto.ErrorForCode(kafkaproto.Code(err)).Name
-	r.conn.s.audit.Note(e)
+	e.Operation = need.operation.String()
+	e.Resource = need.resource.String() + ":" + resource
+	e.Code = errorName(kafkaproto.Code(err))
+	r.conn.s.audit.NoteRequest(&r.audit.budget, e)
 }
 
-// noteChange notes a request that changes something, with its answer.
+// noteChange records each resource of a request that changes something, with its outcome.
 func (r *request) noteChange(resp kmsg.Response) {
-	if r.conn.s.audit == nil || !r.api.changes {
+	s := r.conn.s
+	if s.audit == nil || !r.api.changes && !r.audit.administrative {
 		return
 	}
+	if list := changes.Describe(r.req, resp, changes.Context{Image: s.quorum.Image(), TokenID: r.audit.tokenID}); list != nil {
+		noteChanges(r, r.api.name, list)
+	}
+}
+
+func noteChanges(r *request, api string, list *changes.List) {
+	s := r.conn.s
 	e := r.event(audit.Changed)
-	var names []string
-	namesIn(reflect.ValueOf(r.req).Elem(), &names)
-	e.Resource = strings.Join(names, ",")
-	if code := firstError(reflect.ValueOf(resp).Elem()); code != 0 {
-		e.Code = kafkaproto.ErrorForCode(code).Name
+	e.API = api
+	if list.DryRun {
+		e.Event = audit.Validated
 	}
-	r.conn.s.audit.Note(e)
+	events := make([]audit.Event, len(list.Changes))
+	for i, c := range list.Changes {
+		e.Resource = c.Resource
+		e.Detail = c.Detail
+		e.Code = errorName(c.Code)
+		events[i] = e
+	}
+	s.audit.NoteRequest(&r.audit.budget, events...)
+	s.audit.NoteOmitted(e, list.Omitted)
 }
 
-// Names of fields that say what a request is about, and how many of them are noted. Values of configs and credentials are not among them.
-var namingFields = []string{"Topic", "TopicNames", "Name", "ResourceName", "Group", "Groups", "Principal"}
-
-const mostNames = 20
-
-// namesIn collects what a request names.
-func namesIn(v reflect.Value, names *[]string) {
-	if len(*names) >= mostNames {
-		return
-	}
-	switch v.Kind() {
-	case reflect.Struct:
-		for i := range v.NumField() {
-			f, field := v.Field(i), v.Type().Field(i)
-			if !field.IsExported() || field.Name == "UnknownTags" {
-				continue
-			}
-			if f.Kind() == reflect.Pointer && f.Type().Elem().Kind() == reflect.String && !f.IsNil() {
-				f = f.Elem()
-			}
-			switch {
-			case f.Kind() == reflect.String && slices.Contains(namingFields, field.Name) && f.String() != "":
-				*names = append(*names, f.String())
-			case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.String && slices.Contains(namingFields, field.Name):
-				for j := range min(f.Len(), mostNames) {
-					*names = append(*names, f.Index(j).String())
-				}
-			case f.Kind() == reflect.Slice, f.Kind() == reflect.Struct:
-				namesIn(f, names)
-			}
-		}
-	case reflect.Slice:
-		if v.Type().Elem().Kind() != reflect.Struct {
-			return
-		}
-		for i := range v.Len() {
-			namesIn(v.Index(i), names)
+// noteAutoCreated records the topics that were created as a side effect of the request with the event e.
+func noteAutoCreated(log *audit.Log, e audit.Event, answers []controller.CreateTopicAnswer) {
+	var events []audit.Event
+	for _, a := range answers {
+		if a.Err == nil {
+			e.Resource = a.Name
+			e.Detail = fmt.Sprintf("topic created automatically; partitions=%d", a.NumPartitions)
+			events = append(events, e)
 		}
 	}
+	log.NoteRequest(&audit.Budget{}, events...)
 }
 
-// firstError finds the first error code in a response.
-func firstError(v reflect.Value) int16 {
-	switch v.Kind() {
-	case reflect.Struct:
-		if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
-			return int16(code.Int())
-		}
-		for i := range v.NumField() {
-			if code := firstError(v.Field(i)); code != 0 {
-				return code
-			}
-		}
-	case reflect.Slice:
-		for i := range v.Len() {
-			if code := firstError(v.Index(i)); code != 0 {
-				return code
-			}
-		}
+// commitRun tells offset resets from the periodic commits of a consumer that assigns its own partitions. The requests are the same, so the
+// audit log gets the first few of each run: commits for one group on one connection, without a pause.
+type commitRun struct {
+	group string
+	last  time.Time
+	count int
+}
+
+const (
+	maxRecordedCommits = 10
+	commitRunPause     = time.Minute
+)
+
+// mayBeReset is called by the connection's reader for every OffsetCommit.
+func (c *commitRun) mayBeReset(req *kmsg.OffsetCommitRequest, now time.Time) bool {
+	if req.Version > 0 && req.Generation >= 0 {
+		return false
 	}
-	return 0
+	if req.Group != c.group || now.Sub(c.last) > commitRunPause {
+		*c = commitRun{group: req.Group}
+	}
+	c.last = now
+	c.count++
+	return c.count <= maxRecordedCommits
+}
+
+// removesOthers reports whether a LeaveGroup is from an admin client. A member that leaves names only itself, by its member id.
+func removesOthers(req *kmsg.LeaveGroupRequest) bool {
+	return len(req.Members) > 1 || slices.ContainsFunc(req.Members, func(m kmsg.LeaveGroupRequestMember) bool {
+		return m.MemberID == "" || strings.Contains(textOf(m.Reason), "by an admin") // the default reason of Java's admin client
+	})
+}
+
+// fromBroker reports whether another broker sent a request. Without a cluster secret, only the client id tells.
+func fromBroker(r *request) bool {
+	return r.principal.Type == nodes.PrincipalType || !r.conn.s.onlyNodesAct && strings.HasPrefix(textOf(r.header.ClientID), "broker-")
+}
+
+// certificateMechanism stands in the field api for authentication by a client certificate.
+const certificateMechanism = "SSL"
+
+var errLoginAbandoned = errors.New("the connection ended during authentication")
+
+// noteAuthentication records a successful or failed authentication.
+func noteAuthentication(c *conn, mechanism string, err error) {
+	e := audit.Event{Event: audit.LoggedIn, Host: c.ip, Listener: c.listener, Client: textOf(c.clientID), API: mechanism}
+	if err == nil {
+		e.Principal = c.principal.String()
+	} else {
+		e.Event = audit.Failed
+		e.Reason = err.Error()
+	}
+	if failure, ok := errors.AsType[*security.LoginError](err); ok {
+		e.User = failure.User
+	}
+	c.s.audit.Note(e)
+}
+
+// noteRejectedCertificate records a TLS handshake that failed because of the certificate that the client presented.
+func noteRejectedCertificate(c *conn, err error) {
+	if rejected, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(rejected.UnverifiedCertificates) > 0 {
+		noteAuthentication(c, certificateMechanism, security.WithUser(err, rejected.UnverifiedCertificates[0].Subject.String()))
+	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/audit"
 )
 
 // autoCreateMillis is how long a request waits for a topic that it creates.
@@ -39,6 +40,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 		}
 		return failed
 	}
+	noteAutoCreated(s.audit, r.event(audit.Changed), answers)
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:

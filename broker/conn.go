@@ -75,6 +75,7 @@ type peer struct {
 	refusedAt time.Time           // when a standby first refused a request
 	refusedIn int32               // the link's epoch then
 	lookup    lookup              // see keepsOldCoordinator
+	commits   commitRun
 
 	software, softwareVersion string         // what ApiVersions named
 	clientID                  *string        // of the last request
@@ -143,6 +144,9 @@ func (c *conn) serve() {
 
 // readEnded decides what the end of reading means: a client that hung up, a bad frame, or our own drain.
 func (c *conn) readEnded(err error) {
+	if l := c.login.running; l != nil && l.started { // some clients hang up when their OAuth token is rejected
+		noteAuthentication(c, l.by.Name, errLoginAbandoned)
+	}
 	c.mu.Lock()
 	draining, closed := c.draining, c.closed
 	c.mu.Unlock()

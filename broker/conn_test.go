@@ -36,7 +36,7 @@ func startServer(t testing.TB, rows []api, options ...brokerOption) *testBroker 
 	b.addr = l.Addr().String()
 	b.quorum = newTestQuorum(t, b.env.Clock, [16]byte{7}, l.Addr().(*net.TCPAddr).Port)
 	b.server = NewServer(Options{
-		Env: b.env, Config: cfg, NodeID: 1, ClusterID: func() string { return "" }, Quorum: b.quorum, Events: set.events, Listeners: b.listeners(cfg, &set), NodeLogin: set.nodeLogin,
+		Env: b.env, Config: cfg, NodeID: 1, ClusterID: func() string { return "" }, Quorum: b.quorum, Events: set.events, Listeners: b.listeners(cfg, &set), NodeLogin: set.nodeLogin, Audit: set.audit,
 		Logger: slog.New(slog.NewTextHandler(b.logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	for i := range rows {

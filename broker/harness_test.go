@@ -27,6 +27,7 @@ import (
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/shard"
 	"github.com/streambus/streambus/shares"
@@ -69,6 +70,7 @@ type brokerSetup struct {
 	names     *security.PrincipalMapping
 	login     []LoginMechanism
 	nodeLogin *LoginMechanism
+	audit     *audit.Log
 
 	authorizer authorizer
 }
@@ -160,7 +162,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	})
 	b.server = NewServer(Options{
 		Env: b.env, Config: cfg, NodeID: 1, ClusterID: func() string { return b.quorum.Image().ClusterID() },
-		Quorum: b.quorum, Partitions: b.manager, Groups: b.groups, Transactions: b.txns, Courier: messenger, ShareState: b.state, Deliveries: deliveries, Events: set.events, authorizer: set.authorizer, NodeLogin: set.nodeLogin,
+		Quorum: b.quorum, Partitions: b.manager, Groups: b.groups, Transactions: b.txns, Courier: messenger, ShareState: b.state, Deliveries: deliveries, Events: set.events, authorizer: set.authorizer, NodeLogin: set.nodeLogin, Audit: set.audit,
 		Logger: slog.New(slog.NewTextHandler(b.logged, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	go b.server.Serve(l, "PLAINTEXT")

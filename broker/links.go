@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/changes"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/security/audit"
 )
 
 // Links is what the broker needs of package link.
@@ -35,11 +35,7 @@ func serveLinks(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterRe
 	resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 	resp.UnknownTags.Set(kafkaproto.TagLink, answer)
 	if changed != "" && s.audit != nil {
-		e := r.event(audit.Changed)
-		if e.API, e.Resource = "Link", changed; err != nil {
-			e.Code = kafkaproto.ErrorForCode(resp.ErrorCode).Name
-		}
-		s.audit.Note(e)
+		noteChanges(r, "Link", changes.DescribeLink(changed, body, resp.ErrorCode))
 	}
 	r.reply(resp)
 }

@@ -23,7 +23,6 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
-	"github.com/streambus/streambus/security/audit"
 )
 
 // LoginMechanism is a way to log in.
@@ -49,6 +48,7 @@ type login struct {
 type runningLogin struct {
 	by *LoginMechanism
 	security.Mechanism
+	started bool // the client has sent a message
 }
 
 // openGate lets all requests pass until a time.
@@ -121,7 +121,7 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 	if m == nil {
 		return kafkaproto.ErrUnsupportedSaslMechanism.With("the listener does not have the mechanism %.50q", name)
 	}
-	c.login.running = &runningLogin{m, m.Begin()}
+	c.login.running = &runningLogin{by: m, Mechanism: m.Begin()}
 	return nil
 }
 
@@ -129,6 +129,7 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 // goes on.
 func (c *conn) continueLogin(message []byte) (answer []byte, lifetime time.Duration, err error) {
 	running := c.login.running
+	running.started = true
 	if last := c.login.mechanism; last != nil && last.Name != running.by.Name {
 		return nil, 0, refuseLogin("SASL mechanism '%s' requested by client is not supported for re-authentication of mechanism '%s'", running.by.Name, last.Name)
 	}
@@ -189,11 +190,7 @@ func (c *conn) noteLogin(mechanism string, err error) {
 	if c.s.events.Login != nil {
 		c.s.events.Login(c.listener, mechanism, err == nil)
 	}
-	e := audit.Event{Event: audit.LoggedIn, Principal: c.principal.String(), Host: c.ip, Listener: c.listener, Client: textOf(c.clientID), API: mechanism}
-	if err != nil {
-		e.Event, e.Principal, e.Reason = audit.Failed, "", err.Error()
-	}
-	c.s.audit.Note(e)
+	noteAuthentication(c, mechanism, err)
 }
 
 // bareToken takes a message that has no request around it. Its answer has no header either, and a failed login has none.
@@ -208,6 +205,10 @@ func (c *conn) bareToken(f *frame) (goOn bool) {
 		r.hangUp(c.login.failed)
 		c.awaitWriter()
 		return false
+	}
+	if answer == nil && c.login.running == nil { // GSSAPI: the client would take an empty frame for its next response
+		r.noReply()
+		return true
 	}
 	r.replyChunks([]kafkaproto.Chunk{{Bytes: append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...)}}, 4+len(answer), nil)
 	return true

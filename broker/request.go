@@ -26,6 +26,7 @@ type request struct {
 	bytesIn   int
 	trace     *Trace        // nil unless the request is traced
 	delay     time.Duration // for which a quota makes the client wait, see quota.go
+	audit     requestAudit
 
 	// All below belongs to conn.mu until done is set, and to the writer after that.
 	next       *request

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/audit"
 )
 
 // mostFailures is how many topics that could not be created are remembered.
@@ -49,7 +50,7 @@ func (r *request) createInternal(topics []streams.InternalTopic, pause time.Dura
 	}
 	missing, failures := s.creations.begin(topics, s.env.Clock.Now())
 	if len(missing) > 0 {
-		go createInternalTopics(s, missing, pause)
+		go createInternalTopics(s, missing, pause, r.event(audit.Changed))
 	}
 	return failures
 }
@@ -93,7 +94,7 @@ func newInternalTopic(t *streams.InternalTopic) controller.CreateTopic {
 }
 
 // createInternalTopics notes which topics could not be created. Nobody tries again before the pause is over.
-func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time.Duration) {
+func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time.Duration, cause audit.Event) {
 	refused := map[string]error{}
 	command := controller.CreateTopics{}
 	for _, t := range topics {
@@ -105,6 +106,7 @@ func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time
 	}
 	if len(command.Topics) > 0 {
 		answers, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
+		noteAutoCreated(s.audit, cause, answers)
 		for _, t := range command.Topics {
 			refused[t.Name] = err
 		}

@@ -69,5 +69,11 @@ func Keys() []Key { return table }
 // Lookup finds a broker property.
 func Lookup(name string) (*Key, bool) { return lookup(BrokerScope, name) }
 
+// LookupDynamic finds a broker property by any name under which it can be set at run time, such as with a listener's prefix.
+func LookupDynamic(name string) (*Key, bool) {
+	k, _, ok := lookupDynamic(name)
+	return k, ok
+}
+
 // LookupTopic finds a topic property.
 func LookupTopic(name string) (*Key, bool) { return lookup(TopicScope, name) }

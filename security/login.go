@@ -10,6 +10,7 @@ import (
 type Mechanism interface {
 	// Step takes the client's next message and returns the answer to it. The login goes on until it returns a Login, which the answer
 	// goes along with, or an error, which is a *LoginError and has no answer.
+	// A nil answer with a Login means that the mechanism has no last message.
 	Step(now time.Time, message []byte) (answer []byte, login *Login, err error)
 }
 
@@ -26,9 +27,22 @@ type Login struct {
 type LoginError struct {
 	Reason    string // for the log
 	ForClient string // what the client is told; empty for Kafka's general text, which tells an attacker nothing
+	User      string // the name that the client claimed, for the audit log; may be empty
 }
 
 func (e *LoginError) Error() string { return e.Reason }
+
+// WithUser returns err as a *LoginError with the name that the client claimed, or nil if err is nil.
+func WithUser(err error, user string) error {
+	if err == nil {
+		return nil
+	}
+	named := &LoginError{Reason: err.Error(), User: user}
+	if e, ok := errors.AsType[*LoginError](err); ok {
+		named.ForClient = e.ForClient
+	}
+	return named
+}
 
 // refused makes an error whose text is for the log alone.
 func refused(format string, args ...any) error {
@@ -38,7 +52,7 @@ func refused(format string, args ...any) error {
 // refusedPublicly makes an error whose text the client is told.
 func refusedPublicly(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
-	return &LoginError{text, text}
+	return &LoginError{Reason: text, ForClient: text}
 }
 
 var errLoginOver = refused("a message after the end of the login")

@@ -27,13 +27,13 @@ func (p *Plain) Step(_ time.Time, message []byte) ([]byte, *Login, error) {
 		return nil, nil, refusedPublicly("Authentication failed: username not specified")
 	}
 	if password == "" {
-		return nil, nil, refusedPublicly("Authentication failed: password not specified")
+		return nil, nil, WithUser(refusedPublicly("Authentication failed: password not specified"), user)
 	}
 	if want, ok := p.Password(user); !ok || !want.Equal(config.NewSecret(password)) {
-		return nil, nil, refusedPublicly("Authentication failed: Invalid username or password")
+		return nil, nil, WithUser(refusedPublicly("Authentication failed: Invalid username or password"), user)
 	}
 	if as != "" && as != user {
-		return nil, nil, errOtherUser
+		return nil, nil, WithUser(errOtherUser, user)
 	}
 	return []byte{}, &Login{Principal: User(user)}, nil
 }

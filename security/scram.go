@@ -18,6 +18,7 @@ type Scram struct {
 	nonce     string // ours
 
 	// after the first message
+	user        string
 	account     ScramAccount
 	exists      bool
 	byToken     bool
@@ -60,7 +61,7 @@ func (s *Scram) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 	s.over = true
 	answer, err := s.final(string(message))
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, WithUser(err, s.user)
 	}
 	return answer, &Login{Principal: s.account.Principal, Expires: s.account.Expires, ByToken: s.byToken, Credential: s.account.Validity}, nil
 }
@@ -88,8 +89,9 @@ func (s *Scram) first(now time.Time, message string) ([]byte, error) {
 		return nil, err
 	}
 	if m.as != "" && m.as != m.user {
-		return nil, errOtherUser
+		return nil, WithUser(errOtherUser, m.user)
 	}
+	s.user = m.user
 	s.byToken, s.clientNonce = m.token, m.nonce
 	s.account, s.exists = s.accounts.Find(m.user, m.token)
 	if s.exists && !s.account.Expires.IsZero() && !now.Before(s.account.Expires) {

@@ -92,7 +92,7 @@ type auditSelection struct {
 func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSelection, err error) {
 	s.words, s.events, s.size = strings.Fields(strings.ToLower(req.Filter)), req.Events, cmp.Or(int(req.PageSize), defaultPage)
 	for _, kind := range req.Events {
-		if allowed := []string{"login", "login.failed", "denied", "changed"}; !slices.Contains(allowed, kind) {
+		if allowed := []string{"login", "login.failed", "denied", "changed", "validated", "omitted"}; !slices.Contains(allowed, kind) {
 			return s, invalid("events: %.40q is not known (allowed: %s)", kind, strings.Join(allowed, ", "))
 		}
 		s.eventsInLine = append(s.eventsInLine, []byte(`"event":"`+kind+`"`))
@@ -146,6 +146,7 @@ func (s *auditSelection) has(e *v1.AuditEvent) bool {
 	}
 	fields := []string{
 		e.Event, e.GetPrincipal(), e.GetHost(), e.GetListener(), e.GetClient(), e.GetApi(), e.GetOperation(), e.GetResource(), e.GetCode(), e.GetReason(),
+		e.GetUser(), e.GetDetail(),
 	}
 	return !slices.ContainsFunc(s.words, func(word string) bool {
 		return !slices.ContainsFunc(fields, func(field string) bool { return hasText(field, word) })

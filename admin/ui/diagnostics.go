@@ -103,7 +103,7 @@ func auditEvents(v *visit) error {
 	v.Curl = v.curl("/v1/audit", "filter", request.Filter, "events", strings.Join(request.Events, ","), "from", request.From)
 	v.add("").Form = &form{To: "/audit", Button: "Show", Fields: []field{
 		{Name: "filter", Label: "Words that it has", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
-		{Name: "event", Label: "Event", Kind: "choice", Value: event, Choices: []string{"all", "changed", "denied", "login", "login.failed"}},
+		{Name: "event", Label: "Event", Kind: "choice", Value: event, Choices: []string{"all", "changed", "denied", "login", "login.failed", "validated", "omitted"}},
 		{Name: "from", Label: "From", Class: "short", Value: request.From, Hint: "24h"},
 	}}
 	found, err := ask[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
@@ -119,12 +119,15 @@ func auditEvents(v *visit) error {
 	list.Table = &table{Head: head("Time", "Node#", "Event", "Who", "From", "Request", "What", "Why"), Empty: "There are no such events. Nodes note them if audit.file is set."}
 	for _, e := range found.Events {
 		name := text(e.Event)
+		if e.GetCount() > 1 {
+			name.Text += fmt.Sprintf(" (%d times)", e.GetCount())
+		}
 		if e.Event == "denied" || e.Event == "login.failed" {
 			name.Class = "bad"
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			moment(e.Time), node(e.Node), name, text(e.GetPrincipal()), text(e.GetHost()), text(e.GetApi()),
-			text(strings.TrimSpace(e.GetOperation() + " " + e.GetResource())), text(strings.TrimSpace(e.GetCode() + " " + e.GetReason())),
+			moment(e.Time), node(e.Node), name, text(e.GetPrincipal() + e.GetUser()), text(e.GetHost()), text(e.GetApi()),
+			text(strings.TrimSpace(e.GetOperation() + " " + e.GetResource() + " " + e.GetDetail())), text(strings.TrimSpace(e.GetCode() + " " + e.GetReason())),
 		})
 	}
 	v.turn(list.Table, found.NextPageToken)

@@ -1,6 +1,6 @@
-// Package audit writes who logged in, who was refused what, and who changed what: a JSON object a line, in a file of its own. A node that is
-// flooded with refusals stays fast: writing is another goroutine's, equal refusals are counted instead of repeated, and what the queue
-// can't hold is counted as lost. broker makes the events; node opens the log. read.go reads it for the admin API.
+// Package audit records authentications, denials and changes in a file, one JSON object per line (docs/audit.md). Requests never wait for
+// it: another goroutine writes, and events that can't be queued or written are counted as lost. broker makes the events; node opens the log.
+// audit.go has the queue and the writer, limits.go bounds the output, and read.go reads the file for the admin API.
 package audit
 
 import (
@@ -26,6 +26,8 @@ type Event struct {
 	Resource  string `json:"resource,omitempty"` // type and name
 	Code      string `json:"code,omitempty"`     // Kafka's name of the error
 	Reason    string `json:"reason,omitempty"`
+	User      string `json:"user,omitempty"`   // the name that a failed authentication claimed
+	Detail    string `json:"detail,omitempty"` // what changed
 }
 
 // Kind is what happened.
@@ -33,10 +35,12 @@ type Kind string
 
 // Kinds of events. Equal ones of the kinds Failed and Denied are written once in repeatTime, with their number.
 const (
-	LoggedIn Kind = "login"
-	Failed   Kind = "login.failed"
-	Denied   Kind = "denied"
-	Changed  Kind = "changed"
+	LoggedIn  Kind = "login"
+	Failed    Kind = "login.failed"
+	Denied    Kind = "denied"
+	Changed   Kind = "changed"
+	Validated Kind = "validated" // a dry run
+	Omitted   Kind = "omitted"   // counts events beyond the limits; Detail has their kind
 )
 
 const (
@@ -50,7 +54,9 @@ type line struct {
 	Time string `json:"time"`
 	Event
 	Count int `json:"count,omitempty"` // how often, if more than once
-	Lost  int `json:"lost,omitempty"`  // events before this one that the queue could not hold
+	Lost  int `json:"lost,omitempty"`  // events before this one that could not be queued or written
+
+	more []Event // of the same request, which takes one place in the queue
 }
 
 // Log is the open file. A nil Log takes events and does nothing.
@@ -66,6 +72,9 @@ type Log struct {
 	closed  bool
 	lost    int
 	repeats map[Event]*repeated
+
+	sources      map[source]int // limited lines in the current period
+	sourcesUntil time.Time
 }
 
 type repeated struct {
@@ -97,32 +106,44 @@ func (l *Log) open() (env.File, error) {
 }
 
 // Note has an event written. It never blocks.
-func (l *Log) Note(e Event) {
+func (l *Log) Note(e Event) { l.NoteRequest(&Budget{}, e) }
+
+// NoteRequest is Note for the events of a request, which share a budget.
+func (l *Log) NoteRequest(b *Budget, events ...Event) {
 	if l == nil {
 		return
 	}
-	now := l.e.Clock.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || (e.Event == Denied || e.Event == Failed) && l.repeatsLocked(e, now) {
+	if l.closed {
 		return
 	}
-	l.queueLocked(e, now, 0)
-}
-
-// repeatsLocked tells whether an equal event was written a moment ago, and counts it then.
-func (l *Log) repeatsLocked(e Event, now time.Time) bool {
-	if r := l.repeats[e]; r != nil {
-		r.count++
-		return true
-	}
-	if len(l.repeats) < mostRepeats {
-		l.repeats[e] = &repeated{until: now.Add(repeatTime)}
-		if len(l.repeats) == 1 {
-			l.e.Clock.AfterFunc(repeatTime, l.tellRepeats)
+	now := l.e.Clock.Now()
+	crowded := len(l.queue) >= queueLength/2 // the other half is reserved for applied changes
+	var admitted []Event
+	for _, e := range events {
+		e.truncate()
+		b.denied = b.denied || e.Event == Denied
+		switch {
+		case b.applied(&e):
+			admitted = append(admitted, e)
+		case crowded:
+			l.lost++
+		case e.Event == LoggedIn || l.admitLocked(b, e, now):
+			admitted = append(admitted, e)
 		}
 	}
-	return false
+	if len(admitted) > 0 {
+		l.queueLocked(line{Event: admitted[0], more: admitted[1:]}, now)
+	}
+}
+
+// countLocked starts to count an event. The count is written after repeatTime.
+func (l *Log) countLocked(e Event, now time.Time, count int) {
+	l.repeats[e] = &repeated{until: now.Add(repeatTime), count: count}
+	if len(l.repeats) == 1 {
+		l.e.Clock.AfterFunc(repeatTime, l.tellRepeats)
+	}
 }
 
 // tellRepeats writes how often events were repeated whose time is over.
@@ -140,7 +161,7 @@ func (l *Log) tellRepeats() {
 		}
 		delete(l.repeats, e)
 		if r.count > 0 && !l.closed {
-			l.queueLocked(e, now, r.count)
+			l.queueLocked(line{Event: e, Count: r.count}, now)
 		}
 	}
 	if !next.IsZero() && !l.closed {
@@ -148,36 +169,46 @@ func (l *Log) tellRepeats() {
 	}
 }
 
-func (l *Log) queueLocked(e Event, now time.Time, count int) {
+func (l *Log) queueLocked(next line, now time.Time) {
+	if next.Count > 0 && len(l.queue) >= queueLength/2 {
+		l.lost += next.Count
+		return
+	}
+	next.Time = now.UTC().Format(time.RFC3339Nano)
+	next.Lost = l.lost
 	select {
-	case l.queue <- line{Time: now.UTC().Format(time.RFC3339Nano), Event: e, Count: count, Lost: l.lost}:
+	case l.queue <- next:
 		l.lost = 0
 	default:
-		l.lost++
+		l.lost += 1 + len(next.more)
 	}
 }
 
 // write writes what is queued, until Close. It opens the file for each burst of events.
 func (l *Log) write() {
 	defer close(l.ended)
-	var failing bool
-	for first := range l.queue {
-		text := appendLine(nil, first)
-		for more := true; more && len(text) < 1<<20; {
-			select {
-			case next, ok := <-l.queue:
-				if more = ok; ok {
-					text = appendLine(text, next)
-				}
-			default:
-				more = false
+	unwritten := 0 // events since the last successful write
+	for next := range l.queue {
+		failing := unwritten > 0
+		next.Lost += unwritten
+		unwritten = 0
+		var text []byte
+		for {
+			unwritten += next.Lost + max(next.Count, 1) + len(next.more)
+			text = appendLine(text, next)
+			for _, e := range next.more {
+				text = appendLine(text, line{Time: next.Time, Event: e})
 			}
+			if len(l.queue) == 0 || len(text) >= 1<<20 {
+				break
+			}
+			next = <-l.queue
 		}
-		err := l.append(text)
-		if err != nil && !failing {
+		if err := l.append(text); err == nil {
+			unwritten = 0
+		} else if !failing {
 			l.log.Error("the audit log can't be written", "file", l.name, "error", err)
 		}
-		failing = err != nil
 	}
 }
 
@@ -195,6 +226,11 @@ func (l *Log) append(text []byte) error {
 		return err
 	}
 	end, err := f.Size()
+	if last := []byte{0}; err == nil && end > 0 {
+		if _, err := f.ReadAt(last, end-1); err == nil && last[0] != '\n' { // a crash or a full disk has torn the last line
+			text = append([]byte{'\n'}, text...)
+		}
+	}
 	if err == nil {
 		_, err = f.WriteVAt([][]byte{text}, end)
 	}
@@ -214,7 +250,7 @@ func (l *Log) Close() {
 	now := l.e.Clock.Now()
 	for e, r := range l.repeats {
 		if r.count > 0 {
-			l.queueLocked(e, now, r.count)
+			l.queueLocked(line{Event: e, Count: r.count}, now)
 		}
 	}
 	l.closed = true

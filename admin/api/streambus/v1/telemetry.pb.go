@@ -756,7 +756,7 @@ type ListAuditEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only events that have all these words in some field, in any case.
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// login, login.failed, denied or changed; empty: all.
+	// login, login.failed, denied, changed, validated or omitted; empty: all.
 	Events []string `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
 	// A time such as 2026-01-31T12:00:00Z, or 15m for so long ago. Empty: any.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
@@ -907,7 +907,7 @@ type AuditEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Time  *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// login, login.failed, denied or changed.
+	// login, login.failed, denied, changed, validated or omitted.
 	Event     string  `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
 	Principal *string `protobuf:"bytes,4,opt,name=principal,proto3,oneof" json:"principal,omitempty"`
 	Host      *string `protobuf:"bytes,5,opt,name=host,proto3,oneof" json:"host,omitempty"`
@@ -925,7 +925,11 @@ type AuditEvent struct {
 	// How many events before this one the node could not keep.
 	Lost *int32 `protobuf:"varint,14,opt,name=lost,proto3,oneof" json:"lost,omitempty"`
 	// Where its line begins in the node's file.
-	Position      int64 `protobuf:"varint,15,opt,name=position,proto3" json:"position,omitempty"`
+	Position int64 `protobuf:"varint,15,opt,name=position,proto3" json:"position,omitempty"`
+	// The name that a failed authentication claimed.
+	User *string `protobuf:"bytes,16,opt,name=user,proto3,oneof" json:"user,omitempty"`
+	// What changed.
+	Detail        *string `protobuf:"bytes,17,opt,name=detail,proto3,oneof" json:"detail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1065,6 +1069,20 @@ func (x *AuditEvent) GetPosition() int64 {
 	return 0
 }
 
+func (x *AuditEvent) GetUser() string {
+	if x != nil && x.User != nil {
+		return *x.User
+	}
+	return ""
+}
+
+func (x *AuditEvent) GetDetail() string {
+	if x != nil && x.Detail != nil {
+		return *x.Detail
+	}
+	return ""
+}
+
 var File_streambus_v1_telemetry_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_telemetry_proto_rawDesc = "" +
@@ -1146,7 +1164,7 @@ const file_streambus_v1_telemetry_proto_rawDesc = "" +
 	"\x17ListAuditEventsResponse\x120\n" +
 	"\x06events\x18\x01 \x03(\v2\x18.streambus.v1.AuditEventR\x06events\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12+\n" +
-	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xba\x04\n" +
+	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\x84\x05\n" +
 	"\n" +
 	"AuditEvent\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12.\n" +
@@ -1165,7 +1183,9 @@ const file_streambus_v1_telemetry_proto_rawDesc = "" +
 	"\x05count\x18\r \x01(\x05H\tR\x05count\x88\x01\x01\x12\x17\n" +
 	"\x04lost\x18\x0e \x01(\x05H\n" +
 	"R\x04lost\x88\x01\x01\x12\x1a\n" +
-	"\bposition\x18\x0f \x01(\x03R\bpositionB\f\n" +
+	"\bposition\x18\x0f \x01(\x03R\bposition\x12\x17\n" +
+	"\x04user\x18\x10 \x01(\tH\vR\x04user\x88\x01\x01\x12\x1b\n" +
+	"\x06detail\x18\x11 \x01(\tH\fR\x06detail\x88\x01\x01B\f\n" +
 	"\n" +
 	"_principalB\a\n" +
 	"\x05_hostB\v\n" +
@@ -1178,7 +1198,9 @@ const file_streambus_v1_telemetry_proto_rawDesc = "" +
 	"\x05_codeB\t\n" +
 	"\a_reasonB\b\n" +
 	"\x06_countB\a\n" +
-	"\x05_lost2\x91\x03\n" +
+	"\x05_lostB\a\n" +
+	"\x05_userB\t\n" +
+	"\a_detail2\x91\x03\n" +
 	"\x10TelemetryService\x12W\n" +
 	"\vListMetrics\x12 .streambus.v1.ListMetricsRequest\x1a!.streambus.v1.ListMetricsResponse\"\x03\x90\x02\x01\x12W\n" +
 	"\vReadHistory\x12 .streambus.v1.ReadHistoryRequest\x1a!.streambus.v1.ReadHistoryResponse\"\x03\x90\x02\x01\x12f\n" +
