@@ -43,7 +43,7 @@ func (s SASL) kerberosLogin() (sasl.Mechanism, error) {
 func (s SASL) kerberosOptions() (kerberos.ClientOptions, error) {
 	k := s.Kerberos
 	o := kerberos.ClientOptions{Principal: s.User, Service: cmp.Or(k.Service, "kafka")}
-	config, err := kerberos.ReadConfig(env.System().FS, cmp.Or(k.Config, os.Getenv("KRB5_CONFIG")))
+	config, err := kerberos.ReadConfig(env.System().FS, k.Config)
 	if err != nil {
 		return o, fmt.Errorf("krb5.conf: %w", err)
 	}

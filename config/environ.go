@@ -17,6 +17,9 @@ var notProperties = map[string]bool{
 // jaasFile finds the file with the users of PLAIN among the options of a Java process.
 var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config=("[^"]*"|'[^']*'|\S+)`)
 
+// krb5File finds krb5.conf there.
+var krb5File = regexp.MustCompile(`-Djava\.security\.krb5\.conf=("[^"]*"|'[^']*'|\S+)`)
+
 // fromEnvironment reads variables as Apache's image does: KAFKA_NODE_ID is node.id; "__" stands for "_", "___" for "-".
 // CLUSTER_ID is the id that the image formats its directory with.
 func fromEnvironment(environ []string) []setting {
@@ -28,6 +31,9 @@ func fromEnvironment(environ []string) []setting {
 		}
 		if file := jaasFile.FindStringSubmatch(text); name == "KAFKA_OPTS" && file != nil {
 			settings = append(settings, setting{key: "sasl.jaas.file", text: strings.Trim(file[1], `"'`), origin: OriginEnvironment, source: name})
+		}
+		if file := krb5File.FindStringSubmatch(text); name == "KAFKA_OPTS" && file != nil {
+			settings = append(settings, setting{key: "sasl.kerberos.config.file", text: strings.Trim(file[1], `"'`), origin: OriginEnvironment, source: name})
 		}
 		if !ok || !strings.HasPrefix(name, "KAFKA_") || notProperties[name] {
 			continue

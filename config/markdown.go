@@ -127,7 +127,7 @@ var scopes = []struct {
 var reasons = []section{
 	{"Java classes", "There is no Java virtual machine to load them.",
 		regexp.MustCompile(`\.class(\.name|\.path)?$|reporters$|impl\.prefix$|^security\.providers`)},
-	{"Security", "What is listed here is about Kerberos, about clients, or chooses among parts of Java.",
+	{"Security", "What is listed here is about renewing Kerberos tickets, about clients, or chooses among parts of Java.",
 		regexp.MustCompile(`^(ssl|sasl|security|delegation|connections\.max\.reauth|connection\.failed|early)`)},
 	{"Tiered storage", "What is listed here is not implemented.",
 		regexp.MustCompile(`^(remote|log\.(remote|local)|local|follower\.fetch)`)},
@@ -146,7 +146,7 @@ Settings that somebody relies on for protection are refused if they would have n
 | setting | reason |
 |---|---|
 | an authorizer.class.name other than Kafka's own | Java classes can't be loaded. |
-| a SASL listener whose only mechanism is GSSAPI, which is Kafka's default | Kerberos is not served: set sasl.enabled.mechanisms. |
+| a SASL listener whose only mechanism is GSSAPI, which is Kafka's default, without a keytab | Set sasl.enabled.mechanisms, or configure [Kerberos](kerberos.md). |
 | ssl.engine.factory.class, principal.builder.class; sasl.server.callback.handler.class but for Kafka's own | Java classes can't be loaded. |
 | a class of config.providers other than the three above | Java classes can't be loaded. |
 

@@ -79,7 +79,7 @@ config.providers.dir.param.allowed.paths=/b
 }
 
 func TestReferencesOfPropertiesWithoutEffectOnlyWarn(t *testing.T) {
-	_, warnings, err := Load(Sources{File: allProviders + "sasl.kerberos.service.name=${env:NONE}\nbroker.rack=${vault:a}\n"})
+	_, warnings, err := Load(Sources{File: allProviders + "sasl.kerberos.kinit.cmd=${env:NONE}\nbroker.rack=${vault:a}\n"})
 	if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0].Text, `names no "vault"`) || !strings.Contains(warnings[1].Text, "no such variable") {
 		t.Error(warnings, err)
 	}

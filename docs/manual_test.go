@@ -60,9 +60,12 @@ func TestReadmeLinksEveryPageWithALine(t *testing.T) {
 
 var markdownLink = regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
 
+// codeSpan matches inline code, in which Markdown has no links.
+var codeSpan = regexp.MustCompile("`[^`\n]+`")
+
 func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
 	for _, page := range pages(t) {
-		for _, m := range markdownLink.FindAllStringSubmatch(read(t, page), -1) {
+		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
@@ -24,6 +25,7 @@ type entrances struct {
 	options map[string]*broker.ListenerOptions // by the listener's name
 	tls     listenerTLS
 	logins  *saslconfig.Builder
+	replays kerberos.ReplayCache
 	audit   *audit.Log       // nil: there is none
 	tools   *controllerTools // nil unless this node is a controller
 }
@@ -45,7 +47,8 @@ func (n *Node) openEntrances(context.Context) error {
 func newLogins(n *Node) (*saslconfig.Builder, error) {
 	return saslconfig.New(saslconfig.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
-		Image: func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
+		Replays: &n.entrances.replays,
+		Image:   func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
 	})
 }
 

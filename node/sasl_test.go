@@ -144,7 +144,7 @@ func TestListenersToWhichNobodyCanLogInAreRefused(t *testing.T) {
 		settings []string
 		want     string
 	}{
-		{nil, "GSSAPI (Kerberos) is not served: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to some of PLAIN"},
+		{nil, "has no usable SASL mechanism: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to some of PLAIN"},
 		{[]string{"sasl.enabled.mechanisms=PLAIN"}, "set listener.name.sasl_plaintext.plain.sasl.jaas.config to org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME"},
 		{[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.file=none"}, "sasl.jaas.file: "},
 		{[]string{"sasl.enabled.mechanisms=PLAIN", plainUsers, "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.1:2"}, "brokers can't log in to each other"},

@@ -46,6 +46,9 @@ func refusedBecause(mechanism string) (why, do string) {
 	switch mechanism {
 	case "PLAIN":
 		return "the password is wrong, or there is no such user", "check both; the users of PLAIN are in the broker's sasl.jaas.config (user_NAME=\"PASSWORD\") or JAAS file"
+	case "GSSAPI":
+		return "the ticket has expired or is not for the broker's principal and key, the clocks differ, or no rule maps the client's principal",
+			"run kinit again; the broker's log has the reason"
 	case "OAUTHBEARER":
 		return "the token has expired, or is not of the issuer, for the audience or with a key that the broker expects",
 			"get a new token, and compare its claims with the broker's sasl.oauthbearer.* properties"

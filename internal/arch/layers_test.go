@@ -44,6 +44,7 @@ var lines = map[string]int{
 	"admin/api/streambus": 1, // generated messages and clients, which know nothing else
 	"kafkaproto":          1,
 	"config":              1,
+	"internal/kerberos":   1,
 	"internal/machine":    0,
 	"internal/env":        0,
 	"internal/invariants": 0,

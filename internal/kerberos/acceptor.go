@@ -1,9 +1,11 @@
 package kerberos
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,7 +34,9 @@ type Acceptor struct {
 	o AcceptorOptions
 
 	mu         sync.Mutex
-	table      *keytab.Keytab // the last one that could be read
+	table      *keytab.Keytab        // the last one that could be read
+	current    []types.EncryptionKey // of the principal, in table
+	rechecked  time.Time
 	unreadable bool
 }
 
@@ -45,10 +49,30 @@ func NewAcceptor(o AcceptorOptions) (*Acceptor, error) {
 	return a, nil
 }
 
-// keys reads the keytab, so that a rotated key counts at once. While the file is missing or half written, the previous keys stay in use.
-func (a *Acceptor) keys() ([]types.EncryptionKey, error) {
+// recheckInterval is how often the keytab is read for the sake of established sessions.
+const recheckInterval = time.Second
+
+// hasKey reports whether a key is still in the keytab.
+func (a *Acceptor) hasKey(now time.Time, key types.EncryptionKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if now.Sub(a.rechecked).Abs() >= recheckInterval {
+		a.rechecked = now
+		a.current, _ = a.readKeysLocked() // after an error, no key is left
+	}
+	return slices.ContainsFunc(a.current, func(k types.EncryptionKey) bool { return bytes.Equal(k.KeyValue, key.KeyValue) })
+}
+
+// keys reads the keytab, so that a rotated key counts at once.
+func (a *Acceptor) keys() (_ []types.EncryptionKey, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.current, err = a.readKeysLocked()
+	return a.current, err
+}
+
+// readKeysLocked returns the previous keys while the file is missing or half written.
+func (a *Acceptor) readKeysLocked() ([]types.EncryptionKey, error) {
 	var table *keytab.Keytab
 	data, err := a.o.FS.ReadFile(a.o.Keytab)
 	if err == nil {
@@ -71,24 +95,24 @@ func (a *Acceptor) keys() ([]types.EncryptionKey, error) {
 }
 
 // decryptTicket tries every key of the ticket's type: key version numbers in keytabs from Active Directory are often wrong.
-func (a *Acceptor) decryptTicket(t *messages.Ticket) error {
+func (a *Acceptor) decryptTicket(t *messages.Ticket) (used types.EncryptionKey, err error) {
 	// Active Directory echoes the service name in the case that the client used.
 	if service := (Name{t.SName.NameString, t.Realm}); !strings.EqualFold(service.String(), a.o.Principal.String()) {
-		return fmt.Errorf("the ticket is for %.200q, not for %s", service.String(), a.o.Principal)
+		return used, fmt.Errorf("the ticket is for %.200q, not for %s", service.String(), a.o.Principal)
 	}
 	if err := checkEncryptionType("the ticket", t.EncPart.EType); err != nil {
-		return err
+		return used, err
 	}
 	keys, err := a.keys()
 	if err != nil {
-		return err
+		return used, err
 	}
 	for _, key := range keys {
 		if key.KeyType == t.EncPart.EType && t.Decrypt(key) == nil {
-			return nil
+			return key, nil
 		}
 	}
-	return fmt.Errorf("no key in keytab %s decrypts the ticket (key version %d, encryption type %d)", a.o.Keytab, t.EncPart.KVNO, t.EncPart.EType)
+	return used, fmt.Errorf("no key in keytab %s decrypts the ticket (key version %d, encryption type %d)", a.o.Keytab, t.EncPart.KVNO, t.EncPart.EType)
 }
 
 // verify checks a request whose ticket is decrypted (RFC 4120, section 3.2.3), and decrypts its authenticator.

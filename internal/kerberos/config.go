@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -27,10 +28,10 @@ type Config struct {
 	files    int
 }
 
-// ReadConfig reads a colon-separated list of files, as KRB5_CONFIG has it. An empty list means /etc/krb5.conf, if that exists.
+// ReadConfig reads a colon-separated list of files. An empty list means those in KRB5_CONFIG, else /etc/krb5.conf if that exists.
 func ReadConfig(files env.FS, paths string) (*Config, error) {
 	c := &Config{defaults: map[string]string{}, sections: map[string][]string{}}
-	if paths == "" {
+	if paths = cmp.Or(paths, os.Getenv("KRB5_CONFIG")); paths == "" {
 		if _, err := files.Size(defaultConfigFile); errors.Is(err, fs.ErrNotExist) {
 			return c, nil
 		}

@@ -21,10 +21,11 @@ type Exchange struct {
 	Client  Name
 	Expires time.Time // from when the ticket is rejected
 
-	acceptor *Acceptor
-	state    exchangeState
-	key      types.EncryptionKey // of the wrap tokens
-	sequence uint32
+	acceptor   *Acceptor
+	state      exchangeState
+	key        types.EncryptionKey // of the wrap tokens
+	serviceKey types.EncryptionKey // which decrypted the ticket
+	sequence   uint32
 }
 
 type exchangeState int
@@ -61,12 +62,21 @@ func (e *Exchange) Step(now time.Time, message []byte) (response []byte, done bo
 	return response, done, err
 }
 
+// Check returns an error once the key that decrypted the ticket has left the keytab, which is the only revocation that a service can see.
+// It is safe for concurrent use after the exchange.
+func (e *Exchange) Check(now time.Time) error {
+	if !e.acceptor.hasKey(now, e.serviceKey) {
+		return errors.New("the key of the Kerberos ticket was removed from the keytab")
+	}
+	return nil
+}
+
 func (e *Exchange) acceptTicket(now time.Time, message []byte) ([]byte, error) {
 	req, err := parseAPReq(message)
 	if err != nil {
 		return nil, err
 	}
-	if err := e.acceptor.decryptTicket(&req.Ticket); err != nil {
+	if e.serviceKey, err = e.acceptor.decryptTicket(&req.Ticket); err != nil {
 		return nil, err
 	}
 	ticket := &req.Ticket.DecryptedEncPart

@@ -132,13 +132,19 @@ func TestSecurityLayerChoice(t *testing.T) {
 func TestKeytabRotation(t *testing.T) {
 	t.Parallel()
 	a := newAcceptor(t)
+	session := a.Begin()
+	token, _ := alice().Token()
+	_, _, err := session.Step(time.Now(), token)
+	expect(t, "first key", err, "")
 	next := alice()
 	next.ServicePassword = "second"
 	write(t, a.o.FS, "keytab", kerberostest.Keytab(alice(), next))
 	expect(t, "both keys", errors.Join(authenticate(a, alice()), authenticate(a, next)), "")
 	write(t, a.o.FS, "keytab", kerberostest.Keytab(next)[:30])
 	expect(t, "half-written file", authenticate(a, next), "")
+	expect(t, "session", session.Check(time.Now()), "")
 	write(t, a.o.FS, "keytab", kerberostest.Keytab(next))
+	expect(t, "revoked session", session.Check(time.Now().Add(recheckInterval)), "removed")
 	expect(t, "removed key", authenticate(a, alice()), "no key in keytab")
 }
 

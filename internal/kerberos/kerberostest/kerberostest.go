@@ -1,4 +1,5 @@
-// Package kerberostest issues Kerberos tickets for tests that run without a KDC.
+// Package kerberostest issues Kerberos tickets for tests that run without a KDC. It opens no socket, panics on errors, and is never
+// imported by production code. Start with NewTicket, give the broker the result of Keytab, and use the Ticket as a client's SASL mechanism.
 package kerberostest
 
 import (

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/jwks"
@@ -28,6 +29,7 @@ type Options struct {
 	Config    *config.Config
 	Env       env.Env
 	Logger    *slog.Logger
+	Replays   *kerberos.ReplayCache    // shared by all listeners of the node
 	Listeners []config.Listener        // those that Check validates
 	Image     func() *controller.Image // the current metadata; not called before a client authenticates
 }
@@ -70,6 +72,11 @@ func (b *Builder) Close() {
 func (b *Builder) Check(next *config.Config) error {
 	for _, listener := range b.o.Listeners {
 		v := next.Listener(listener.Name)
+		if listener.SASL() && slices.Contains(v.List("sasl.enabled.mechanisms"), kerberos.Mechanism) {
+			if err := b.checkKerberos(listener.Name, v.Mechanism(kerberos.Mechanism)); err != nil {
+				return err
+			}
+		}
 		if listener.SASL() && slices.Contains(v.List("sasl.enabled.mechanisms"), security.PlainMechanism) {
 			if err := checkPlain(v.Mechanism(security.PlainMechanism), b.file, listener.Name); err != nil {
 				return err
@@ -85,7 +92,7 @@ func (b *Builder) Mechanisms(listener config.Listener) ([]broker.LoginMechanism,
 	v := b.o.Config.Listener(listener.Name)
 	var all []broker.LoginMechanism
 	for _, name := range v.List(property) {
-		if name == "GSSAPI" {
+		if name == kerberos.Mechanism && b.lacksKeytab(listener.Name, v.Mechanism(name)) {
 			continue
 		}
 		begin, err := b.mechanism(listener.Name, name, v.Mechanism(name))
@@ -95,12 +102,10 @@ func (b *Builder) Mechanisms(listener config.Listener) ([]broker.LoginMechanism,
 		all = append(all, broker.LoginMechanism{Name: name, Begin: begin, MaxSession: max(v.Mechanism(name).Duration("connections.max.reauth.ms"), 0)})
 	}
 	if len(all) == 0 {
-		return nil, &config.Error{Key: property, Text: fmt.Sprintf(
-			"clients can't log in to listener %s, because GSSAPI (Kerberos) is not served: set listener.name.%s.%s to some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER",
-			listener.Name, strings.ToLower(listener.Name), property)}
+		return nil, noKeytabError(listener.Name)
 	}
-	if slices.Contains(v.List(property), "GSSAPI") {
-		b.o.Logger.Warn("GSSAPI (Kerberos) is not served; clients must log in by another mechanism", "listener", listener.Name)
+	if len(all) < len(v.List(property)) {
+		b.o.Logger.Warn("GSSAPI (Kerberos) has no keytab; clients must use another mechanism", "listener", listener.Name)
 	}
 	return all, nil
 }
@@ -117,11 +122,14 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 	if m, ok := security.ScramMechanismNamed(name); ok {
 		return b.Scram(m), nil
 	}
+	if name == kerberos.Mechanism {
+		return b.gssapi(listener, v)
+	}
 	if name == security.OAuthMechanism {
 		tokens, err := b.tokens(v, listener)
 		return func() security.Mechanism { return &security.OAuth{Tokens: tokens} }, err
 	}
-	return nil, v.Error("sasl.enabled.mechanisms", name+" is not served: it must be some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER")
+	return nil, v.Error("sasl.enabled.mechanisms", name+" is not served: it must be some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI")
 }
 
 // LoginModules returns the JAAS entries of a listener's mechanism in the current configuration.

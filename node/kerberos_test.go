@@ -1,0 +1,82 @@
+package node
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/kerberos"
+	"github.com/streambus/streambus/internal/kerberos/kerberostest"
+)
+
+const (
+	kerberosJAAS  = "listener.name.sasl_plaintext.gssapi.sasl.jaas.config=" + kerberos.LoginModule + " required "
+	kerberosEntry = kerberosJAAS + `keyTab="keytab" principal="` + kerberostest.Service + `";`
+	kerberosRules = "sasl.kerberos.principal.to.local.rules"
+)
+
+func tryKerberosNode(t *testing.T, settings ...string) (*Node, error) {
+	fs := env.NewMem()
+	if err := fs.WriteFileAtomic("keytab", kerberostest.Keytab(kerberostest.NewTicket("", time.Now()))); err != nil {
+		t.Fatal(err)
+	}
+	n, err := tryNode(t, fs, append([]string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", kerberosEntry}, settings...)...)
+	if err == nil {
+		t.Cleanup(func() { stopNode(t, n) })
+	}
+	return n, err
+}
+
+func TestInvalidKerberosSettingsStopTheStart(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		kerberosJAAS + `keyTab="keytab";`:                    "needs the options keyTab and principal",
+		kerberosJAAS + `keyTab="missing" principal="a/b@C";`: "keytab missing",
+		kerberosJAAS + `keyTab="keytab" principal="a/b@C";`:  "no key for a/b@C",
+		kerberosJAAS + `keyTab="keytab" principal="a/b";`:    "has no realm",
+		"sasl.kerberos.service.name=other":                   "does not match the principal",
+		"sasl.kerberos.config.file=missing":                  "krb5.conf",
+		kerberosRules + "=RULE:[1:$2]":                       "invalid rule",
+	} {
+		if _, err := tryKerberosNode(t, setting); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", setting, err, want)
+		}
+	}
+}
+
+func TestKerberosRulesChangeAtRunTime(t *testing.T) {
+	t.Parallel()
+	n, err := tryKerberosNode(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	as := func(principal string) *kgo.Client {
+		return client(t, n, kgo.SASL(kerberostest.NewTicket(principal, time.Now())), kgo.RequestRetries(0))
+	}
+	setRules := func(rules string) error {
+		change := []kadm.AlterConfig{{Name: "listener.name.sasl_plaintext." + kerberosRules, Value: &rules}}
+		results, err := kadm.NewClient(as("alice@EXAMPLE.COM")).AlterBrokerConfigs(t.Context(), change, n.settings.nodeID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return results[0].Err
+	}
+	if as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil {
+		t.Error("DEFAULT accepted a foreign realm")
+	}
+	if setRules("RULE:broken") == nil {
+		t.Error("an invalid rule was accepted")
+	}
+	if err := setRules("RULE:[1:$1]"); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); as("bob@EXAMPLE.ORG").Ping(t.Context()) != nil; {
+		if time.Now().After(deadline) {
+			t.Fatal("the new rule has no effect")
+		}
+	}
+}
