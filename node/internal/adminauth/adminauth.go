@@ -131,6 +131,7 @@ func (a *Authenticator) report(r *http.Request, claimed string, login *security.
 		return nil
 	}
 	event.Event = audit.Failed
+	event.User = claimed
 	event.Reason = err.Error()
 	a.o.Audit(event)
 	if private, ok := errors.AsType[*security.LoginError](err); ok {
