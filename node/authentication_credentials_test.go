@@ -27,6 +27,7 @@ type testCredential struct {
 	user, password string
 	bearer         string
 	certificate    *tls.Certificate
+	kafkaOnly      bool // HTTP has no form of it
 }
 
 func (c testCredential) addTo(r *http.Request) {

@@ -36,6 +36,7 @@ func startAuthFixture(t *testing.T, protocol string, extra ...string) *authFixtu
 	}
 	failOn(t, f.disk.WriteFileAtomic("keys.pem", []byte(pem(t, "chain.pem", "key.pem"))),
 		f.disk.WriteFileAtomic("trust.pem", []byte(f.trusted.pem()+f.withdrawn.pem())),
+		f.disk.WriteFileAtomic("keytab", keytabFor("valid", "removed")),
 		f.disk.WriteFileAtomic("/jwks.json", keySetOf(t, f.trusted, f.withdrawn)))
 	settings := []string{
 		"listeners=INTERNAL://127.0.0.1:0,CLIENT://127.0.0.1:0,GATEWAY://127.0.0.1:0", "inter.broker.listener.name=INTERNAL",
@@ -117,6 +118,7 @@ type credentialKind struct {
 	wrong    func(f *authFixture, user string) testCredential
 	remove   func(f *authFixture, user string)
 	change   func(f *authFixture, user string) // for passwords, which don't expire
+	settings []string
 }
 
 func scramKind(m kadm.ScramMechanism) credentialKind {
@@ -132,6 +134,7 @@ func scramKind(m kadm.ScramMechanism) credentialKind {
 }
 
 var credentialKinds = map[string]credentialKind{
+	"GSSAPI":        kerberosKind(),
 	"SCRAM-SHA-256": scramKind(kadm.ScramSha256),
 	"SCRAM-SHA-512": scramKind(kadm.ScramSha512),
 	"PLAIN": {
@@ -194,6 +197,10 @@ func (f *authFixture) tryAll(c testCredential, want accessOutcome) (sessions map
 		"Kafka listener": f.byKafka("CLIENT"), "gateway": f.byKafka("GATEWAY"), "admin API": f.byAPI, "gRPC": f.byGRPC, "REST proxy": f.byRESTProxy,
 		"console": f.byConsole, "metrics": f.byPath("/metrics"), "profiles": f.byPath("/debug/pprof/symbol"),
 	} {
+		want := want
+		if c.kafkaOnly && name != "Kafka listener" && name != "gateway" {
+			want = accessUnauthenticated
+		}
 		if outcome, ended := way(f.t, c); outcome != want {
 			unexpected = append(unexpected, fmt.Sprintf("%s: %s", name, outcome))
 		} else if ended != nil {
@@ -246,7 +253,7 @@ func TestAuthenticationMatrix(t *testing.T) {
 	for name, kind := range credentialKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := startAuthFixture(t, kind.protocol)
+			f := startAuthFixture(t, kind.protocol, kind.settings...)
 			later := time.Now().Add(time.Hour)
 			valid := f.expect("valid", kind.issue(f, "valid", later), accessGranted)
 			f.expect("missing", testCredential{}, accessUnauthenticated)

@@ -21,7 +21,7 @@ const (
 
 func tryKerberosNode(t *testing.T, settings ...string) (*Node, error) {
 	fs := env.NewMem()
-	if err := fs.WriteFileAtomic("keytab", kerberostest.Keytab(kerberostest.NewTicket("", time.Now()))); err != nil {
+	if err := fs.WriteFileAtomic("keytab", keytabFor("valid")); err != nil {
 		t.Fatal(err)
 	}
 	n, err := tryNode(t, fs, append([]string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", kerberosEntry}, settings...)...)
@@ -78,5 +78,44 @@ func TestKerberosRulesChangeAtRunTime(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the new rule has no effect")
 		}
+	}
+}
+
+// ticketFor gives the user "removed" a ticket under a service key of its own.
+func ticketFor(user string) kerberostest.Ticket {
+	ticket := kerberostest.NewTicket(user+"@EXAMPLE.COM", time.Now())
+	if user == "removed" {
+		ticket.ServicePassword = "withdrawn"
+	}
+	return ticket
+}
+
+func keytabFor(users ...string) []byte {
+	var tickets []kerberostest.Ticket
+	for _, user := range users {
+		tickets = append(tickets, ticketFor(user))
+	}
+	return kerberostest.Keytab(tickets...)
+}
+
+// kerberosKind is the row of TestAuthenticationMatrix.
+func kerberosKind() credentialKind {
+	return credentialKind{
+		protocol: "SASL_SSL",
+		settings: []string{
+			"sasl.enabled.mechanisms=GSSAPI",
+			strings.Replace(kerberosEntry, "sasl_plaintext", "client", 1), strings.Replace(kerberosEntry, "sasl_plaintext", "gateway", 1),
+		},
+		issue: func(_ *authFixture, user string, expires time.Time) testCredential {
+			ticket := ticketFor(user)
+			ticket.End = expires.Add(-5 * time.Minute) // the clock skew
+			return testCredential{mechanism: ticket, kafkaOnly: true}
+		},
+		wrong: func(_ *authFixture, user string) testCredential {
+			ticket := ticketFor(user)
+			ticket.ServicePassword = "wrong"
+			return testCredential{mechanism: ticket, kafkaOnly: true}
+		},
+		remove: func(f *authFixture, _ string) { failOn(f.t, f.disk.WriteFileAtomic("keytab", keytabFor("valid"))) },
 	}
 }
