@@ -59,6 +59,7 @@ func (w Warning) String() string { return w.Key + ": " + w.Text }
 // runs (SetDynamic), which the methods that read a property follow at once.
 type Config struct {
 	values    map[string]value
+	providers map[string]provider
 	hostname  string
 	canonical func() string
 	overlay   atomic.Pointer[overlay]

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -253,6 +254,7 @@ func (c *Config) describeBroker(name string, k *Key, readOnly bool) Described {
 			if o := c.overlay.Load(); o != nil {
 				if over, ok := o.values[name]; ok {
 					v = over
+					v.text = cmp.Or(v.written, v.text) // otherwise ALTER_CONFIGS would allow reading the broker's files
 				}
 			}
 			if d.Value = nil; v.isSet {

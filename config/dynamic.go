@@ -27,7 +27,7 @@ type overlay struct {
 // The methods that read a property see the new value from then on. Code that copied a value earlier must be told: node.configure
 // does that before partition.Manager sees the same change, because topics take their defaults from here.
 func (c *Config) SetDynamic(d Dynamic) (bad []string) {
-	o, bad := newOverlay(d)
+	o, bad := newOverlay(c, d)
 	for {
 		var e *Error
 		if !errors.As(checkRules(c.under(o)), &e) {
@@ -44,7 +44,7 @@ func (c *Config) SetDynamic(d Dynamic) (bad []string) {
 }
 
 // newOverlay parses the properties, and returns the names of those that can't be used.
-func newOverlay(d Dynamic) (o *overlay, bad []string) {
+func newOverlay(c *Config, d Dynamic) (o *overlay, bad []string) {
 	o = &overlay{dynamic: d, values: map[string]value{}}
 	for _, layer := range []struct {
 		set    map[string]string
@@ -59,16 +59,23 @@ func newOverlay(d Dynamic) (o *overlay, bad []string) {
 			switch {
 			case !known && !listener: // a rate of throttling or a plugin's
 				continue
+			case isIgnored(c.List(ignoreProperty), name):
+				continue
 			case known && k.Update == ReadOnly || layer.origin == OriginCluster && ofOneBroker(name):
 				bad = append(bad, name)
 				continue
 			}
-			parsed, err := k.checkSet(layer.set[name])
-			if err != nil {
-				bad = append(bad, name)
+			s := resolveDynamic(c, k, name, layer.set[name])
+			parsed, err := k.checkSet(s.text)
+			if err == nil && !s.missing {
+				o.values[name] = value{text: format(parsed), written: s.written, parsed: parsed, origin: layer.origin, source: "set while the broker runs", isSet: true}
 				continue
 			}
-			o.values[name] = value{text: format(parsed), parsed: parsed, origin: layer.origin, source: "set while the broker runs", isSet: true}
+			bad = append(bad, name)
+			// If a provider fails, the last value stays. The static one could bring back users that were removed.
+			if last := c.overlay.Load(); s.written != "" && last != nil && last.values[name].isSet {
+				o.values[name] = last.values[name]
+			}
 		}
 	}
 	return o, bad

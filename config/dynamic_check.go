@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -22,7 +24,7 @@ func (c *Config) CheckDynamic(set map[string]string, perBroker bool) error {
 		}
 	}
 	for _, name := range names {
-		if err := checkDynamicValue(name, set[name]); err != nil {
+		if err := checkDynamicSetting(c, name, set[name]); err != nil {
 			return err
 		}
 	}
@@ -31,7 +33,11 @@ func (c *Config) CheckDynamic(set map[string]string, perBroker bool) error {
 			return err
 		}
 	}
-	return c.checkInEffect(names, set, perBroker)
+	err := c.checkInEffect(names, set, perBroker)
+	if e := (*Error)(nil); errors.As(err, &e) && reference.MatchString(set[e.Key]) {
+		return &Error{Key: e.Key, Text: e.Key + ": " + hiddenReason(e.Key)}
+	}
+	return err
 }
 
 // checkInEffect checks the values that the broker would have, against each other and against the current ones.
@@ -63,13 +69,13 @@ func nextOverlay(c *Config, set map[string]string, perBroker bool) *overlay {
 	} else {
 		next.Cluster = set
 	}
-	o, _ := newOverlay(next)
+	o, _ := newOverlay(c, next)
 	return o
 }
 
 // Preview returns the configuration that the broker would have if these properties were set while it runs.
 func Preview(c *Config, set map[string]string, perBroker bool) *Config {
-	next := &Config{values: c.values, hostname: c.hostname, canonical: c.canonical}
+	next := &Config{values: c.values, providers: c.providers, hostname: c.hostname, canonical: c.canonical}
 	next.overlay.Store(nextOverlay(c, set, perBroker))
 	return next
 }
@@ -110,7 +116,7 @@ func ofOneBroker(name string) bool {
 }
 
 // needsRestart reports whether Kafka can change a property of a running broker and StreamBus can't. These are the properties of
-// listeners, and config.providers, because providers are asked only at the start.
+// listeners, and config.providers, because providers are created only at the start.
 func needsRestart(k *Key) bool {
 	return k.Update == PerBroker && k.Name != "cordoned.log.dirs" || k.Name == "config.providers"
 }
@@ -122,12 +128,30 @@ func same(a, b value) bool {
 	return a.text == b.text && secret.Equal(other)
 }
 
-// checkDynamicValue checks one value by its type and range.
-func checkDynamicValue(name, text string) error {
+// checkDynamicSetting resolves and checks one value. Errors never show what a provider has returned.
+func checkDynamicSetting(c *Config, name, text string) error {
 	k, _, ok := lookupDynamic(name)
-	if !ok {
+	if !ok || isIgnored(c.List(ignoreProperty), name) {
 		return nil
 	}
+	s := resolveDynamic(c, k, name, text)
+	switch {
+	case s.missing:
+		return &Error{Key: name, Value: s.written, Reason: s.unresolved}
+	case s.unresolved != "":
+		return &Error{Key: name, Text: name + " refers to a config provider that config.providers of this broker does not name"}
+	case s.written != "" && readFromMetadata(k):
+		return &Error{Key: name, Value: s.written, Reason: "as a dynamic config it must be a literal value"}
+	}
+	err := cmp.Or(checkDynamicValue(k, name, s.text), checkProtective(s))
+	if err != nil && s.written != "" {
+		return &Error{Key: name, Value: s.written, Reason: hiddenReason(name)}
+	}
+	return err
+}
+
+// checkDynamicValue checks one value by its type and range.
+func checkDynamicValue(k *Key, name, text string) error {
 	parsed, err := k.check(text)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package config
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -20,6 +21,12 @@ var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config=("[^"]*
 // krb5File finds krb5.conf there.
 var krb5File = regexp.MustCompile(`-Djava\.security\.krb5\.conf=("[^"]*"|'[^']*'|\S+)`)
 
+// revocationOption turns on Java's checks of CRLs and OCSP.
+var revocationOption = regexp.MustCompile(`-D` + regexp.QuoteMeta(checkRevocation) + `=["']?(?i:true)`)
+
+// bitnamiClientAuth matches Bitnami's names for ssl.client.auth, of all listeners or of one.
+var bitnamiClientAuth = regexp.MustCompile(`^KAFKA_TLS_(?:(.+)_)?CLIENT_AUTH$`)
+
 // fromEnvironment reads variables as Apache's image does: KAFKA_NODE_ID is node.id; "__" stands for "_", "___" for "-".
 // CLUSTER_ID is the id that the image formats its directory with.
 func fromEnvironment(environ []string) []setting {
@@ -34,6 +41,18 @@ func fromEnvironment(environ []string) []setting {
 		}
 		if file := krb5File.FindStringSubmatch(text); name == "KAFKA_OPTS" && file != nil {
 			settings = append(settings, setting{key: "sasl.kerberos.config.file", text: strings.Trim(file[1], `"'`), origin: OriginEnvironment, source: name})
+		}
+		if name == "KAFKA_OPTS" && revocationOption.MatchString(text) {
+			settings = append(settings, setting{key: checkRevocation, text: "true", origin: OriginEnvironment, source: name})
+		}
+		if match := bitnamiClientAuth.FindStringSubmatch(name); match != nil && text != "" {
+			key := "ssl.client.auth"
+			if match[1] != "" {
+				key = "listener.name." + strings.ToLower(match[1]) + "." + key
+			}
+			// It goes first, so that a variable with the property's own name overrides it.
+			settings = slices.Insert(settings, 0, setting{key: key, text: text, origin: OriginEnvironment, source: name})
+			continue
 		}
 		if !ok || !strings.HasPrefix(name, "KAFKA_") || notProperties[name] {
 			continue

@@ -25,6 +25,9 @@ func withoutListener(c *Config) []Warning {
 	if err != nil {
 		return nil // that error is told already
 	}
+	if l, err := ControllerListener(c); err == nil && !slices.ContainsFunc(listeners, c.isControllerListener) {
+		listeners = append(listeners, l) // brokers connect with its settings
+	}
 	var warnings []Warning
 	listeners = append(listeners, HTTPListeners(c)...)
 	for name, v := range c.values {

@@ -51,7 +51,7 @@ func (c *Config) Listeners() ([]Listener, error) {
 // listener in listeners, else the default of cluster.listener, or the next port if clients are to use that one.
 //
 // In Kafka a broker without the controller role has no controller listener. Here the quorum must reach it, so it listens on the host
-// of its first listener, at a port that the system chooses. The port may differ after each start.
+// of its inter-broker listener, at a port that the system chooses. The port may differ after each start.
 func (c *Config) ClusterListener() (Listener, error) {
 	if c.Origin("cluster.listener") == OriginDefault {
 		all, err := c.allListeners()
@@ -62,8 +62,9 @@ func (c *Config) ClusterListener() (Listener, error) {
 			return all[i], nil
 		}
 		if !slices.Contains(c.List("process.roles"), "controller") {
-			first := all[0]
-			return Listener{Name: "CLUSTER", Protocol: "PLAINTEXT", Host: first.Host, AdvertisedHost: first.AdvertisedHost}, nil
+			name, err := c.InterBrokerListener()
+			internal := all[max(slices.IndexFunc(all, func(l Listener) bool { return l.Name == name }), 0)]
+			return Listener{Name: "CLUSTER", Protocol: "PLAINTEXT", Host: internal.Host, AdvertisedHost: internal.AdvertisedHost}, err
 		}
 	}
 	host, port, err := splitHostPort(c.String("cluster.listener"))

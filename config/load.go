@@ -15,7 +15,7 @@ type setting struct {
 	origin    Origin
 	source    string
 
-	written    string // text with its references, if it has references to a provider
+	written    string // text with its references, if it has references to a provider; of a sensitive value, the references alone
 	unresolved string // why a reference has no value, or none is looked for
 	missing    bool   // a provider has no value for a reference
 }
@@ -28,21 +28,24 @@ func Load(s Sources) (*Config, []Warning, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &Config{values: defaults(), hostname: cmp.Or(s.Hostname, "localhost")}
+	providers, err := s.resolve(settings)
+	if err != nil {
+		return nil, nil, err
+	}
+	c := &Config{values: defaults(), providers: providers, hostname: cmp.Or(s.Hostname, "localhost")}
 	c.canonical = sync.OnceValue(func() string {
 		if s.CanonicalName == nil {
 			return c.hostname
 		}
 		return cmp.Or(s.CanonicalName(), c.hostname)
 	})
-	var warnings []Warning
+	settings, warnings := dropIgnored(settings)
 	var errs []error
 	for _, set := range settings {
 		warning, err := c.assign(set)
-		if err != nil {
+		if err = cmp.Or(err, checkProtective(set)); err != nil {
 			errs = append(errs, err)
-		}
-		if warning != "" {
+		} else if warning != "" {
 			warnings = append(warnings, Warning{Key: set.key, Text: warning})
 		}
 	}
@@ -85,8 +88,7 @@ func gather(s Sources) ([]setting, error) {
 	for _, key := range flags {
 		settings = append(settings, setting{key: key, text: s.Flags[key], origin: OriginFlag, source: "flag"})
 	}
-	settings = lastOfEach(settings)
-	return settings, s.resolve(settings)
+	return lastOfEach(settings), nil
 }
 
 // lastOfEach keeps the last assignment of each key, so that a bad value causes no error if another source overrides it.

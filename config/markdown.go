@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,10 +25,11 @@ func Markdown() string {
 	}
 
 	b.WriteString("\n## Properties without effect\n\nThese are Kafka's. Their values are checked, and a value that is not the default gives a warning at the start.\n")
+	b.WriteString("Protective settings among them [stop the start](#what-is-refused).\n")
 	for i, r := range reasons {
 		writeTable(&b, r.title, r.text, rows, func(k *Key) bool { return ignored(k) && sectionOf(k, reasons) == i })
 	}
-	b.WriteString(refused)
+	writeRefused(&b)
 	return b.String()
 }
 
@@ -84,6 +86,10 @@ ssl.keystore.password=${directory:/run/secrets:keystore}
 ` + "```" + `
 The names before ` + "`.class`" + ` are free. Both parameters may be left out. A reference without a value stops the start, where Kafka would take
 it as it is written. Error messages show the reference and never the value.
+
+Dynamic broker configs may have references, too. The metadata and DescribeConfigs keep the reference; each broker resolves it with its own providers
+at startup and whenever a broker config changes. A reference without a value is rejected. Throttle rates, min.insync.replicas,
+unclean.leader.election.enable, cordoned.log.dirs and StreamBus's own properties must be literal there.
 `
 
 // section is a heading with the properties below it. Of several sections in a list, the first whose pattern matches counts.
@@ -147,11 +153,24 @@ Settings that somebody relies on for protection are refused if they would have n
 |---|---|
 | an authorizer.class.name other than Kafka's own | Java classes can't be loaded. |
 | a SASL listener whose only mechanism is GSSAPI, which is Kafka's default, without a keytab | Set sasl.enabled.mechanisms, or configure [Kerberos](kerberos.md). |
-| ssl.engine.factory.class, principal.builder.class; sasl.server.callback.handler.class but for Kafka's own | Java classes can't be loaded. |
+| ssl.engine.factory.class on a listener with TLS | Java classes can't be loaded. |
 | a class of config.providers other than the three above | Java classes can't be loaded. |
 
 A running broker refuses to change its listeners, their security, and config.providers: start it anew with the new value.
+
+The settings below stop the start too, with or without a listener prefix, unless they have Kafka's default or name its built-in class. To run without
+one of them, or without ssl.engine.factory.class, list its name in unsafe.ignore.properties. A name without a prefix covers all listeners.
+
+| setting | reason |
+|---|---|
 `
+
+func writeRefused(b *strings.Builder) {
+	b.WriteString(refused)
+	for _, name := range slices.Sorted(maps.Keys(protections)) {
+		fmt.Fprintf(b, "| %s | %s. |\n", name, protections[name].loss)
+	}
+}
 
 // writeTable writes the rows that belong to a table, or nothing if there are none.
 func writeTable(b *strings.Builder, title, text string, rows []Key, belongs func(*Key) bool) {

@@ -24,7 +24,6 @@ func TestProtectionWithoutEffectIsTold(t *testing.T) {
 		"super.users=User:admin": "every client may do everything",
 		"authorizer.class.name=kafka.security.authorizer.AclAuthorizer": "must be made anew",
 		"ssl.client.auth=required":                                      "no listener has TLS",
-		"create.topic.policy.class.name=com.example.Policy":             "topics are created without being asked about",
 		"listener.name.plaintext.ssl.client.auth=required":              "the listener is PLAINTEXT, which has no TLS",
 	} {
 		_, warnings, err := Load(Sources{File: setting})
@@ -89,6 +88,51 @@ func TestTheOptionsOfJavaNameTheFileWithUsers(t *testing.T) {
 	} {
 		if got := load(t, Sources{Environ: []string{"KAFKA_OPTS=" + options}}).String("sasl.jaas.file"); got != want {
 			t.Errorf("%s: %q", options, got)
+		}
+	}
+}
+
+func TestProtectiveSettingsStopTheStartUnlessIgnored(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{
+		"alter.config.policy.class.name=a.B", "create.topic.policy.class.name=a.B", "client.quota.callback.class=a.B", "security.providers=a.B",
+		"log.cleaner.enable=false", "ssl.provider=BCJSSE", "listener.name.x.ssl.trustmanager.algorithm=Spiffe", "principal.builder.class=a.B",
+		"listener.name.x.plain.sasl.server.callback.handler.class=a.B", "listener.name.x.scram-sha-256.sasl.server.callback.handler.class=a.B",
+		"listener.name.x.oauthbearer.sasl.oauthbearer.jwt.validator.class=a.B", "rsm.config.encryption.enabled=true",
+	} {
+		name, _, _ := strings.Cut(setting, "=")
+		if _, _, err := Load(Sources{File: setting}); err == nil || !strings.Contains(err.Error(), ignoreProperty+"="+name) {
+			t.Errorf("%s: %v", setting, err)
+		}
+		for _, ignored := range []string{name, baseName(name)} {
+			c, warnings, err := Load(Sources{File: setting, Set: []string{ignoreProperty + "=" + ignored}})
+			if err != nil || len(warnings) != 1 || c.values[name].origin != OriginDefault {
+				t.Errorf("%s, ignoring %s: %v, %v", setting, ignored, warnings, err)
+			}
+		}
+	}
+	for _, variable := range []string{"KAFKA_OPTS=-Dcom.sun.net.ssl.checkRevocation=true", "KAFKA_UNSAFE_IGNORE_PROPERTIES=ssl.client.auth"} {
+		if _, _, err := Load(Sources{Environ: []string{variable}}); err == nil {
+			t.Errorf("%s is accepted", variable)
+		}
+	}
+	if _, _, err := Load(Sources{File: "log.cleaner.enable=TRUE\nssl.provider=\nssl.trustmanager.algorithm=SunX509"}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestBitnamiClientAuth(t *testing.T) {
+	t.Parallel()
+	c, _, err := Load(Sources{Environ: []string{
+		"KAFKA_LISTENER_NAME_OWN_SSL_CLIENT_AUTH=required", "KAFKA_TLS_OWN_CLIENT_AUTH=none",
+		"KAFKA_TLS_CLIENT_AUTH=requested", "KAFKA_TLS_SASL_SSL_CLIENT_AUTH=required",
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for listener, want := range map[string]string{"OWN": "required", "SASL_SSL": "required", "OTHER": "requested"} {
+		if got := c.Listener(listener).String("ssl.client.auth"); got != want {
+			t.Errorf("%s: %s, want %s", listener, got, want)
 		}
 	}
 }

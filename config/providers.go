@@ -29,8 +29,8 @@ type providerParams func(name string) setting
 var reference = regexp.MustCompile(`\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}`)
 
 // resolve puts the values in the place of the references in settings. A reference that can't be resolved stays as it is written,
-// as in Kafka, and unresolved says why.
-func (s *Sources) resolve(settings []setting) error {
+// as in Kafka, and unresolved says why. It returns the providers, for dynamic configs.
+func (s *Sources) resolve(settings []setting) (map[string]provider, error) {
 	find := func(key string) setting {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.key == key })
 		if i < 0 {
@@ -49,28 +49,29 @@ func (s *Sources) resolve(settings []setting) error {
 		}
 		create, ok := providerClasses[strings.TrimSpace(class.text)]
 		if !ok {
-			return &Error{Key: class.key, Value: class.text, Source: class.source,
+			return nil, &Error{Key: class.key, Value: class.text, Source: class.source,
 				Reason: "it must be EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider of org.apache.kafka.common.config.provider; other Java classes can't be loaded"}
 		}
 		p, err := create(s, func(param string) setting { return find("config.providers." + name + ".param." + param) })
 		if err != nil {
-			return err
+			return nil, err
 		}
 		providers[name] = p
 	}
 	for i := range settings {
-		_, known := Lookup(settings[i].key)
-		_, listener := ofListener(settings[i].key)
-		if (known || listener) && settings[i].key != "config.providers" {
-			settings[i].resolve(providers)
+		if k, known := Lookup(baseName(settings[i].key)); known && settings[i].key != "config.providers" {
+			settings[i].resolve(k, providers)
 		}
 	}
-	return nil
+	return providers, nil
 }
 
-func (s *setting) resolve(providers map[string]provider) {
+func (s *setting) resolve(k *Key, providers map[string]provider) {
 	written := s.text
-	s.text = reference.ReplaceAllStringFunc(written, func(whole string) string {
+	if k.Sensitive { // a JAAS entry may have literal passwords beside its references
+		written = strings.Join(reference.FindAllString(written, -1), " ")
+	}
+	s.text = reference.ReplaceAllStringFunc(s.text, func(whole string) string {
 		parts := reference.FindStringSubmatch(whole)
 		p, ok := providers[parts[1]]
 		if !ok {

@@ -33,6 +33,9 @@ type entrances struct {
 // openEntrances reads them. They may have been changed while the node ran, so it needs the metadata.
 func (n *Node) openEntrances(context.Context) error {
 	setDynamicConfig(n.o.Config, n.quorum.Image(), n.settings.nodeID)
+	if err := config.CheckStoredDynamic(n.o.Config); err != nil {
+		return err
+	}
 	if err := n.entrances.prepare(n, true); err != nil {
 		return err
 	}

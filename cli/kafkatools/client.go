@@ -105,7 +105,7 @@ func (c *call) target(p properties, bootstrap string) (cli.Target, error) {
 
 // tls reads the properties ssl.*, which brokers have, too.
 func (p properties) tls() (cli.TLSForHost, error) {
-	var set []string
+	set := []string{"unsafe.ignore.properties=ssl.provider,ssl.trustmanager.algorithm"} // they stop a broker, not a tool
 	for name, value := range p {
 		if strings.HasPrefix(name, "ssl.") {
 			set = append(set, name+"="+value)
