@@ -19,7 +19,7 @@ func writeImage(f env.FS, dir string, image *controller.Image) error {
 	if err := image.WriteSnapshot(&data); err != nil {
 		return err
 	}
-	return f.WriteFileAtomic(filepath.Join(dir, imageName), data.Bytes())
+	return env.WritePrivateFile(f, filepath.Join(dir, imageName), data.Bytes())
 }
 
 // ReadImage returns what a restore has left in a data directory, nil if there was none, or the cluster has begun since.

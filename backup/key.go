@@ -12,9 +12,21 @@ import (
 )
 
 // Key seals what is put into the store, with AES-256-GCM. A nil Key leaves everything as it is.
-type Key struct{ aead cipher.AEAD }
+type Key struct {
+	aead             cipher.AEAD
+	allowUnencrypted bool
+}
 
-// ErrKey: the backup was written with another key, or with one while none is given.
+// AllowUnencrypted returns a key that also reads unencrypted objects, for a backup that began without a key. Nothing authenticates those
+// objects: anyone with write access to the store can forge them.
+func (k *Key) AllowUnencrypted() *Key {
+	if k == nil {
+		return nil
+	}
+	return &Key{aead: k.aead, allowUnencrypted: true}
+}
+
+// ErrKey: the backup was written with another key, with one while none is given, or without one while one is given.
 var ErrKey = errors.New("backup.key.file does not fit the backup")
 
 // leastKey is how many bytes a key file has at least.
@@ -38,7 +50,7 @@ func ReadKey(name string) (*Key, error) {
 		return nil, err
 	}
 	aead, err := cipher.NewGCM(block)
-	return &Key{aead}, err
+	return &Key{aead: aead}, err
 }
 
 // sealBytes is how much longer sealed bytes are.
@@ -70,6 +82,9 @@ func (k *Key) seal(b []byte) []byte {
 // open returns what was sealed.
 func (k *Key) open(mark byte, b []byte) ([]byte, error) {
 	switch {
+	case mark == plain && k != nil && !k.allowUnencrypted:
+		return nil, fmt.Errorf("%w: the object is not encrypted, so anyone with write access to the store may have written it; "+
+			"if it dates from before the key was set, pass --allow-unencrypted", ErrKey)
 	case mark == plain:
 		return b, nil
 	case mark != sealed:

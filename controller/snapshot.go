@@ -7,6 +7,8 @@ import (
 	"io"
 	"maps"
 	"slices"
+
+	"github.com/streambus/streambus/config"
 )
 
 // A snapshot is a list of events that build the image from an empty one, so it needs no format of its own. The events are in batches,
@@ -21,7 +23,7 @@ const (
 // WriteSnapshot writes the image.
 func (img *Image) WriteSnapshot(w io.Writer) error { return img.write(w, true) }
 
-// WriteWithoutSecrets writes the image without the credentials of users and links, and the delegation tokens.
+// WriteWithoutSecrets writes the image without the credentials of users and links, the delegation tokens, and sensitive broker configs.
 func (img *Image) WriteWithoutSecrets(w io.Writer) error { return img.write(w, false) }
 
 func (img *Image) write(w io.Writer, secrets bool) error {
@@ -94,6 +96,9 @@ func (img *Image) addEvents(s *snapshotWriter) {
 	}
 	for key, m := range img.configs.Scan {
 		r := ConfigResource{Kind: ConfigKind(key[0]), Name: key[1:]}
+		if r.Kind == BrokerConfig && !s.secrets {
+			m = config.WithoutSecrets(m)
+		}
 		for _, name := range slices.Sorted(maps.Keys(m)) {
 			value := m[name]
 			s.add(&ConfigChanged{Resource: r, Key: name, Value: &value})

@@ -13,7 +13,7 @@ func checkBackup(n *Node) (*backup.Key, error) {
 	}
 	key, err := backup.ReadKey(n.o.Config.String("backup.key.file"))
 	if err == nil && key == nil {
-		n.log.Warn("backup.key.file is not set: passwords and tokens of users are not in the backup")
+		n.log.Warn("backup.key.file is not set: passwords and tokens of users are not in the backup, nor are sensitive dynamic configs")
 	}
 	return key, err
 }

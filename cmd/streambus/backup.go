@@ -28,12 +28,34 @@ there, with or without the cluster.`,
 	return c
 }
 
+// backupKey are the flags that say how a backup is decrypted.
+type backupKey struct {
+	file             string
+	allowUnencrypted bool
+}
+
+func (k *backupKey) add(c *cobra.Command, usagePrefix string) {
+	c.Flags().StringVar(&k.file, "key-file", "", usagePrefix+"the file that backup.key.file named")
+	c.Flags().BoolVar(&k.allowUnencrypted, "allow-unencrypted", false, usagePrefix+"with a key, also trust objects written before the key was set")
+}
+
+func (k *backupKey) read() (*backup.Key, error) {
+	key, err := backup.ReadKey(k.file)
+	if k.allowUnencrypted {
+		key = key.AllowUnencrypted()
+	}
+	return key, err
+}
+
 // backupSource are the flags that say which backup is meant.
-type backupSource struct{ cluster, key string }
+type backupSource struct {
+	cluster string
+	key     backupKey
+}
 
 func (s *backupSource) add(c *cobra.Command) {
 	c.Flags().StringVar(&s.cluster, "cluster", "", "the cluster's id, if the store has backups of several")
-	c.Flags().StringVar(&s.key, "key-file", "", "the file that backup.key.file named")
+	s.key.add(c, "")
 }
 
 func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, error) {
@@ -41,7 +63,7 @@ func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	key, err := backup.ReadKey(s.key)
+	key, err := s.key.read()
 	if err != nil {
 		return nil, err
 	}
@@ -89,14 +111,15 @@ func newBackupVerify(a *app) *cobra.Command {
 		Args:    takes(1, 1),
 	}
 	deep := c.Flags().Bool("deep", false, "read all objects")
-	keyFile := c.Flags().String("key-file", "", "the file that backup.key.file named")
+	var keyFlags backupKey
+	keyFlags.add(c, "")
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := format()
 		if err != nil {
 			return err
 		}
-		key, err := backup.ReadKey(*keyFile)
+		key, err := keyFlags.read()
 		if err != nil {
 			return err
 		}

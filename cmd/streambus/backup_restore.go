@@ -81,8 +81,8 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	if r.src.key == "" {
-		r.src.key = cfg.String("backup.key.file")
+	if r.src.key.file == "" {
+		r.src.key.file = cfg.String("backup.key.file")
 	}
 	catalog, err := r.src.open(ctx, args[0])
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log"
@@ -32,14 +31,15 @@ should be. With --deep it reads and checks them, too. The cluster may go on mean
 	format := a.read(c)
 	digests := c.Flags().Bool("digests", false, "print a checksum of each partition's records: replicas that hold the same have the same, after a clean stop")
 	deep := c.Flags().Bool("deep", false, "of a store: read all objects")
-	keyFile := c.Flags().String("key-file", "", "of a store: the file that backup.key.file named")
+	var keyFlags backupKey
+	keyFlags.add(c, "of a store: ")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		f, err := format()
 		if err != nil {
 			return err
 		}
 		if strings.Contains(args[0], "://") {
-			key, err := backup.ReadKey(*keyFile)
+			key, err := keyFlags.read()
 			if err != nil {
 				return err
 			}

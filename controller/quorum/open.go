@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -67,7 +68,7 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
 		q.spawn(func() { deadProcesses{q}.replaceLeaderIfDead(server, address) })
 	}}
-	q.fs = newFullFS(o.Env.FS.VFS(), q.diskFull)
+	q.fs = newFullFS(env.PrivateVFS(o.Env.FS), q.diskFull)
 	q.feed = newFeed()
 	q.fsm = newFSM(q.feed.publish, q.fatal)
 	q.driver = newDriver(q)
@@ -96,9 +97,12 @@ func nodeOf(id raft.ServerID) (int32, bool) {
 
 func (q *Quorum) openDirectory() (err error) {
 	o := q.options
-	fs := o.Env.FS.VFS()
+	fs := env.PrivateVFS(o.Env.FS)
 	if err := makeDir(fs, o.Dir); err != nil {
 		return err
+	}
+	if err := env.MakePrivate(o.Env.FS, o.Dir); err != nil {
+		o.Logger.Warn("the metadata holds credentials, and could not be restricted to its owner", "dir", o.Dir, "error", err)
 	}
 	q.snapshots, err = openSnapshots(fs, fs.PathJoin(o.Dir, "snapshots"), q.fatal, o.Events.SnapshotTaken)
 	if err != nil {

@@ -41,8 +41,10 @@ func (osFS) OpenDisk(name string) (File, error) { return openDisk(name) }
 
 func (osFS) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
 
+const temporarySuffix = ".tmp"
+
 func (fs osFS) WriteFileAtomic(name string, data []byte) error {
-	tmp := name + ".tmp"
+	tmp := name + temporarySuffix
 	if err := writeSynced(tmp, data); err != nil {
 		_ = os.Remove(tmp)
 		return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/log"
 )
 
@@ -103,7 +104,7 @@ func (im *importer) write() (err error) {
 	if err := im.image.WriteSnapshot(&image); err != nil {
 		return err
 	}
-	if err := im.fs.WriteFileAtomic(filepath.Join(im.summary.Dirs[0]+unfinishedSuffix, imageFile), image.Bytes()); err != nil {
+	if err := env.WritePrivateFile(im.fs, filepath.Join(im.summary.Dirs[0]+unfinishedSuffix, imageFile), image.Bytes()); err != nil {
 		return err
 	}
 	for _, own := range slices.Backward(im.summary.Dirs) {

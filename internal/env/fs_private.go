@@ -1,0 +1,78 @@
+package env
+
+import (
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Files that hold credentials are accessible to their owner only. Simulated file systems have no permissions, and are left as they are.
+
+const (
+	privateFile fs.FileMode = 0o600
+	privateDir  fs.FileMode = 0o700
+)
+
+// WritePrivateFile is WriteFileAtomic for a file that only its owner may read.
+func WritePrivateFile(f FS, name string, data []byte) error {
+	if f.VFS() == vfs.Default {
+		// WriteFileAtomic truncates its temporary file, which keeps the mode.
+		_ = os.Remove(name + temporarySuffix) // normally there is none
+		if err := os.WriteFile(name+temporarySuffix, nil, privateFile); err != nil {
+			return err
+		}
+	}
+	return f.WriteFileAtomic(name, data)
+}
+
+// MakePrivate removes the permissions of group and others from dir, which may be a symbolic link, and from everything in it.
+func MakePrivate(f FS, dir string) error {
+	if f.VFS() != vfs.Default {
+		return nil
+	}
+	return fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		name = filepath.Join(dir, name)
+		info, err := os.Stat(name)
+		if err != nil {
+			return err
+		}
+		return os.Chmod(name, info.Mode().Perm()&privateDir)
+	})
+}
+
+// PrivateVFS is f.VFS() for use below a directory of MakePrivate: new files and directories are private, too.
+func PrivateVFS(f FS) vfs.FS {
+	if v := f.VFS(); v != vfs.Default {
+		return v
+	}
+	return privateVFS{vfs.Default}
+}
+
+// privateVFS ignores errors of Chmod: some network file systems have no modes, and MakePrivate has reported that.
+type privateVFS struct{ vfs.FS }
+
+func (p privateVFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := p.FS.Create(name, category)
+	if err == nil {
+		_ = os.Chmod(name, privateFile)
+	}
+	return f, err
+}
+
+func (p privateVFS) Lock(name string) (io.Closer, error) {
+	lock, err := p.FS.Lock(name)
+	if err == nil {
+		_ = os.Chmod(name, privateFile)
+	}
+	return lock, err
+}
+
+func (p privateVFS) MkdirAll(dir string, _ fs.FileMode) error { return p.FS.MkdirAll(dir, privateDir) }
+
+func (p privateVFS) Unwrap() vfs.FS { return p.FS }
