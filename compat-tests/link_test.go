@@ -426,3 +426,14 @@ func TestALinkLogsInAndNamesWhatItMayNotDo(t *testing.T) {
 		t.Errorf("%v; a password is shown, or the audit log lacks the promotion:\n%s\n%s", err, said, noted)
 	}
 }
+
+func TestLinkFromACLsNeedsAnAuthorizer(t *testing.T) {
+	t.Parallel()
+	source := startSecuredNodes(t, 1, "sasl.enabled.mechanisms=SCRAM-SHA-512")
+	target := startBroker(t)
+	create := "link create k --readable --from " + source.bootstrap()
+	refusedAt(t, target, create, "has no authorizer")
+	mustAt(t, target, create+" --skip acls")
+	mustAt(t, target, create+" --replace") // an existing link keeps running, and reports the problem
+	awaitSaid(t, target, "link describe k", "has no authorizer", true)
+}

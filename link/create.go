@@ -136,7 +136,7 @@ func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 		_, err = s.readOffsets(ctx)
 	}
 	if isNew {
-		err = errors.Join(append(p.refused, err)...)
+		err = errors.Join(append(p.refused, err, s.checkAuthorizer(ctx, &s.opened))...)
 	}
 	return p, err
 }

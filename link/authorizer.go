@@ -1,0 +1,30 @@
+package link
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+)
+
+var errNoAuthorizer = errors.New("the source enforces ACLs and this cluster has no authorizer, so every client could read the mirrors: " +
+	"set authorizer.class.name on all nodes of this cluster, or accept that with --skip acls")
+
+// checkAuthorizer returns errNoAuthorizer if the link copies ACLs that this cluster would not enforce. A source with an authorizer and no ACL
+// counts, because it denies by default. Other failures are left to readRules, which sends the same kind of request.
+func (s *source) checkAuthorizer(ctx context.Context, l *controller.Link) error {
+	if l.State != controller.LinkFollowing || !s.copies("acls") || s.Config.String("authorizer.class.name") != "" {
+		return nil
+	}
+	req := kmsg.NewPtrDescribeACLsRequest()
+	req.ResourceType = kmsg.ACLResourceTypeCluster
+	req.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
+	req.Operation = kmsg.ACLOperationAny
+	req.PermissionType = kmsg.ACLPermissionTypeAny
+	if resp, err := req.RequestWith(ctx, s); err == nil && resp.ErrorCode == 0 { // SECURITY_DISABLED without an authorizer
+		return errNoAuthorizer
+	}
+	return nil
+}
