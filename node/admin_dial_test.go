@@ -35,7 +35,7 @@ func adminTarget(t *testing.T, n *Node, user, address string) cli.Target {
 // The first user comes in by the node's own broker, the partitions' leaders are others, and everywhere the rules are those for this user at
 // this address.
 func TestUsersOfTheAdminListenerReachAllBrokersAsThemselves(t *testing.T) {
-	nodes, _, _ := startThree(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
+	nodes, _, _ := startThree(t, withSecret, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
 	admin := adminTarget(t, nodes[1], "admin", "10.0.0.1")
 	await(t, "three brokers", nodes[1:], func(img *controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
 	if _, err := cli.CreateTopic(t.Context(), admin, cli.CreateTopicOptions{Name: "orders", Partitions: 3, ReplicationFactor: 1}); err != nil {

@@ -18,12 +18,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+// withSecret makes the nodes of startThree authenticate to each other, which a secured cluster requires.
+const withSecret = "cluster.secret.file=secret"
+
 // startThree starts three nodes, the second and third of which join the first.
 func startThree(t *testing.T, settings ...string) (nodes [4]*Node, disks [4]*env.MemFS, join string) {
 	t.Helper()
 	var on [4]env.FS
 	for id := 1; id <= 3; id++ {
-		disks[id] = env.NewMem()
+		disks[id] = diskWith(t, oldSecret)
 		on[id] = disks[id]
 	}
 	nodes, join = startThreeOn(t, on, settings...)

@@ -57,7 +57,7 @@ func (b browser) visit(address string, pairs ...string) (at, page string) {
 
 // Elsewhere a login needs a licence (redpanda-data/console#1307, #1515). Here it is that of Kafka.
 func TestASessionOfTheConsoleIsGoodOnAllNodesUntilThePasswordChanges(t *testing.T) {
-	nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	nodes, _, _ := startThree(t, withSecret, "admin.listener=127.0.0.1:0", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:admin", "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 	await(t, "three brokers", nodes[1:], func(img *controller.Image) bool {
 		return len(adminDialer{nodes[1]}.activeBrokers()) == 3 && img.ScramCredential("admin", security.ScramSHA512) != nil

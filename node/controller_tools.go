@@ -51,10 +51,8 @@ func (t *controllerTools) open(n *Node) error {
 	if err != nil {
 		return err
 	}
-	knowsCallers := func(l config.Listener) bool {
-		return l.SASL() || l.TLS() && n.o.Config.Listener(l.Name).String("ssl.client.auth") == "required"
-	}
-	if !knowsCallers(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, knowsCallers)) {
+	authenticates := n.secret.policy.Authenticates
+	if !authenticates(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, authenticates)) {
 		return errors.New("nodes or clients must prove who they are, and listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
 	}
 	if err := t.entrances.prepare(n, n.entrances.audit == nil); err != nil {

@@ -34,7 +34,7 @@ func (g *gateways) fill(lengths ...int) (leaders [3]gatewayConn) {
 func TestLongRecordsPassAGatewayUnchanged(t *testing.T) {
 	for _, protocol := range []string{"PLAINTEXT", "SSL"} {
 		t.Run(protocol, func(t *testing.T) {
-			g := startGateways(t, append(withTLS(t)[1:], "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:"+protocol)...)
+			g := startGateways(t, append(withTLS(t)[1:], "ssl.client.auth=none", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:"+protocol)...)
 			leaders, consumer := g.fill(900_000, 900_000, 300_000, 70_000, 5000, 10), g.dial(1)
 			if protocol == "SSL" {
 				consumer.Conn = tls.Client(consumer.Conn, clientTLS(t))

@@ -162,7 +162,7 @@ func TestRecordsWithoutAcksPassAGatewayInOrder(t *testing.T) {
 }
 
 func TestRulesAndQuotasBehindAGatewayAreTheClientsOwn(t *testing.T) {
-	g := startGateways(t, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+	g := startGateways(t, withSecret, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
 		strings.Replace(plainUsers, "sasl_plaintext", "one", 1), "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	direct := client(t, g.nodes[1])

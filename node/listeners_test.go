@@ -54,7 +54,7 @@ func clientTLS(t testing.TB) *tls.Config {
 }
 
 func TestBrokersReplicateOverTLS(t *testing.T) {
-	nodes, _, _ := startThree(t, withTLS(t)...)
+	nodes, _, _ := startThree(t, append(withTLS(t), "listener.security.protocol.map=CONTROLLER:SSL,SSL:SSL")...)
 	c := client(t, nodes[1], kgo.DialTLSConfig(clientTLS(t)))
 	ordersOnThree(t, c, nodes)
 	produce(t, c, "orders", "one", "two")

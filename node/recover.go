@@ -27,12 +27,13 @@ func RecoverQuorum(o Options, keep []int32, approve func(quorum.Recovery) error)
 	if err := n.readSecret(); err != nil {
 		return err
 	}
+	defer n.secret.policy.Close()
 	dir, err := log.OpenDirectory(o.Env, n.settings.dirs[0], set.nodeID)
 	if err != nil {
 		return err
 	}
 	err = quorum.Recover(quorum.Options{
-		Env: o.Env, Dir: n.raftDir(), NodeID: set.nodeID, DirectoryID: dir.ID(), Channel: n.secret.channel, Logger: o.Logger,
+		Env: o.Env, Dir: n.raftDir(), NodeID: set.nodeID, DirectoryID: dir.ID(), Channel: n.secret.channel, Policy: n.secret.policy, Logger: o.Logger,
 	}, keep, approve)
 	return errors.Join(err, dir.Close())
 }

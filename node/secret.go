@@ -3,14 +3,18 @@ package node
 import (
 	"encoding/hex"
 	"fmt"
+	"net"
 	"slices"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/node/internal/clusterauth"
 	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -18,6 +22,7 @@ import (
 type clusterSecret struct {
 	secret   *nodes.Secret  // nil: nothing
 	channel  *nodes.Channel // nil: there is no secret
+	policy   *clusterauth.Policy
 	node     int32
 	optional bool // nodes without it are let in, too
 }
@@ -39,22 +44,66 @@ func firstUsers(o *Options) (users []controller.ScramSet, err error) {
 	return users, nil
 }
 
-// readSecret finds what the nodes of the cluster share, and warns where nothing keeps strangers out.
+// readSecret finds what the nodes of the cluster share, and opens the policy of the cluster listener.
 func (n *Node) readSecret() (err error) {
 	c := clusterSecret{node: n.settings.nodeID, optional: n.o.Config.Bool("cluster.secret.optional")}
 	var ofBrokers bool
 	if c.secret, ofBrokers, err = findSecret(n); err != nil {
 		return err
 	}
-	open := c.secret == nil || ofBrokers && !n.settings.controller // where controllers are nodes of their own, they don't know how brokers log in
+	scope := clusterauth.NoSecret
 	if c.secret != nil {
-		c.channel, err = nodes.NewChannel(c.secret, c.node, c.optional || open)
+		if scope = clusterauth.ClusterSecret; ofBrokers {
+			scope = clusterauth.BrokerSecret
+		}
+		if c.channel, err = nodes.NewChannel(c.secret, c.node, c.optional); err != nil {
+			return err
+		}
 	}
-	if open && !n.settings.cluster.Loopback() {
-		n.log.Warn("any program that reaches the cluster listener can act as a node: set cluster.secret.file on all nodes", "listener", n.settings.cluster.Addr())
+	if c.policy, err = openClusterPolicy(n, scope); err != nil {
+		return err
 	}
 	n.secret = c
-	return err
+	if n.settings.hasOthers() {
+		return c.policy.CheckCluster(true)
+	}
+	return nil
+}
+
+func openClusterPolicy(n *Node, scope clusterauth.SecretScope) (*clusterauth.Policy, error) {
+	return clusterauth.Open(clusterauth.Options{
+		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Secret: scope, Controller: n.settings.controller,
+		Cluster: n.settings.cluster, Listeners: n.settings.listeners, InterBroker: n.settings.interBrokerListener(),
+		BrokerTLS: func() *certs.TLS {
+			select {
+			case <-n.ready:
+				return n.entrances.tls[n.settings.interBroker]
+			default:
+				return nil
+			}
+		},
+		BrokerHost: func(id int32) string {
+			address, _ := n.brokerAddress(id)
+			host, _, _ := net.SplitHostPort(address) // no certificate matches the empty host of an unknown broker
+			return host
+		},
+	})
+}
+
+// checkJoinedNodes stops a node that would lock out the nodes that have joined it, although its configuration names none.
+func checkJoinedNodes(n *Node) error {
+	if members, voters := quorum.CountMembers(n.quorum); members > 1 && !n.settings.hasOthers() {
+		return n.secret.policy.CheckCluster(voters > 1)
+	}
+	return nil
+}
+
+// interBrokerListener returns the zero Listener on a dedicated controller.
+func (s *settings) interBrokerListener() config.Listener {
+	if i := slices.IndexFunc(s.listeners, func(l config.Listener) bool { return l.Name == s.interBroker }); i >= 0 {
+		return s.listeners[i]
+	}
+	return config.Listener{}
 }
 
 // findSecret returns the secret of cluster.secret.file. Without that file it is made of the user and password by which nodes log in to each other
@@ -71,6 +120,10 @@ func findSecret(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	}
 	if secret, err = nodes.ParseSecret(text); err != nil {
 		return nil, false, fmt.Errorf("%s: %s: %w", property, file, err)
+	}
+	if n.o.Config.Bool("cluster.secret.optional") {
+		derived, _, _ := secretOfKafka(n) // nodes without the file may use it; if there is none, they don't
+		secret = secret.With(derived)
 	}
 	return secret, false, nil
 }
@@ -90,10 +143,7 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	if err != nil || secret != nil {
 		return secret, false, err
 	}
-	brokers := config.Listener{}
-	if i := slices.IndexFunc(n.settings.listeners, func(l config.Listener) bool { return l.Name == n.settings.interBroker }); i >= 0 {
-		brokers = n.settings.listeners[i]
-	}
+	brokers := n.settings.interBrokerListener()
 	secret, err = secretOfLogin(n, logins, brokers, "sasl.mechanism.inter.broker.protocol")
 	switch {
 	case err != nil || secret != nil || !n.settings.hasOthers():
@@ -101,9 +151,6 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	case brokers.SASL():
 		return nil, false, fmt.Errorf("brokers can't log in to each other's listener %s: set cluster.secret.file on all nodes, or username and password in the "+
 			"sasl.jaas.config of %s, the same on all nodes", brokers.Name, n.o.Config.String("sasl.mechanism.inter.broker.protocol"))
-	case controllers.Protocol != "PLAINTEXT":
-		return nil, false, fmt.Errorf("listener %s is %s, but nodes know each other by a secret, not by certificates: set cluster.secret.file on all nodes",
-			controllers.Name, controllers.Protocol)
 	}
 	return nil, false, nil
 }

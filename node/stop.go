@@ -41,6 +41,7 @@ func (n *Node) close(ctx context.Context) error {
 		addError(l.Close())
 	}
 	n.entrances.close()
+	n.secret.policy.Close()
 	if n.txns != nil {
 		n.txns.Close()
 	}

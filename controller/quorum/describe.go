@@ -107,3 +107,9 @@ func directoryOf(id raft.ServerID) (directory [16]byte) {
 	}
 	return directory
 }
+
+// CountMembers returns the size of the quorum according to this node's log. Unlike Describe it needs no leader.
+func CountMembers(q *Quorum) (members, voters int) {
+	servers := membership{q}.servers()
+	return len(servers), len(votersOf(servers))
+}

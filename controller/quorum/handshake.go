@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // hello is what both ends of a connection to a cluster listener say first, before any raft message. It keeps apart nodes
@@ -25,12 +26,13 @@ type hello struct {
 
 // Purposes of a connection.
 const (
-	purposeRaft   byte = 1
-	purposeProbe  byte = 2 // the caller only wants the answer
-	purposeAsk    byte = 3 // requests to the active controller (frame.go)
-	purposeAlive  byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
-	purposeClient byte = 5 // a user of the calling node wants to speak to this one's broker (clients.go)
-	purposeFollow byte = 6 // the caller wants the committed events (tree.go)
+	purposeRaft     byte = 1
+	purposeProbe    byte = 2 // the caller only wants the answer
+	purposeAsk      byte = 3 // requests to the active controller (frame.go)
+	purposeAlive    byte = 4 // the same, for a broker's heartbeats: that it is open says that the broker's process lives
+	purposeClient   byte = 5 // a user of the calling node wants to speak to this one's broker (clients.go)
+	purposeFollow   byte = 6 // the caller wants the committed events (tree.go)
+	purposeCallback byte = 7 // a broker asks whether this node has opened a raft connection to it (callback.go)
 )
 
 const (
@@ -144,8 +146,22 @@ func (h hello) refusal(caller hello) string {
 		return fmt.Sprintf("this is %s, not %s", h.serverID(), caller.Wanted)
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:
 		return fmt.Sprintf("node id %d is taken", h.NodeID)
-	case caller.Purpose < purposeRaft || caller.Purpose > purposeFollow:
-		return fmt.Sprintf("unknown purpose %d", caller.Purpose)
+	case caller.Purpose < purposeRaft || caller.Purpose > purposeCallback:
+		return unknownPurpose(caller.Purpose)
 	}
 	return ""
+}
+
+// unknownPurpose is the refusal of a purpose that a release lacks. Callers compare it, so the text must not change.
+func unknownPurpose(purpose byte) string { return fmt.Sprintf("unknown purpose %d", purpose) }
+
+// permits reports whether a peer with this access may open a connection for a purpose.
+func permits(access nodes.Access, purpose byte) bool {
+	switch purpose {
+	case purposeClient:
+		return access&nodes.ForwardAccess != 0
+	case purposeProbe, purposeRaft:
+		return access&(nodes.MetadataAccess|nodes.CallbackAccess) != 0
+	}
+	return access&nodes.MetadataAccess != 0
 }

@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +15,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )
 
@@ -29,7 +30,9 @@ const (
 // stream is the cluster listener in the form that raft's transport needs. It returns connections on which both nodes have sent their hello.
 type stream struct {
 	net       env.Net
-	channel   *nodes.Channel // nil: connections stay as they are
+	gate      nodes.Gate
+	image     func() *controller.Image
+	callbacks callbacks
 	listener  net.Listener
 	advertise string
 	log       *slog.Logger
@@ -56,7 +59,8 @@ var errRefused = errors.New("refused")
 func newStream(q *Quorum) *stream {
 	o := q.options
 	return &stream{
-		net: o.Env.Net, channel: o.Channel, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
+		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
+		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
 		accepted: make(chan net.Conn), closing: make(chan struct{}),
 	}
@@ -127,24 +131,8 @@ func (s *stream) handshake(c net.Conn) {
 			return
 		}
 	}
-	stranger := error(nil) // why the caller is refused whatever it says
-	if s.channel != nil {
-		secret, err := s.channel.Accept(c)
-		if err != nil && !errors.Is(err, nodes.ErrPlain) {
-			s.closeWithLog(c, "connection closed", err)
-			return
-		}
-		c, stranger = secret, err
-	}
-	caller, err := readHello(c)
-	if err != nil {
-		s.closeWithLog(c, "connection closed", err)
-		return
-	}
-	if stranger != nil {
-		_ = hello{Purpose: caller.Purpose, Refusal: stranger.Error()}.write(c) // an older node would not understand anything else
-		s.warn(c, "caller refused", "reason", stranger)
-		_ = c.Close()
+	c, caller, peer, access := s.authenticate(c)
+	if access == nodes.NoAccess {
 		return
 	}
 	answer := s.self(caller.serverID())
@@ -152,17 +140,30 @@ func (s *stream) handshake(c net.Conn) {
 	answer.Refusal = s.fence.refusal(caller)
 	if answer.Refusal == "" {
 		answer.Refusal = answer.refusal(caller)
-		_, authenticated := c.(*tls.Conn)
-		s.claims.check(caller, authenticated)
+		s.claims.check(caller, peer.Authenticated())
 	}
 	answer.Wanted = answerText(s.founding(), caller.Purpose)
-	err = answer.write(c)
+	challenge := ""
+	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
+		challenge = addChallenge(&answer)
+	}
+	err := answer.write(c)
 	if answer.Refusal != "" {
 		s.warn(c, "caller refused", "node", caller.NodeID, "reason", answer.Refusal)
 	}
 	if err != nil || answer.Refusal != "" || caller.Purpose == purposeProbe {
 		_ = c.Close()
 		return
+	}
+	if caller.Purpose == purposeCallback {
+		s.callbacks.serve(s, c)
+		return
+	}
+	if challenge != "" {
+		if err := s.callbacks.confirm(s, caller, challenge); err != nil {
+			s.closeWithLog(c, "caller refused", err)
+			return
+		}
 	}
 	_ = c.SetDeadline(time.Time{})
 	if caller.Purpose != purposeRaft {
@@ -174,6 +175,35 @@ func (s *stream) handshake(c net.Conn) {
 	case <-s.closing:
 		_ = c.Close()
 	}
+}
+
+// authenticate secures an accepted connection and reads its hello. If the peer is not permitted that purpose, it closes the connection and
+// returns NoAccess.
+func (s *stream) authenticate(raw net.Conn) (net.Conn, hello, nodes.Peer, nodes.Access) {
+	var caller hello
+	c, peer, err := s.gate.Accept(raw)
+	if err == nil {
+		caller, err = readHello(c)
+	}
+	if err != nil {
+		s.closeWithLog(raw, "connection closed", err)
+		return nil, caller, peer, nodes.NoAccess
+	}
+	var rules *security.Rules
+	if image := s.image(); image.ClusterID() != "" {
+		rules = image.Rules()
+	}
+	access, reason := s.gate.Authorize(peer, rules)
+	if permits(access, caller.Purpose) {
+		return c, caller, peer, access
+	}
+	// A refusal ends a node's attempt to join. One that has asked a broker in place of a controller must try its next address instead.
+	if access&nodes.CallbackAccess == 0 || caller.Purpose != purposeAsk {
+		_ = hello{Purpose: caller.Purpose, Refusal: reason}.write(c) // the connection is closed either way
+	}
+	s.warn(c, "caller refused", "reason", reason)
+	_ = c.Close()
+	return nil, caller, peer, nodes.NoAccess
 }
 
 // closeWithLog closes a connection after an error and logs the error. It does not log that the caller has closed the connection, as probes
@@ -206,28 +236,25 @@ func (s *stream) warn(c net.Conn, what string, args ...any) {
 	s.log.Warn("cluster listener: "+what, args...)
 }
 
-// connect opens a connection to a cluster listener. If the secret is optional, a node that does not know it is called without.
-func (s *stream) connect(address string, timeout time.Duration) (net.Conn, error) {
-	dial := func() (net.Conn, error) {
+// connect opens an authenticated connection to a cluster listener.
+func (s *stream) connect(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, error) {
+	to := nodes.Target{Forward: purpose == purposeClient}
+	to.Host, _, _ = net.SplitHostPort(address) // Dial reports a malformed address
+	to.Node, _ = nodeOf(raft.ServerID(wanted))
+	c, err := s.gate.Connect(to, func() (net.Conn, error) {
 		c, err := s.net.Dial("tcp", address, timeout)
 		if err == nil {
 			_ = c.SetDeadline(time.Now().Add(max(timeout, time.Second)))
 		}
 		return c, err
+	})
+	if errors.Is(err, nodes.ErrHandshake) {
+		if err = fmt.Errorf("%s: %w", address, err); errors.Is(err, nodes.ErrSecret) {
+			err = fmt.Errorf("%w: %w", errRefused, err)
+		}
+		s.refused.Store(&err)
 	}
-	c, err := dial()
-	if err != nil || s.channel == nil {
-		return c, err
-	}
-	secret, err := s.channel.Call(c)
-	if err == nil {
-		return secret, nil
-	}
-	_ = c.Close()
-	if s.channel.Optional() && !errors.Is(err, nodes.ErrSecret) {
-		return dial()
-	}
-	return nil, err
+	return c, err
 }
 
 // call connects to a cluster listener and exchanges hellos. If the wanted server was found at another address, it tries that first.
@@ -242,12 +269,8 @@ func (s *stream) call(address, wanted string, purpose byte, timeout time.Duratio
 }
 
 func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, hello, error) {
-	c, err := s.connect(address, timeout)
+	c, err := s.connect(address, wanted, purpose, timeout)
 	if err != nil {
-		if errors.Is(err, nodes.ErrSecret) {
-			err = fmt.Errorf("%w: %s: %w", errRefused, address, err)
-			s.refused.Store(&err)
-		}
 		return nil, hello{}, err
 	}
 	me := s.self("")
@@ -278,6 +301,7 @@ func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Durat
 		}
 		return nil, answer, errors.Join(err, c.Close())
 	}
+	s.callbacks.record(address, answer)
 	_ = c.SetDeadline(time.Time{})
 	return c, answer, nil
 }

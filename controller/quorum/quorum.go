@@ -33,7 +33,9 @@ type Options struct {
 	DirectoryID [16]byte     // of meta.properties; with NodeID it names the voter
 	Listener    net.Listener // cluster listener, owned by the quorum from here on
 	// Channel encrypts what nodes say, and keeps out whoever lacks the cluster's secret. nil: neither.
-	Channel   *nodes.Channel
+	Channel *nodes.Channel
+	// Policy adds certificates, and limits what each peer may do. nil: Channel alone decides.
+	Policy    nodes.Policy
 	Advertise string  // host:port at which other nodes reach Listener; its own address if empty
 	Voters    []Voter // if empty, only this node
 	// Join names members of a cluster, host:port of their cluster listeners, that this node asks to add it. A directory

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // A recovered quorum continues this far beyond the survivor's term and index. Other members may have more of the old log than the
@@ -32,7 +33,7 @@ type Recovery struct {
 }
 
 // Recover makes a stopped node the only voter of its cluster, and fences all other voters except those in keep. It passes the plan to
-// approve first, and changes nothing if that returns an error. Of the options it uses Env, Dir, NodeID, DirectoryID, Channel and Logger.
+// approve first, and changes nothing if that returns an error. Of the options it uses Env, Dir, NodeID, DirectoryID, Channel, Policy and Logger.
 func Recover(o Options, keep []int32, approve func(Recovery) error) error {
 	if _, err := o.Env.FS.List(o.Dir); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoState, err)
@@ -153,7 +154,7 @@ func (r *recovery) checkMembers(keep []int32) error {
 // checkStopped fails if another member responds: the quorum may not be lost at all, and a recovery would split the cluster.
 func (r *recovery) checkStopped() error {
 	q := r.q
-	dialer := stream{net: q.options.Env.Net, channel: q.options.Channel, self: q.hello}
+	dialer := stream{net: q.options.Env.Net, gate: nodes.Gate{Channel: q.options.Channel, Policy: q.options.Policy}, self: q.hello}
 	for _, s := range r.members {
 		if s.ID == q.id {
 			continue

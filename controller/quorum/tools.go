@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"syscall"
+
+	"github.com/streambus/streambus/security/nodes"
 )
 
 // Kafka's tools with --bootstrap-controller (KIP-919) call the cluster listener, too. Their first bytes tell them from nodes.
@@ -15,7 +17,8 @@ import (
 const tlsRecord = 0x16
 
 // isTool reads the beginning of a connection, and returns a connection that has those bytes again. A request of Kafka's begins with its length,
-// and so with a zero. Under TLS, nodes of all releases offer only version 1.3 and name no server; a tool offers 1.2 too, or names one.
+// and so with a zero. Under TLS, a node names its transport by ALPN, or offers only version 1.3 and names no server;
+// a tool offers 1.2 too, or names one.
 func isTool(c net.Conn) (net.Conn, bool) {
 	var first [1]byte
 	if _, err := io.ReadFull(c, first[:]); err != nil {
@@ -25,7 +28,7 @@ func isTool(c net.Conn) (net.Conn, bool) {
 	if first[0] == tlsRecord {
 		in := rereadConn{c, io.MultiReader(bytes.NewReader([]byte{tlsRecord}), io.TeeReader(c, read))}
 		_ = tls.Server(muteConn{in}, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
-			tool = h.ServerName != "" || slices.Contains(h.SupportedVersions, tls.VersionTLS12)
+			tool = nodes.TransportOf(h) == nodes.SharedSecret && (h.ServerName != "" || slices.Contains(h.SupportedVersions, tls.VersionTLS12))
 			return nil, errors.ErrUnsupported // ends the handshake, which only had to parse the hello
 		}}).Handshake()
 	}

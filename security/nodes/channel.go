@@ -1,7 +1,6 @@
 package nodes
 
 import (
-	"bufio"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -12,6 +11,7 @@ import (
 	"io"
 	"math/big"
 	"net"
+	"syscall"
 	"time"
 )
 
@@ -57,45 +57,61 @@ var ErrPlain = errors.New("the caller has no cluster.secret.file, and this node 
 // Accept makes a connection that a listener has accepted secret. Deadlines are the caller's. What the other end has sent first decides: without
 // a TLS handshake it is let in only while the secret is optional.
 func (c *Channel) Accept(conn net.Conn) (net.Conn, error) {
-	in := bufio.NewReaderSize(conn, 16)
-	head, err := in.Peek(1)
-	if err != nil {
+	conn, isTLS, err := peekTLS(conn)
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	conn = &peeked{conn, in}
-	if head[0] != recordByte {
-		if c.optional {
-			return conn, nil
-		}
+	case !isTLS && c.optional:
+		return conn, nil
+	case !isTLS:
 		return conn, ErrPlain
 	}
 	t := tls.Server(conn, c.config)
+	if err := c.verifyCaller(t); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// peekTLS reports whether a connection begins with a TLS handshake. The returned connection still has the first byte.
+func peekTLS(conn net.Conn) (net.Conn, bool, error) {
+	head := make([]byte, 1)
+	if _, err := io.ReadFull(conn, head); err != nil {
+		return nil, false, err
+	}
+	return &peeked{conn, head}, head[0] == recordByte, nil
+}
+
+// verifyCaller is the accepting side of the exchange of proofs.
+func (c *Channel) verifyCaller(t *tls.Conn) error {
 	binding, err := bind(t)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var message [firstBytes]byte
 	if _, err := io.ReadFull(t, message[:]); err != nil {
-		return nil, err
+		return err
 	}
 	called, err := NewCalled(c.secret, c.node, nonce(), binding, message[:])
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := t.Write(called.First()); err != nil {
-		return nil, err
+		return err
 	}
 	proofs, err := readProofs(t)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	_, answer, err := called.Check(proofs)
 	if err != nil {
-		_, _ = t.Write(make([]byte, proofBytes)) // so that the caller's log says why, too
-		return nil, err
+		if !c.optional { // otherwise the caller is to retry without its secret, which it may have derived from a login
+			_, _ = t.Write(make([]byte, proofBytes)) // so that the caller's log says why, too
+		}
+		return err
 	}
 	_, err = t.Write(answer)
-	return t, err
+	return err
 }
 
 // Call makes a connection to another node's listener secret.
@@ -159,12 +175,22 @@ func nonce() (n [nonceBytes]byte) {
 // peeked is a connection of which the first bytes have been read.
 type peeked struct {
 	net.Conn
-	in *bufio.Reader
+	head []byte
 }
 
 func (p *peeked) Read(b []byte) (int, error) {
-	if p.in.Buffered() > 0 {
-		return p.in.Read(b)
+	if len(p.head) == 0 {
+		return p.Conn.Read(b)
 	}
-	return p.Conn.Read(b)
+	n := copy(b, p.head)
+	p.head = p.head[n:]
+	return n, nil
+}
+
+// SyscallConn lets a broker use sendfile on a plaintext connection.
+func (p *peeked) SyscallConn() (syscall.RawConn, error) {
+	if socket, ok := p.Conn.(syscall.Conn); ok {
+		return socket.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }

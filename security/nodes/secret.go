@@ -47,6 +47,14 @@ func SecretOf(user, password string) (*Secret, error) {
 	return &Secret{[][]byte{key}}, err
 }
 
+// With returns a secret that also accepts the previous one, unless it has two already. previous may be nil.
+func (s *Secret) With(previous *Secret) *Secret {
+	if previous == nil || len(s.keys) == mostSecrets {
+		return s
+	}
+	return &Secret{[][]byte{s.keys[0], previous.keys[0]}}
+}
+
 // String hides the secret, and so does every way of printing it.
 func (s *Secret) String() string { return "[hidden]" }
 
