@@ -271,6 +271,7 @@ func (q *Quorum) close() error {
 	q.feed.close()
 	q.running.Wait()
 	q.fs.close()
+	q.transport.drainHeartbeats()
 	return errors.Join(err, q.store.close())
 }
 

@@ -18,6 +18,9 @@ type transport struct {
 	closing  chan struct{}
 	once     sync.Once
 	done     chan struct{}
+
+	heartbeats sync.RWMutex // read-locked while raft handles one
+	drained    bool
 }
 
 const (
@@ -61,6 +64,24 @@ func (t *transport) forward() {
 
 // Consumer is as raft.Transport says.
 func (t *transport) Consumer() <-chan raft.RPC { return t.messages }
+
+// SetHeartbeatHandler is as raft.Transport says. The handler runs on a connection's goroutine, which raft's Shutdown does not wait for.
+func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		t.heartbeats.RLock()
+		defer t.heartbeats.RUnlock()
+		if !t.drained {
+			handle(rpc)
+		}
+	})
+}
+
+// drainHeartbeats returns when no heartbeat can use the store any more.
+func (t *transport) drainHeartbeats() {
+	t.heartbeats.Lock()
+	defer t.heartbeats.Unlock()
+	t.drained = true
+}
 
 // campaign starts an election at once, without waiting for the election timeout: it sends this node raft's TimeoutNow message from itself.
 // It is used when this node is the only voter, which then leads within a fraction of a millisecond, for the first election, and
