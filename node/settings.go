@@ -175,7 +175,15 @@ func engineOptions(c *config.Config, e env.Env, d *log.Directory) log.Options {
 		o.ReserveBytes = -1
 	}
 	o.FlushInterval = flushInterval(c)
+	o.MaintenanceInterval = maintenanceInterval(c)
 	return o
+}
+
+// maintenanceInterval returns how often the engine looks for due retention and compaction: every second, or as often as their configured
+// intervals require, down to 100 ms.
+func maintenanceInterval(c *config.Config) time.Duration {
+	shortest := min(c.Duration("log.retention.check.interval.ms"), c.Duration("log.cleaner.backoff.ms"), time.Second)
+	return max(shortest, 100*time.Millisecond)
 }
 
 // cleaning returns the engine's settings for compaction from log.cleaner.*. A rate of 0 stands for the engine's default.
