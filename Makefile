@@ -170,6 +170,11 @@ fuzz: ## Run every fuzz target for FUZZTIME
 sim: ## Run N seeds of the simulated cluster from SEED on (a random one), see docs/HACKING.md
 	go test ./sim -count=1 -timeout=0 -run='^TestManySeeds$$' -args -seed=$(SEED) -n=$(N) $(SIMARGS)
 
+.PHONY: model
+model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see docs/HACKING.md
+	go test ./internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
+	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
+
 .PHONY: sim-bugs
 sim-bugs: ## Plant known bugs one after the other and see that the simulated cluster finds each
 	go test -tags=plantedbugs ./sim ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$'

@@ -54,8 +54,9 @@ var lines = map[string]int{
 
 // outside are the packages that no production code may import, with the reason.
 var outside = map[string]string{
-	"internal/arch": "it is tests only",
-	"docs":          "it is tests only",
+	"internal/arch":      "it is tests only",
+	"internal/modeltest": "it is tests only",
+	"docs":               "it is tests only",
 
 	"internal/cmd/longtests": "the Makefile runs it",
 }

@@ -1,0 +1,57 @@
+package modeltest
+
+// operation is one step of a plan. Its exported fields are its arguments. Every subsequence of a plan must be a valid plan, so an
+// operation creates what it needs, such as its topic, and does nothing if it does not apply.
+type operation interface {
+	// generate chooses the arguments. It can't see the cluster, so a seed always gives the same plan.
+	generate(g *generator)
+	// apply sends the requests, checks the responses and updates the model.
+	apply(r *run)
+}
+
+// operations lists every kind of operation. A seed enables a kind with the probability `enabled`, and picks among the enabled kinds by
+// weight. Leaving kinds out (swarm testing) reaches states that a uniform mix would repair or never build up.
+var operations = []operationKind{
+	{prototype: &produce{}, enabled: 0.8, weight: 6},
+	{prototype: &produceIdempotent{}, enabled: 0.5, weight: 5},
+	{prototype: &resend{}, enabled: 0.5, weight: 2},
+	{prototype: &expireProducers{}, enabled: 0.25, weight: 1},
+
+	{prototype: &transact{}, enabled: 0.85, weight: 12},
+	{prototype: &endTransaction{}, enabled: 0.7, weight: 3},
+	{prototype: &fence{}, enabled: 0.5, weight: 2},
+	{prototype: &abandonTransaction{}, enabled: 0.3, weight: 1},
+
+	{prototype: &deleteRecords{}, enabled: 0.7, weight: 7},
+	{prototype: &applyRetention{}, enabled: 0.3, weight: 2},
+	{prototype: &compact{}, enabled: 0.6, weight: 4},
+	{prototype: &fillWAL{}, enabled: 0.4, weight: 2},
+
+	{prototype: &createTopic{}, enabled: 0.25, weight: 1},
+	{prototype: &deleteTopic{}, enabled: 0.15, weight: 1},
+	{prototype: &addPartition{}, enabled: 0.25, weight: 1},
+	{prototype: &alterConfig{}, enabled: 0.5, weight: 2},
+
+	{prototype: &reassign{}, enabled: 0.5, weight: 3},
+	{prototype: &cancelReassignment{}, enabled: 0.2, weight: 1},
+	{prototype: &moveLogDir{}, enabled: 0.4, weight: 3},
+	{prototype: &elect{}, enabled: 0.6, weight: 3},
+
+	{prototype: &stopNode{}, enabled: 0.6, weight: 3},
+	{prototype: &wipeNode{}, enabled: 0.3, weight: 1},
+	{prototype: &startNode{}, enabled: 0.5, weight: 2},
+	{prototype: &bounceNodes{}, enabled: 0.4, weight: 2},
+
+	{prototype: &commitClassic{}, enabled: 0.3, weight: 2},
+	{prototype: &commitConsumer{}, enabled: 0.3, weight: 2},
+	{prototype: &commitTransactional{}, enabled: 0.3, weight: 2},
+	{prototype: &consumeShared{}, enabled: 0.3, weight: 3},
+
+	{prototype: &consume{}, enabled: 0.8, weight: 4},
+}
+
+type operationKind struct {
+	prototype operation
+	enabled   float64
+	weight    int
+}

@@ -1,0 +1,142 @@
+package modeltest
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// plan is a list of operations. As text, each line has an operation's name and its arguments in JSON; # starts a comment line.
+type plan []operation
+
+func nameOf(op operation) string { return reflect.TypeOf(op).Elem().Name() }
+
+func (k operationKind) new() operation {
+	return reflect.New(reflect.TypeOf(k.prototype).Elem()).Interface().(operation)
+}
+
+func format(op operation) string {
+	args, err := json.Marshal(op)
+	if err != nil {
+		panic(err)
+	}
+	return nameOf(op) + " " + string(args)
+}
+
+func (p plan) String() string {
+	var text strings.Builder
+	for _, op := range p {
+		fmt.Fprintln(&text, format(op))
+	}
+	return text.String()
+}
+
+func parsePlan(text string) (plan, error) {
+	var p plan
+	for line := range strings.Lines(text) {
+		name, args, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if name == "" || name[0] == '#' {
+			continue
+		}
+		i := slices.IndexFunc(operations, func(k operationKind) bool { return nameOf(k.prototype) == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown operation %q", name)
+		}
+		op := operations[i].new()
+		decoder := json.NewDecoder(strings.NewReader(args))
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(op); err != nil {
+			return nil, fmt.Errorf("arguments of %s: %w", name, err)
+		}
+		p = append(p, op)
+	}
+	return p, nil
+}
+
+// generator is a seed's source of arguments. Its ranges are small, so that operations meet in the same partition, producer and key.
+type generator struct {
+	*rand.Rand
+	topics    int
+	producers []int
+	keys      int
+}
+
+func newGenerator(seed uint64) *generator {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
+	g.topics = pick(g, 1, 1, 2)
+	g.producers = g.Perm(4)[:1+g.IntN(3)]
+	g.keys = pick(g, 2, 6, 26)
+	return g
+}
+
+func generatePlan(seed uint64) plan {
+	g := newGenerator(seed)
+	var kinds []operationKind
+	for len(kinds) == 0 {
+		for _, k := range operations {
+			if g.Float64() < k.enabled {
+				kinds = append(kinds, slices.Repeat([]operationKind{k}, k.weight)...)
+			}
+		}
+	}
+	var p plan
+	for i := range g.topics {
+		create := &createTopic{}
+		create.generate(g)
+		create.Topic = i
+		p = append(p, create)
+	}
+	for range 20 + g.IntN(60) {
+		op := pick(g, kinds...).new()
+		op.generate(g)
+		p = append(p, op)
+	}
+	return p
+}
+
+func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
+
+func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+func (g *generator) topic() int       { return g.IntN(g.topics) }
+func (g *generator) producer() int    { return pick(g, g.producers...) }
+func (g *generator) node() int32      { return pick(g, nodeIDs...) }
+
+// nodes returns at least `least` different nodes in random order.
+func (g *generator) nodes(least int) []int32 {
+	ids := slices.Clone(nodeIDs)
+	g.Shuffle(len(ids), reflect.Swapper(ids))
+	return ids[:least+g.IntN(len(ids)-least+1)]
+}
+
+// target names a partition. Partition is taken modulo the topic's current partition count.
+type target struct {
+	Topic     int `json:",omitempty"`
+	Partition int `json:",omitempty"`
+}
+
+func (g *generator) target() target { return target{g.topic(), pick(g, 0, 0, 1, 2)} }
+
+// batches returns one to three batches, in the notation of newBatch.
+func (g *generator) batches() []string {
+	batches := make([]string, 1+g.IntN(3))
+	for i := range batches {
+		for range pick(g, 1, 1, 2, 3, 7) {
+			batches[i] += string(pick(g, 'a', 'a', 'a', 'a', 'A') + rune(g.IntN(g.keys)))
+		}
+	}
+	return batches
+}
+
+func TestSeedsAndPlanFilesAreReproducible(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(50) {
+		parsed, err := parsePlan(generatePlan(seed).String())
+		if err != nil || !reflect.DeepEqual(parsed, generatePlan(seed)) {
+			t.Fatalf("seed %d: error %v, plan:\n%s", seed, err, parsed)
+		}
+	}
+}

@@ -1,0 +1,153 @@
+package modeltest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/streambus/streambus/embedded"
+)
+
+var nodeIDs = []int32{1, 2, 3}
+
+const (
+	logDirs      = 2
+	walFileBytes = 1 << 20
+)
+
+// brokerConfig makes background work frequent, in the internal topics too.
+var brokerConfig = map[string]string{
+	"auto.create.topics.enable":       "false",
+	"auto.leader.rebalance.enable":    "false",
+	"broker.heartbeat.interval.ms":    "100",
+	"broker.session.timeout.ms":       "10000",
+	"replica.fetch.backoff.ms":        "50",
+	"replica.fetch.wait.max.ms":       "100",
+	"log.cleaner.backoff.ms":          "100",
+	"log.cleaner.delete.retention.ms": "500",
+	"log.retention.check.interval.ms": "100",
+	"log.roll.ms":                     "500",
+	"log.wal.file.bytes":              fmt.Sprint(walFileBytes),
+	"log.wal.recycle.bytes":           "0",
+
+	"group.initial.rebalance.delay.ms":         "0",
+	"group.consumer.assignment.interval.ms":    "0",
+	"group.share.assignment.interval.ms":       "0",
+	"group.share.initialize.retry.interval.ms": "5000",
+	"offsets.topic.num.partitions":             "1",
+	"transaction.state.log.num.partitions":     "1",
+
+	"share.coordinator.state.topic.num.partitions":           "1",
+	"share.coordinator.state.topic.prune.interval.ms":        "300",
+	"share.coordinator.snapshot.update.records.per.snapshot": "2",
+}
+
+// run is one execution of a plan: the cluster, the model, and the state of the clients. Operations run one at a time.
+type run struct {
+	*client
+	t       *testing.T
+	log     *slog.Logger
+	cluster *embedded.Cluster
+	bounce  chan error // result of the bounceNodes in progress, or nil
+
+	topics        map[int]*topic
+	idempotent    map[int]*producer
+	transactional map[int]*transactionalProducer
+	batches       int // the last batch ID
+}
+
+func newRun(t *testing.T) *run {
+	r := &run{
+		t:             t,
+		log:           slog.Default(),
+		topics:        map[int]*topic{},
+		idempotent:    map[int]*producer{},
+		transactional: map[int]*transactionalProducer{},
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), *waitTimeout)
+	defer cancel()
+	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), LogDirs: logDirs, Config: brokerConfig, Logger: r.log})
+	r.must("cluster starts", err)
+	r.cluster = cluster
+	r.client = newClient(cluster.Addrs())
+	t.Cleanup(func() {
+		if t.Failed() {
+			return // closing a broken cluster may hang, and the process exits anyway
+		}
+		r.client.close()
+		r.must("cluster stops", cluster.Close())
+	})
+	// The internal topics get three replicas only if they are created while all nodes are up.
+	for _, c := range []coordinator{groupCoordinator("any"), transactionCoordinator("any"), anyShareCoordinator} {
+		r.await("internal topics are created", func() error {
+			_, err := c.resolve(r.client)
+			return err
+		})
+	}
+	return r
+}
+
+// failf ends the run. check is a constant phrase: minimisation keeps only plans that fail the same check.
+func (r *run) failf(check, format string, args ...any) {
+	r.t.Fatalf("VIOLATION [%s] %s", check, fmt.Sprintf(format, args...))
+}
+
+func (r *run) must(check string, err error) {
+	if err != nil {
+		r.failf(check, "%v", err)
+	}
+}
+
+// await calls attempt until it succeeds. The run fails on a timeout, or on a Kafka error that clients don't retry.
+func (r *run) await(check string, attempt func() error) {
+	r.must(check, retry(attempt))
+}
+
+func retry(attempt func() error) error {
+	deadline := time.Now().Add(*waitTimeout)
+	for backoff := time.Millisecond; ; backoff = min(2*backoff, 50*time.Millisecond) {
+		err := attempt()
+		if code, ok := errors.AsType[*kerr.Error](err); err == nil || ok && !code.Retriable && code != kerr.ConcurrentTransactions {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("after %v: %w", *waitTimeout, err)
+		}
+		time.Sleep(backoff)
+	}
+}
+
+func isAny(err error, codes ...error) bool {
+	return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
+}
+
+// ignore returns nil if err is one of the codes.
+func ignore(err error, codes ...error) error {
+	if isAny(err, codes...) {
+		return nil
+	}
+	return err
+}
+
+// retryOn makes err retriable if it is one of the codes.
+func retryOn(err error, codes ...error) error {
+	if isAny(err, codes...) {
+		return errors.New(err.Error())
+	}
+	return err
+}
+
+func sortedValues[V any](m map[int]V) []V {
+	var values []V
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		values = append(values, m[key])
+	}
+	return values
+}
