@@ -15,6 +15,14 @@ import (
 // which these are; compact.go copies. The new runs are marked as cleaned. So the index knows how far a log is cleaned, and no other
 // state has to be stored.
 
+// ReplicaChecker tells compaction about a log's other replicas. Tombstones and transaction markers don't expire while one of them lags:
+// it may have the older records, and would then keep a deleted key forever, or take an aborted transaction for open or committed.
+// Implementations must be comparable.
+type ReplicaChecker interface {
+	// FullyReplicated reports whether every replica has all records below the high watermark. The log's lock is not held.
+	FullyReplicated(kafkaproto.TopicPartition) bool
+}
+
 // dirtyPart describes how much of a log is cleaned and how much could be.
 type dirtyPart struct {
 	l           *Log
@@ -238,6 +246,7 @@ func (c *compactor) clean(d *dirtyPart) ([]move, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
 	pass := newCleanPass(m, rules)
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
 		if b.LastOffset() < d.start {

@@ -40,6 +40,14 @@ type cleanRules struct {
 	last map[kafkaproto.ProducerID]lastRecord
 	// bound is the first uncleanable offset. At least the header of the batch that ends there stays.
 	bound offset
+	// replicaLags suspends the expiry of tombstones and markers: see ReplicaChecker.
+	replicaLags bool
+}
+
+// expired reports whether the tombstones or the marker in a batch may be removed.
+func (r *cleanRules) expired(b kafkaproto.Batch) bool {
+	horizon, set := b.DeleteHorizon()
+	return set && horizon <= r.now && !r.replicaLags
 }
 
 // lastRecord is where the last batch of a producer is (Kafka's LastRecord).
@@ -142,8 +150,7 @@ func (p *cleanPass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, 
 	if err != nil {
 		return nil, 0, err
 	}
-	horizon, set := b.DeleteHorizon()
-	if b.NumRecords() == 0 || empty && set && horizon <= p.rules.now {
+	if b.NumRecords() == 0 || empty && p.rules.expired(b) {
 		return p.withoutRecords(b), 0, nil
 	}
 	if !empty {
@@ -155,8 +162,7 @@ func (p *cleanPass) marker(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, 
 
 // data removes records from a data batch that is not aborted.
 func (p *cleanPass) data(b kafkaproto.Batch) (out kafkaproto.Batch, kept int, err error) {
-	horizon, set := b.DeleteHorizon()
-	expired := set && horizon <= p.rules.now
+	expired := p.rules.expired(b)
 	tombstones, keyless := false, int64(0)
 	p.keep = p.keep[:0]
 	deltas := deltaOrder{last: b.LastOffsetDelta(), prev: -1}

@@ -130,10 +130,11 @@ type LogConfig struct {
 	SegmentJitter time.Duration
 	Internal      bool // an internal topic: it is compacted first, into files of its own
 	// Of Compact:
-	MinDirtyRatio    float64       // share of bytes not compacted yet above which the log is compacted
-	MinCompactionLag time.Duration // younger records are not compacted
-	MaxCompactionLag time.Duration // older records are compacted whatever the ratio; below or equal 0: no limit
-	DeleteRetention  time.Duration // how long tombstones stay readable after they were compacted
+	MinDirtyRatio    float64        // share of bytes not compacted yet above which the log is compacted
+	MinCompactionLag time.Duration  // younger records are not compacted
+	MaxCompactionLag time.Duration  // older records are compacted whatever the ratio; below or equal 0: no limit
+	DeleteRetention  time.Duration  // how long tombstones stay readable after they were compacted
+	Replicas         ReplicaChecker // nil: the log has no other replica
 }
 
 // Ends of a log. Start <= Local <= Flushed <= Written <= Next, except right after Start was moved beyond the others.

@@ -194,6 +194,9 @@ func (s *step) newSettings(name string) *topic {
 	if err != nil && s.m.events.BadConfig != nil {
 		s.m.events.BadConfig(name, err)
 	}
+	if settings.log.Compact {
+		settings.log.Replicas = replicaChecker{s.m}
+	}
 	if settings.log.Tiered && s.m.carrier != nil {
 		settings.log.Store = storeChecker{s.m}
 	}
