@@ -69,6 +69,9 @@ var errWrongPassword = errors.New("wrong user or password")
 // verifyPassword accepts users of PLAIN and SCRAM, and the ID and HMAC of a delegation token.
 func (s *Sources) verifyPassword(now time.Time, user, password string) (passwordLogin, error) {
 	for _, m := range s.mechanisms() {
+		if m.Name != security.PlainMechanism && !isScram(m) {
+			continue
+		}
 		var login *security.Login
 		if m.Name == security.PlainMechanism {
 			_, login, _ = m.Begin().Step(now, []byte("\x00"+user+"\x00"+password)) // another mechanism may know the user
