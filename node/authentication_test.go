@@ -353,3 +353,25 @@ func TestHTTPBudgetsLeaveRoomForOthers(t *testing.T) {
 	bob.expect("GET /v1/topics/orders/records", "", 429, "too many streams")
 	admin.expect("GET /v1/topics/orders/records", "", 200, "one")
 }
+
+// An unknown name may be a password in the wrong field.
+func TestFailedAuthenticationNamesOnlyExistingUsers(t *testing.T) {
+	t.Parallel()
+	f := startAuthFixture(t, "SASL_SSL", "audit.file=audit.log")
+	for user, name := range map[string]string{"bob": "PLAIN", "carol": "SCRAM-SHA-256"} {
+		kind := credentialKinds[name]
+		kind.issue(f, user, time.Time{})
+		for _, way := range []wayIn{f.byKafka("CLIENT"), f.byAPI} {
+			way(t, kind.wrong(f, user))
+			way(t, kind.wrong(f, "misplaced-password"))
+		}
+	}
+	f.node.entrances.audit.Close()
+	log, err := f.disk.ReadFile("audit.log")
+	failOn(t, err)
+	for text, want := range map[string]int{`"user":"bob"`: 2, `"user":"carol"`: 2, "misplaced-password": 0} {
+		if got := strings.Count(string(log), text); got != want {
+			t.Errorf("%s occurs %d times, want %d:\n%s", text, got, want, log)
+		}
+	}
+}

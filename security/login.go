@@ -27,7 +27,7 @@ type Login struct {
 type LoginError struct {
 	Reason    string // for the log
 	ForClient string // what the client is told; empty for Kafka's general text, which tells an attacker nothing
-	User      string // the name that the client claimed, for the audit log; may be empty
+	User      string // the claimed name, for the audit log; empty for an unknown user, whose name may be a misplaced password
 }
 
 func (e *LoginError) Error() string { return e.Reason }

@@ -26,11 +26,16 @@ func (p *Plain) Step(_ time.Time, message []byte) ([]byte, *Login, error) {
 	if user == "" {
 		return nil, nil, refusedPublicly("Authentication failed: username not specified")
 	}
-	if password == "" {
-		return nil, nil, WithUser(refusedPublicly("Authentication failed: password not specified"), user)
+	want, exists := p.Password(user)
+	known := ""
+	if exists {
+		known = user
 	}
-	if want, ok := p.Password(user); !ok || !want.Equal(config.NewSecret(password)) {
-		return nil, nil, WithUser(refusedPublicly("Authentication failed: Invalid username or password"), user)
+	if password == "" {
+		return nil, nil, WithUser(refusedPublicly("Authentication failed: password not specified"), known)
+	}
+	if !exists || !want.Equal(config.NewSecret(password)) {
+		return nil, nil, WithUser(refusedPublicly("Authentication failed: Invalid username or password"), known)
 	}
 	if as != "" && as != user {
 		return nil, nil, WithUser(errOtherUser, user)

@@ -82,18 +82,27 @@ func (s *Scram) VerifyPassword(name string, password config.Secret) *Login {
 	return nil
 }
 
+// Knows reports whether a name is that of a user or a delegation token.
+func (s *Scram) Knows(name string) bool {
+	_, user := s.accounts.Find(name, false)
+	_, token := s.accounts.Find(name, true)
+	return user || token
+}
+
 // first answers "n,,n=user,r=nonce" with the salt.
 func (s *Scram) first(now time.Time, message string) ([]byte, error) {
 	m, err := parseClientFirst(message)
 	if err != nil {
 		return nil, err
 	}
-	if m.as != "" && m.as != m.user {
-		return nil, WithUser(errOtherUser, m.user)
-	}
-	s.user = m.user
 	s.byToken, s.clientNonce = m.token, m.nonce
 	s.account, s.exists = s.accounts.Find(m.user, m.token)
+	if s.exists {
+		s.user = m.user
+	}
+	if m.as != "" && m.as != m.user {
+		return nil, WithUser(errOtherUser, s.user)
+	}
 	if s.exists && !s.account.Expires.IsZero() && !now.Before(s.account.Expires) {
 		s.exists = false
 	}

@@ -144,7 +144,8 @@ kafka-consumer-groups --reset-offsets: an offset that the partition doesn't have
 record at or after a point in time means the end of the partition; a time without a zone is UTC.
 
 A file has a line for each partition, TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, as --export and Kafka's tool write
-it. Semicolons, tabs or blanks may separate the fields, and a first line may name the columns.`,
+it. Semicolons, tabs or blanks may separate the fields, and a first line may name the columns. --export writes a group id with control
+characters as $'a\x1b', which --from-file reads back.`,
 		Example: `  streambus group reset-offsets billing --topic orders --to-earliest
   streambus group reset-offsets billing --topic orders:0,3 --to-offset 1500 --execute
   streambus group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00.000 --execute

@@ -65,8 +65,7 @@ func (a *Authenticator) Authenticate(r *http.Request) (rpc.User, error) {
 	if err == nil {
 		err = login.Check(a.o.Now())
 	}
-	claimed, _, _ := r.BasicAuth()
-	if err := a.report(r, claimed, login, err); err != nil {
+	if err := a.report(r, login, err); err != nil {
 		return rpc.User{}, err
 	}
 	return rpc.User{Client: security.Client{Principal: login.Principal, Address: remoteAddress(r)}, LoggedIn: true, Credential: login}, nil
@@ -78,7 +77,7 @@ func (a *Authenticator) LogIn(r *http.Request, user, password string) (*http.Coo
 		return nil, err
 	}
 	verified, err := a.passwords.verify(a.o.Now(), remoteAddress(r), user, password)
-	if err := a.report(r, user, verified.login, err); err != nil {
+	if err := a.report(r, verified.login, err); err != nil {
 		return nil, err
 	}
 	return a.o.Sessions.begin(r, verified), nil
@@ -117,7 +116,7 @@ func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
 }
 
 // report audits the outcome of an authentication, and returns the error for the client.
-func (a *Authenticator) report(r *http.Request, claimed string, login *security.Login, err error) error {
+func (a *Authenticator) report(r *http.Request, login *security.Login, err error) error {
 	if _, lockedOut := errors.AsType[admin.ErrRefused](err); lockedOut || errors.Is(err, admin.ErrNoLogin) {
 		return err // no credential was checked
 	}
@@ -131,12 +130,12 @@ func (a *Authenticator) report(r *http.Request, claimed string, login *security.
 		return nil
 	}
 	event.Event = audit.Failed
-	event.User = claimed
 	event.Reason = err.Error()
-	a.o.Audit(event)
 	if private, ok := errors.AsType[*security.LoginError](err); ok {
-		return errors.New(private.ForClient)
+		event.User = private.User
+		err = errors.New(private.ForClient)
 	}
+	a.o.Audit(event)
 	return err
 }
 

@@ -64,25 +64,31 @@ type passwordLogin struct {
 	mechanism string
 }
 
-var errWrongPassword = errors.New("wrong user or password")
+const wrongPassword = "wrong user or password"
 
 // verifyPassword accepts users of PLAIN and SCRAM, and the ID and HMAC of a delegation token.
 func (s *Sources) verifyPassword(now time.Time, user, password string) (passwordLogin, error) {
+	failure := &security.LoginError{Reason: wrongPassword, ForClient: wrongPassword}
 	for _, m := range s.mechanisms() {
 		if m.Name != security.PlainMechanism && !isScram(m) {
 			continue
 		}
 		var login *security.Login
 		if m.Name == security.PlainMechanism {
-			_, login, _ = m.Begin().Step(now, []byte("\x00"+user+"\x00"+password)) // another mechanism may know the user
-		} else if scram, ok := m.Begin().(*security.Scram); ok {
+			var err error
+			_, login, err = m.Begin().Step(now, []byte("\x00"+user+"\x00"+password)) // another mechanism may know the user
+			if rejected, ok := errors.AsType[*security.LoginError](err); ok && rejected.User != "" {
+				failure.User = user
+			}
+		} else if scram, ok := m.Begin().(*security.Scram); ok && scram.Knows(user) {
+			failure.User = user
 			login = scram.VerifyPassword(user, config.NewSecret(password))
 		}
 		if login != nil && login.Check(now) == nil {
 			return passwordLogin{login, m.Name}, nil
 		}
 	}
-	return passwordLogin{}, errWrongPassword
+	return passwordLogin{}, failure
 }
 
 func (s *Sources) verifyToken(now time.Time, token string) (*security.Login, error) {
