@@ -93,7 +93,7 @@ func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunk
 		delete(unknown, id)
 		end, err := l.p.EpochEnd(kafkaproto.NoLeaderEpoch, p.Epoch)
 		if err == nil && end.Epoch == p.Epoch && end.End >= p.Next || p.Next == 0 {
-			w.at[id] = position{epoch: l.Epoch, next: p.Next, whole: p.Since} // with a piece in this round: see history.current
+			w.at[id] = position{epoch: l.Epoch, next: p.Next, seen: newest[id].at, whole: p.Since} // with a piece in this round: see history.current
 		}
 	}
 }

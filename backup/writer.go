@@ -57,6 +57,7 @@ type Writer struct {
 type position struct {
 	epoch kafkaproto.LeaderEpoch
 	next  kafkaproto.Offset
+	seen  kafkaproto.Timestamp // of the last round in which next was the high watermark
 	whole kafkaproto.Timestamp // when the log was last put from its beginning
 	told  kafkaproto.Timestamp // of the last round with a piece of it
 }
@@ -170,11 +171,20 @@ func (r *round) due(l led) (from kafkaproto.Offset, whole bool) {
 	id := l.p.ID()
 	old, known := r.w.at[id]
 	begin := max(l.Start, l.Local, l.Tiered)
-	if known && old.epoch == l.Epoch && old.next <= l.High && old.next >= begin && r.at < r.w.expires(id, old.whole) {
+	if known && old.epoch == l.Epoch && old.next <= l.High && old.next >= begin && r.at < r.w.expires(id, old.whole) && !r.overtaken(l) {
 		return old.next, false
 	}
 	return begin, true
 }
+
+// overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
+// would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
+func (r *round) overtaken(l led) bool {
+	old := r.w.at[l.p.ID()]
+	return old.next < l.High && partition.MayHaveExpired(l.p, old.next, old.seen)
+}
+
+var errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
 
 // expires is when a log is put anew. That differs from log to log, so that not all are put in the same round.
 func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestamp) kafkaproto.Timestamp {
@@ -188,7 +198,7 @@ func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestam
 func (r *round) add(l led) error {
 	id := l.p.ID()
 	from, whole := r.due(l)
-	next := position{epoch: l.Epoch, next: l.High, whole: r.w.at[id].whole, told: r.at}
+	next := position{epoch: l.Epoch, next: l.High, seen: r.at, whole: r.w.at[id].whole, told: r.at}
 	if whole {
 		next.whole = r.at
 	}
@@ -224,6 +234,9 @@ func (r *round) add(l led) error {
 		if err := r.put(false); err != nil {
 			return err
 		}
+	}
+	if !whole && r.overtaken(l) { // while it was being read
+		return errOvertaken
 	}
 	if p.Whole || idle { // it is empty, all of it is in the tier, or a new leader shall find out how far it is
 		p.Position = uint32(len(r.chunk.data))

@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"time"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -28,6 +29,20 @@ func (c Carried) Epochs() []EpochStart {
 		out = append(out, EpochStart{e.epoch, e.start})
 	}
 	return out
+}
+
+// MayHaveExpired reports whether compaction may have removed a tombstone or transaction marker at or above an offset that was the high
+// watermark at the given time. A copy that ends there can't be continued: it would keep deleted keys and aborted records.
+func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
+	l := c.l
+	l.mu.Lock()
+	retention := l.cfg.DeleteRetention
+	l.mu.Unlock()
+	if l.e.env.Clock.Now().Sub(since) < retention {
+		return false
+	}
+	end, err := cleanedEnd(l, from, l.Ends().Written)
+	return err != nil || end > from
 }
 
 // Bookmark is a bound between two segments that an earlier call has found. The next one begins there, so what it costs does not grow with the log.

@@ -1,6 +1,11 @@
 package partition
 
-import "github.com/streambus/streambus/kafkaproto"
+import (
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+)
 
 // Span is what a log has at one moment, as a backup needs to know it.
 type Span struct {
@@ -16,4 +21,9 @@ func SpanOf(p *Partition) (Span, error) {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
 	ends := p.log().Ends()
 	return Span{Epoch: v.metadataLeader.epoch, Start: ends.Start, Local: ends.Local, Tiered: tieredEnd(p.log()), High: v.high}, v.err
+}
+
+// MayHaveExpired is log.Carried.MayHaveExpired for the partition's log.
+func MayHaveExpired(p *Partition, from kafkaproto.Offset, since kafkaproto.Timestamp) bool {
+	return log.Carry(p.log()).MayHaveExpired(from, time.UnixMilli(int64(since)))
 }
