@@ -23,6 +23,26 @@ type cleanable struct {
 	end         offset
 	cfg         *LogConfig
 	truncations uint32
+	pending     *pendingSegment // nil if the search has to begin at a boundary
+}
+
+// pendingSegment is what a search has seen of the first segment that is not cleanable, usually the active one. The next search resumes
+// there. Otherwise every round would read from disk for every compacted partition, even for idle ones.
+type pendingSegment struct {
+	from, next offset // the offsets that were seen
+	segment    segment
+	closed     bool  // see segmentWalk
+	below      int64 // likewise
+}
+
+// resume continues a walk behind the offsets that were seen, if the walk is at their beginning.
+func (p *pendingSegment) resume(w *segmentWalk) {
+	if p != nil && p.from == w.next {
+		w.next = p.next
+		w.segment = p.segment
+		w.closed = p.closed
+		w.below = p.below
+	}
 }
 
 // cleanableEnd returns the end of the closed segments that are below stable and older than min.compaction.lag.ms. It returns 0 if all
@@ -39,14 +59,22 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 	if err != nil {
 		return 0, l.e.indexDamage(err)
 	}
-	if from := max(cleaned, known.end); from > w.next {
+	from := max(cleaned, known.end)
+	if from > w.next {
 		w.skipTo(from)
+	}
+	known.pending.resume(w)
+	seen := w.next // unlike w.next, it never includes batches that are still queued
+	w.added = func() bool {
+		seen = w.next
+		return true
 	}
 	olderThan := func(t int64, age time.Duration) bool { return millis(t) <= now.Add(-age).UnixMilli() }
 	w.ended = func() bool {
 		closed := w.next < w.end || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
 		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.maxTime, w.cfg.MinCompactionLag)
 		if !closed || young || w.next > stable {
+			known.pending = &pendingSegment{from: max(from, known.end), next: seen, segment: w.segment, closed: w.closed, below: w.below}
 			return false
 		}
 		known.end = w.next
@@ -58,12 +86,14 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 	if err != nil && !errors.Is(err, errUnlinked) { // retention has overtaken the search; the next one continues
 		return 0, err
 	}
+	if known.end > cleaned || known.pending != nil {
+		l.mu.Lock()
+		l.ownRare().cleanable = known
+		l.mu.Unlock()
+	}
 	if known.end <= cleaned {
 		return 0, nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ownRare().cleanable = known
 	return known.end, nil
 }
 

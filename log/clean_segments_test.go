@@ -2,8 +2,12 @@ package log
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 func wantRecords(t *testing.T, want int) func(string, *Log) {
@@ -88,4 +92,56 @@ func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
 	if n := e.Stats().Unlinks; n < 5 {
 		t.Errorf("only %d files were unlinked", n)
 	}
+}
+
+func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(20) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 500, SegmentTime: 10 * time.Second})
+		must(t, err)
+		at := w.clock.Now()
+		for step := range 60 {
+			at = at.Add(time.Duration(rng.IntN(4)) * time.Second)
+			write(t, l, at, "a", "b")
+			ends := l.Ends()
+			switch inside := max(ends.Start, ends.Written-offset(rng.IntN(5))); rng.IntN(12) {
+			case 0:
+				must(t, e.sealActive())
+			case 1:
+				must(t, l.AdvanceStart(inside))
+			case 2:
+				must(t, l.Truncate(inside))
+			}
+			search := func(known cleanable) (offset, cleanable) {
+				l.mu.Lock()
+				l.ownRare().cleanable = known
+				l.mu.Unlock()
+				end, err := cleanableEnd(l, l.Ends().Written, at)
+				must(t, err)
+				return end, l.rare().cleanable
+			}
+			known := l.rare().cleanable
+			want, _ := search(cleanable{})
+			if got, after := search(known); got != want {
+				t.Fatalf("seed %d, step %d: cleanable up to %d, want %d; %+v", seed, step, got, want, after.pending)
+			}
+		}
+	}
+}
+
+func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(compacting)
+	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
+	must(t, err)
+	write(t, l, w.clock.Now(), "a", "b")
+	mustClean(t, e)
+	w.fault.Change(func(h *env.FaultHooks) { h.ReadAt = func(string, int64) error { return syscall.EIO } })
+	mustClean(t, e)
+	write(t, l, w.clock.Now(), "a", "c")
+	mustClean(t, e)
 }
