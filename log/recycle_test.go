@@ -123,18 +123,23 @@ func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
 	fill(t, e, old, 3)
 	die(t, e, old)
 	fill(t, e, other, 2) // the first one was begun by old, but not filled
-	f, pos := e.write.active, e.write.pos
+	f, pos := e.write.active, position(e.write.at.Load()).off()
 	if f.stale == 0 || pos >= f.stale-2*spareBlock {
 		t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.stale)
 	}
 	for range 4 {
 		mustAppend(t, other, spec{size: 100})
-		pos = e.write.pos
 		const more = 2000 // more than a batch
-		rest := make([]byte, spareBlock-pos%spareBlock+more)
-		if err := readFull(f.handle, rest, pos); err != nil {
-			t.Fatal(err)
-		}
+		var rest []byte
+		var err error
+		// Read as the writer: the frame that confirms a sync may otherwise arrive between taking the position and reading there.
+		must(t, e.waitWritten(item{lazy: true, build: func() []byte {
+			pos = e.write.pos
+			rest = make([]byte, spareBlock-pos%spareBlock+more)
+			err = readFull(f.handle, rest, pos)
+			return nil
+		}}))
+		must(t, err)
 		zero, behind := rest[:spareBlock-pos%spareBlock], rest[spareBlock-pos%spareBlock:]
 		if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(behind, []byte("xxx")) {
 			t.Fatalf("behind %d there is no block's end with old bytes behind it", pos)

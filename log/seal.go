@@ -311,11 +311,11 @@ func (s *sealer) seal(f *file, rest func()) error {
 		entries += len(captures[i].entries)
 		captures[i].log.forget(f.id)
 	}
-	s.finish(f, b.infos, b.unlinked) // after the loop above: callers of wait rely on the logs' new state
-	s.checkLive(captures)
-	s.e.files.release(f) // the writer's reference
-	s.e.flow.sealed(alignUp(f.end))
+	s.e.files.release(f) // the writer's reference, which would prevent recycling
 	s.e.counts.seals.Add(1)
+	s.finish(f, b.infos, b.unlinked) // callers of wait rely on everything above
+	s.checkLive(captures)
+	s.e.flow.sealed(alignUp(f.end))
 	if s.e.opts.Events.Sealed != nil {
 		s.e.opts.Events.Sealed(f.id, f.end, entries)
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ type sentFS struct {
 	env.FS
 	mu   sync.Mutex
 	sent map[string]bool
+	// mayCompact, if not nil, blocks the creation of sorted files until it is closed.
+	mayCompact <-chan struct{}
 }
 
 type sentFile struct {
@@ -54,7 +57,12 @@ func (s *sentFS) Open(name string) (env.File, error) { return s.wrap(s.FS.Open(n
 func (s *sentFS) OpenReadWrite(name string) (env.File, error) {
 	return s.wrap(s.FS.OpenReadWrite(name))
 }
-func (s *sentFS) Create(name string) (env.File, error) { return s.wrap(s.FS.Create(name)) }
+func (s *sentFS) Create(name string) (env.File, error) {
+	if s.mayCompact != nil && strings.HasSuffix(name, ".sorted") {
+		<-s.mayCompact
+	}
+	return s.wrap(s.FS.Create(name))
+}
 
 func (f *sentFile) Fd() (uintptr, bool) {
 	f.fs.mu.Lock()
@@ -87,12 +95,17 @@ type stalled struct {
 	c     *kgo.Client
 	rng   *rand.Rand
 	wrote []string
+	// allowCompaction unblocks compaction. On a slow machine it would otherwise replace the WAL files before the reader gets to them.
+	allowCompaction func()
 }
 
 const stalledTopic = "stalled"
 
 func newStalled(t *testing.T, configs map[string]*string, dirs, beside int) *stalled {
 	s := &stalled{t: t, fs: &sentFS{FS: env.NewOSFS(), sent: map[string]bool{}}, rng: rand.New(rand.NewPCG(1, 2))}
+	blocked, allow := context.WithCancel(t.Context())
+	s.fs.mayCompact = blocked.Done()
+	s.allowCompaction = allow
 	var paths []string
 	for range dirs {
 		paths = append(paths, t.TempDir())
@@ -297,6 +310,7 @@ func TestAStalledReaderGetsWhatWasWrittenWhateverBecomesOfTheFiles(t *testing.T)
 			s := newStalled(t, c.configs, max(c.dirs, 1), c.beside)
 			conn, size := s.fetch()
 			await(t, "something is sent by sendfile", []*Node{s.n}, func(*controller.Image) bool { return len(s.fs.names()) > 0 })
+			s.allowCompaction()
 			c.do(t, s)
 			s.create("later", 2, nil)
 			for range stalledCount / 2 {
@@ -343,6 +357,7 @@ func TestAnAnswerThatIsStillInTheSocketIsWhatWasWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the answer goes by sendfile", []*Node{s.n}, func(*controller.Image) bool { return len(s.fs.names()) > 0 })
+	s.allowCompaction()
 	sent := s.fs.names()
 	if _, err := adminOf(t, s.n).DeleteTopic(t.Context(), stalledTopic); err != nil {
 		t.Fatal(err)
