@@ -30,7 +30,11 @@ func (r *running) repeat(ctx context.Context, what string, pause time.Duration, 
 			err = work(limited, l)
 			cancel()
 		}
-		if r.problems.set(what, lines(err)) && ctx.Err() == nil {
+		switch began := r.problems.set(what, lines(err)); {
+		case err == nil || ctx.Err() != nil:
+		case r.Retrying != nil:
+			r.Retrying("link_sync_"+what, errors.New(summary(lines(err))), "link", r.opened.Name)
+		case began:
 			r.Logger.Warn("a link does not copy everything", "link", r.opened.Name, "of", what, "error", summary(lines(err)))
 		}
 	}

@@ -214,7 +214,7 @@ func (b *balancer) elect(image *controller.Image) {
 	ctx, cancel := context.WithTimeout(b.n.ending, startTimeout)
 	defer cancel()
 	if _, err := b.n.quorum.Submit(ctx, c); err != nil && b.n.ending.Err() == nil {
-		b.n.log.Warn("the balancer can't move leaderships", "error", err)
+		b.n.metrics.Retrying("balancer_election", err)
 	}
 }
 
@@ -249,11 +249,11 @@ func (b *balancer) begin(image *controller.Image, now time.Time, room int) {
 	if answers, ok := answer.([]controller.ReassignmentAnswer); ok && err == nil {
 		for i, a := range answers {
 			if a.Err != nil {
-				b.n.log.Warn("the balancer's move was refused", "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition, "error", a.Err)
+				b.n.metrics.Retrying("balancer_reassignment", a.Err, "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition)
 			}
 		}
 	} else if b.n.ending.Err() == nil {
-		b.n.log.Warn("the balancer can't move partitions", "error", err)
+		b.n.metrics.Retrying("balancer_reassignment", err)
 	}
 }
 
@@ -307,7 +307,13 @@ func (b *balancer) disks(c *balance.Cluster) bool {
 		}
 		answer, err := b.n.peers.Do(ctx, broker.ID, 0, kmsg.NewPtrDescribeLogDirsRequest())
 		resp, ok := answer.(*kmsg.DescribeLogDirsResponse)
-		if err != nil || !ok || resp.ErrorCode != 0 {
+		if err == nil && ok && resp.ErrorCode != 0 {
+			err = kafkaproto.ErrorForCode(resp.ErrorCode)
+		}
+		if err != nil || !ok {
+			if b.n.ending.Err() == nil {
+				b.n.metrics.Retrying("balancer_describe_log_dirs", err, "broker", broker.ID)
+			}
 			known = false
 			continue
 		}

@@ -39,7 +39,7 @@ func (n *Node) sendHeartbeats() {
 			n.fail(fmt.Errorf("the registration of this process is over: another one has node id %d, or the broker was unregistered: %w", n.settings.nodeID, err))
 			return
 		default:
-			n.log.Warn("heartbeat failed", "error", err)
+			n.metrics.Retrying("broker_heartbeat", err)
 		}
 		t.Reset(n.settings.heartbeatInterval)
 	}

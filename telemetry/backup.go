@@ -35,7 +35,7 @@ func (m *Metrics) BackupEvents() backup.Events {
 		},
 		Failed: func(err error) {
 			m.backup.failures.Inc()
-			m.log.Warn("the backup lacks the last records; the next round has them", "error", err)
+			m.Retrying("backup", err)
 		},
 	}
 }

@@ -30,6 +30,7 @@ func newQuorumMetrics(r *prometheus.Registry) quorumMetrics {
 func (m *Metrics) QuorumEvents() quorum.Events {
 	q, l := &m.quorum, m.log
 	return quorum.Events{
+		Retrying:      m.Retrying,
 		LeaderChanged: func(id, epoch int32) { l.Info("active controller", "node", id, "epoch", epoch) },
 		BatchCommitted: func(events, _ int, took time.Duration) {
 			q.commits.Observe(took.Seconds())

@@ -20,6 +20,10 @@ const (
 	transientGrace = 5 * time.Second
 	// retryResetAfter is the time without a failure after which the grace period starts over.
 	retryResetAfter = 15 * time.Second
+	// maxUnlogged is how many grace periods in a row may pass without a log line. A loop with a long backoff begins one with each attempt.
+	maxUnlogged = 4
+	// retryForgetAfter is the time without a failure after which earlier grace periods no longer count.
+	retryForgetAfter = 5 * time.Minute
 )
 
 // transientErrors are expected while metadata propagates or a node restarts.
@@ -49,6 +53,7 @@ type retryKey struct {
 type retryStreak struct {
 	last, nextLog time.Time
 	failures      int // since the last log line
+	graces        int // grace periods since the last log line
 }
 
 func newRetries(r *prometheus.Registry, logger *slog.Logger) *retries {
@@ -76,14 +81,19 @@ func (r *retries) failuresToLog(now time.Time, key retryKey) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.streaks[key]
-	if key.transient && now.Sub(s.last) > retryResetAfter {
-		s = retryStreak{nextLog: now.Add(transientGrace)}
+	if key.transient && now.Sub(s.last) > retryForgetAfter {
+		s = retryStreak{}
+	}
+	if key.transient && now.Sub(s.last) > retryResetAfter && s.graces < maxUnlogged {
+		s.graces++
+		s.nextLog = now.Add(transientGrace)
 	}
 	s.last = now
 	s.failures++
 	if !now.Before(s.nextLog) {
 		n = s.failures
 		s.failures = 0
+		s.graces = 0
 		s.nextLog = now.Add(retryLogInterval)
 	}
 	r.streaks[key] = s

@@ -29,6 +29,11 @@ func TestRetriesAreCountedAndLoggedWithRateLimit(t *testing.T) {
 		{15, io.EOF, ""},
 		{16, io.EOF, "failures=3"},
 		{60, kafkaproto.ErrNotLeaderOrFollower, ""},
+		{1000, kafkaproto.ErrNotLeaderOrFollower, ""}, // a loop with a long backoff
+		{1030, kafkaproto.ErrNotLeaderOrFollower, ""},
+		{1060, kafkaproto.ErrNotLeaderOrFollower, ""},
+		{1090, kafkaproto.ErrNotLeaderOrFollower, ""},
+		{1120, kafkaproto.ErrNotLeaderOrFollower, "failures=5"},
 	}
 	for _, step := range steps {
 		out.Reset()

@@ -38,9 +38,7 @@ func (f *founding) mayLead(term uint64) bool {
 			q.options.Logger.Info("another node has newer metadata of Kafka, and founds the cluster", "node", newest.ID)
 			err = r.LeadershipTransferToServer(newest.ID, newest.Address).Error()
 		}
-		if _, due := q.stream.repeats.allow("newest voter"); err != nil && due {
-			q.options.Logger.Warn("the cluster is founded when all voters have said where their metadata of Kafka ends", "error", err)
-		}
+		q.stream.retrying("quorum_bootstrap", err, "help", "the cluster is founded when all voters have said where their metadata of Kafka ends")
 		if q.sleep(context.Background(), probeInterval) != nil {
 			break
 		}

@@ -49,9 +49,8 @@ func (q *Quorum) join(configured []string) bool {
 			q.options.Logger.Error("this node may not join the cluster", "member", address, "error", err)
 			q.refuseJoin(err)
 			return false
-		} else if err != nil && try%50 == 0 {
-			q.options.Logger.Info("waiting for a member to join", "member", address, "error", err)
 		}
+		q.stream.retrying("quorum_join", err, "member", address)
 		if !q.stream.pause(joinPause) {
 			return false
 		}
@@ -153,7 +152,7 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, membership{q}.servers()}.bytes(), nil)
 		}
 		if err != nil {
-			q.options.Logger.Warn("a node was not taken into the quorum", "node", id, "address", address, "error", err)
+			q.stream.retrying("quorum_add_member", err, "node", id, "address", address)
 			return answerFrame(f, 0, nil, err)
 		}
 		return answerFrame(f, 0, nil, nil)

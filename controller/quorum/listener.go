@@ -44,6 +44,7 @@ type stream struct {
 	fence     *fence                         // nil on a stream that only dials
 	claims    *claims
 	addresses addressBook
+	onRetry   func(operation string, err error, attrs ...any) // Events.Retrying
 
 	accepted    chan net.Conn
 	closing     chan struct{}
@@ -62,7 +63,7 @@ func newStream(q *Quorum) *stream {
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
-		accepted: make(chan net.Conn), closing: make(chan struct{}),
+		accepted: make(chan net.Conn), closing: make(chan struct{}), onRetry: o.Events.Retrying,
 	}
 }
 
@@ -82,7 +83,7 @@ func (s *stream) listen() {
 			return
 		}
 		if err != nil {
-			s.log.Warn("cluster listener: accept failed", "error", err)
+			s.retrying("quorum_accept", err)
 			<-slots
 			if !s.pause(acceptPause) {
 				return

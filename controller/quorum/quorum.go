@@ -81,6 +81,8 @@ type Events struct {
 	BatchFailed    func(error)
 	SnapshotTaken  func(bytes int64, took time.Duration)
 	DiskFull       func(full bool)
+	// Retrying reports a background operation that failed and will be retried. attrs are slog attributes. If it is nil, the quorum logs the failure.
+	Retrying func(operation string, err error, attrs ...any)
 }
 
 // Quorum is this node's part of the metadata quorum. All methods may be called from any goroutine.

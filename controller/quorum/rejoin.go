@@ -33,9 +33,7 @@ func (m membership) rejoin() {
 		}
 		if address := m.whoRemovedThis(); address != "" {
 			q.options.Logger.Warn("this node was removed from the cluster, and asks to join again", "member", address)
-			if err := q.askToJoin(address); err != nil {
-				q.options.Logger.Warn("the cluster did not take this node back yet", "member", address, "error", err)
-			}
+			q.stream.retrying("quorum_join", q.askToJoin(address), "member", address)
 		}
 	}
 }

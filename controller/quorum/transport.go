@@ -7,12 +7,15 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // transport is raft's network transport with three additions: it tells the stream which server must be at an address, it records how much
 // of the log the other members have (progress), and it can send this node a message from itself (campaign).
 type transport struct {
 	*raft.NetworkTransport
+	stream   *stream
 	progress *progress
 	messages chan raft.RPC
 	closing  chan struct{}
@@ -31,6 +34,7 @@ const (
 func newTransport(s *stream, p *progress, log hclog.Logger) *transport {
 	t := &transport{
 		NetworkTransport: networkTransport(s, log),
+		stream:           s,
 		progress:         p,
 		messages:         make(chan raft.RPC),
 		closing:          make(chan struct{}),
@@ -124,10 +128,12 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := t.progress.now()
 	err := t.NetworkTransport.AppendEntries(id, addressFor(id, target), args, resp)
-	if err == nil {
-		t.progress.note(id, sent, args, resp)
+	if err != nil {
+		t.stream.retrying("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", id)
+		return err
 	}
-	return err
+	t.progress.note(id, sent, args, resp)
+	return nil
 }
 
 // RequestVote is as raft.Transport says.

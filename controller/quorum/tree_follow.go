@@ -109,9 +109,7 @@ func (f *follower) run() {
 // askForMembers asks the configured addresses for the members when none of the known ones works. All may have been replaced.
 func (f *follower) askForMembers() {
 	q := f.q
-	if _, ok := q.stream.repeats.allow(followedKey); ok {
-		q.options.Logger.Warn("no member of the metadata quorum sends this node the metadata", "members", f.remembered())
-	}
+	q.stream.retrying("metadata_fetch", errors.New("no member of the metadata quorum sends this node the metadata"), "members", f.remembered())
 	for _, address := range q.others() {
 		if q.stream.isClosing() || q.askToJoin(address) == nil {
 			break
