@@ -199,7 +199,7 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	if rules.unclean {
 		for _, lost := range []bool{false, true} { // an out-of-sync replica has more records than a lost one
 			for _, r := range p.Replicas {
-				if e.active(r) && e.img.ReplicaLost(rules.topic, p, r) == lost {
+				if e.active(r) && e.img.replicaEmpty(rules.topic, p, r) == lost {
 					return r
 				}
 			}

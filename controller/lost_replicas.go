@@ -14,7 +14,8 @@ import (
 //
 // The disk may only be unmounted. For each such partition the controller therefore records which directories hold the replica and
 // what standing it had. When the broker registers with those directories again, the replica gets that standing back. An unclean election
-// accepts the loss instead: it raises the leader epoch, which invalidates the record.
+// accepts the loss instead: it raises the leader epoch, which invalidates the record. Out-of-sync replicas of an offline partition are
+// recorded too, so that this election prefers a replica that still has records.
 //
 // The records are configs of a resource kind that requests cannot reach. Every release replays those, so the protection does not wait
 // for a new level of streambus.version.
@@ -29,6 +30,8 @@ type lostReplica struct {
 	lastLeader  bool
 	directories string // comma-separated ids
 }
+
+func (l lostReplica) couldLead() bool { return l.eligible || l.lastLeader }
 
 const lostReplicaFormat = "%d %t %t %s"
 
@@ -73,6 +76,12 @@ func (img *Image) lostReplica(topic kafkaproto.TopicID, p *Partition, broker int
 
 // ReplicaLost reports whether a partition is offline and the broker's replica, which could lead it, is in a missing data directory.
 func (img *Image) ReplicaLost(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
+	l, lost := img.lostReplica(topic, p, broker)
+	return lost && l.couldLead()
+}
+
+// replicaEmpty is like ReplicaLost, but includes replicas that were out of sync.
+func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
 	_, lost := img.lostReplica(topic, p, broker)
 	return lost
 }
@@ -95,17 +104,19 @@ func (d *decision) electForDirectories(e election, before, now [][16]byte, clean
 			e.lostData = e.emptyDisk || !clean
 			var next *Partition
 			switch {
-			case found:
+			case found && record.couldLead():
 				next = e.reinstated(p, record, rules)
-			case lost:
+			case lost && !found:
 				records[lostReplicaKey(t.ID, p)] = record.String()
+				continue
 			case e.affects(p):
 				next = e.changed(p, rules)
 			}
 			if next == nil {
-				continue
+				next = p
+			} else {
+				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
-			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			if e.emptyDisk && next.Leader == NoLeader {
 				records[lostReplicaKey(t.ID, p)] = lostReplica{
 					leaderEpoch: next.LeaderEpoch,

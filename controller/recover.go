@@ -63,7 +63,7 @@ func (img *Image) Recovered(o RecoverOptions) (*Image, []PartitionLoss, error) {
 	var losses []PartitionLoss
 	for t := range base.Topics() {
 		for _, p := range t.Partitions {
-			n, inSync := p.onSurvivors(o.Survivor, func(id int32) bool { return o.LostVoters[id] != "" || base.ReplicaLost(t.ID, p, id) })
+			n, inSync := p.onSurvivors(o.Survivor, func(id int32) bool { return o.LostVoters[id] != "" || base.replicaEmpty(t.ID, p, id) })
 			if n == nil {
 				losses = append(losses, PartitionLoss{t.Name, p.ID, NoLeader})
 				continue

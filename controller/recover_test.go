@@ -39,3 +39,31 @@ func TestRecoveredPartitionsElectTheSurvivor(t *testing.T) {
 		}
 	}
 }
+
+// Broker 2 was out of sync and has a new disk; broker 1 was out of sync and has records. Only broker 3 could lead cleanly.
+func TestUncleanElectionSkipsAnEmptyReplacement(t *testing.T) {
+	t.Parallel()
+	topic := [16]byte{1}
+	image, _, err := NewImage().Replay(append(firstReleaseCluster(), &TopicCreated{ID: topic, Name: "t"},
+		&BrokerRegistered{Broker: Broker{ID: 2, Fenced: true, Directories: [][16]byte{{2}}}},
+		&PartitionChanged{Topic: topic, Partition: Partition{Leader: NoLeader, Replicas: []int32{2, 1, 3}, ISR: []int32{3}}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := NewMachine(image, Defaults{})
+	for i, step := range []struct {
+		directory byte
+		want      int32
+	}{{9, 1}, {9, 1}, {2, 2}} { // replaced, restarted, and back with its old disk
+		register := RegisterBroker{ID: 2, Incarnation: [16]byte{byte(i + 1)}, Directories: [][16]byte{{step.directory}}}
+		if err := m.Replay(m.Step(time.Unix(int64(i+1)*3600, 0), Input{Command: register}).Records); err != nil {
+			t.Fatal(err)
+		}
+		now, _ := m.Image().Topic("t")
+		p := now.Partitions[0]
+		e := election{img: m.Image(), leaving: NoLeader, registering: NoLeader, unfenced: NoLeader, actives: map[int32]bool{1: true, 2: true}}
+		if got := e.chooseLeader(p, topicRules{topic: topic, unclean: true}); got != step.want || !slices.Equal(p.ISR, []int32{3}) {
+			t.Errorf("step %d: leader %d for %+v, want %d", i, got, p, step.want)
+		}
+	}
+}
