@@ -203,6 +203,9 @@ func TestAFourthNodeGetsItsShareByItself(t *testing.T) {
 	var planned, made []string
 	var copied int64
 	for _, m := range commandAs[[]move](t, c.bootstrap(), "cluster balance --dry-run") {
+		if slices.Equal(m.From, m.To) {
+			continue // a preferred leader election, which the balancer does not log as a move
+		}
 		planned = append(planned, fmt.Sprintf("%s %d %v %v", m.Topic, m.Partition, m.From, m.To))
 		copied += m.Bytes
 	}
