@@ -104,10 +104,11 @@ func (r *recoveryReport) writePlan(w io.Writer) error {
 	fmt.Fprintf(w, "Cluster %s: %d topics and %d partitions at metadata index %d.\n", r.Cluster, r.Topics, r.Partitions, r.MetadataIndex)
 	fmt.Fprintf(w, "Node %d becomes the only voter. Fenced voters: %v. Observers: %v.\n", r.Node, r.Fenced, r.Observers)
 	if r.WasFenced {
-		fmt.Fprintln(w, "WARNING: an earlier recovery has fenced this node. Continue only if that recovered cluster is lost too.")
+		fmt.Fprintln(w, "WARNING: an earlier recovery has fenced this node. Continue only if that recovered cluster is lost too, or stays stopped.")
 	}
 	fmt.Fprintln(w, "Changes that this node has not received are lost: topics, configs, ACLs and users, and the records and committed offsets")
 	fmt.Fprintln(w, "that only the fenced voters have. If it was down or cut off before they failed, that can affect any partition.")
+	fmt.Fprintln(w, "The plan assumes that all brokers other than the fenced voters still have their data.")
 	if len(r.AtRisk) == 0 {
 		_, err := fmt.Fprintln(w, "According to its metadata, every partition has a surviving in-sync replica.")
 		return err

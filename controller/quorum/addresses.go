@@ -52,6 +52,29 @@ func (m membership) find(id raft.ServerID) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
+// stored reads the members from the log or the newest snapshot, for use before raft has started.
+func (m membership) stored() ([]raft.Server, error) {
+	snapshots, err := m.q.snapshots.List()
+	if err != nil {
+		return nil, err
+	}
+	var newest raft.SnapshotMeta
+	if len(snapshots) > 0 {
+		newest = *snapshots[0]
+	}
+	last, _ := m.q.store.LastIndex() // it has no error
+	for index := last; index > newest.Index; index-- {
+		var entry raft.Log
+		if err := m.q.store.GetLog(index, &entry); err != nil {
+			return nil, err
+		}
+		if entry.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(entry.Data).Servers, nil
+		}
+	}
+	return newest.Configuration.Servers, nil
+}
+
 // foundAt notes the address of a member if it differs from the stored one.
 func (m membership) foundAt(server, address string) {
 	s, member := m.find(raft.ServerID(server))

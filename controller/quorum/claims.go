@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,12 +20,12 @@ import (
 //
 //  1. Members redial an address that refuses connections several times within claimWindow.
 //  2. The new node listens for claimWindow before it bootstraps. After a claim it stops, and its directory stays empty.
-//  3. A later claim stops a node that is still its cluster's only member, if the caller is authenticated or the cluster is not
-//     established: this process has bootstrapped it, and it has no topics or is younger than claimGrace. Otherwise it is logged.
+//  3. A later claim stops a node that is still its cluster's only member, if this process has bootstrapped that cluster or the
+//     caller is authenticated. Otherwise it is logged. Topics do not count: the old cluster's producers create them at once.
 //  4. A node that was stopped listens for claimRecheck at its next start, so that an automatic restart does not open a new gap.
+//  5. A member that starts after the new node claims it, and starts without it.
 
 const (
-	claimGrace   = time.Second
 	claimRecheck = 3 * time.Second
 	claimedFile  = "claimed"
 
@@ -44,9 +45,9 @@ func claimWindow(address string) time.Duration {
 // claims detects that another cluster has this node as a member.
 type claims struct {
 	q            *Quorum
-	waiting      atomic.Bool               // the start listens for claims
-	bootstrapped atomic.Pointer[time.Time] // when this process bootstrapped alone
-	redialUntil  sync.Map                  // time.Time by server id, while a goroutine redials it
+	waiting      atomic.Bool // the start listens for claims
+	bootstrapped atomic.Bool // this process has bootstrapped alone
+	redialUntil  sync.Map    // time.Time by server id, while a goroutine redials it
 }
 
 // alone reports whether the configuration names no other node.
@@ -69,9 +70,7 @@ func (c *claims) await(ctx context.Context) error {
 		if err := errors.Join(q.sleep(ctx, window), q.stream.fence.err()); err != nil {
 			return err
 		}
-		if now := time.Now(); !q.member() {
-			c.bootstrapped.Store(&now)
-		}
+		c.bootstrapped.Store(!q.member())
 	}
 	return removeMarker(&q.options, claimedFile)
 }
@@ -85,8 +84,8 @@ func (c *claims) check(caller hello, authenticated bool) {
 		return
 	}
 	members := len(membership{q}.servers())
-	since := c.bootstrapped.Load()
-	if members > 1 || members == 0 && !waiting && since == nil {
+	bootstrapped := c.bootstrapped.Load()
+	if members > 1 || members == 0 && !waiting && !bootstrapped {
 		return // a stale caller, or raft has not started yet
 	}
 	remedy := "Start it with --join (controller.quorum.bootstrap.servers) set to a running member, or with all voters in controller.quorum.voters"
@@ -95,12 +94,33 @@ func (c *claims) check(caller hello, authenticated bool) {
 	}
 	err := fmt.Errorf("node %d is a member of an existing cluster, but its data directory is new or not mounted: node %d of cluster %q calls it as %q. %s",
 		q.options.NodeID, caller.NodeID, caller.ClusterID, caller.Wanted, remedy)
-	provisional := since != nil && (time.Since(*since) < claimGrace || q.fsm.image.Load().NumTopics() == 0)
-	if waiting || provisional || authenticated {
+	if waiting || bootstrapped || authenticated {
 		q.stream.fence.stop(claimedFile, err)
 	} else if _, due := q.stream.repeats.allow(claimedFile); due {
 		q.options.Logger.Error("possible split cluster, reported by an unauthenticated caller", "error", err)
 	}
+}
+
+// claimAtStart claims a node of another cluster that has responded at a configured address, if it has the node id and address of a
+// member. It reports whether that is so and the other voters are a majority without it.
+func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
+	q := c.q
+	members, err := membership{q}.stored()
+	i := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID != q.id && sameNode(s.ID, raft.ServerID(foreign.serverID())) })
+	if err != nil || i < 0 {
+		return false, err
+	}
+	stored := string(members[i].Address)
+	conn, response, err := q.stream.call(stored, string(members[i].ID), purposeProbe, foundingProbeTimeout)
+	if err == nil {
+		_ = conn.Close()
+	}
+	if stored != address && response.serverID() != foreign.serverID() {
+		return false, nil
+	}
+	q.options.Logger.Error("possible split cluster: a member responds with another cluster id", "node", foreign.NodeID, "address", address,
+		"cluster", foreign.ClusterID, "fix", "restart that node with its original disk, or with an empty data directory and --join")
+	return members[i].Suffrage != raft.Voter || len(votersOf(members)) > 2, nil
 }
 
 // redial calls a member whose address has refused a connection, until a process listens there or raft stops trying.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -15,6 +16,7 @@ import (
 
 const (
 	fencedRefusal = "FENCED_VOTER"
+	rivalRefusal  = fencedRefusal + ": the quorum was recovered separately on two nodes"
 	fencedFile    = "fenced"
 	// noHistory replaces the recovery id in the hello of a node that has no metadata yet.
 	noHistory = "new"
@@ -38,9 +40,21 @@ func (f *fence) history() string {
 	return image.RecoveryID()
 }
 
+// recoveryNumber returns the N of a recovery id "N.RANDOM", which counts the recoveries of a cluster, or 0 for any other text.
+func recoveryNumber(id string) int {
+	prefix, _, _ := strings.Cut(id, ".")
+	n, _ := strconv.Atoi(prefix)
+	return n
+}
+
 // refusal returns the response to a fenced voter, or "" for any other caller.
 func (f *fence) refusal(caller hello) string {
 	image := f.q.fsm.image.Load()
+	// Two recoveries of the same quorum continue with the same terms and indexes, so raft could not tell their logs apart.
+	if n := recoveryNumber(caller.Refusal); n > 0 && n == recoveryNumber(image.RecoveryID()) && caller.Refusal != image.RecoveryID() &&
+		caller.ClusterID == image.ClusterID() {
+		return rivalRefusal
+	}
 	if !image.VoterFenced(caller.serverID()) || caller.Refusal == image.RecoveryID() || caller.Refusal == noHistory {
 		return ""
 	}
@@ -51,6 +65,12 @@ func (f *fence) refusal(caller hello) string {
 func (f *fence) checkResponse(address string, response hello) {
 	cluster := f.q.hello("").ClusterID
 	if !strings.HasPrefix(response.Refusal, fencedRefusal) || cluster != "" && response.ClusterID != cluster {
+		return
+	}
+	if response.Refusal == rivalRefusal {
+		f.stop(fencedFile, fmt.Errorf("this voter is fenced: the quorum was recovered twice, for this node and for node %d at %s. Do not delete any data "+
+			"yet: both may have stopped. Stop all nodes, run `streambus cluster recover` again without --keep on only one of them, and start it. "+
+			"If one has served clients, choose that one. Then replace the other", response.NodeID, address))
 		return
 	}
 	f.stop(fencedFile, fmt.Errorf("this voter is fenced: node %d at %s reports that the quorum was recovered without it. Join the cluster with an empty "+

@@ -321,6 +321,7 @@ func (f *founding) checkAddresses() error {
 	}
 	mine := q.hello("").ClusterID
 	var errs []error
+	var claimed string // the server id of a member that has bootstrapped its own cluster
 	for i, a := range answers {
 		switch {
 		case a.err == nil && a.serverID() == string(q.id):
@@ -332,7 +333,12 @@ func (f *founding) checkAddresses() error {
 				q.options.Advertise, q.stream.advertise = list[i], list[i]
 			}
 		case mine != "" && a.ClusterID != "" && a.ClusterID != mine:
-			errs = append(errs, fmt.Errorf("%w: this node is of cluster %s (by CLUSTER_ID or its data directory), and %s is of cluster %s",
+			dispensable, err := q.stream.claims.claimAtStart(list[i], a.hello)
+			if dispensable && (claimed == "" || claimed == a.serverID()) {
+				claimed = a.serverID()
+				continue
+			}
+			errs = append(errs, err, fmt.Errorf("%w: this node is of cluster %s (by CLUSTER_ID or its data directory), and %s is of cluster %s",
 				errRefused, mine, list[i], a.ClusterID))
 		}
 	}

@@ -71,8 +71,11 @@ func (r *recovery) run(keep []int32, approve func(Recovery) error) error {
 	}
 	var id kafkaproto.TopicID
 	q.options.Env.Rand.Read(id[:])
-	o := controller.RecoverOptions{ID: id.String(), Index: r.index + recoveredIndexes, Survivor: q.options.NodeID, LostVoters: map[int32]string{}}
 	image := q.fsm.image.Load()
+	o := controller.RecoverOptions{
+		ID: fmt.Sprintf("%d.%s", recoveryNumber(image.RecoveryID())+1, id), Index: r.index + recoveredIndexes,
+		Survivor: q.options.NodeID, LostVoters: map[int32]string{},
+	}
 	plan := Recovery{ClusterID: image.ClusterID(), Index: r.index}
 	var next raft.Configuration
 	for _, s := range r.members {
@@ -164,7 +167,7 @@ func (r *recovery) checkStopped() error {
 			_ = conn.Close()
 		}
 		// A node that rejects this one as unauthenticated does not name its cluster.
-		if response.ClusterID == q.hello("").ClusterID || response.ClusterID == "" && errors.Is(err, errRefused) {
+		if response.ClusterID == q.hello("").ClusterID || response.ClusterID == "" && errors.Is(err, errRefused) || errors.Is(err, nodes.ErrSecret) {
 			return fmt.Errorf("a node is still running at %s: stop all nodes before a recovery", s.Address)
 		}
 	}

@@ -120,11 +120,12 @@ func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 		n := newTestNode(t, env.NewMem())
 		n.change = func(o *Options) { o.FixedAddress = true }
 		q := ready(t, n.open())
-		q.stream.claims.bootstrapped.Store(&time.Time{})
+		epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
+		submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+		submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
 		if established {
-			epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
-			submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
-			submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
+			_ = q.Close()
+			q = ready(t, n.open())
 		}
 		caller := stream{net: env.System().Net, self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
 		if _, response, _ := caller.call(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Refusal == "" {
@@ -133,5 +134,60 @@ func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 		if err := q.stream.fence.err(); (err == nil) != established {
 			t.Errorf("established %v: %v", established, err)
 		}
+	}
+}
+
+// Not parallel: another test could take the ports that are reused.
+func TestMembersStopAWipedNodeThatStartedFirst(t *testing.T) {
+	all, addresses := stoppedQuorum(t, 3)
+	all[0] = newTestNode(t, env.NewMem())
+	all[0].change = func(o *Options) {
+		o.FixedAddress = true
+		o.DirectoryID = [16]byte{9}
+	}
+	var running []*Quorum
+	for i, n := range all {
+		l, err := net.Listen("tcp", addresses[i])
+		if err != nil {
+			t.Skipf("another process has taken the port: %v", err)
+		}
+		if i == 0 {
+			running = append(running, ready(t, reopen(t, n, l)))
+			continue
+		}
+		// A node passes the cluster id of its data directory.
+		var cluster string
+		_ = Recover(n.options(nil), nil, func(plan Recovery) error {
+			cluster = plan.ClusterID
+			return context.Canceled
+		})
+		if cluster == "" {
+			t.Fatal("no stored cluster id")
+		}
+		n.change = func(o *Options) { o.ClusterID = cluster }
+		running = append(running, reopen(t, n, l, addresses[0]))
+	}
+	ready(t, running[1])
+	ready(t, running[2])
+	if running[0].stream.fence.err() == nil {
+		t.Error("the wiped node keeps running as a second cluster")
+	}
+}
+
+func TestSeparateRecoveriesDoNotMerge(t *testing.T) {
+	t.Parallel()
+	all, _ := stoppedQuorum(t, 3)
+	for _, n := range all[:2] {
+		if err := Recover(n.options(nil), []int32{1, 2}, func(Recovery) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first := ready(t, all[0].open())
+	second := ready(t, all[1].open())
+	if conn, _, err := second.stream.call(first.options.Advertise, "", purposeRaft, time.Minute); err == nil {
+		_ = conn.Close()
+	}
+	if err := second.stream.fence.err(); err == nil || !strings.Contains(err.Error(), "recovered twice") {
+		t.Errorf("the second recovered node: %v", err)
 	}
 }
