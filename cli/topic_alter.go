@@ -19,6 +19,16 @@ type AlterTopicOptions struct {
 	Configs       []string // key=value
 	DeleteConfigs []string // keys to reset to their default
 	DryRun        bool     // the broker checks everything and changes nothing
+}
+
+// empty reports whether the options change nothing.
+func (o *AlterTopicOptions) empty() bool {
+	return o.Partitions == 0 && len(o.Configs) == 0 && len(o.DeleteConfigs) == 0
+}
+
+// AlterTopicAndReplicasOptions add a change of the replication factor.
+type AlterTopicAndReplicasOptions struct {
+	AlterTopicOptions
 	// ReplicationFactor is the new number of replicas of each partition; 0: as it is. Moves says how they are copied.
 	ReplicationFactor int
 	Moves             MoveOptions
@@ -31,7 +41,11 @@ type AlteredTopic struct {
 	Partitions int32          `json:"partitions,omitempty"` // 0: as it was
 	Before     int            `json:"partitionsBefore"`
 	Configs    []ConfigChange `json:"configs,omitempty"`
+}
 
+// AlteredTopicAndReplicas adds the change of the replication factor.
+type AlteredTopicAndReplicas struct {
+	AlteredTopic
 	ReplicationFactor       int      `json:"replicationFactor,omitempty"` // 0: as it was
 	ReplicationFactorBefore int      `json:"replicationFactorBefore,omitempty"`
 	Moves                   MoveList `json:"moves,omitempty"`
@@ -39,6 +53,11 @@ type AlteredTopic struct {
 
 // WriteTable prints a sentence, and one line for each change.
 func (a *AlteredTopic) WriteTable(w io.Writer) error {
+	return (&AlteredTopicAndReplicas{AlteredTopic: *a}).WriteTable(w)
+}
+
+// WriteTable prints a sentence, one line for each change, and the reassignments.
+func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 	verb := "changed"
 	if a.DryRun {
 		verb = "could be changed:"
@@ -61,9 +80,21 @@ func (a *AlteredTopic) WriteTable(w io.Writer) error {
 	return a.Moves.WriteTable(w)
 }
 
-// AlterTopic changes the replication factor (AlterPartitionReassignments, key 45) and waits for the new replicas, then adds partitions
-// (CreatePartitions, key 37) and changes properties (IncrementalAlterConfigs, key 44). It validates all three before it changes anything.
+// AlterTopic adds partitions and changes properties. It copies no replicas, so it returns quickly.
 func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTopic, error) {
+	if o.empty() {
+		return nil, usagef("nothing to change: give --partitions, --config or --delete-config")
+	}
+	a, err := AlterTopicAndReplicas(ctx, t, AlterTopicAndReplicasOptions{AlterTopicOptions: o})
+	if err != nil {
+		return nil, err
+	}
+	return &a.AlteredTopic, nil
+}
+
+// AlterTopicAndReplicas changes the replication factor (AlterPartitionReassignments, key 45) and waits for the new replicas, then adds partitions
+// (CreatePartitions, key 37) and changes properties (IncrementalAlterConfigs, key 44). It validates all three before it changes anything.
+func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplicasOptions) (*AlteredTopicAndReplicas, error) {
 	changes, err := o.changes()
 	if err != nil {
 		return nil, err
@@ -83,7 +114,8 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 		return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
 	}
 	r := ConfigResource{"topic", o.Name}
-	a := &AlteredTopic{Name: o.Name, DryRun: o.DryRun, Partitions: o.Partitions, Before: len(details[o.Name].Partitions), Configs: changes}
+	a := &AlteredTopicAndReplicas{}
+	a.AlteredTopic = AlteredTopic{Name: o.Name, DryRun: o.DryRun, Partitions: o.Partitions, Before: len(details[o.Name].Partitions), Configs: changes}
 	if len(changes) > 0 {
 		if err := noteBefore(short, client, AlterConfigsOptions{Resource: r, Changes: changes}); err != nil {
 			return nil, err
@@ -107,7 +139,7 @@ func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTop
 	return a, nil
 }
 
-func (o *AlterTopicOptions) changes() ([]ConfigChange, error) {
+func (o *AlterTopicAndReplicasOptions) changes() ([]ConfigChange, error) {
 	if o.Partitions < 0 {
 		return nil, usagef("a topic has at least one partition")
 	}
@@ -130,7 +162,7 @@ func (o *AlterTopicOptions) changes() ([]ConfigChange, error) {
 		}
 	}
 	changes := append(set, unset...)
-	if o.Partitions == 0 && o.ReplicationFactor == 0 && len(changes) == 0 {
+	if o.empty() && o.ReplicationFactor == 0 {
 		return nil, usagef("nothing to change: give --partitions, --replication-factor, --config or --delete-config")
 	}
 	return changes, nil

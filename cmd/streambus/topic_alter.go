@@ -11,7 +11,7 @@ import (
 )
 
 func newTopicAlter(a *app) *cobra.Command {
-	var o cli.AlterTopicOptions
+	var o cli.AlterTopicAndReplicasOptions
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change a topic's partition count, replication factor or properties",
@@ -39,7 +39,7 @@ If the command is interrupted, run it again. Properties and partitions change af
 		if f.Changed("replication-factor") && o.ReplicationFactor < 1 {
 			return nil, usage(c, errors.New("--replication-factor is at least 1"))
 		}
-		altered, err := cli.AlterTopic(ctx, a.target(), o)
+		altered, err := cli.AlterTopicAndReplicas(ctx, a.target(), o)
 		if err != nil {
 			return nil, err
 		}
