@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,6 +24,7 @@ func (r *run) finalChecks() {
 	r.awaitFullISR()
 	r.awaitLogDirMoves()
 	r.withEachLeader(r.verifyReplicas)
+	r.verifyProducersContinue()
 	r.verifyBackgroundWork()
 	if *checkMemory {
 		r.verifyMemory()
@@ -159,6 +162,20 @@ func (r *run) checkLeaderEpochs(p *partition, batches []fetchedBatch) error {
 		}
 	}
 	return nil
+}
+
+// verifyProducersContinue checks that every transactional producer can commit again after compaction has removed its history.
+func (r *run) verifyProducersContinue() {
+	if len(r.transactional) == 0 {
+		return
+	}
+	for _, topic := range slices.Sorted(maps.Keys(r.topics)) {
+		at := target{Topic: topic}
+		r.compact(r.partition(at), passesToRemoveMarker)
+		for _, producer := range slices.Sorted(maps.Keys(r.transactional)) {
+			(&transact{target: at, Producer: producer, Batches: []string{"a"}, End: committed, Verify: true}).apply(r)
+		}
+	}
 }
 
 // verifyBackgroundWork checks that every replica still accepts writes, compacts, and expires producers.

@@ -70,16 +70,20 @@ type compact struct {
 	Passes int
 }
 
-func (op *compact) generate(g *generator) { *op = compact{g.target(), 1 + g.IntN(3)} }
+func (op *compact) generate(g *generator) { *op = compact{g.target(), 1 + g.IntN(passesToRemoveMarker)} }
 
-func (op *compact) apply(r *run) {
-	p := r.partition(op.target)
+func (op *compact) apply(r *run) { r.compact(r.partition(op.target), op.Passes) }
+
+// passesToRemoveMarker: one pass removes a transaction's records, one sets the marker's delete horizon, one removes the marker.
+const passesToRemoveMarker = 3
+
+func (r *run) compact(p *partition, passes int) {
 	original := p.topic.config
 	if !original.compacts() || p.firstOpen(0) != never {
 		return
 	}
 	r.enableCompaction(p.topic)
-	for range op.Passes {
+	for range passes {
 		r.awaitCompacted(p, r.writeCompactionProbe(p))
 	}
 	r.configure(p.topic, original)

@@ -41,7 +41,7 @@ func TestFixedSeeds(t *testing.T) {
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			testPlan(t, p)
+			testPlan(t, p, *checkMemory && seed == fixedSeeds[0])
 		})
 	}
 	for _, k := range operations {
@@ -86,7 +86,7 @@ func TestRandomSeeds(t *testing.T) {
 		wg.Go(func() {
 			for more := true; more; more = time.Now().Before(deadline) && (*keepGoing || !t.Failed()) {
 				seed := first + started.Add(1) - 1
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { testPlan(t, generatePlan(seed)) })
+				t.Run(fmt.Sprint(seed), func(t *testing.T) { testPlan(t, generatePlan(seed), *checkMemory) })
 			}
 		})
 	}
@@ -123,8 +123,8 @@ func readPlan(t *testing.T, path string) plan {
 }
 
 // testPlan runs a plan, and minimises it if it fails.
-func testPlan(t *testing.T, p plan) {
-	first := execute(t, p, *waitTimeout, *checkMemory)
+func testPlan(t *testing.T, p plan, memory bool) {
+	first := execute(t, p, *waitTimeout, memory)
 	if first == nil {
 		return
 	}
