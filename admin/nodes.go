@@ -32,11 +32,14 @@ func nodeCalls(api *rpc.Server, sessions http.Handler) http.Handler {
 // ServeNode serves the calls of another node on a connection that is known to be its. It doesn't block.
 func (s *Server) ServeNode(c net.Conn) {
 	select {
-	case s.nodes.conns <- c:
+	case s.nodes.conns <- nodeConn{c}:
 	default:
 		_ = c.Close()
 	}
 }
+
+// nodeConn hides the cluster listener's TLS from net/http, which closes a connection whose ALPN protocol is not HTTP.
+type nodeConn struct{ net.Conn }
 
 // handedOver is a listener for connections that come in elsewhere.
 type handedOver struct {
