@@ -217,3 +217,24 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		}
 	}
 }
+
+func TestSecuredAdminPort(t *testing.T) {
+	t.Parallel()
+	objects := render(t, `
+config: {listener.name.admin.ssl.keystore.location: /etc/streambus/tls/tls-combined.pem}
+service: {admin: false}
+serviceMonitor: {enabled: true, tlsConfig: {serverName: streambus}, basicAuth: {username: {name: scraper, key: user}}}
+`)
+	for _, probe := range []string{"startupProbe", "livenessProbe", "readinessProbe"} {
+		if scheme := get[string](t, objects["StatefulSet/streambus"], "spec", "template", "spec", "containers", 0, probe, "httpGet", "scheme"); scheme != "HTTPS" {
+			t.Errorf("%s uses %s", probe, scheme)
+		}
+	}
+	if ports := get[[]any](t, objects["Service/streambus"], "spec", "ports"); len(ports) != 1 {
+		t.Errorf("the clients' Service has the ports %v", ports)
+	}
+	endpoint := get[object](t, objects["ServiceMonitor/streambus"], "spec", "endpoints", 0)
+	if endpoint["scheme"] != "https" || endpoint["tlsConfig"] == nil || endpoint["basicAuth"] == nil {
+		t.Errorf("the scraper's endpoint is %v", endpoint)
+	}
+}

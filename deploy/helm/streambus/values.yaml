@@ -45,6 +45,8 @@ sasl:
 
 service:
   type: ClusterIP
+  # Include the admin port (API, console, metrics). Set it to false if the Service is reachable from outside.
+  admin: true
   annotations: {}
 
 # One node at a time may be down for maintenance.
@@ -55,6 +57,9 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # As in a ServiceMonitor endpoint: for an admin listener with TLS, and for admin.metrics.authentication=required.
+  tlsConfig: {}
+  basicAuth: {}
   labels: {}
 prometheusRule:
   enabled: false

@@ -26,3 +26,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- define "streambus.protocol" -}}
 {{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end }}
+
+{{/* The admin listener uses TLS if it has its own key store. */}}
+{{- define "streambus.adminScheme" -}}
+{{ if or (hasKey .Values.config "listener.name.admin.ssl.keystore.location") (hasKey .Values.config "listener.name.admin.ssl.keystore.key") }}HTTPS{{ else }}HTTP{{ end }}
+{{- end }}

@@ -1,6 +1,7 @@
 {{- $name := include "streambus.name" . }}
 {{- $domain := include "streambus.domain" . }}
 {{- $protocol := include "streambus.protocol" . }}
+{{- $scheme := include "streambus.adminScheme" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -81,16 +82,16 @@ spec:
             - {name: admin, containerPort: 8080}
           # A node answers when it has found the others, which may take long at the first start.
           startupProbe:
-            httpGet: {path: /healthz, port: admin}
+            httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }} }
             periodSeconds: 2
             failureThreshold: 900
           livenessProbe:
-            httpGet: {path: /healthz, port: admin}
+            httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }} }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{- toYaml .Values.resources | nindent 12 }}

@@ -30,7 +30,9 @@ spec:
   selector: {{- include "streambus.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
+    {{- if dig "admin" true .Values.service }}
     - {name: admin, port: 8080, targetPort: admin}
+    {{- end }}
 {{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicas) 1) }}
 ---
 apiVersion: policy/v1
