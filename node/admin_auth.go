@@ -4,9 +4,11 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/node/internal/adminauth"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
@@ -18,6 +20,9 @@ func (e *entrances) openHTTP(n *Node, access *httpAccess, sessions *adminauth.Se
 	sources, err := e.httpSources(n.o.Config, &n.settings)
 	if err != nil {
 		return nil, err
+	}
+	if !n.settings.broker {
+		sources.BrokersMayUseScram = func() bool { return mayReserveSASL(n.quorum.Image(), n.o.Config.String("inter.broker.listener.name")) }
 	}
 	all := map[string]*adminauth.Authenticator{}
 	for _, l := range config.HTTPListeners(n.o.Config) {
@@ -68,6 +73,21 @@ func (e *entrances) httpSources(c *config.Config, s *settings) (adminauth.Source
 	controllers, err := config.ControllerListener(c)
 	sources.ControllerTLS = controllers.TLS() && c.Listener(controllers.Name).String("ssl.client.auth") != "none"
 	return sources, err
+}
+
+// mayReserveSASL reports whether a broker may have a SASL listener for brokers only. A registration does not mark the inter-broker listener, so
+// it may be any listener unless the broker has one named interBroker.
+func mayReserveSASL(image *controller.Image, interBroker string) bool {
+	for b := range image.Brokers() {
+		candidates := b.Listeners
+		if i := slices.IndexFunc(candidates, func(l controller.Listener) bool { return l.Name == interBroker }); i >= 0 {
+			candidates = candidates[i : i+1]
+		}
+		if len(b.Listeners) > 1 && slices.ContainsFunc(candidates, func(l controller.Listener) bool { return strings.HasPrefix(l.Protocol, "SASL_") }) {
+			return true
+		}
+	}
+	return false
 }
 
 // withHTTPS adds TLS to a listener, unless t is nil.

@@ -1,7 +1,7 @@
 // Package adminauth authenticates HTTP requests: the admin API, gRPC, the console and the REST proxy. It has no users or rules of its own. It
 // passes passwords, tokens and certificates to the mechanisms of the Kafka listeners, so each yields the same security.Login at every port.
 // It never authorizes. Package node creates one Authenticator for each HTTP listener. Start with adminauth.go; sources.go selects the
-// listeners whose users are accepted, passwords.go limits guessing, and sessions.go has the console's cookies.
+// listeners whose users are accepted, passwords.go and throttle.go limit guessing, and sessions.go has the console's cookies.
 package adminauth
 
 import (
@@ -44,7 +44,7 @@ const auditInterval = 10 * time.Minute
 
 // New returns an authenticator.
 func New(o Options) *Authenticator {
-	return &Authenticator{o: o, passwords: newPasswords(&o.Sources), audited: map[security.Client]time.Time{}}
+	return &Authenticator{o: o, passwords: newPasswords(&o.Sources, o.Now), audited: map[security.Client]time.Time{}}
 }
 
 // User returns the caller of a request: ANONYMOUS if it has no credential and none is required.
@@ -76,7 +76,7 @@ func (a *Authenticator) LogIn(r *http.Request, user, password string) (*http.Coo
 	if err := a.checkTransport(r); err != nil {
 		return nil, err
 	}
-	verified, err := a.passwords.verify(a.o.Now(), remoteAddress(r), user, password)
+	verified, err := a.passwords.verify(r.Context(), remoteAddress(r), user, password)
 	if err := a.report(r, verified.login, err); err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (a *Authenticator) checkTransport(r *http.Request) error {
 func (a *Authenticator) verify(r *http.Request) (*security.Login, error) {
 	now := a.o.Now()
 	if user, password, ok := r.BasicAuth(); ok {
-		verified, err := a.passwords.verify(now, remoteAddress(r), user, password)
+		verified, err := a.passwords.verify(r.Context(), remoteAddress(r), user, password)
 		return verified.login, err
 	}
 	if header := r.Header.Get("Authorization"); header != "" {

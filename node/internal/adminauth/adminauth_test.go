@@ -1,6 +1,7 @@
 package adminauth
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -16,18 +17,56 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
+// anyUser accepts every user with the password "secret".
+func anyUser(now func() time.Time) *passwords {
+	return newPasswords(&Sources{Own: &broker.ListenerOptions{Login: []broker.LoginMechanism{{Name: security.PlainMechanism, Begin: func() security.Mechanism {
+		return &security.Plain{Password: func(string) (config.Secret, bool) { return config.NewSecret("secret"), true }}
+	}}}}}, now)
+}
+
+func TestGuessingAcrossUsersIsThrottled(t *testing.T) {
+	t.Parallel()
+	p := anyUser(env.NewFakeClock(time.Now()).Now)
+	var endDelay func()
+	p.throttle.afterFunc = func(_ time.Duration, f func()) *time.Timer {
+		endDelay = f
+		return nil
+	}
+	expect := func(from netip.Addr, user string, timeout time.Duration, accepted bool) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		if _, err := p.verify(ctx, from, user, "secret"); (err == nil) != accepted {
+			t.Fatalf("%s from %v: got %v, want accepted=%v", user, from, err, accepted)
+		}
+	}
+	here := netip.MustParseAddr("2001:db8::1")
+	elsewhere := netip.MustParseAddr("192.0.2.1")
+	for p.throttle.queueOf(elsewhere) == p.throttle.queueOf(here) {
+		elsewhere = elsewhere.Next()
+	}
+	expect(here, "alice", time.Minute, true)
+	for i := range failureBurst + 1 {
+		_, _ = p.verify(t.Context(), here, fmt.Sprint("user-", i), "wrong")
+	}
+	expect(here, "alice", time.Minute, true)
+	expect(elsewhere, "bob", time.Minute, true)
+	expect(here, "bob", 20*time.Millisecond, false) // although the password is cached
+	expect(here.Next(), "bob", 20*time.Millisecond, false)
+	endDelay()
+	expect(here, "bob", time.Minute, true)
+}
+
 func TestLockoutIsPerUserAndAddress(t *testing.T) {
 	t.Parallel()
-	p := newPasswords(&Sources{Own: &broker.ListenerOptions{Login: []broker.LoginMechanism{{Name: security.PlainMechanism, Begin: func() security.Mechanism {
-		return &security.Plain{Password: func(string) (config.Secret, bool) { return config.NewSecret("secret"), true }}
-	}}}}})
+	p := anyUser(time.Now)
 	now := time.Now()
 	here := netip.MustParseAddr("192.0.2.1")
 	for range MaxFailures {
-		_, _ = p.verify(now, here, "bob", "wrong")
+		_, _ = p.check(now, here, "bob", "wrong")
 	}
 	for i := range 2 * maxEntries {
-		_, _ = p.verify(now, here, fmt.Sprint("made-up-", i), "wrong")
+		_, _ = p.check(now, here, fmt.Sprint("made-up-", i), "wrong")
 	}
 	if len(p.failures) > maxEntries {
 		t.Errorf("%d counters", len(p.failures))
@@ -38,7 +77,7 @@ func TestLockoutIsPerUserAndAddress(t *testing.T) {
 		after    time.Duration
 		accepted bool
 	}{{"alice", here, 0, true}, {"bob", here.Next(), 0, true}, {"bob", here, 0, false}, {"bob", here, lockoutTime, true}} {
-		if _, err := p.verify(now.Add(c.after), c.from, c.user, "secret"); (err == nil) != c.accepted {
+		if _, err := p.check(now.Add(c.after), c.from, c.user, "secret"); (err == nil) != c.accepted {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -1,11 +1,14 @@
 package adminauth
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"sync"
 	"time"
 
@@ -27,14 +30,18 @@ type digest [sha256.Size]byte
 // passwords verifies the passwords that come with every request. SCRAM takes thousands of hashes by design, so a result is cached while its
 // credential is valid. Failures count per user and address: users behind one proxy don't lock each other out.
 type passwords struct {
-	sources *Sources
-	key     []byte
+	sources  *Sources
+	key      []byte
+	now      func() time.Time
+	throttle *throttle
+	hashing  chan struct{} // semaphore that leaves half of the CPUs to the broker
 	// attempts serialize the attempts of a user at an address, so that concurrent guesses can't outrun the counter.
 	attempts [256]sync.Mutex
 
 	mu       sync.Mutex
 	verified map[digest]passwordLogin // by user and password
 	failures map[digest]failures      // by user and address
+	known    map[digest]bool          // by user and address: has authenticated from there
 }
 
 type failures struct {
@@ -49,8 +56,11 @@ func (f failures) countAt(now time.Time) int {
 	return f.count
 }
 
-func newPasswords(sources *Sources) *passwords {
-	return &passwords{sources: sources, key: []byte(rand.Text()), verified: map[digest]passwordLogin{}, failures: map[digest]failures{}}
+func newPasswords(sources *Sources, now func() time.Time) *passwords {
+	return &passwords{
+		sources: sources, key: []byte(rand.Text()), now: now, throttle: newThrottle(), hashing: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)),
+		verified: map[digest]passwordLogin{}, failures: map[digest]failures{}, known: map[digest]bool{},
+	}
 }
 
 func (p *passwords) digest(user, other string) digest {
@@ -59,8 +69,37 @@ func (p *passwords) digest(user, other string) digest {
 	return digest(h.Sum(nil))
 }
 
-// verify rejects even the right password during a lockout. Otherwise the response would still confirm a guess.
-func (p *passwords) verify(now time.Time, from netip.Addr, user, password string) (passwordLogin, error) {
+// verify is check behind the throttle of the address. A user who has authenticated from there before is limited by the lockout alone. That
+// exemption must not depend on the password, or a fast response would confirm a guess.
+func (p *passwords) verify(ctx context.Context, from netip.Addr, user, password string) (passwordLogin, error) {
+	client := p.digest(user, from.String())
+	p.mu.Lock()
+	known := p.known[client]
+	p.mu.Unlock()
+	if known {
+		return p.check(p.now(), from, user, password)
+	}
+	release, err := p.throttle.acquire(ctx, p.now(), from)
+	if err != nil {
+		return passwordLogin{}, admin.ErrRefused(fmt.Sprintf("too many authentication attempts from %v: try again later", from))
+	}
+	result, err := p.check(p.now(), from, user, password)
+	_, lockedOut := errors.AsType[admin.ErrRefused](err)
+	release(err != nil && !lockedOut)
+	if err != nil {
+		return passwordLogin{}, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.known) >= maxEntries {
+		clear(p.known)
+	}
+	p.known[client] = true
+	return result, nil
+}
+
+// check rejects even the right password during a lockout. Otherwise the response would still confirm a guess.
+func (p *passwords) check(now time.Time, from netip.Addr, user, password string) (passwordLogin, error) {
 	client := p.digest(user, from.String())
 	given := p.digest(user, password)
 	p.attempts[client[0]].Lock()
@@ -76,7 +115,9 @@ func (p *passwords) verify(now time.Time, from netip.Addr, user, password string
 	if ok && cached.login.Check(now) == nil {
 		return cached, nil
 	}
+	p.hashing <- struct{}{}
 	result, err := p.sources.verifyPassword(now, user, password)
+	<-p.hashing
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {

@@ -26,6 +26,8 @@ type Sources struct {
 	ControllerTLS bool
 	// Scram are the cluster's SCRAM mechanisms. They are accepted even if no listener offers them, unless InterBroker uses SCRAM.
 	Scram []broker.LoginMechanism
+	// BrokersMayUseScram replaces InterBroker on a dedicated controller, and is nil on other nodes.
+	BrokersMayUseScram func() bool
 }
 
 func isScram(m broker.LoginMechanism) bool {
@@ -39,7 +41,7 @@ func (s *Sources) mechanisms() []broker.LoginMechanism {
 		return s.Own.Login
 	}
 	var all []broker.LoginMechanism
-	if s.InterBroker == nil || !slices.ContainsFunc(s.InterBroker.Login, isScram) {
+	if !s.scramReserved() {
 		all = slices.Clone(s.Scram)
 	}
 	for _, l := range s.Clients {
@@ -50,6 +52,14 @@ func (s *Sources) mechanisms() []broker.LoginMechanism {
 		}
 	}
 	return all
+}
+
+// scramReserved reports whether SCRAM users may be meant for the inter-broker listener only.
+func (s *Sources) scramReserved() bool {
+	if s.BrokersMayUseScram != nil {
+		return s.BrokersMayUseScram()
+	}
+	return s.InterBroker != nil && slices.ContainsFunc(s.InterBroker.Login, isScram)
 }
 
 func hasMechanism(list []broker.LoginMechanism, name string) bool {
@@ -69,7 +79,11 @@ const wrongPassword = "wrong user or password"
 // verifyPassword accepts users of PLAIN and SCRAM, and the ID and HMAC of a delegation token.
 func (s *Sources) verifyPassword(now time.Time, user, password string) (passwordLogin, error) {
 	failure := &security.LoginError{Reason: wrongPassword, ForClient: wrongPassword}
-	for _, m := range s.mechanisms() {
+	mechanisms := s.mechanisms()
+	if len(mechanisms) == 0 {
+		failure.ForClient += ": this listener has no users; set listener.name.admin.sasl.enabled.mechanisms (or listener.name.rest.*)"
+	}
+	for _, m := range mechanisms {
 		if m.Name != security.PlainMechanism && !isScram(m) {
 			continue
 		}
