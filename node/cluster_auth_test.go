@@ -2,12 +2,15 @@ package node
 
 import (
 	"crypto/tls"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 )
@@ -97,4 +100,24 @@ func TestSecuredNodeWithoutCredentialStaysAlone(t *testing.T) {
 	stopNode(t, startNode(t, env.NewMem(), "node.id=2", "process.roles=broker", join))
 	stopNode(t, first)
 	expectRejectedStart(t, disk, step, "node.id=1", enforceACLs)
+}
+
+func TestRecoveryDetectsRunningNodeDespiteFailedHandshake(t *testing.T) {
+	t.Parallel()
+	mutualTLS := func(more ...string) []string {
+		return slices.Concat(withTLS(t), []string{"listener.security.protocol.map=CONTROLLER:SSL,SSL:SSL"}, more)
+	}
+	first := startNode(t, env.NewMem(), mutualTLS("node.id=1", "ssl.enabled.protocols=TLSv1.3")...)
+	e := env.System()
+	e.FS = env.NewMem()
+	stopNode(t, startNode(t, e.FS, mutualTLS("node.id=2", "controller.quorum.bootstrap.servers="+clusterAddr(t, first))...))
+	cfg, _, err := config.Load(config.Sources{Set: mutualTLS("node.id=2", "log.dirs=data", "ssl.enabled.protocols=TLSv1.2")})
+	failOn(t, err)
+	o := Options{Config: cfg, Env: e, Logger: slog.New(slog.DiscardHandler)}
+	approve := func(quorum.Recovery) error { return nil }
+	if err := RecoverQuorum(o, nil, approve); err == nil || !strings.Contains(err.Error(), "still running") {
+		t.Fatalf("got %v while node 1 is running", err)
+	}
+	stopNode(t, first)
+	failOn(t, RecoverQuorum(o, nil, approve))
 }

@@ -158,11 +158,16 @@ func (r *recovery) checkMembers(keep []int32) error {
 func (r *recovery) checkStopped() error {
 	q := r.q
 	dialer := stream{net: q.options.Env.Net, gate: nodes.Gate{Channel: q.options.Channel, Policy: q.options.Policy}, self: q.hello}
+	plaintext := stream{net: q.options.Env.Net, self: q.hello}
 	for _, s := range r.members {
 		if s.ID == q.id {
 			continue
 		}
 		conn, response, err := dialer.call(string(s.Address), "", purposeProbe, foundingProbeTimeout)
+		if err != nil && !errors.Is(err, errRefused) {
+			// An expired or untrusted certificate fails the handshake. A running node responds to a plaintext probe, if only to reject it.
+			conn, response, err = plaintext.call(string(s.Address), "", purposeProbe, foundingProbeTimeout)
+		}
 		if err == nil {
 			_ = conn.Close()
 		}
