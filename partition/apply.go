@@ -164,6 +164,11 @@ func (s *step) want(w missing) {
 		s.lost = append(s.lost, w.id)
 		return
 	}
+	if err := s.discardStaleCopy(w); err != nil {
+		s.offlineIf(w.id, err)
+		s.m.openLater(w.id, d)
+		return
+	}
 	k := kind{d, w.into.settings.log}
 	if s.missing[k] == nil {
 		s.kinds = append(s.kinds, k)

@@ -1,6 +1,11 @@
 package partition
 
-import "github.com/streambus/streambus/kafkaproto"
+import (
+	"slices"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
 
 // replicaChecker tells compaction whether tombstones and transaction markers may expire. It reads the metadata, which followers have too:
 // any of them may be the leader when a lagging replica returns.
@@ -15,4 +20,26 @@ func (c replicaChecker) FullyReplicated(id kafkaproto.TopicPartition) bool {
 	defer c.m.mu.RUnlock()
 	p, ok := c.m.image.Partition(id)
 	return ok && len(p.ISR) == len(p.Replicas)
+}
+
+// discardStaleCopy deletes the existing log of a compacted partition that a reassignment is adding to this node. The log may date from
+// an earlier assignment that ended while the node was down, and tombstones and markers have been expiring since. An interrupted copy
+// looks the same, and starts over too. Without a leader the log stays, because it may be the best copy left.
+func (s *step) discardStaleCopy(w missing) error {
+	self := s.m.nodeID
+	p, ok := s.next.Partition(w.id)
+	if !ok || !w.into.settings.log.Compact || p.Leader == controller.NoLeader {
+		return nil
+	}
+	if !slices.Contains(p.Adding, self) || slices.Contains(p.ISR, self) || slices.Contains(p.ELR, self) {
+		return nil
+	}
+	for _, d := range s.m.dirs {
+		if d.holds(w.id) && d.Failed() == nil {
+			if err := deleteForGood(d, w.id); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
