@@ -27,8 +27,9 @@ packages="$(mktemp -d)"
 trap 'rm -rf "$packages"' EXIT
 chmod a+rwx "$packages" # apt downloads as a user of its own
 (cd "$packages" && apt-get download -qq busybox-static bash-static >/dev/null && for p in *.deb; do dpkg -x "$p" .; done)
-cp "$packages/bin/busybox" "$root/bin/busybox"
-cp "$packages/bin/bash-static" "$root/bin/bash"
+# Debian 12 has these programs in /bin, later releases in /usr/bin.
+cp "$(find "$packages" -type f -path '*/bin/busybox')" "$root/bin/busybox"
+cp "$(find "$packages" -type f -path '*/bin/bash-static')" "$root/bin/bash"
 for name in $("$root/bin/busybox" --list); do
   [ "$name" = busybox ] || [ -e "$root/bin/$name" ] || ln -s busybox "$root/bin/$name"
 done
