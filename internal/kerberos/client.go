@@ -11,6 +11,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/credentials"
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/types"
 	"github.com/twmb/franz-go/pkg/sasl"
 	saslkerberos "github.com/twmb/franz-go/pkg/sasl/kerberos"
@@ -72,12 +73,22 @@ func (i *initiator) newKDCClient() (*client.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("keytab: %w", err)
 	}
-	// The KDC may know more keys than the keytab, and encrypts its response with any type that the client lists.
 	narrowed := *i.config
-	narrowed.LibDefaults.DefaultTktEnctypeIDs = slices.DeleteFunc(slices.Clone(aesTypes), func(id int32) bool {
+	narrowed.LibDefaults.DefaultTktEnctypeIDs = requestedTypes(keys)
+	return client.NewWithKeytab(name.withoutRealm(), name.Realm, table, &narrowed, noFAST), nil
+}
+
+// requestedTypes returns the encryption types that a client with these keys lists for the KDC. The KDC may know more keys than the keytab,
+// and encrypts its response with a listed type, so the keytab's types come first. It also picks the session key from the list, and most
+// realms allow only the SHA-1 types for that.
+func requestedTypes(keys []types.EncryptionKey) []int32 {
+	ids := slices.DeleteFunc(slices.Clone(aesTypes), func(id int32) bool {
 		return !slices.ContainsFunc(keys, func(k types.EncryptionKey) bool { return k.KeyType == id })
 	})
-	return client.NewWithKeytab(name.withoutRealm(), name.Realm, table, &narrowed, noFAST), nil
+	if slices.Contains(ids, etypeID.AES256_CTS_HMAC_SHA1_96) || slices.Contains(ids, etypeID.AES128_CTS_HMAC_SHA1_96) {
+		return ids
+	}
+	return append(ids, etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96)
 }
 
 func (i *initiator) fromTicketCache() (_ *client.Client, err error) {

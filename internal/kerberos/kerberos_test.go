@@ -148,6 +148,18 @@ func TestKeytabRotation(t *testing.T) {
 	expect(t, "removed key", authenticate(a, alice()), "no key in keytab")
 }
 
+func TestClientRequestsKeytabTypesFirst(t *testing.T) {
+	t.Parallel()
+	for keyType, want := range map[int32][]int32{
+		etypeID.AES128_CTS_HMAC_SHA1_96:    {etypeID.AES128_CTS_HMAC_SHA1_96},
+		etypeID.AES256_CTS_HMAC_SHA384_192: {etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96},
+	} {
+		if got := requestedTypes([]types.EncryptionKey{{KeyType: keyType}}); !slices.Equal(got, want) {
+			t.Errorf("key type %d: got %v, want %v", keyType, got, want)
+		}
+	}
+}
+
 func TestUnusableKeytab(t *testing.T) {
 	t.Parallel()
 	weak := alice()
