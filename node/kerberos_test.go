@@ -24,6 +24,7 @@ func tryKerberosNode(t *testing.T, settings ...string) (*Node, error) {
 	if err := fs.WriteFileAtomic("keytab", keytabFor("valid")); err != nil {
 		t.Fatal(err)
 	}
+	failOn(t, fs.WriteFileAtomic("other-keytab", keytabFor("removed")))
 	n, err := tryNode(t, fs, append([]string{"listeners=SASL_PLAINTEXT://127.0.0.1:0", kerberosEntry}, settings...)...)
 	if err == nil {
 		t.Cleanup(func() { stopNode(t, n) })
@@ -79,6 +80,23 @@ func TestKerberosRulesChangeAtRunTime(t *testing.T) {
 			t.Fatal("the new rule has no effect")
 		}
 	}
+}
+
+func TestSwitchingKeytabEndsSessions(t *testing.T) {
+	t.Parallel()
+	n, err := tryKerberosNode(t)
+	failOn(t, err)
+	session := client(t, n, kgo.SASL(ticketFor("alice")), kgo.RequestRetries(0), kgo.ConnIdleTimeout(5*time.Minute))
+	failOn(t, session.Ping(t.Context()))
+	name, entry, _ := strings.Cut(strings.Replace(kerberosEntry, `"keytab"`, `"other-keytab"`, 1), "=")
+	// The change may end this session before its response arrives.
+	results, err := kadm.NewClient(session).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &entry}}, n.settings.nodeID)
+	for deadline := time.Now().Add(time.Minute); session.Ping(t.Context()) == nil; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the session outlives its keytab; result of the change: %v, %v", results, err)
+		}
+	}
+	failOn(t, client(t, n, kgo.SASL(ticketFor("removed"))).Ping(t.Context()))
 }
 
 // ticketFor gives the user "removed" a ticket under a service key of its own.

@@ -63,9 +63,9 @@ func (e *Exchange) Step(now time.Time, message []byte) (response []byte, done bo
 }
 
 // Check returns an error once the key that decrypted the ticket has left the keytab, which is the only revocation that a service can see.
-// It is safe for concurrent use after the exchange.
-func (e *Exchange) Check(now time.Time) error {
-	if !e.acceptor.hasKey(now, e.serviceKey) {
+// current may have replaced the acceptor that began the exchange. Check is safe for concurrent use after the exchange.
+func (e *Exchange) Check(now time.Time, current *Acceptor) error {
+	if !current.hasKey(now, e.serviceKey) {
 		return errors.New("the key of the Kerberos ticket was removed from the keytab")
 	}
 	return nil

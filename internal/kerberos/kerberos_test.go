@@ -142,9 +142,13 @@ func TestKeytabRotation(t *testing.T) {
 	expect(t, "both keys", errors.Join(authenticate(a, alice()), authenticate(a, next)), "")
 	write(t, a.o.FS, "keytab", kerberostest.Keytab(next)[:30])
 	expect(t, "half-written file", authenticate(a, next), "")
-	expect(t, "session", session.Check(time.Now()), "")
+	expect(t, "session", session.Check(time.Now(), a), "")
+	replacement, err := NewAcceptor(options(t, kerberostest.Keytab(next)))
+	expect(t, "another keytab", err, "")
+	expect(t, "another keytab without the key", session.Check(time.Now(), replacement), "removed")
+	expect(t, "another keytab with the key", session.Check(time.Now(), newAcceptor(t)), "")
 	write(t, a.o.FS, "keytab", kerberostest.Keytab(next))
-	expect(t, "revoked session", session.Check(time.Now().Add(recheckInterval)), "removed")
+	expect(t, "revoked session", session.Check(time.Now().Add(recheckInterval), a), "removed")
 	expect(t, "removed key", authenticate(a, alice()), "no key in keytab")
 }
 

@@ -104,17 +104,29 @@ func (b *Builder) gssapi(listener string, v config.View) (func() security.Mechan
 	if err != nil {
 		return nil, err
 	}
-	return func() security.Mechanism {
+	// load returns the last usable service, and the error of the current settings. retry tries unusable settings again.
+	load := func(retry bool) (*kerberosService, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if current := kerberosSettings(v); current != settings || err != nil {
+		if current := kerberosSettings(v); current != settings || retry && err != nil {
 			settings = current
-			service, err = b.newKerberosService(listener, v)
+			var next *kerberosService
+			if next, err = b.newKerberosService(listener, v); err == nil {
+				service = next
+			}
 		}
+		return service, err
+	}
+	acceptor := func() *kerberos.Acceptor {
+		s, _ := load(false) // as with an unreadable keytab, sessions keep the previous keys
+		return s.acceptor
+	}
+	return func() security.Mechanism {
+		s, err := load(true)
 		if err != nil {
 			return &gssapiMechanism{unusable: err}
 		}
-		return &gssapiMechanism{exchange: service.acceptor.Begin(), mapping: service.mapping}
+		return &gssapiMechanism{exchange: s.acceptor.Begin(), mapping: s.mapping, acceptor: acceptor}
 	}, nil
 }
 
@@ -122,8 +134,12 @@ func (b *Builder) gssapi(listener string, v config.View) (func() security.Mechan
 type gssapiMechanism struct {
 	exchange *kerberos.Exchange
 	mapping  *security.KerberosMapping
+	acceptor func() *kerberos.Acceptor
 	unusable error // of the current settings
 }
+
+// Check implements security.Credential, with the keytab that the listener has now.
+func (m *gssapiMechanism) Check(now time.Time) error { return m.exchange.Check(now, m.acceptor()) }
 
 // Step implements security.Mechanism.
 func (m *gssapiMechanism) Step(now time.Time, message []byte) ([]byte, *security.Login, error) {
@@ -146,5 +162,5 @@ func (m *gssapiMechanism) Step(now time.Time, message []byte) ([]byte, *security
 	case !done:
 		return response, nil, nil
 	}
-	return nil, &security.Login{Principal: security.User(name), Expires: m.exchange.Expires, Credential: m.exchange}, nil
+	return nil, &security.Login{Principal: security.User(name), Expires: m.exchange.Expires, Credential: m}, nil
 }
