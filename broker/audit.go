@@ -144,6 +144,9 @@ func noteAuthentication(c *conn, mechanism string, err error) {
 	e := audit.Event{Event: audit.LoggedIn, Host: c.ip, Listener: c.listener, Client: textOf(c.clientID), API: mechanism}
 	if err == nil {
 		e.Principal = c.principal.String()
+		if l := c.credentials.sasl.Load(); l != nil && l.TokenID != "" {
+			e.Detail = "delegation token " + l.TokenID
+		}
 	} else {
 		e.Event = audit.Failed
 		e.Reason = err.Error()

@@ -19,6 +19,7 @@ type Login struct {
 	Principal Principal
 	Expires   time.Time // when the credential ends; zero if it doesn't
 	ByToken   bool      // by a delegation token, which may not ask for another one
+	TokenID   string    // of that token, after a SASL exchange
 	// Credential detects revocation; nil if the mechanism can't. For SASL mechanisms its Check must not block.
 	Credential Credential
 }

@@ -63,7 +63,11 @@ func (s *Scram) Step(now time.Time, message []byte) ([]byte, *Login, error) {
 	if err != nil {
 		return nil, nil, WithUser(err, s.user)
 	}
-	return answer, &Login{Principal: s.account.Principal, Expires: s.account.Expires, ByToken: s.byToken, Credential: s.account.Validity}, nil
+	login := &Login{Principal: s.account.Principal, Expires: s.account.Expires, ByToken: s.byToken, Credential: s.account.Validity}
+	if s.byToken {
+		login.TokenID = s.user
+	}
+	return answer, login, nil
 }
 
 // VerifyPassword authenticates a user, or else a delegation token, by a clear-text password, for protocols without a SCRAM exchange. It returns

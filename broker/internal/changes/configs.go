@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 
@@ -67,6 +68,9 @@ func configNames(resource string, settings []setting) string {
 	return names(all...)
 }
 
+// urlCredentials matches the user name and password in a URL.
+var urlCredentials = regexp.MustCompile(`://[^/\s]*@`)
+
 func (l *List) settings(resource string, code int16, kind kmsg.ConfigResourceType, settings []setting) {
 	for _, s := range settings {
 		value := "=[hidden]"
@@ -74,7 +78,7 @@ func (l *List) settings(resource string, code int16, kind kmsg.ConfigResourceTyp
 		case s.value == nil || s.op == kmsg.IncrementalAlterConfigOpDelete:
 			value = ""
 		case isPublic(kind, s.name, code):
-			value = "=" + strconv.Quote(audit.Truncate(*s.value, maxValueBytes))
+			value = "=" + strconv.Quote(audit.Truncate(urlCredentials.ReplaceAllLiteralString(*s.value, "://[hidden]@"), maxValueBytes))
 		}
 		l.add(resource, code, "%v %v %s%s", s.op, kind, names(s.name), value)
 	}

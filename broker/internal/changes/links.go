@@ -12,9 +12,16 @@ func DescribeLink(resource string, body []byte, code int16) *List {
 		DryRun bool `json:"dry_run"`
 		Force  bool
 		Source struct{ Bootstrap []string }
+		Back   struct{ Bootstrap []string }
 		Users  []struct {
 			Name      string
 			Mechanism int8
+		}
+		Settings struct {
+			Topics, Groups, Rename string
+			ExcludeTopics          string `json:"exclude_topics"`
+			ExcludeGroups          string `json:"exclude_groups"`
+			Skip                   []string
 		}
 	}
 	_ = json.Unmarshal(body, &req) // code reports a malformed request
@@ -23,6 +30,15 @@ func DescribeLink(resource string, body []byte, code int16) *List {
 	l.add(resource, code, "force=%t", req.Force)
 	for _, address := range req.Source.Bootstrap {
 		l.add(resource, code, "source %q", names(address))
+	}
+	s := req.Settings
+	for _, item := range []struct{ name, value string }{
+		{"back", names(req.Back.Bootstrap...)}, {"topics", s.Topics}, {"exclude-topics", s.ExcludeTopics}, {"groups", s.Groups},
+		{"exclude-groups", s.ExcludeGroups}, {"rename", s.Rename}, {"skip", names(s.Skip...)},
+	} {
+		if item.value != "" {
+			l.add(resource, code, "%s %q", item.name, names(item.value))
+		}
 	}
 	for _, u := range req.Users {
 		l.add(resource, code, "user %q %v", names(u.Name), security.ScramMechanism(u.Mechanism))
