@@ -85,7 +85,7 @@ func consumerHeartbeat(s *Server, r *request, req *kmsg.ConsumerGroupHeartbeatRe
 	}
 	// Clients send their expression only once, but any heartbeat may refresh it. The search can outlive the request.
 	if subject := r.subject; s.authorizer != nil && r.principal.Type != nodes.PrincipalType {
-		in.MayDescribe = func(topic string) bool { return subject.allows(describeTopic, topic) }
+		in.MayDescribe = func(topic string) bool { return s.authorizer.allows(subject, describeTopic, topic) }
 	}
 	return in
 }

@@ -93,7 +93,7 @@ type authorizer interface {
 	// subject returns what the rules say about a client, when it sends a request. The connection's goroutine calls it.
 	subject(p *peer) *subject
 	// allows is called from any goroutine, and for each partition of a produce or fetch request.
-	allows(r *request, need right, resource string) bool
+	allows(s *subject, need right, resource string) bool
 	// allowsAny tells whether the client has a right on at least one resource, whichever that is.
 	allowsAny(r *request, need right) bool
 	superUser(who security.Principal) bool
@@ -122,8 +122,8 @@ func (a *aclAuthorizer) subject(p *peer) *subject {
 	return p.subject
 }
 
-func (a *aclAuthorizer) allows(r *request, need right, resource string) bool {
-	return r.subject.allows(need, resource)
+func (a *aclAuthorizer) allows(s *subject, need right, resource string) bool {
+	return s.allows(need, resource)
 }
 
 func (a *aclAuthorizer) superUser(who security.Principal) bool { return a.SuperUsers[who] }
@@ -152,7 +152,7 @@ func (r *request) may(need right, resource string) bool {
 	case r.principal.Type == nodes.PrincipalType: // it knows the secret, with which it could also command the controller
 		return true
 	case s.authorizer != nil:
-		return s.authorizer.allows(r, need, resource)
+		return s.authorizer.allows(r.subject, need, resource)
 	}
 	return need != clusterAction // there are no other rules
 }

@@ -49,9 +49,9 @@ func (r *recorder) subject(p *peer) *subject {
 
 func (r *recorder) superUser(security.Principal) bool { return false }
 
-func (r *recorder) allowsAny(of *request, need right) bool { return r.allows(of, need, "any") }
+func (r *recorder) allowsAny(of *request, need right) bool { return r.allows(of.subject, need, "any") }
 
-func (r *recorder) allows(_ *request, need right, resource string) bool {
+func (r *recorder) allows(_ *subject, need right, resource string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if resource == "" {
