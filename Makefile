@@ -106,7 +106,6 @@ test-rest: build setup bin/gotestsum ## Run what test-all has beyond test
 	@long="$$(go run ./internal/cmd/longtests $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
-	@cd compat-tests/embedding && $(call gotest,embedding) .
 
 .PHONY: test-all
 test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
@@ -141,20 +140,21 @@ check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, 
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./... && $(VET_DARWIN) ./...
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
-	tool="$$(go tool -n staticcheck)"; cd compat-tests && "$$tool" ./...
+	cd tools/apicheck && go vet ./...
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck; do (cd $$module && "$$tool" ./...) || exit; done
 
 .PHONY: proto
 proto: ## Make the Go code of the admin API out of its .proto files
 	go run ./admin/api/generate
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./link ./log ./node/... ./partition ./peer \
+RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./internal/kerberos/... ./link ./log ./node/... ./partition ./peer \
   ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
 RACEFLAGS ?= -short
 
 .PHONY: race
 race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
-	@$(call gotest,race) -race -gcflags=all=-dwarf=false $(RACEFLAGS) $(RACE)
+	@$(call gotest,race) -p=3 -race -gcflags=all=-dwarf=false $(RACEFLAGS) $(RACE)
 	@cd compat-tests/embedding && $(call gotest,race-embedding) -race -gcflags=all=-dwarf=false .
 
 .PHONY: fuzz
