@@ -15,6 +15,7 @@ import (
 
 // A search skims long ranges before a client reads the rest. Wherever the first match lies, it finds and counts what a plain reading would.
 func TestASearchFindsEachMatchOnce(t *testing.T) {
+	t.Parallel()
 	const each = 3000 // records of a partition; the marker of their transaction follows
 	n, u := startAPI(t)
 	u.must("POST /v1/topics", `{"topic":"orders","partitions":2}`)
@@ -64,6 +65,7 @@ func TestASearchFindsEachMatchOnce(t *testing.T) {
 }
 
 func TestDescriptionsCanBeNarrowed(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
 	u.must("POST /v1/topics", `{"topic":"other"}`)

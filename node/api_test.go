@@ -105,6 +105,7 @@ func overHTTP2() *http.Client {
 // Each call is refused to who lacks the right, with Kafka's error; where Kafka leaves out what somebody may not see, so does the API. Who has
 // all rights can make the same calls.
 func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
 	u.user, u.password = "admin", "admin-secret"
@@ -185,6 +186,7 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 }
 
 func TestTheAPIKnowsWhoCalls(t *testing.T) {
+	t.Parallel()
 	n, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin", "audit.file=audit.log",
 		"admin.hosts=streambus.example", "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 	admin := u
@@ -229,6 +231,7 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 
 // An admin listener that other machines reach asks for a login if Kafka's listeners can't be reached from there.
 func TestTheAPIIsNotMoreOpenThanKafka(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t, "admin.listener=0.0.0.0:0")
 	_, port, _ := strings.Cut(strings.TrimPrefix(u.address, "[::]"), ":")
 	u.address = "127.0.0.1:" + port
@@ -238,6 +241,7 @@ func TestTheAPIIsNotMoreOpenThanKafka(t *testing.T) {
 }
 
 func TestPagesGoOnWhereTheyEnded(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	for _, name := range []string{"a", "c", "d", "e"} {
 		u.must("POST /v1/topics", fmt.Sprintf(`{"topic":%q,"partitions":%d}`, name, 1+len(name)%2))
@@ -276,6 +280,7 @@ func TestPagesGoOnWhereTheyEnded(t *testing.T) {
 
 // A node that is only a controller answers with the help of brokers, and asks for a login where they do.
 func TestTheAPIOfAController(t *testing.T) {
+	t.Parallel()
 	controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0", "admin.listener=127.0.0.1:0")
 	u := apiUser{t: t, address: controller.AdminAddr()}
 	u.expect("GET /v1/cluster", "", 503, "no broker is active")

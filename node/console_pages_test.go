@@ -12,6 +12,7 @@ import (
 )
 
 func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
 	u.expect("GET /groups", "", 200, `<a href="/group?name=billing">billing</a>`)
@@ -33,6 +34,7 @@ func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
 }
 
 func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
 	u.expect("GET /brokers", "", 200, "metadata.version")
@@ -49,6 +51,7 @@ func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 }
 
 func TestTheOverviewHasTheLastChanges(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t, "audit.file=audit.log", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
 	admin, bob := u, u
@@ -78,6 +81,7 @@ func TestTheOverviewHasTheLastChanges(t *testing.T) {
 }
 
 func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 	u.user, u.password = "admin", "admin-secret"
@@ -124,6 +128,7 @@ func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
 }
 
 func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
+	t.Parallel()
 	n, u := startAPI(t)
 	fill(u)
 	u.expect("GET /transactions", "", 200, "transactional.id")

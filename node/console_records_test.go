@@ -27,6 +27,7 @@ func fieldsOf(page string) (pairs []string) {
 
 // Users of other consoles ask for this, for many records at once (kafbat/kafka-ui#1920, tchiotludo/akhq#579).
 func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	for _, topic := range []string{"dead", "orders", "payments"} {
 		u.must("POST /v1/topics", `{"topic":"`+topic+`"}`)
@@ -112,6 +113,7 @@ func events(t *testing.T, u apiUser, path string, enough func(found) bool) (last
 
 // A search that stops and goes on, in either direction, finds each record once; so does who follows a topic, stops and follows again.
 func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	u.must("POST /v1/topics", `{"topic":"orders","partitions":3}`)
 	var lines strings.Builder
@@ -159,6 +161,7 @@ func TestTheConsoleSearchesOnWhereItHasStopped(t *testing.T) {
 }
 
 func TestTheConsoleShowsWhatNodesSayOfThemselves(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
 	u.expect("GET /diagnostics", "", 200, "slow.request.ms")

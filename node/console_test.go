@@ -37,6 +37,7 @@ func (u apiUser) expectPage(status int, answer string, wantStatus int, texts ...
 }
 
 func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
 	u.expect("GET /", "", 200, ">All well<")
@@ -87,6 +88,7 @@ func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
 
 // What people wrote into topics is shown as they wrote it, and nothing of it is taken for a part of the page.
 func TestTheConsoleEscapesWhatUsersWrote(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	const evil = `"><script>alert('1')</script>{{.}}`
 	for _, value := range []string{evil, strings.Repeat(evil, 20)} {
@@ -112,6 +114,7 @@ func TestTheConsoleEscapesWhatUsersWrote(t *testing.T) {
 }
 
 func TestTheConsoleShowsAHundredRowsAPage(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t)
 	for i := range 101 {
 		u.must("POST /v1/topics", fmt.Sprintf(`{"topic":"t%03d"}`, i))
@@ -141,6 +144,7 @@ func TestTheConsoleShowsAHundredRowsAPage(t *testing.T) {
 }
 
 func TestTheConsoleIsForWhoMay(t *testing.T) {
+	t.Parallel()
 	_, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
 	admin, bob := u, u

@@ -14,6 +14,7 @@ import (
 
 // Each node keeps figures of what it leads and coordinates. Whichever is asked tells those of the whole cluster.
 func TestEveryNodeTellsTheHistoryOfTheCluster(t *testing.T) {
+	t.Parallel()
 	nodes, _, join := startThree(t, "admin.listener=127.0.0.1:0")
 	at := time.Now().Add(-10 * time.Minute).Truncate(time.Minute)
 	for id, n := range nodes[1:] { // before there is a topic or a group, the nodes themselves measure nothing of them
@@ -63,6 +64,7 @@ func TestEveryNodeTellsTheHistoryOfTheCluster(t *testing.T) {
 
 // Those who may not see a topic or a group don't see its figures either.
 func TestFiguresNeedTheRightsOfTheirTopicOrGroup(t *testing.T) {
+	t.Parallel()
 	n, u := startAPI(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]\nSCRAM-SHA-256=[name=bob,password=bob-secret]")
 	at := time.Now().Add(-10 * time.Minute).Truncate(time.Minute)

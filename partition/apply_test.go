@@ -242,6 +242,7 @@ func TestTenThousandPartitionsCostNoGoroutinesAndLittleMemory(t *testing.T) {
 
 func heapInUse() uint64 {
 	runtime.GC()
+	runtime.GC() // empties pools and collects what finalizers held
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
@@ -254,14 +255,18 @@ func TestPartitionItselfIsSmall(t *testing.T) {
 	const count = 1000
 	kept := make([]*Partition, count)
 	part, _ := n.img.Partition(p.id)
-	before := heapInUse()
-	for i := range kept {
-		var id kafkaproto.TopicPartition
-		binary.BigEndian.PutUint64(id.Topic[8:], uint64(i+1))
-		kept[i] = n.manager.newPartition(id, *p.at.Load(), p.topic.Load())
-		kept[i].lead(decidedOf(part))
+	per := int64(0)
+	for per <= 0 { // the heap shrinks while memory of earlier tests is still being released
+		clear(kept)
+		before := heapInUse()
+		for i := range kept {
+			var id kafkaproto.TopicPartition
+			binary.BigEndian.PutUint64(id.Topic[8:], uint64(i+1))
+			kept[i] = n.manager.newPartition(id, *p.at.Load(), p.topic.Load())
+			kept[i].lead(decidedOf(part))
+		}
+		per = int64(heapInUse()-before) / count
 	}
-	per := (heapInUse() - before) / count
 	t.Logf("%d bytes a partition", per)
 	if per > 1024 {
 		t.Errorf("%d bytes a partition, want at most 1024", per)

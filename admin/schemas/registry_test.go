@@ -112,6 +112,16 @@ func TestValuesAreReadByTheirSchemas(t *testing.T) {
 	}
 }
 
+type countingTransport struct {
+	next  http.RoundTripper
+	count atomic.Int32
+}
+
+func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	c.count.Add(1)
+	return c.next.RoundTrip(r)
+}
+
 // Whatever the registry does, nobody waits for long, and it is not asked again at once.
 func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 	slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
@@ -130,6 +140,8 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 	} {
 		m := startMock(t, map[string]any{"/schemas/ids/1": c.answer})
 		r := New(Options{URLs: []string{m.URL}})
+		sent := &countingTransport{next: r.client.Transport} // a request may time out before the server sees it
+		r.client.Transport = sent
 		if what == "slow" {
 			r.patience = 10 * time.Millisecond
 		}
@@ -138,11 +150,11 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 				t.Errorf("%s: %v, want %v", what, err, c.want)
 			}
 		}
-		if n := m.asked.Load(); n != 1 {
+		if n := sent.count.Load(); n != 1 {
 			t.Errorf("%s: asked %d times", what, n)
 		}
-		if _, err := r.Find(t.Context(), 2); errors.Is(c.want, errSilent) && (!errors.Is(err, errSilent) || m.asked.Load() != 1) {
-			t.Errorf("%s: another schema: %v, after %d requests", what, err, m.asked.Load())
+		if _, err := r.Find(t.Context(), 2); errors.Is(c.want, errSilent) && (!errors.Is(err, errSilent) || sent.count.Load() != 1) {
+			t.Errorf("%s: another schema: %v, after %d requests", what, err, sent.count.Load())
 		}
 	}
 	m := startMock(t, map[string]any{"/schemas/ids/1": map[string]any{"schema": `{"type":"thing"}`}, "/schemas/ids/2": map[string]any{"schema": "message {", "schemaType": "PROTOBUF"}})

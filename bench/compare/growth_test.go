@@ -10,6 +10,9 @@ import (
 
 // TestEveryCauseIsMeasured goes through all steps at sizes that say nothing.
 func TestEveryCauseIsMeasured(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts the binary dozens of times")
+	}
 	if runtime.GOOS != "linux" {
 		t.Skip("no /proc")
 	}

@@ -15,6 +15,9 @@ import (
 
 // TestEveryRowIsMeasured runs all rows at sizes that say nothing, without Kafka and without those that need its jars.
 func TestEveryRowIsMeasured(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts the binary dozens of times")
+	}
 	if runtime.GOOS != "linux" {
 		t.Skip("no /proc")
 	}

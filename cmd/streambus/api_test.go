@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -106,12 +107,17 @@ func threeNodes(t *testing.T) (brokers, admin string) {
 	}
 	first := l.Addr().String()
 	_ = l.Close()
+	secret := filepath.Join(t.TempDir(), "cluster.secret")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("0123456789abcdef", 4)), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	var addresses []string
 	for id := 1; id <= 3; id++ {
 		flags := map[string]string{
 			"node.id": fmt.Sprint(id), "log.dirs": filepath.Join(t.TempDir(), "data"), "listeners": "PLAINTEXT://127.0.0.1:0", "cluster.listener": first, "admin.listener": "127.0.0.1:0",
 			"audit.file": filepath.Join(t.TempDir(), "audit.log"), "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users": "User:ANONYMOUS;User:admin", "cluster.scram.users": "SCRAM-SHA-512=[name=admin,password=admin-secret]", "log.flush.policy": "never",
+			"cluster.secret.file": secret,
 		}
 		if id > 1 {
 			flags["cluster.listener"], flags["controller.quorum.bootstrap.servers"] = "127.0.0.1:0", first
