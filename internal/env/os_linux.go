@@ -2,7 +2,6 @@ package env
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"os"
@@ -196,23 +195,6 @@ func diskUsage(dir string) (free, total uint64, err error) {
 // setLock takes a lock of fcntl that belongs to the open file. One that belongs to the process would end when any descriptor of the file is
 // closed. Both kinds exclude each other.
 const setLock = unix.F_OFD_SETLK
-
-// lockFile uses flock. Unlike a lock of fcntl, it also excludes a second open in the same process, and it stays when another descriptor of the
-// file is closed.
-func lockFile(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		_ = f.Close()
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("%s is locked by another process: %w", name, err)
-		}
-		return nil, &os.PathError{Op: "flock", Path: name, Err: err}
-	}
-	return f, nil
-}
 
 // Yield lets threads run that wait for this one's processor. The kernel often wakes a thread on a busy processor, where it would wait for the next
 // tick, up to 4 ms: long work that is not urgent calls Yield every few dozen microseconds.

@@ -5,7 +5,6 @@ package env
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"syscall"
 
@@ -32,8 +31,6 @@ func diskUsage(dir string) (free, total uint64, err error) {
 }
 
 const setLock = syscall.F_SETLK
-
-func lockFile(name string) (io.Closer, error) { return vfs.Default.Lock(name) }
 
 // ReleaseCode does nothing on this system.
 func ReleaseCode() error { return nil }
