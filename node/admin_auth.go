@@ -15,8 +15,28 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// openHTTP opens the key stores and mechanisms of the HTTP listeners, and returns their authenticators by name.
-func (e *entrances) openHTTP(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
+const enabledMechanisms = "sasl.enabled.mechanisms"
+
+// openHTTP opens the key stores and mechanisms of the HTTP listeners. It must run before the node follows configuration changes, which
+// read e without a lock.
+func (e *entrances) openHTTP(n *Node) (err error) {
+	if n.settings.admin == "" {
+		return nil
+	}
+	e.http = map[string]*broker.ListenerOptions{}
+	for _, l := range config.HTTPListeners(n.o.Config) {
+		if v := n.o.Config.Listener(l.Name); l.SASL() && slices.Contains(v.List(enabledMechanisms), "GSSAPI") {
+			return v.Error(enabledMechanisms, "GSSAPI is not available over HTTP")
+		}
+		if e.http[l.Name], err = e.build(n, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// httpAuthenticators returns the authenticators of the HTTP listeners by name.
+func (e *entrances) httpAuthenticators(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
 	sources, err := e.httpSources(n.o.Config, &n.settings)
 	if err != nil {
 		return nil, err
@@ -26,14 +46,8 @@ func (e *entrances) openHTTP(n *Node, access *httpAccess, sessions *adminauth.Se
 	}
 	all := map[string]*adminauth.Authenticator{}
 	for _, l := range config.HTTPListeners(n.o.Config) {
-		const mechanisms = "sasl.enabled.mechanisms"
 		sources.View = n.o.Config.Listener(l.Name)
-		if l.SASL() && slices.Contains(sources.View.List(mechanisms), "GSSAPI") {
-			return nil, sources.View.Error(mechanisms, "GSSAPI is not available over HTTP")
-		}
-		if sources.Own, err = e.build(n, l); err != nil {
-			return nil, err
-		}
+		sources.Own = e.http[l.Name]
 		o := adminauth.Options{Listener: l.Name, Sources: sources, Required: access.required, Now: n.o.Env.Clock.Now, Audit: func(event audit.Event) {
 			if event.Event == audit.Failed {
 				n.metrics.AdminRefused("password")
@@ -45,7 +59,7 @@ func (e *entrances) openHTTP(n *Node, access *httpAccess, sessions *adminauth.Se
 		}
 		if !l.SASL() && sources.InterBroker != nil && len(sources.InterBroker.Login) > 0 {
 			n.log.Info("HTTP listener accepts only users of client listeners", "listener", l.Name, "excluded", n.settings.interBroker,
-				"override", "listener.name."+l.Name+"."+mechanisms)
+				"override", "listener.name."+l.Name+"."+enabledMechanisms)
 		}
 		all[l.Name] = adminauth.New(o)
 	}

@@ -60,8 +60,11 @@ func (h *httpListeners) serve(n *Node) error {
 	if h.admin == nil {
 		return nil
 	}
-	if !n.settings.broker { // a broker has done this for its Kafka listeners
+	if !n.settings.broker { // a broker has done this with its Kafka listeners
 		if err := n.entrances.prepare(n, true); err != nil {
+			return err
+		}
+		if err := n.entrances.openHTTP(n); err != nil {
 			return err
 		}
 	}
@@ -73,7 +76,7 @@ func (h *httpListeners) serve(n *Node) error {
 		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: adminDialer{n}.dialNode,
 	})
 	h.sessions.Store(sessions)
-	authenticators, err := n.entrances.openHTTP(n, access, sessions)
+	authenticators, err := n.entrances.httpAuthenticators(n, access, sessions)
 	if err != nil {
 		return err
 	}

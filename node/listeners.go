@@ -22,7 +22,8 @@ type listenerTLS map[string]*certs.TLS
 
 // entrances are how the listeners encrypt and know their clients.
 type entrances struct {
-	options map[string]*broker.ListenerOptions // by the listener's name
+	options map[string]*broker.ListenerOptions // of the Kafka listeners, by name
+	http    map[string]*broker.ListenerOptions // of the HTTP listeners
 	tls     listenerTLS
 	logins  *saslconfig.Builder
 	replays kerberos.ReplayCache
@@ -44,7 +45,7 @@ func (n *Node) openEntrances(context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return n.entrances.openHTTP(n)
 }
 
 func newLogins(n *Node) (*saslconfig.Builder, error) {
