@@ -98,8 +98,9 @@ func (q *question) answered(value any, err error) {
 	if report := q.p.Retrying; report != nil {
 		report("share_state", err, "key", q.key.String())
 	}
-	q.p.Clock.AfterFunc(q.backoff, q.ask)
-	q.backoff = min(2*q.backoff, lastBackoff)
+	wait := q.backoff
+	q.backoff = min(2*wait, lastBackoff)
+	q.p.Clock.AfterFunc(wait, q.ask) // q belongs to the timer from here on
 }
 
 func again(err error) bool {
