@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -106,7 +107,9 @@ func (q *proposals) send(rows []proposed) bool {
 		}
 		if answers[i].Err != nil || answers[i].Partition == nil {
 			accepted = false
-			q.m.retrying("isr_update", answers[i].Err, logAttrs(r.p)...)
+			if !errors.Is(answers[i].Err, kafkaproto.ErrNewLeaderElected) { // that is how a reassignment completes
+				q.m.retrying("isr_update", answers[i].Err, logAttrs(r.p)...)
+			}
 			r.p.decided(r.Proposal, replication.Decided{}, answers[i].Err)
 			continue
 		}
