@@ -119,6 +119,9 @@ func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 		properties["admin.listener"] = n.adminPort.addr()
 	}
 	maps.Copy(properties, n.cluster.options.Config)
+	if file := properties["audit.file"]; file != "" && len(n.cluster.nodes) > 1 {
+		properties["audit.file"] = fmt.Sprintf("%s.node-%d", file, n.id) // nodes would overwrite each other's lines
+	}
 	cfg, warnings, err := config.Load(config.Sources{Flags: properties, ReadFile: os.ReadFile})
 	if err != nil {
 		return nil, nil, err
