@@ -154,6 +154,11 @@ func (l *produceLoad) latencyOf() string {
 
 func (l *produceLoad) begin() {
 	l.budget.Store(l.requests())
+	if !l.launched { // no warm-up: the schedule starts now, not before the connections were opened
+		l.start = time.Now()
+		l.measured.Store(0)
+		return
+	}
 	l.measured.Store(int64(time.Since(l.start)))
 }
 
