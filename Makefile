@@ -17,7 +17,7 @@ SEED     ?= 0
 N        ?= 50
 SIMARGS  ?=
 ARCH     ?= $(shell go env GOARCH)
-VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h)
+VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h 2>/dev/null || echo dev)
 
 .PHONY: help
 help: ## List the targets
@@ -26,7 +26,7 @@ help: ## List the targets
 
 .PHONY: run
 run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C ends it)
-	@exec $(BIN) serve $(ARGS)
+	@exec '$(BIN)' serve $(ARGS)
 
 .PHONY: image
 image: ## Build the image streambus/streambus, which takes the place of Kafka's (needs Docker and a Debian)
@@ -41,7 +41,7 @@ deb rpm: bin/completion.bash
 	@deploy/packages/build.sh $@ '$(VERSION)' '$(ARCH)' bin/$@/streambus $< bin
 
 bin/completion.bash: build
-	@$(BIN) completion bash >$@
+	@'$(BIN)' completion bash >$@
 
 # Tools run at a pinned version and stay out of go.mod, which programs that embed StreamBus inherit.
 GORELEASER  ?= go run github.com/goreleaser/goreleaser/v2@v2.15.1
@@ -77,11 +77,11 @@ api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that comm
 
 .PHONY: cluster
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C ends them)
-	@exec cmd/streambus/cluster.sh $(BIN) $(ARGS)
+	@exec cmd/streambus/cluster.sh '$(BIN)' $(ARGS)
 
 .PHONY: build
 build: ## Build bin/streambus
-	@go build -o $(BIN) ./cmd/streambus
+	@go build -o '$(BIN)' ./cmd/streambus
 
 .PHONY: setup
 setup: ## Install what test-all needs beside Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)
@@ -191,7 +191,7 @@ bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the par
 
 .PHONY: bench-targets
 bench-targets: build setup ## Run the stock clients' scenarios one at a time at full size; a missed latency or throughput target fails (RUN=regexp)
-	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
 
 .PHONY: bench-go
 bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)
@@ -199,31 +199,31 @@ bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)
 
 .PHONY: compat
 compat: build setup ## Run the stock clients' tests alone, with every line of their output (RUN=regexp)
-	cd compat-tests && STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
+	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
 
 .PHONY: shots
 shots: build setup ## Write pictures of the console's pages, light and dark, into bin/shots
-	cd compat-tests && SHOTS='$(CURDIR)/bin/shots' STREAMBUS_BIN=$(BIN) go test -count=1 -run='^TestTheConsoleIsForEverybody$$' .
+	cd compat-tests && SHOTS='$(CURDIR)/bin/shots' STREAMBUS_BIN='$(BIN)' go test -count=1 -run='^TestTheConsoleIsForEverybody$$' .
 
 .PHONY: compat-full
 compat-full: build setup ## Run the stock clients' tests at the sizes of the goals, franz-go's own suite with all its records
-	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
+	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
 
 .PHONY: failover
 failover: build setup ## Measure failover of three nodes, each fault thirty times, and print the table
-	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
 
 .PHONY: rehearse
 rehearse: build ## Lose a disk, all disks, the metadata, a region and a topic, recover, and print the table (WHAT=raft, TIMES=30)
-	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN=$(BIN) go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
+	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
 
 .PHONY: chaos
 chaos: build setup ## Three nodes under faults of all kinds (DURATION=1h, SEED=n, CHAOS_FAULTS=words of their names)
-	cd compat-tests && DURATION=$(or $(DURATION),1h) STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=0 -run='^TestChaos' .
+	cd compat-tests && DURATION=$(or $(DURATION),1h) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestChaos' .
 
 .PHONY: soak
 soak: build ## One node with all that its storage does, killed and started again all the time (DURATION=10m, SEED=n)
-	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN=$(BIN) go test -v -count=1 -timeout=0 -run='TestSoak$$' .
+	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='TestSoak$$' .
 
 .PHONY: clean
 clean: ## Remove what was built (not ./data)

@@ -22,7 +22,7 @@ import (
 // DURATION (as in 1h) is how long it goes on.
 
 const (
-	chaosSeed    = 1795731335789055877 // of the run in `make test`: faults of most kinds; make chaos has another each time
+	chaosSeed    = 1795731335789055877 // of the run in `make test-all`: faults of most kinds; make chaos has another each time
 	chaosTopic   = "chaos"
 	chaosRate    = 80 // records a second of each producer
 	chaosTime    = 75 * time.Second
@@ -110,7 +110,7 @@ func (r *chaos) startNodes(founder string) {
 
 func (r *chaos) clockFile(id int32) string { return filepath.Join(r.dir, fmt.Sprintf("clock%d", id)) }
 
-// runSeed is SEED, else a fixed one for `make test` and another each time for a run of some DURATION.
+// runSeed is SEED, else a fixed one for `make test-all` and another each time for a run of some DURATION.
 func runSeed(t testing.TB, fixed uint64) uint64 {
 	t.Helper()
 	seed := fixed
@@ -127,7 +127,7 @@ func runSeed(t testing.TB, fixed uint64) uint64 {
 	return seed
 }
 
-// runTime is DURATION, or what suits `make test`.
+// runTime is DURATION, or what suits `make test-all`.
 func runTime(t testing.TB, short time.Duration) time.Duration {
 	t.Helper()
 	text := os.Getenv("DURATION")

@@ -26,18 +26,20 @@ func TestKillNineLosesNothingAcknowledged(t *testing.T) {
 
 func crashUnderLoad(t *testing.T, kills int) {
 	c := realInput(t)
-	needTool(t, "kcat")
 	b := startBroker(t)
 	idempotent := newCrashLoad(t, b, c, "idempotent", 12, kgo.StopProducerOnDataLossDetected())
 	plain := newCrashLoad(t, b, c, "acks-one", 3, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
-	kcat := newKcatLoad(t, b, c, "kcat", 12)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var running sync.WaitGroup
 	running.Go(func() { idempotent.run(ctx) })
 	running.Go(func() { plain.run(ctx) })
-	running.Go(func() { kcat.run(ctx) })
+	var kcat *kcatLoad
+	if _, err := exec.LookPath("kcat"); err == nil {
+		kcat = newKcatLoad(t, b, c, "kcat", 12)
+		running.Go(func() { kcat.run(ctx) })
+	}
 
 	var slowest time.Duration
 	for range kills {
@@ -52,12 +54,15 @@ func crashUnderLoad(t *testing.T, kills int) {
 	idempotent.waitProgress(300)
 	cancel()
 	running.Wait()
-	t.Logf("%d kills; slowest start until ready %v; %d and %d records acknowledged, %d sent by kcat",
-		kills, slowest.Round(time.Millisecond), len(idempotent.acked), len(plain.acked), kcat.sent)
+	t.Logf("%d kills; %d and %d records acknowledged", kills, len(idempotent.acked), len(plain.acked))
 	reportLatency(t, "slowest start after kill -9", slowest, 10*time.Second)
 	idempotent.check(true)
 	plain.check(false)
-	kcat.check()
+	if kcat != nil {
+		kcat.check()
+	} else {
+		t.Run("kcat", func(t *testing.T) { needTool(t, "kcat") }) // names what was skipped
+	}
 	b.verify()
 }
 

@@ -24,7 +24,7 @@ import (
 // takes records by itself, and nothing acknowledged is lost, nor by a kill -9 while there is no byte left.
 func TestDiskWithoutAByteLeft(t *testing.T) {
 	notKafka(t)
-	t.Parallel() // with others that bear a busy machine
+	parallel(t) // with others that bear a busy machine
 	for _, kind := range []string{"tmpfs", "ext4"} {
 		t.Run(kind, func(t *testing.T) {
 			size, held := int64(256<<20), 5*time.Second

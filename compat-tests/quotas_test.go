@@ -69,7 +69,7 @@ func TestClientsAreHeldWithinTheirQuotas(t *testing.T) {
 
 // The throttle time of a client's first request is a function of its size and the quota, so it tells which quota applies.
 func TestThrottleTimeFollowsTheMostSpecificQuota(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const window, excess = 10, 20 // seconds' worth of the quota
 	for _, level := range quotaLevels {
 		b, sasl := startWithUsers(t, []string{"alice", "bob", "carol"}, "super.users=User:ANONYMOUS;User:alice;User:bob;User:carol")

@@ -28,7 +28,7 @@ import (
 // DURATION is how long it goes on.
 
 const (
-	soakSeed   = 7 // of the run in `make test`; make soak has another each time
+	soakSeed   = 7 // of the run in `make test-all`; make soak has another each time
 	soakTime   = 20 * time.Second
 	soakWhole  = time.Minute
 	soakRetry  = 20 * time.Millisecond
@@ -66,7 +66,7 @@ type soak struct {
 func TestSoak(t *testing.T) {
 	notKafka(t)
 	needLinux(t)
-	t.Parallel() // with others that bear a busy machine
+	parallel(t) // with others that bear a busy machine
 	s := startSoak(t)
 	length := runTime(t, soakTime)
 	s.run(length)
