@@ -38,9 +38,13 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 			before := size()
 			append2()
 			flush(t, e)
-			if ahead := size() > e.write.pos; ahead != c.ahead {
-				t.Errorf("%d bytes, written up to %d", size(), e.write.pos)
-			}
+			// Read as the writer, which may still append the frame that confirms the sync.
+			must(t, e.waitWritten(item{lazy: true, build: func() []byte {
+				if n, err := e.write.active.handle.Size(); err != nil || (n > e.write.pos) != c.ahead {
+					t.Errorf("%d bytes (%v), written up to %d", n, err, e.write.pos)
+				}
+				return nil
+			}}))
 			if grown := size() > before; grown == c.ahead {
 				t.Errorf("%d bytes before, %d after two more batches", before, size())
 			}

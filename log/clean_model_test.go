@@ -33,7 +33,7 @@ type cleanStory struct {
 }
 
 func TestCompactionKeepsTheStateThatReadersBuild(t *testing.T) {
-	for seed := range uint64(*cleanSeeds) {
+	for seed := range uint64(scaled(*cleanSeeds)) {
 		s := &cleanStory{
 			t: t, r: rand.New(rand.NewPCG(seed, 7)), records: map[offset]kafkaproto.Record{}, open: map[kafkaproto.ProducerID]bool{},
 			seq: map[kafkaproto.ProducerID]int32{}, epoch: map[kafkaproto.ProducerID]kafkaproto.ProducerEpoch{}, covered: map[offset]int64{}, now: 1000,

@@ -204,6 +204,9 @@ func TestACrashAnywhereInACompactionLosesNothing(t *testing.T) {
 		t.Fatalf("only %d places", len(clones))
 	}
 	for i, c := range clones {
+		if testing.Short() && i%10 != 0 {
+			continue
+		}
 		w := w.on(c)
 		e, d, err := w.tryOpen(compacting)
 		if err != nil {

@@ -252,3 +252,11 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 	}
 	return out
 }
+
+// scaled returns the number of seeds or crash points to try: a sixth under -short.
+func scaled(n int) int {
+	if testing.Short() {
+		return max(n/6, 1)
+	}
+	return n
+}

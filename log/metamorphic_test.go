@@ -209,7 +209,7 @@ func TestOperationsLeaveWhatThePlainModelHas(t *testing.T) {
 	}
 	optionSets["imported, always"], optionSets["imported, tiny files"] = optionSets["always"], optionSets["interval, tiny files"]
 	for _, name := range slices.Sorted(maps.Keys(optionSets)) {
-		for i := range uint64(*flagSeeds) {
+		for i := range uint64(scaled(*flagSeeds)) {
 			seed := *flagSeed + i
 			t.Run(fmt.Sprintf("%s/%d", name, seed), func(t *testing.T) {
 				t.Parallel()

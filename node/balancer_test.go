@@ -33,6 +33,7 @@ func createOn(t *testing.T, c *kgo.Client, topic string, partitions int, brokers
 func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
 	nodes, _, _ := startThree(t, "balancer.mode=on", "balancer.dead.broker.ms=3000")
 	c := client(t, nodes[1])
+	createOn(t, c, "filler", 1, 1) // or the balancer moves a replica to the empty broker while broker 3 is alive
 	createOn(t, c, "orders", 1, 3, 2)
 	createOn(t, c, "alone", 1, 3)
 	for i := range 100 {

@@ -170,12 +170,20 @@ func (l *load) acknowledged() (records map[place]string, topics map[string]int32
 	return records, topics
 }
 
+// crashPoints returns -crash-points, or a fifth of it under -short.
+func crashPoints() int {
+	if testing.Short() {
+		return max(*points/5, 6)
+	}
+	return *points
+}
+
 // The power goes at random moments, and of what was not synced any subset of blocks survives: in the WAL, in the index, in
 // the metadata. What was acknowledged before must be there, at its offset, and nothing that was never sent.
 func TestNothingAcknowledgedIsLostWhenPowerGoes(t *testing.T) {
 	const perRun = 20
-	for done, seed := 0, uint64(1); done < *points; seed++ {
-		batch := min(perRun, *points-done)
+	for done, seed := 0, uint64(1); done < crashPoints(); seed++ {
+		batch := min(perRun, crashPoints()-done)
 		done += batch
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { crashRun(t, seed, batch) })
 		if t.Failed() {

@@ -163,7 +163,7 @@ func TestTransactionsAreWholeAfterThePowerHasGone(t *testing.T) {
 			}
 			defer wg.Wait()
 			defer cancel()
-			for crash := range *points / 6 {
+			for crash := range crashPoints() / 6 {
 				time.Sleep(time.Duration(rng.IntN(30)) * time.Millisecond)
 				var bounds []moved
 				for _, m := range movers {

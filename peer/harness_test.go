@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -92,6 +93,15 @@ func echo(n *nodeConn) {
 	}
 }
 
+// countingBytes returns n bytes, each the low byte of its index. It copies blocks, which the race detector checks far faster than bytes.
+func countingBytes(n int) []byte {
+	var block [256]byte
+	for i := range block {
+		block[i] = byte(i)
+	}
+	return bytes.Repeat(block[:], n/len(block)+1)[:n]
+}
+
 func echoOf(req request) kmsg.Response {
 	m, err := kafkaproto.DecodeRequest(req.Key, req.Version, req.body)
 	if err != nil {
@@ -100,10 +110,7 @@ func echoOf(req request) kmsg.Response {
 	switch m := m.(type) {
 	case *kmsg.FetchRequest:
 		p := kmsg.NewFetchResponseTopicPartition()
-		p.RecordBatches = make([]byte, m.MaxBytes)
-		for i := range p.RecordBatches {
-			p.RecordBatches[i] = byte(i)
-		}
+		p.RecordBatches = countingBytes(int(m.MaxBytes))
 		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
 	default:
 		return &kmsg.MetadataResponse{ClusterID: m.(*kmsg.MetadataRequest).Topics[0].Topic}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -136,10 +137,8 @@ func TestFetchedRecordsAreNotCopied(t *testing.T) {
 		if len(records) != int(size) {
 			t.Fatalf("%d bytes of %d", len(records), size)
 		}
-		for i, b := range records {
-			if b != byte(i) {
-				t.Fatalf("byte %d is wrong", i)
-			}
+		if !bytes.Equal(records, countingBytes(int(size))) {
+			t.Fatalf("the %d bytes are not those that were sent", size)
 		}
 		if size > 0 {
 			records[0] = 77

@@ -42,9 +42,15 @@ func root(t *testing.T) string {
 	}
 }
 
+// parsed caches the result of sources. The tests of this package run one at a time.
+var parsed []source
+
 // sources parses every Go file of the product that people write.
 func sources(t *testing.T) []source {
 	t.Helper()
+	if parsed != nil {
+		return parsed
+	}
 	top := root(t)
 	fset := token.NewFileSet()
 	var out []source
@@ -82,6 +88,7 @@ func sources(t *testing.T) []source {
 	if len(out) == 0 {
 		t.Fatal("no Go files found")
 	}
+	parsed = out
 	return out
 }
 

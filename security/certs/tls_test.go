@@ -293,6 +293,7 @@ func TestOtherNamesAreTakenIfTheSettingsAllowThem(t *testing.T) {
 func TestExpiredCertificatesWarn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "store.pem")
 	l := mustOpen(t, write(t, path, selfSigned(t, &x509.Certificate{NotAfter: time.Now().Add(soon + time.Hour)}))...)
+	l.Close() // stops the timer, whose goroutine would log while the test reads
 	l.look()
 	if l.log.Len() > 0 || l.Expires().Sub(l.clock.Now()) < soon {
 		t.Error(l.log, l.Expires())
