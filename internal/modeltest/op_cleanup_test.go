@@ -70,7 +70,9 @@ type compact struct {
 	Passes int
 }
 
-func (op *compact) generate(g *generator) { *op = compact{g.target(), 1 + g.IntN(passesToRemoveMarker)} }
+func (op *compact) generate(g *generator) {
+	*op = compact{g.target(), 1 + g.IntN(passesToRemoveMarker)}
+}
 
 func (op *compact) apply(r *run) { r.compact(r.partition(op.target), op.Passes) }
 
