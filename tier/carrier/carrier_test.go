@@ -44,7 +44,11 @@ func TestALogIsReadAsItWasWrittenThoughOnlyTheStoreHasIt(t *testing.T) {
 
 // Requests fail, get lost, are carried out late, and break; leaders change. What the store has in the end is the log, and nobody has seen anything else.
 func TestAFailingStoreAndNewLeadersLoseNothing(t *testing.T) {
-	for seed := range uint64(8) {
+	seeds := uint64(8)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
