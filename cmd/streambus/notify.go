@@ -25,6 +25,9 @@ func findManager(log *slog.Logger) manager {
 	return m
 }
 
+// notifyTimeout limits a write to a service manager whose queue is full, which would otherwise block the shutdown.
+const notifyTimeout = time.Second
+
 // tell sends lines such as READY=1. A broker does not fail because nobody listens.
 func (m manager) tell(lines string) {
 	if m.socket == "" {
@@ -33,6 +36,7 @@ func (m manager) tell(lines string) {
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: m.socket, Net: "unixgram"})
 	if err == nil {
 		defer c.Close()
+		_ = c.SetWriteDeadline(time.Now().Add(notifyTimeout)) // Write reports a broken socket
 		_, err = c.Write([]byte(lines))
 	}
 	if err != nil {

@@ -79,3 +79,20 @@ func TestTheWatchdogOfAnotherProcessIsNotFed(t *testing.T) {
 		t.Errorf("period %v", m.watchdog)
 	}
 }
+
+func TestFullNotifyQueueDoesNotBlock(t *testing.T) {
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	unread, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "notify", Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unread.Close()
+	var logged strings.Builder
+	m := manager{socket: "notify", log: slog.New(slog.NewTextHandler(&logged, nil))}
+	for sent := 0; logged.Len() == 0; sent++ {
+		if sent == 100_000 {
+			t.Fatal("no failed notification was logged")
+		}
+		m.tell("WATCHDOG=1")
+	}
+}
