@@ -29,11 +29,11 @@ const (
 // address and ServerID, or it is told to follow. It returns false if the cluster refuses that, or the quorum closes.
 // Besides the configured addresses it tries the stored ones, which may belong to other clusters by now.
 func (q *Quorum) join(configured []string) bool {
-	addresses := slices.Concat(configured, membership{q}.knownAddresses())
 	for try := 0; ; try++ {
 		if q.joined() {
 			return true
 		}
+		addresses := slices.Concat(configured, membership{q}.knownAddresses()) // the stored ones change as other members move
 		var address string
 		var err error
 		if q.leads() {

@@ -24,6 +24,9 @@ const controllersCanBeRemovedAt = 33
 
 const handOverPause = 50 * time.Millisecond
 
+// voterChangeWait is how long a change of the voters waits for the previous one, or for a join.
+const voterChangeWait = 2 * time.Second
+
 // membership changes who is in the quorum.
 type membership struct{ q *Quorum }
 
@@ -35,10 +38,12 @@ func (m membership) alter(ctx context.Context, c controller.AlterQuorum) error {
 	if !q.leads() || r.State() != raft.Leader {
 		return errRetry
 	}
+	waiting, cancel := context.WithTimeout(ctx, voterChangeWait)
+	defer cancel()
 	select {
 	case q.joinSlot <- struct{}{}:
 		defer func() { <-q.joinSlot }()
-	default:
+	case <-waiting.Done():
 		return kafkaproto.ErrRequestTimedOut.With("Request timed out waiting for leader to handle previous voter change request")
 	}
 	members := r.GetConfiguration()
