@@ -215,8 +215,10 @@ func TestInMemoryClusterUsesHostFiles(t *testing.T) {
 		"listener.name.client.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required user_app="secret";`,
 	}})
 	produce(t, c, "a", kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism()))
-	_, err := os.Stat(audit)
-	must(t, err)
+	for _, suffix := range []string{".node-1", ".node-2", ".node-3"} {
+		_, err := os.Stat(audit + suffix)
+		must(t, err)
+	}
 }
 
 func BenchmarkStart(b *testing.B) {

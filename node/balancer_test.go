@@ -31,9 +31,8 @@ func createOn(t *testing.T, c *kgo.Client, topic string, partitions int, brokers
 }
 
 func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
-	nodes, _, _ := startThree(t, "balancer.mode=on", "balancer.dead.broker.ms=3000")
+	nodes, _, _ := startThree(t, "balancer.mode=off", "balancer.dead.broker.ms=3000")
 	c := client(t, nodes[1])
-	createOn(t, c, "filler", 1, 1) // or the balancer moves a replica to the empty broker while broker 3 is alive
 	createOn(t, c, "orders", 1, 3, 2)
 	createOn(t, c, "alone", 1, 3)
 	for i := range 100 {
@@ -43,6 +42,7 @@ func TestReplicasOfADeadBrokerAreMadeElsewhere(t *testing.T) {
 	}
 	began := time.Now()
 	stopNode(t, nodes[3])
+	setBalancerMode(t, client(t, nodes[1]), "on") // any earlier, it could move a replica just to even out the brokers
 	await(t, "orders has a replica on broker 1 instead of 3", nodes[1:3], func(img *controller.Image) bool {
 		p := partitionOf(img, "orders")
 		return p != nil && slices.Equal(p.Replicas, []int32{1, 2}) && len(p.ISR) == 2
@@ -74,15 +74,6 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 		}
 		return count
 	}
-	set := func(mode string) {
-		t.Helper()
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "balancer.mode", Value: &mode}}}}
-		if resp, err := req.RequestWith(t.Context(), c); err != nil || resp.Resources[0].ErrorCode != 0 {
-			t.Fatalf("%v, %+v", err, resp)
-		}
-	}
 	// By hand, all are to be led by broker 2.
 	move := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
@@ -95,7 +86,7 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 		t.Fatalf("%v, %+v", err, resp)
 	}
 	await(t, "three are moved by hand", nodes[1:], func(img *controller.Image) bool { return leads(img)[2] == 3 })
-	set("leaders")
+	setBalancerMode(t, c, "leaders")
 	await(t, "broker 3 leads some of the others", nodes[1:], func(img *controller.Image) bool { return leads(img)[3] > 0 })
 	time.Sleep(2 * balancerTick)
 	topicNow, _ := nodes[1].quorum.Image().Topic("led")
@@ -157,4 +148,14 @@ func TestAMoveThatCannotEndDoesNotHoldUpTheBalancer(t *testing.T) {
 	await(t, "the other topic leaves the dead broker", nodes[1:3], func(img *controller.Image) bool {
 		return !slices.Contains(partitionOf(img, "other").Replicas, 3)
 	})
+}
+
+func setBalancerMode(t *testing.T, c *kgo.Client, mode string) {
+	t.Helper()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "balancer.mode", Value: &mode}}}}
+	if resp, err := req.RequestWith(t.Context(), c); err != nil || resp.Resources[0].ErrorCode != 0 {
+		t.Fatalf("%v, %+v", err, resp)
+	}
 }
