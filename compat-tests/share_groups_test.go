@@ -3,6 +3,7 @@ package compat
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -57,10 +58,6 @@ func shareWithJava(t *testing.T, b system) {
 		"0/2 reject 1 reject", "0/3 twice 1 release", "0/3 twice 2 accept", "0/4 slow 1 accept", "0/4 slow 1 renew", "0/5 b 1 accept", "closed",
 	}
 	once := []string{"0/0 a 1 -", "0/1 release 1 -", "0/2 reject 1 -", "0/3 twice 1 -", "0/4 slow 1 -", "0/5 b 1 -", "closed"}
-	idle := "3"
-	if againstKafka || b.replicas() > 1 {
-		idle = "15" // its coordinators take their time
-	}
 	program := withSource(t, "ShareWork.java", javaArgs(t, "256m", "ShareWork"))
 	for _, run := range []struct {
 		group string
@@ -71,7 +68,7 @@ func shareWithJava(t *testing.T, b system) {
 		{"exact", []string{"share.acquire.mode=record_limit", "max.poll.records=2"}, all},
 		{"implicit", []string{"share.acknowledgement.mode=implicit"}, once},
 	} {
-		out := runClient(t, "", append(slices.Concat(program, []string{b.bootstrap(), run.group, "work", idle}), run.more...)...)
+		out := runClient(t, "", append(slices.Concat(program, []string{b.bootstrap(), run.group, "work", strconv.Itoa(len(run.want) - 1)}), run.more...)...)
 		got := strings.Split(strings.TrimSpace(string(out)), "\n")
 		if slices.Sort(got); !slices.Equal(got, run.want) {
 			t.Errorf("%s got\n%s\nwant\n%s", run.group, strings.Join(got, "\n"), strings.Join(run.want, "\n"))

@@ -12,7 +12,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
  * A member of a share group that works like many do: it prints each record with its delivery count, and says what its value asks for. "release" and "reject" are
  * answered so each time, "twice" is released once, and "slow" is renewed once. All else is accepted.
  *
- * <p>Arguments: bootstrap, group, topic, seconds without records after which it ends, then properties as name=value.
+ * <p>Arguments: bootstrap, group, topic, the number of deliveries to wait for, then properties as name=value. After those it polls for three more
+ * seconds, so that a delivery too many shows. It gives up after a minute without records.
  */
 public class ShareWork {
     public static void main(String[] args) {
@@ -25,7 +26,7 @@ public class ShareWork {
             properties.put(pair[0], pair[1]);
         }
         boolean explicit = properties.get("share.acknowledgement.mode").equals("explicit");
-        long idle = Long.parseLong(args[3]) * 1000;
+        int missing = Integer.parseInt(args[3]);
         try (KafkaShareConsumer<String, String> consumer = new KafkaShareConsumer<>(properties, new StringDeserializer(), new StringDeserializer())) {
             consumer.setAcknowledgementCommitCallback((offsets, error) -> {
                 if (error != null) {
@@ -35,9 +36,10 @@ public class ShareWork {
             consumer.subscribe(List.of(args[2]));
             Map<String, Integer> renewed = new HashMap<>();
             long last = System.currentTimeMillis();
-            while (System.currentTimeMillis() - last < idle) {
+            while (System.currentTimeMillis() - last < (missing > 0 ? 60_000 : 3_000)) {
                 for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(200))) {
                     last = System.currentTimeMillis();
+                    missing--;
                     int count = r.deliveryCount().get();
                     AcknowledgeType type = switch (r.value()) {
                         case "release" -> AcknowledgeType.RELEASE;
