@@ -461,6 +461,14 @@ func TestNothingAcknowledgedIsLostWhenLeadershipMoves(t *testing.T) {
 			}
 		})
 	}
+	anyAcked := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return len(acked[0])+len(acked[1]) > 0
+	}
+	for end := time.Now().Add(time.Minute); !anyAcked() && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
 	for i := range 30 {
 		time.Sleep(2 * time.Millisecond)
 		n.lead(int32(1 + i%3/2)) // 1, 1, 2
