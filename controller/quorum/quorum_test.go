@@ -427,3 +427,13 @@ func TestSubmitEndsWithItsContextAndWithTheQuorum(t *testing.T) {
 		t.Errorf("after Close: %v", err)
 	}
 }
+
+func TestLogReadAfterCloseReturnsAnError(t *testing.T) {
+	q := ready(t, newTestNode(t, env.NewMem()).open())
+	if err := q.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := q.store.GetLog(1, &raft.Log{}); err == nil {
+		t.Error("a closed store returned an entry")
+	}
+}

@@ -21,6 +21,10 @@ type store struct {
 
 	mu          sync.Mutex
 	first, last uint64 // of the log; 0 if it is empty
+
+	// raft's Shutdown does not wait for its metrics goroutine, which reads the log. Pebble panics if it is used after Close.
+	closeMu sync.RWMutex
+	closed  bool
 }
 
 // Keys: the log under 'l' and its index, raft's variables under 's' and their name.
@@ -67,6 +71,9 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 }
 
 func (s *store) close() error {
+	s.closeMu.Lock()
+	s.closed = true
+	s.closeMu.Unlock()
 	err := s.db.Close()
 	s.cache.Unref()
 	return err
@@ -145,14 +152,27 @@ func (s *store) LastIndex() (uint64, error) {
 
 // GetLog is as raft.LogStore says.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
-	v, closer, err := s.db.Get(logKey(index))
+	err := s.readLog(index, l)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return raft.ErrLogNotFound
 	}
-	s.must(err)
-	s.must(decodeLog(v, index, l))
-	s.must(closer.Close())
-	return nil
+	if !errors.Is(err, pebble.ErrClosed) {
+		s.must(err)
+	}
+	return err
+}
+
+func (s *store) readLog(index uint64, l *raft.Log) error {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if s.closed {
+		return pebble.ErrClosed
+	}
+	v, closer, err := s.db.Get(logKey(index))
+	if err != nil {
+		return err
+	}
+	return errors.Join(decodeLog(v, index, l), closer.Close())
 }
 
 // StoreLog is as raft.LogStore says.
