@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 )
 
@@ -61,8 +62,13 @@ func run(m *testing.M) int {
 	return code
 }
 
+// building lets the second of two equal builds use the build cache.
+var building sync.Mutex
+
 // buildProgram builds the checkout's binary, with more flags of `go build`.
 func buildProgram(path string, flags ...string) error {
+	building.Lock()
+	defer building.Unlock()
 	build := exec.Command("go", slices.Concat([]string{"build", "-o", path}, flags, []string{"./cmd/streambus"})...)
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
