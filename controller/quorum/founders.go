@@ -344,17 +344,3 @@ func (f *founding) checkAddresses() error {
 	}
 	return errors.Join(errs...)
 }
-
-// campaign starts a new cluster's first election without waiting for the election timeout. The founders take turns so that they don't
-// split the vote.
-func (f *founding) campaign() {
-	q := f.q
-	r := q.raft.Load()
-	turn, votes := deadProcesses{q}.turn("")
-	if !votes || !q.stream.pause(time.Duration(turn)*campaignTurn) {
-		return
-	}
-	if r.CurrentTerm() <= 1 && r.State() == raft.Follower { // the bootstrap configuration has term 1
-		q.transport.campaign(q.id)
-	}
-}

@@ -171,8 +171,6 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)
-	} else {
-		q.spawn(q.founding.campaign)
 	}
 	return nil
 }

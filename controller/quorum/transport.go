@@ -88,8 +88,7 @@ func (t *transport) drainHeartbeats() {
 }
 
 // campaign starts an election at once, without waiting for the election timeout: it sends this node raft's TimeoutNow message from itself.
-// It is used when this node is the only voter, which then leads within a fraction of a millisecond, for the first election, and
-// when the leader is dead.
+// It is used when this node is the only voter, which then leads within a fraction of a millisecond, and when the leader is dead.
 func (t *transport) campaign(id raft.ServerID) {
 	select {
 	case t.messages <- raft.RPC{Command: t.timeoutNow(id), RespChan: make(chan raft.RPCResponse, 1)}:
