@@ -196,7 +196,8 @@ func (f *authFixture) byGRPC(t *testing.T, c testCredential) (accessOutcome, fun
 		})
 	case code == connect.CodePermissionDenied:
 		return accessDenied, nil
-	case code == connect.CodeUnauthenticated, code == connect.CodeUnavailable && c.certificate != nil:
+	case code == connect.CodeUnauthenticated, (code == connect.CodeUnavailable || code == connect.CodeCanceled) && c.certificate != nil:
+		// After a failed TLS handshake the client sees the alert, or a connection reset, which connect reports as canceled.
 		return accessUnauthenticated, nil
 	}
 	return accessOutcome(err.Error()), nil
