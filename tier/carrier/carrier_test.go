@@ -286,6 +286,8 @@ func TestTopicsThatAreGoneAreSweptAfterAWeek(t *testing.T) {
 	w.fill(8 << 20)
 	w.eventually("objects are in the store", func() bool { return w.tieredEnd() > 0 })
 	w.lead.Close()
+	w.c.copiers.close() // waits for uploads in flight
+	w.c.clerks.close()
 	objects := len(w.bucket.Names(""))
 	left := func(exists bool) int {
 		must(t, w.c.Sweep(t.Context(), func(id kafkaproto.TopicID) bool { return exists && id == logID.Topic }))
