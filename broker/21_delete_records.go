@@ -90,7 +90,7 @@ func (d *deletion) start() {
 		d.finish()
 		return
 	}
-	d.waiter = partition.NewWaiter(func() { d.s.tasks.run(d.checkAgain) })
+	d.waiter = partition.NewWaiter(func() { d.s.tasks.Run(d.checkAgain) })
 	for _, w := range d.waiting {
 		w.part.Wait(d.waiter)
 	}

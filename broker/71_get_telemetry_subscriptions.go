@@ -16,6 +16,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,20 +28,20 @@ var telemetryCodecs = []int8{
 }
 
 func handleGetTelemetrySubscriptions(s *Server, r *request) {
-	id := clientInstance(r.req.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID)
-	if id == noInstance {
-		id = newClientInstance(s.env.Rand)
+	id := clientmetrics.InstanceID(r.req.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID)
+	if id == (clientmetrics.InstanceID{}) {
+		id = clientmetrics.NewInstanceID(s.env.Rand)
 	}
 	resp := kmsg.NewPtrGetTelemetrySubscriptionsResponse()
-	c, err := s.clientMetrics.subscriptionOf(r, id)
+	c, err := s.clientMetrics.Subscription(metricsRequest(r, id))
 	if err != nil {
 		s.refusedMetrics(err)
 		resp.ErrorCode = kafkaproto.Code(err)
 		r.reply(resp)
 		return
 	}
-	resp.ClientInstanceID, resp.SubscriptionID, resp.RequestedMetrics = id, c.subscription, c.metrics
+	resp.ClientInstanceID, resp.SubscriptionID, resp.RequestedMetrics = id, c.SubscriptionID, c.Metrics
 	resp.AcceptedCompressionTypes, resp.TelemetryMaxBytes = telemetryCodecs, int32(s.limits.telemetryBytes)
-	resp.PushIntervalMillis, resp.DeltaTemporality = int32(c.interval.Milliseconds()), false
+	resp.PushIntervalMillis, resp.DeltaTemporality = int32(c.Interval.Milliseconds()), false
 	r.reply(resp)
 }

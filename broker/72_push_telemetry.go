@@ -14,6 +14,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -29,24 +30,29 @@ func handlePushTelemetry(s *Server, r *request) {
 }
 
 func (s *Server) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) error {
-	id := clientInstance(req.ClientInstanceID)
-	if id == noInstance || id == reservedInstance {
+	id := clientmetrics.InstanceID(req.ClientInstanceID)
+	if !id.Valid() {
 		return kafkaproto.ErrInvalidRequest
 	}
-	p := push{req.SubscriptionID, req.Terminating, kafkaproto.Codec(req.CompressionType), len(req.Metrics) > s.limits.telemetryBytes}
-	c, err := s.clientMetrics.pushed(r, id, p)
+	p := clientmetrics.Push{
+		SubscriptionID: req.SubscriptionID,
+		Terminating:    req.Terminating,
+		Codec:          kafkaproto.Codec(req.CompressionType),
+		TooLarge:       len(req.Metrics) > s.limits.telemetryBytes,
+	}
+	c, err := s.clientMetrics.Push(metricsRequest(r, id), p)
 	if err != nil || len(req.Metrics) == 0 {
 		return err
 	}
-	plain, err := kafkaproto.Decompress(p.codec, nil, req.Metrics, s.limits.telemetryBytes)
+	plain, err := kafkaproto.Decompress(p.Codec, nil, req.Metrics, s.limits.telemetryBytes)
 	if err == nil {
 		err = s.events.ClientMetrics(ClientMetricsEvent{
-			Instance: id.String(), ClientID: clientIDOf(r), Software: softwareOf(r), Expiry: c.expiry(), OTLP: plain,
+			Instance: id.String(), ClientID: clientIDOf(r), Software: softwareOf(r), Expiry: c.Expiry(), OTLP: plain,
 		})
 	}
 	if err != nil {
 		s.log.Warn("metrics of a client can't be read", "client", clientIDOf(r), "instance", id.String(), "error", err)
-		s.clientMetrics.unreadable(id)
+		s.clientMetrics.MarkInvalid(id)
 		return kafkaproto.ErrInvalidRecord
 	}
 	return nil

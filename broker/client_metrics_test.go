@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -55,7 +56,7 @@ func (m *metricsBroker) set(name string, op kmsg.IncrementalAlterConfigOp, metri
 	m.mustChange(r)
 }
 
-func (c *client) subscription(id clientInstance) *kmsg.GetTelemetrySubscriptionsResponse {
+func (c *client) subscription(id clientmetrics.InstanceID) *kmsg.GetTelemetrySubscriptionsResponse {
 	c.t.Helper()
 	req := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
 	req.ClientInstanceID = id
@@ -63,7 +64,7 @@ func (c *client) subscription(id clientInstance) *kmsg.GetTelemetrySubscriptions
 }
 
 // mustSubscribe asks for a subscription, which must be there.
-func (c *client) mustSubscribe(id clientInstance) *kmsg.GetTelemetrySubscriptionsResponse {
+func (c *client) mustSubscribe(id clientmetrics.InstanceID) *kmsg.GetTelemetrySubscriptionsResponse {
 	c.t.Helper()
 	got := c.subscription(id)
 	mustBeCode(c.t, "subscription", got.ErrorCode, nil)
@@ -100,27 +101,27 @@ func TestAClientGetsAllSubscriptionsThatMatchIt(t *testing.T) {
 	m.subscribe("a", "org.apache.kafka.producer.,org.apache.kafka.consumer.", "60000", "")
 	m.subscribe("b", "org.apache.kafka.consumer.,org.apache.kafka.admin.", "5000", "client_id=te.t,client_software_name=unknown,client_source_address=127.0.0.1")
 	m.subscribe("c", "nobody.has.this", "100", "client_id=tes")
-	got := m.mustSubscribe(clientInstance{})
+	got := m.mustSubscribe(clientmetrics.InstanceID{})
 	want := []string{"org.apache.kafka.admin.", "org.apache.kafka.consumer.", "org.apache.kafka.producer."}
 	if !slices.Equal(got.RequestedMetrics, want) || got.PushIntervalMillis != 5000 || got.TelemetryMaxBytes != 5000 ||
 		!slices.Equal(got.AcceptedCompressionTypes, []int8{4, 3, 1, 2}) || got.DeltaTemporality {
 		t.Errorf("got %+v", got)
 	}
-	id := clientInstance(got.ClientInstanceID)
-	if id == noInstance || id[6]>>4 != 4 || id[8]>>6 != 2 {
+	id := clientmetrics.InstanceID(got.ClientInstanceID)
+	if id == (clientmetrics.InstanceID{}) || id[6]>>4 != 4 || id[8]>>6 != 2 {
 		t.Errorf("%x is no random UUID", id)
 	}
 	m.subscribe("d", "*", "300000", "client_instance_id="+id.String())
 	if got := m.mustSubscribe(id); !slices.Equal(got.RequestedMetrics, []string{"*"}) || got.ClientInstanceID != id {
 		t.Errorf("got %+v", got)
 	}
-	if other := m.mustSubscribe(clientInstance{1}); !slices.Equal(other.RequestedMetrics, want) || other.ClientInstanceID != [16]byte{1} {
+	if other := m.mustSubscribe(clientmetrics.InstanceID{1}); !slices.Equal(other.RequestedMetrics, want) || other.ClientInstanceID != [16]byte{1} {
 		t.Errorf("another client got %+v", other)
 	}
 }
 
 func TestWithoutSubscriptionsClientsHaveNothingToPush(t *testing.T) {
-	got := startMetrics(t).mustSubscribe(clientInstance{})
+	got := startMetrics(t).mustSubscribe(clientmetrics.InstanceID{})
 	if len(got.RequestedMetrics) != 0 || got.PushIntervalMillis != 300_000 {
 		t.Errorf("got %+v", got)
 	}
@@ -129,8 +130,8 @@ func TestWithoutSubscriptionsClientsHaveNothingToPush(t *testing.T) {
 func TestAClientAsksAndPushesOnceInItsInterval(t *testing.T) {
 	m := startMetrics(t)
 	m.subscribe("a", "*", "1000", "")
-	s := m.mustSubscribe(clientInstance{})
-	id := clientInstance(s.ClientInstanceID)
+	s := m.mustSubscribe(clientmetrics.InstanceID{})
+	id := clientmetrics.InstanceID(s.ClientInstanceID)
 	mustBeCode(t, "asked again at once", m.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
 	m.clock.Advance(500 * time.Millisecond)
 	mustBeCode(t, "the first push", m.push(s), nil)
@@ -149,7 +150,7 @@ func TestAClientAsksAndPushesOnceInItsInterval(t *testing.T) {
 func TestAClientWhoseSubscriptionHasChangedAsksForTheNewOneAtOnce(t *testing.T) {
 	m := startMetrics(t)
 	m.subscribe("a", "*", "60000", "")
-	s := m.mustSubscribe(clientInstance{})
+	s := m.mustSubscribe(clientmetrics.InstanceID{})
 	mustBeCode(t, "push", m.push(s), nil)
 	m.subscribe("a", "org.apache.kafka.producer.", "60000", "")
 	mustBeCode(t, "old subscription", m.push(s), kafkaproto.ErrUnknownSubscriptionID)
@@ -178,8 +179,8 @@ func TestPushesThatAreRefused(t *testing.T) {
 		change func(*kmsg.PushTelemetryRequest)
 		want   *kafkaproto.Error
 	}{
-		"no instance id":            {func(r *kmsg.PushTelemetryRequest) { r.ClientInstanceID = noInstance }, kafkaproto.ErrInvalidRequest},
-		"an id that Kafka reserves": {func(r *kmsg.PushTelemetryRequest) { r.ClientInstanceID = reservedInstance }, kafkaproto.ErrInvalidRequest},
+		"no instance id":            {func(r *kmsg.PushTelemetryRequest) { r.ClientInstanceID = clientmetrics.InstanceID{} }, kafkaproto.ErrInvalidRequest},
+		"an id that Kafka reserves": {func(r *kmsg.PushTelemetryRequest) { r.ClientInstanceID = clientmetrics.InstanceID{15: 1} }, kafkaproto.ErrInvalidRequest},
 		"another subscription":      {func(r *kmsg.PushTelemetryRequest) { r.SubscriptionID++ }, kafkaproto.ErrUnknownSubscriptionID},
 		"an unknown compression":    {func(r *kmsg.PushTelemetryRequest) { r.CompressionType = 9 }, kafkaproto.ErrUnsupportedCompressionType},
 		"too large":                 {packed(kafkaproto.CodecNone, 101), kafkaproto.ErrTelemetryTooLarge},
@@ -187,37 +188,27 @@ func TestPushesThatAreRefused(t *testing.T) {
 		"not what it says":          {func(r *kmsg.PushTelemetryRequest) { r.CompressionType = 1 }, kafkaproto.ErrInvalidRecord},
 		"no metrics":                {func(r *kmsg.PushTelemetryRequest) { r.Metrics = nil }, nil},
 	} {
-		mustBeCode(t, name, m.push(m.mustSubscribe(clientInstance{}), c.change), c.want)
+		mustBeCode(t, name, m.push(m.mustSubscribe(clientmetrics.InstanceID{}), c.change), c.want)
 	}
 	if len(m.pushed) != 0 {
 		t.Errorf("got %+v", m.pushed)
 	}
 	for codec := kafkaproto.CodecNone; codec <= kafkaproto.CodecZstd; codec++ {
-		mustBeCode(t, codec.String(), m.push(m.mustSubscribe(clientInstance{}), packed(codec, 100)), nil)
+		mustBeCode(t, codec.String(), m.push(m.mustSubscribe(clientmetrics.InstanceID{}), packed(codec, 100)), nil)
 		if last := m.pushed[len(m.pushed)-1]; len(m.pushed) != int(codec)+1 || !bytes.Equal(last.OTLP, make([]byte, 100)) {
 			t.Errorf("%v: got %d bytes", codec, len(last.OTLP))
 		}
 	}
 	m.refuse = errors.New("no metrics")
-	mustBeCode(t, "no OTLP", m.push(m.mustSubscribe(clientInstance{})), kafkaproto.ErrInvalidRecord)
+	mustBeCode(t, "no OTLP", m.push(m.mustSubscribe(clientmetrics.InstanceID{})), kafkaproto.ErrInvalidRecord)
 }
 
-func TestClientsThatPushMetricsAreForgotten(t *testing.T) {
+func TestMetricsClientIsForgottenWithItsConnection(t *testing.T) {
 	m := startMetrics(t)
-	m.server.clientMetrics.most = 3
-	remembered := func() int {
-		m.server.clientMetrics.mu.Lock()
-		defer m.server.clientMetrics.mu.Unlock()
-		return len(m.server.clientMetrics.clients)
-	}
-	for i := range byte(5) {
-		m.mustSubscribe(clientInstance{i + 1})
-	}
-	if n := remembered(); n != 3 {
-		t.Errorf("%d clients are remembered, want 3", n)
-	}
-	mustBeCode(t, "a client that is remembered", m.subscription(clientInstance{5}).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
-	m.mustSubscribe(clientInstance{1}) // it was forgotten, so it may ask
+	id := clientmetrics.InstanceID{1}
+	m.mustSubscribe(id)
+	other := m.dial()
+	mustBeCode(t, "a known client", other.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
 	m.client.nc.Close()
-	eventually(t, "the client of a closed connection is forgotten", func() bool { return remembered() == 2 })
+	eventually(t, "the client is forgotten", func() bool { return other.subscription(id).ErrorCode == 0 })
 }

@@ -14,12 +14,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 )
 
 // conn is one client connection. Its reader goroutine reads frames, runs the handlers of requests, and writes the answers that are
-// ready when a handler returns. Small answers that become ready later are written by tasks (tasks.go). Large answers, and answers to a
+// ready when a handler returns. Small answers that become ready later are written by tasks (package taskpool). Large answers, and answers to a
 // client that reads slowly, get a goroutine that ends when everything is written. So an idle connection costs one goroutine.
 //
 // The queue from head to tail holds the requests in the order of their arrival, and the writer takes them from its head
@@ -34,8 +36,8 @@ type conn struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	reserved bool // an inline turn, see tasks.go; the reader's own
-	ready    task // writeReady
+	reserved bool          // an inline turn, see package taskpool; the reader's own
+	ready    taskpool.Task // writeReady
 	socket   socketState
 
 	mu       sync.Mutex
@@ -77,9 +79,9 @@ type peer struct {
 	lookup    lookup              // see keepsOldCoordinator
 	commits   commitRun
 
-	software, softwareVersion string         // what ApiVersions named
-	clientID                  *string        // of the last request
-	metricsClient             clientInstance // the client that began to push metrics here
+	software, softwareVersion string                   // what ApiVersions named
+	clientID                  *string                  // of the last request
+	metricsClient             clientmetrics.InstanceID // the client that began to push metrics here
 }
 
 // socketState is what the writer knows of the socket.
@@ -187,7 +189,7 @@ func (c *conn) complete(r *request) {
 		queue = &c.s.crowd
 	}
 	if c.completed(r) {
-		queue.run(c.ready)
+		queue.Run(c.ready)
 	}
 }
 
@@ -202,9 +204,9 @@ func (c *conn) Publishing() { c.reserveInline() }
 
 // reserveInline reserves an inline turn for this connection's goroutine, whose handler calls it.
 func (c *conn) reserveInline() {
-	if !c.reserved && c.s.pace.quiet.Load() {
+	if !c.reserved && c.s.requestRate.Low() {
 		c.reserved = true
-		c.s.tasks.reserveInline()
+		c.s.tasks.ReserveInline()
 	}
 }
 
@@ -212,7 +214,7 @@ func (c *conn) reserveInline() {
 func (c *conn) runInline() {
 	if c.reserved {
 		c.reserved = false
-		c.s.tasks.runInline()
+		c.s.tasks.RunInline()
 	}
 }
 
@@ -410,7 +412,7 @@ func (c *conn) finish() {
 	if c.gateway != nil {
 		c.gateway.Close()
 	}
-	c.s.clientMetrics.disconnected(c.metricsClient)
+	c.s.clientMetrics.Remove(c.metricsClient)
 	c.s.sharing.disconnected(c)
 	c.s.forget(c)
 }

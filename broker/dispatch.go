@@ -24,7 +24,7 @@ func (c *conn) dispatch(f *frame) bool {
 		}
 	}
 	number := c.s.counters.requests.Add(1)
-	c.s.pace.note(number, now)
+	c.s.requestRate.Observe(number, now)
 	header, body, err := kafkaproto.ParseRequestHeaderAfter(f.buf, c.clientID)
 	row := c.s.api(header.Key)
 	served := row != nil && row.minVersion <= header.Version && header.Version <= row.maxVersion

@@ -84,9 +84,9 @@ func (f *fetch) newWaiter() *partition.Waiter {
 
 // partitionMoved is called by the goroutine that moved a partition. That may be one of the storage engine's, with locks held, so a task
 // reads the partitions.
-func (f *fetch) partitionMoved() { f.s.tasks.run(f.readAgain) }
+func (f *fetch) partitionMoved() { f.s.tasks.Run(f.readAgain) }
 
-// readAgain is a task, see tasks.go.
+// readAgain is a task, see package taskpool.
 func (f *fetch) readAgain() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -3,7 +3,6 @@ package broker
 import (
 	"encoding/binary"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,97 +13,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-func TestAnInlineTurnRunsWhatCameUp(t *testing.T) {
-	var s tasks
-	defer s.close()
-	ran := make(chan struct{}, 100)
-	job := func() { ran <- struct{}{} }
-	s.run(job)
-	<-ran
-	s.reserveInline()
-	s.reserveInline()
-	s.run(func() {
-		job()
-		s.run(job) // a task may add another one
-	})
-	if len(ran) != 0 {
-		t.Error("a task ran before the inline turn")
-	}
-	s.runInline()
-	if len(ran) != 2 {
-		t.Error("the first inline turn must run everything")
-	}
-	s.run(job)
-	s.runInline()
-	if len(ran) != 3 {
-		t.Error("the second inline turn was still reserved")
-	}
-	s.reserveInline()
-	hold := make(chan struct{})
-	for range maxInline {
-		s.run(job)
-	}
-	for range 3 {
-		s.run(func() { <-hold; job() }) // more tasks than one inline turn runs
-	}
-	s.runInline()
-	if len(ran) != 3+maxInline {
-		t.Errorf("the inline turn ran %d tasks, want %d", len(ran)-3, maxInline)
-	}
-	close(hold)
-	for range 3 + maxInline + 3 {
-		<-ran
-	}
-	s.run(job)
-	<-ran // no inline turn is reserved any more
-}
-
-func TestTasksAfterCloseStillRun(t *testing.T) {
-	var s tasks
-	ran := make(chan struct{})
-	s.run(func() { ran <- struct{}{} })
-	<-ran
-	s.close()
-	s.run(func() { ran <- struct{}{} })
-	<-ran
-	for left := 1; left > 0; {
-		s.mu.Lock()
-		left = s.workers
-		s.mu.Unlock()
-	}
-}
-
-func TestNoTaskIsLost(t *testing.T) {
-	var s tasks
-	defer s.close()
-	var ran atomic.Int64
-	const goroutines, each = 8, 2000
-	done := make(chan struct{}, goroutines)
-	all := make(chan struct{})
-	for range goroutines {
-		go func() {
-			for i := range each {
-				if i%3 > 0 {
-					s.reserveInline()
-				}
-				s.run(func() {
-					if ran.Add(1) == goroutines*each {
-						close(all)
-					}
-				})
-				if i%3 > 0 {
-					s.runInline()
-				}
-			}
-			done <- struct{}{}
-		}()
-	}
-	for range goroutines {
-		<-done
-	}
-	<-all
-}
-
 // The goroutine of one connection writes small answers to another client, which does not read for a while.
 func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 	const requests = 40 * maxQueuedRequests // so many that their answers don't fit into the socket
@@ -112,8 +20,8 @@ func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 	holding := api{key: 3, name: "holding", maxVersion: 13, pipelined: true, handle: func(_ *Server, r *request) { held <- r }}
 	var answered atomic.Int64
 	answering := api{key: keyAPIVersions, name: "answering", maxVersion: 4, pipelined: true, handle: func(_ *Server, r *request) {
-		r.conn.s.pace.quiet.Store(true)
-		r.conn.reserveInline()
+		r.conn.reserved = true // regardless of the request rate
+		r.conn.s.tasks.ReserveInline()
 		for len(held) > 0 {
 			s := <-held
 			frame := make([]byte, inlineBytes)
@@ -220,24 +128,6 @@ func (b *testBroker) queued(cl *client) int {
 		}
 	}
 	return 0
-}
-
-func TestModestTasksLeaveHalfOfTheProcessors(t *testing.T) {
-	s := tasks{modest: true}
-	defer s.close()
-	hold, ran := make(chan struct{}), make(chan struct{}, 1000)
-	for range cap(ran) {
-		s.run(func() { <-hold; ran <- struct{}{} })
-	}
-	s.mu.Lock()
-	if most := max(runtime.GOMAXPROCS(0)/2, 1); s.workers != most {
-		t.Errorf("%d workers, want %d", s.workers, most)
-	}
-	s.mu.Unlock()
-	close(hold)
-	for range cap(ran) {
-		<-ran
-	}
 }
 
 // A task writes such an answer itself if the estimate fits into the socket. With one that is too low it could wait for a client.

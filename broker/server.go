@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
@@ -122,11 +124,11 @@ type Server struct {
 	sessions      sessionCache
 	sharing       sharing
 	producerIDs   producerIDs
-	clientMetrics clientMetrics
+	clientMetrics *clientmetrics.Manager
 	creations     internalCreations
-	tasks         tasks
-	crowd         tasks // writes the answers that end a rebalance
-	pace          pace
+	tasks         taskpool.Pool
+	crowd         taskpool.Pool // writes the responses that end a rebalance, so that acknowledgements do not queue behind thousands of them
+	requestRate   taskpool.Rate
 	counters      counters
 
 	ctx    context.Context // ends with Close
@@ -205,9 +207,9 @@ func NewServer(o Options) *Server {
 		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:        readLimits(o.Config),
-		crowd:         tasks{modest: true},
+		crowd:         taskpool.Pool{Background: true},
 		producerIDs:   newProducerIDs(),
-		clientMetrics: newClientMetrics(),
+		clientMetrics: clientmetrics.NewManager(),
 		connections: connections{
 			listeners:   map[net.Listener]string{},
 			conns:       map[*conn]struct{}{},
@@ -312,8 +314,8 @@ func (s *Server) Close() {
 		c.close(errServerClosed)
 	}
 	s.running.Wait()
-	s.tasks.close()
-	s.crowd.close()
+	s.tasks.Close()
+	s.crowd.Close()
 }
 
 var errServerClosed = errors.New("the broker is shutting down")

@@ -73,7 +73,7 @@ func (f *shareFetch) begin() {
 	} else if !f.r.wait(f.giveUp) {
 		f.finish()
 	} else {
-		f.waiter = partition.NewWaiter(func() { f.s.tasks.run(f.takeAgain) })
+		f.waiter = partition.NewWaiter(func() { f.s.tasks.Run(f.takeAgain) })
 		f.register()
 		f.timer = f.s.env.Clock.AfterFunc(f.wait, f.timeIsUp)
 		if f.take(false) { // what came before the waiter was there
@@ -100,7 +100,7 @@ func (f *shareFetch) keyOf(at sessionKey) shares.Key {
 	return shares.Key{Group: f.session.group, Topic: at.id, Partition: at.partition}
 }
 
-// takeAgain is a task, see tasks.go.
+// takeAgain is a task, see package taskpool.
 func (f *shareFetch) takeAgain() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

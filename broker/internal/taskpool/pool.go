@@ -1,24 +1,15 @@
-package broker
-
-// Tasks: where small pieces of work run that one connection causes for others.
+// Package taskpool runs the small tasks that one connection causes for others: re-reading the fetches that wait for a partition, and
+// writing responses. The goroutine that changed the partition holds locks, so it calls [Pool.Run], and the task runs in one of two places:
 //
-// When records become visible, or an acknowledgement becomes possible, two kinds of work come up: looking again at the fetches that
-// wait for the partition, and writing answers on other connections. Whoever moved the partition holds locks, so it can't do that work
-// itself. It calls tasks.run, and the task runs in one of two places:
+//  1. Inline, on a connection's goroutine. Before its handler changes a partition, the goroutine calls [Pool.ReserveInline]. When the
+//     handler has returned and no lock is held, [Pool.RunInline] runs up to maxInline of the tasks queued meanwhile.
+//  2. On a worker, if no inline turn is reserved or more tasks were queued.
 //
-//  1. Inline, on a connection's goroutine. Before its handler changes a partition, the goroutine reserves an inline turn
-//     (reserveInline). When the handler has returned and no lock is held, the goroutine runs what came up meanwhile (runInline), at
-//     most maxInline tasks.
-//  2. Handed over, to one of a few workers, if nobody has reserved an inline turn, or if more than maxInline tasks came up.
+// Running inline is faster at low load, where waking a worker's thread is most of the latency. On a busy machine it is slower: the
+// goroutine may wait for a processor, and the tasks wait with it. So connections reserve inline turns only while [Rate.Low].
 //
-// Running inline is faster where little is to do, because waking a thread for the worker is then most of the latency. On a busy machine
-// it is slower: the goroutine may have to wait for a processor, and the tasks wait with it (p99 of small requests grew from 4 to 5 ms,
-// the worst from 20 to 80 ms). So connections reserve inline turns only while requests are rare; see pace.
-//
-// The end of a rebalance answers all members of a group at once, and there may be thousands. These answers have a queue of their own
-// (Server.crowd), with workers for half of the processors. Otherwise each acknowledgement would wait behind all of them.
-//
-// A new goroutine for each task would also work, but costs a stack that has to grow each time.
+// A goroutine per task would cost a stack that has to grow each time.
+package taskpool
 
 import (
 	"runtime"
@@ -37,141 +28,146 @@ const (
 	minWorkers = 4
 )
 
-// task is a small piece of work that runs once. It must not wait for the network.
-type task func()
+// Task is a small piece of work that runs once. It must not wait for the network.
+type Task func()
 
-// tasks is the queue of what came up and has not run, and the workers.
-type tasks struct {
+// Pool is a queue of tasks with its workers. The zero value is ready to use.
+type Pool struct {
+	// Background leaves half of the processors to other work.
+	Background bool
+
 	mu       sync.Mutex
 	wake     sync.Cond // on mu
-	queue    []task
+	queue    []Task
 	next     int // index in queue of the next task to run
 	reserved int // inline turns that were reserved and have not begun
 	idle     int // workers that wait and have not been woken
 	workers  int
 	closed   bool
-	modest   bool // it leaves half of the processors to others
 }
 
-func (s *tasks) mostWorkers() int {
-	if s.modest {
+func (p *Pool) maxWorkers() int {
+	if p.Background {
 		return max(runtime.GOMAXPROCS(0)/2, 1)
 	}
 	return max(minWorkers, runtime.GOMAXPROCS(0))
 }
 
-// run has a task run soon, on another goroutine or later on this one. It never blocks.
-func (s *tasks) run(t task) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.queue = append(s.queue, t)
-	if s.reserved == 0 {
-		s.wakeWorkerLocked()
+// Run schedules a task, on a worker or in a reserved inline turn. It never blocks.
+func (p *Pool) Run(t Task) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.queue = append(p.queue, t)
+	if p.reserved == 0 {
+		p.wakeWorkerLocked()
 	}
 }
 
 // wakeWorkerLocked has one more worker run tasks, if there may be one more.
-func (s *tasks) wakeWorkerLocked() {
-	if s.idle > 0 {
-		s.idle--
-		s.wake.Signal()
-	} else if s.workers < s.mostWorkers() {
-		s.workers++
-		go s.work()
+func (p *Pool) wakeWorkerLocked() {
+	if p.idle > 0 {
+		p.idle--
+		p.wake.Signal()
+	} else if p.workers < p.maxWorkers() {
+		p.workers++
+		go p.work()
 	}
 }
 
 // nextLocked takes the next task from the queue. It returns nil if there is none.
-func (s *tasks) nextLocked() task {
-	if s.next == len(s.queue) {
+func (p *Pool) nextLocked() Task {
+	if p.next == len(p.queue) {
 		return nil
 	}
-	t := s.queue[s.next]
-	s.queue[s.next] = nil
-	if s.next++; s.next == len(s.queue) {
-		s.next = 0
-		if s.queue = s.queue[:0]; cap(s.queue) > 1024 {
-			s.queue = nil
+	t := p.queue[p.next]
+	p.queue[p.next] = nil
+	if p.next++; p.next == len(p.queue) {
+		p.next = 0
+		if p.queue = p.queue[:0]; cap(p.queue) > 1024 {
+			p.queue = nil
 		}
 	}
 	return t
 }
 
-// reserveInline reserves an inline turn. The caller must call runInline very soon, and must not block before.
-func (s *tasks) reserveInline() {
-	s.mu.Lock()
-	s.reserved++
-	s.mu.Unlock()
+// ReserveInline reserves an inline turn. The caller must call RunInline very soon, and must not block before.
+func (p *Pool) ReserveInline() {
+	p.mu.Lock()
+	p.reserved++
+	p.mu.Unlock()
 }
 
-// runInline uses the turn that reserveInline reserved: it runs what came up, and hands the rest over. The caller holds no lock.
-func (s *tasks) runInline() {
+// RunInline uses the turn that ReserveInline reserved: it runs what came up, and hands the rest over. The caller holds no lock.
+func (p *Pool) RunInline() {
 	for range maxInline {
-		s.mu.Lock()
-		t := s.nextLocked()
-		s.mu.Unlock()
+		p.mu.Lock()
+		t := p.nextLocked()
+		p.mu.Unlock()
 		if t == nil {
 			break
 		}
 		t()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.reserved--; s.next < len(s.queue) {
-		s.wakeWorkerLocked()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.reserved--; p.next < len(p.queue) {
+		p.wakeWorkerLocked()
 	}
 }
 
 // work is a worker's goroutine.
-func (s *tasks) work() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.wake.L == nil {
-		s.wake.L = &s.mu
+func (p *Pool) work() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.wake.L == nil {
+		p.wake.L = &p.mu
 	}
 	for {
-		t := s.nextLocked()
+		t := p.nextLocked()
 		if t == nil {
-			if s.closed {
-				s.workers--
+			if p.closed {
+				p.workers--
 				return
 			}
-			s.idle++
-			s.wake.Wait()
+			p.idle++
+			p.wake.Wait()
 			continue
 		}
-		s.mu.Unlock()
-		if t(); s.modest {
+		p.mu.Unlock()
+		if t(); p.Background {
 			env.Yield()
 		}
-		s.mu.Lock()
+		p.mu.Lock()
 	}
 }
 
-// close ends the workers when the queue is empty. Tasks that come later run all the same.
-func (s *tasks) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closed, s.idle = true, 0
-	s.wake.Broadcast()
+// Close stops the workers once the queue is empty. Tasks scheduled later still run.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed, p.idle = true, 0
+	p.wake.Broadcast()
 }
 
 const (
-	paceRequests = 16
-	// quietInterval is the average time between two requests above which requests count as rare.
-	quietInterval = 25 * time.Microsecond
+	rateWindow = 16
+	// lowRateInterval is the average time between two requests above which requests count as rare.
+	lowRateInterval = 25 * time.Microsecond
 )
 
-// pace measures whether requests are rare, over the last paceRequests of them.
-type pace struct {
-	quiet atomic.Bool
-	last  atomic.Int64 // when the measurement began, in nanoseconds
+// Rate measures whether requests are rare, over the last rateWindow of them.
+type Rate struct {
+	low  atomic.Bool
+	last atomic.Int64 // when the measurement began, in nanoseconds
 }
 
-// note counts the n-th request.
-func (p *pace) note(n int64, now time.Time) {
-	if n%paceRequests == 0 {
+// Observe counts the n-th request.
+func (r *Rate) Observe(n int64, now time.Time) {
+	if n%rateWindow == 0 {
 		at := now.UnixNano()
-		p.quiet.Store(at-p.last.Swap(at) > int64(paceRequests*quietInterval))
+		r.low.Store(at-r.last.Swap(at) > int64(rateWindow*lowRateInterval))
 	}
 }
+
+// Low reports whether requests are rare enough for inline turns.
+func (r *Rate) Low() bool { return r.low.Load() }
