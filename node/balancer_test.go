@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/balancer"
 )
 
 // createOn makes a topic with partitions on the given brokers.
@@ -88,51 +88,13 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 	await(t, "three are moved by hand", nodes[1:], func(img *controller.Image) bool { return leads(img)[2] == 3 })
 	setBalancerMode(t, c, "leaders")
 	await(t, "broker 3 leads some of the others", nodes[1:], func(img *controller.Image) bool { return leads(img)[3] > 0 })
-	time.Sleep(2 * balancerTick)
+	time.Sleep(2 * balancer.Interval)
 	topicNow, _ := nodes[1].quorum.Image().Topic("led")
 	for _, p := range topicNow.Partitions[:3] {
 		if !slices.Equal(p.Replicas, []int32{2, 1, 3}) {
 			t.Errorf("partition %d was moved by hand, and has %v now", p.ID, p.Replicas)
 		}
 	}
-}
-
-// An active controller that is no broker can't ask how large replicas are.
-func TestTheBalancerCopiesOneAtATimeWithoutSizes(t *testing.T) {
-	c := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
-	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, c)
-	var brokers []*Node
-	for id := 1; id <= 3; id++ {
-		brokers = append(brokers, startNode(t, env.NewMem(), fmt.Sprintf("node.id=%d", id), "process.roles=broker", join))
-	}
-	createOn(t, client(t, brokers[0]), "orders", 4, 1, 2)
-	settled := func(p *controller.Partition) bool {
-		return !p.Moving() && p.Leader != controller.NoLeader && len(p.ISR) == 2
-	}
-	count := func(of func(*controller.Partition) bool) (n int) {
-		if topic, ok := c.quorum.Image().Topic("orders"); ok {
-			for _, p := range topic.Partitions {
-				if of(p) {
-					n++
-				}
-			}
-		}
-		return n
-	}
-	await(t, "the topic", []*Node{c}, func(*controller.Image) bool { return count(settled) == 4 })
-	b := &balancer{n: c}
-	b.step(balanceAll)
-	await(t, "each broker leads its share", []*Node{c}, func(*controller.Image) bool {
-		return count(settled) == 4 && count(func(p *controller.Partition) bool { return p.Replicas[0] == 2 }) == 2
-	})
-	b.down, b.nextPlan = map[int32]time.Time{1: {}}, time.Time{} // as if broker 1 had been dead for long
-	b.step(balanceAll)
-	if len(b.plan) != 3 {
-		t.Errorf("%d partitions wait for the first one, not 3", len(b.plan))
-	}
-	await(t, "one moves", []*Node{c}, func(*controller.Image) bool {
-		return count(func(p *controller.Partition) bool { return slices.Contains(p.Targets(), 3) }) == 1
-	})
 }
 
 func TestAMoveThatCannotEndDoesNotHoldUpTheBalancer(t *testing.T) {

@@ -17,7 +17,7 @@ const catchUpTime = 100 * time.Millisecond
 func (n *Node) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
-	n.catchUps.wait(ctx)
+	n.catchUps.Wait(ctx)
 }
 
 // sendCatchUpHeartbeat sends a heartbeat to the controller. When the answer arrives, this node has applied everything that the controller

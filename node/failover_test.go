@@ -66,50 +66,14 @@ func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 			}
 		}
 	}
-	if others[0].liveness.anySuspect() {
-		t.Error("metadata responses still wait although the broker is fenced")
-	}
 	// Clients that wait for a connection to the dead broker go on only while it is named.
 	if !tellsOf(resp, id) {
 		t.Errorf("broker %d has just died, and is not named any more", id)
-	}
-	others[0].liveness.departed.mu.Lock()
-	others[0].liveness.departed.until[id] = time.Now()
-	others[0].liveness.departed.mu.Unlock()
-	if tellsOf(askMetadata(t, c, others[0]), id) {
-		t.Errorf("the session of broker %d is over, and it is still named", id)
 	}
 }
 
 func tellsOf(m *kmsg.MetadataResponse, id int32) bool {
 	return slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
-}
-
-// Where nobody can judge a broker that seems to be dead, answers wait once, not each.
-func TestMetadataWaitsOnlyOnceForWhatNobodyDecides(t *testing.T) {
-	_, leader, others := startThreeWithTopic(t, "orders")
-	c := client(t, others[0])
-	askMetadata(t, c, others[0])
-	for _, l := range leader.clients {
-		_ = l.Close()
-	}
-	leader.server.Close()
-	askMetadata(t, c, others[0])
-	live := &others[0].liveness
-	suspicion := func() suspect {
-		live.mu.Lock()
-		defer live.mu.Unlock()
-		return live.suspects[leader.settings.nodeID]
-	}
-	await(t, "the suspicion expires", others[:1], func(*controller.Image) bool {
-		askMetadata(t, c, others[0])
-		return suspicion() != suspect{} && !live.anySuspect()
-	})
-	first := suspicion()
-	askMetadata(t, c, others[0])
-	if second := suspicion(); second != first {
-		t.Errorf("another request renewed the suspicion: %+v, then %+v", first, second)
-	}
 }
 
 func askMetadata(t *testing.T, c *kgo.Client, n *Node) *kmsg.MetadataResponse {

@@ -36,7 +36,7 @@ func (n *Node) metadataWatcher() func(*controller.Image, controller.Changes) {
 		n.applyDynamicConfig(next, c)
 		n.changedBrokers(last, next, c, func(old, b *controller.Broker) {
 			n.forgetOldConnections(old, b)
-			n.liveness.departed.changed(old, b)
+			n.liveness.BrokerChanged(old, b)
 		})
 		n.manager.Apply(next, c)
 		if now := topics.After(next, c); now != topics || cluster.OptionsChanged(c) {

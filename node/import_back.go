@@ -82,7 +82,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 	switch {
 	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
 		n.log.Info("ending: Kafka has all records again, and can be started")
-		if n.liveness.pause(ctx, stopDelay) {
+		if sleep(ctx, n.o.Env.Clock, stopDelay) {
 			n.end(errStopped)
 		}
 	case !n.settings.broker:

@@ -19,6 +19,8 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/liveness"
+	"github.com/streambus/streambus/node/internal/rounds"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/shard"
@@ -52,8 +54,8 @@ type Node struct {
 	manager   *partition.Manager
 	objects   objects
 	peers     *peer.Pool
-	liveness  liveness
-	catchUps  rounds // of sendCatchUpHeartbeat
+	liveness  *liveness.Monitor
+	catchUps  rounds.Group // of sendCatchUpHeartbeat
 	groups    groupParts
 	txns      *shard.Host
 	secret    clusterSecret
@@ -93,9 +95,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
-	n.liveness.n, n.liveness.departed.n = n, n
-	n.liveness.rounds = rounds{work: n.liveness.askAll, run: n.running.Go}
-	n.catchUps = rounds{work: n.sendCatchUpHeartbeat, run: n.running.Go}
+	n.catchUps = rounds.Group{Work: n.sendCatchUpHeartbeat, Go: n.running.Go}
 	n.ending, n.end = context.WithCancelCause(context.Background())
 	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openEntrances, n.bind, n.register, n.serve}
 	if !set.broker {
@@ -289,7 +289,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links,
-		Liveness: &n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
+		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
 	n.running.Go(n.sendHeartbeats)

@@ -101,7 +101,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 const sweepInterval = 24 * time.Hour
 
 func sweepStore(n *Node) {
-	for n.liveness.pause(n.ending, sweepInterval) {
+	for sleep(n.ending, n.o.Env.Clock, sweepInterval) {
 		if !isActiveController(n) {
 			continue
 		}
@@ -118,7 +118,7 @@ func sweepStore(n *Node) {
 // probeAgain looks at the store until it answers. If it then turns out that the store must not be used, the node ends: nothing else would keep two
 // leaders from overwriting each other's work.
 func probeAgain(n *Node, store *objstore.Store) {
-	for n.liveness.pause(n.ending, storeProbePause) {
+	for sleep(n.ending, n.o.Env.Clock, storeProbePause) {
 		err := store.Probe(n.ending)
 		if errors.Is(err, objstore.ErrIgnoresConditions) {
 			n.fail(fmt.Errorf("remote.log.storage.url: %w", err))

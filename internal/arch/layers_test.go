@@ -58,7 +58,8 @@ var outside = map[string]string{
 	"internal/modeltest": "it is tests only",
 	"docs":               "it is tests only",
 
-	"internal/cmd/longtests": "the Makefile runs it",
+	"node/internal/quorumtest": "it is for tests only",
+	"internal/cmd/longtests":   "the Makefile runs it",
 }
 
 // forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.

@@ -1,7 +1,10 @@
-package node
+// Package balancer reassigns replicas automatically while its node is the active controller (balancer.mode). It takes a plan from
+// package balance, runs a few reassignments at a time, and then plans again.
+package balancer
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -10,8 +13,11 @@ import (
 
 	"github.com/streambus/streambus/balance"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/peer"
 )
 
 // Values of balancer.mode beside off.
@@ -21,27 +27,49 @@ const (
 )
 
 const (
-	balancerTick = 2 * time.Second        // between two plans
-	moveTick     = 250 * time.Millisecond // between two looks at moves that go on
-	// mostLate is how late a look may be. If it is later, this process was paused, and has not heard of brokers that have come back.
-	mostLate = 10 * time.Second
+	// Interval is the minimum time between two plans.
+	Interval = 2 * time.Second
+	moveTick = 250 * time.Millisecond // between two looks at moves that go on
+	// maxDelay is how late a look may be. If it is later, this process was paused, and has not heard of brokers that have come back.
+	maxDelay = 10 * time.Second
 	// pinTime is how long a partition stays where somebody has moved it, by hand or not. Only a dead broker is a reason to move it again.
 	pinTime = time.Hour
 	// planPart is the part of its time that the balancer plans at most, on a cluster so large that a plan takes long: one in planPart.
 	planPart = 50
+
+	submitTimeout   = 30 * time.Second
+	describeTimeout = 5 * time.Second
 )
 
-// balancer moves replicas by itself while this node is the active controller (balancer.mode). It makes a plan (package balance), carries it out a
-// few moves at a time, and then looks again. All nodes watch, so that a new controller knows what has been moved and who is dead.
-type balancer struct {
-	n *Node
+// Quorum reads and changes the cluster's metadata.
+type Quorum interface {
+	Image() *controller.Image
+	Submit(context.Context, controller.Command) (any, error)
+}
+
+// Options are the dependencies of a Balancer.
+type Options struct {
+	Clock  env.Clock
+	Config *config.Config
+	Logger *slog.Logger
+	Quorum Quorum
+	Peers  *peer.Pool // nil on a node that is not a broker
+	// Active reports whether this node is the active controller.
+	Active func() bool
+	// Retrying reports a failed operation that will be retried.
+	Retrying func(operation string, err error, attrs ...any)
+}
+
+// Balancer runs on every controller, so that a new active controller knows what was moved and which brokers are dead.
+type Balancer struct {
+	o Options
 
 	mu      sync.Mutex
 	last    *controller.Image
 	down    map[int32]time.Time                     // when each broker that does not live was first seen so
 	movedAt map[kafkaproto.TopicPartition]time.Time // within pinTime
 
-	// These belong to the goroutine of run.
+	// These belong to the goroutine of Run.
 	plan     []balance.Move
 	begun    []balance.Move // whose first replica is to lead when they have ended
 	dead     int            // brokers, when the plan was made
@@ -49,21 +77,14 @@ type balancer struct {
 	pace     balance.Pace
 }
 
-// startBalancer starts the balancer of a node. It works only on the active controller.
-func startBalancer(n *Node) {
-	if !n.settings.controller {
-		return
-	}
-	b := &balancer{n: n}
-	n.quorum.Watch(b.watch)
-	n.running.Go(b.run)
-}
+// New returns a balancer. It needs Watch and Run.
+func New(o Options) *Balancer { return &Balancer{o: o} }
 
-// watch notes who is down and what was moved. It is called with every image.
-func (b *balancer) watch(next *controller.Image, c controller.Changes) {
+// Watch records fenced brokers and reassigned partitions. It must be called with every metadata image.
+func (b *Balancer) Watch(next *controller.Image, c controller.Changes) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := b.n.o.Env.Clock.Now()
+	now := b.o.Clock.Now()
 	down := map[int32]time.Time{}
 	for broker := range next.Brokers() {
 		if broker.Fenced {
@@ -83,7 +104,7 @@ func (b *balancer) watch(next *controller.Image, c controller.Changes) {
 	b.last = next
 }
 
-func (b *balancer) noteMoves(t *controller.Topic, now time.Time) {
+func (b *Balancer) noteMoves(t *controller.Topic, now time.Time) {
 	before, ok := b.last.TopicByID(t.ID)
 	if !ok {
 		return
@@ -98,50 +119,50 @@ func (b *balancer) noteMoves(t *controller.Topic, now time.Time) {
 	}
 }
 
-// run works until the node ends.
-func (b *balancer) run() {
-	clock := b.n.o.Env.Clock
-	t := clock.NewTimer(balancerTick)
+// Run balances the cluster until ctx ends.
+func (b *Balancer) Run(ctx context.Context) {
+	clock := b.o.Clock
+	t := clock.NewTimer(Interval)
 	defer t.Stop()
 	looked := clock.Now()
 	for {
 		select {
-		case <-b.n.ending.Done():
+		case <-ctx.Done():
 			return
 		case <-t.C():
 		}
-		if clock.Now().Sub(looked) > mostLate {
+		if clock.Now().Sub(looked) > maxDelay {
 			b.forgetDown()
 		}
-		began, mode := clock.Now(), b.n.o.Config.String("balancer.mode")
-		if isActiveController(b.n) && (mode == balanceAll || mode == balanceLeaders) {
-			b.step(mode)
+		began, mode := clock.Now(), b.o.Config.String("balancer.mode")
+		if b.o.Active() && (mode == balanceAll || mode == balanceLeaders) {
+			b.step(ctx, mode)
 		} else {
 			b.plan, b.begun = nil, nil
 		}
 		took := clock.Now().Sub(began)
 		looked = clock.Now()
 		if len(b.plan)+len(b.begun) > 0 {
-			t.Reset(min(max(moveTick, 10*took), balancerTick)) // a look takes long on a large cluster
+			t.Reset(min(max(moveTick, 10*took), Interval)) // a look takes long on a large cluster
 		} else {
-			t.Reset(balancerTick)
+			t.Reset(Interval)
 		}
 	}
 }
 
 // forgetDown counts the time that brokers are down anew.
-func (b *balancer) forgetDown() {
+func (b *Balancer) forgetDown() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id := range b.down {
-		b.down[id] = b.n.o.Env.Clock.Now()
+		b.down[id] = b.o.Clock.Now()
 	}
 }
 
 // step begins the next moves of the plan, or makes a plan when nothing moves.
-func (b *balancer) step(mode string) {
-	now, image := b.n.o.Env.Clock.Now(), b.n.quorum.Image()
-	b.elect(image)
+func (b *Balancer) step(ctx context.Context, mode string) {
+	now, image := b.o.Clock.Now(), b.o.Quorum.Image()
+	b.elect(ctx, image)
 	if dead := b.countDead(now); dead != b.dead { // their replicas come first
 		b.plan, b.dead = nil, dead
 	}
@@ -159,7 +180,7 @@ func (b *balancer) step(mode string) {
 	if len(b.plan) == 0 && !now.Before(b.nextPlan) {
 		c, calm := b.cluster(image, now)
 		calm = calm && moving == 0
-		sized := mode == balanceAll && b.disks(&c)
+		sized := mode == balanceAll && b.disks(ctx, &c)
 		switch {
 		case mode == balanceAll && calm && sized:
 			b.plan, _ = balance.Plan(c, balance.Even)
@@ -169,25 +190,25 @@ func (b *balancer) step(mode string) {
 		if len(b.plan) == 0 && calm && !sized {
 			b.plan = balance.Leaders(c)
 		}
-		took := b.n.o.Env.Clock.Now().Sub(now)
-		b.nextPlan = now.Add(max(balancerTick, planPart*took))
+		took := b.o.Clock.Now().Sub(now)
+		b.nextPlan = now.Add(max(Interval, planPart*took))
 	}
-	most := b.n.o.Config.Int("balancer.concurrent.moves")
-	if b.n.peers == nil { // it can't ask for sizes, so balancer.bytes.per.second does not say when the next copy may begin
-		most = 1
+	limit := b.o.Config.Int("balancer.concurrent.moves")
+	if b.o.Peers == nil { // it can't ask for sizes, so balancer.bytes.per.second does not say when the next copy may begin
+		limit = 1
 	}
-	b.begin(image, now, most-copying)
+	b.begin(ctx, image, now, limit-copying)
 }
 
 func allActive(image *controller.Image, brokers []int32) bool {
 	return !slices.ContainsFunc(brokers, func(id int32) bool { return !image.Active(id) })
 }
 
-func (b *balancer) countDead(now time.Time) (dead int) {
+func (b *Balancer) countDead(now time.Time) (dead int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, since := range b.down {
-		if now.Sub(since) >= b.n.o.Config.Duration("balancer.dead.broker.ms") {
+		if now.Sub(since) >= b.o.Config.Duration("balancer.dead.broker.ms") {
 			dead++
 		}
 	}
@@ -195,7 +216,7 @@ func (b *balancer) countDead(now time.Time) (dead int) {
 }
 
 // elect gives the partitions whose moves have ended to their first replicas. The controller would do that only minutes later.
-func (b *balancer) elect(image *controller.Image) {
+func (b *Balancer) elect(ctx context.Context, image *controller.Image) {
 	var c controller.ElectLeaders
 	b.begun = slices.DeleteFunc(b.begun, func(m balance.Move) bool {
 		t, ok := image.Topic(m.Topic)
@@ -211,15 +232,15 @@ func (b *balancer) elect(image *controller.Image) {
 	if len(c.Topics) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(b.n.ending, startTimeout)
+	bounded, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	if _, err := b.n.quorum.Submit(ctx, c); err != nil && b.n.ending.Err() == nil {
-		b.n.metrics.Retrying("balancer_election", err)
+	if _, err := b.o.Quorum.Submit(bounded, c); err != nil && ctx.Err() == nil {
+		b.o.Retrying("balancer_election", err)
 	}
 }
 
 // begin submits as many moves as there is room for. If the cluster is not any more what the plan was made for, the rest of the plan is dropped.
-func (b *balancer) begin(image *controller.Image, now time.Time, room int) {
+func (b *Balancer) begin(ctx context.Context, image *controller.Image, now time.Time, room int) {
 	var c controller.AlterReassignments
 	for len(b.plan) > 0 {
 		m := b.plan[0]
@@ -231,42 +252,42 @@ func (b *balancer) begin(image *controller.Image, now time.Time, room int) {
 			break
 		}
 		if len(added) > 0 {
-			if room <= 0 || !b.pace.Allows(now, m.Bytes, b.n.o.Config.Int64("balancer.bytes.per.second")) {
+			if room <= 0 || !b.pace.Allows(now, m.Bytes, b.o.Config.Int64("balancer.bytes.per.second")) {
 				break
 			}
 			room--
 		}
 		b.plan, b.begun = b.plan[1:], append(b.begun, m)
 		c.Partitions = append(c.Partitions, controller.Reassignment{Topic: m.Topic, Partition: kafkaproto.PartitionID(m.Partition), Replicas: m.To})
-		b.n.log.Info("the balancer moves a partition", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
+		b.o.Logger.Info("balancer is reassigning a partition", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
 	}
 	if len(c.Partitions) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(b.n.ending, startTimeout)
+	bounded, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	answer, err := b.n.quorum.Submit(ctx, c)
+	answer, err := b.o.Quorum.Submit(bounded, c)
 	if answers, ok := answer.([]controller.ReassignmentAnswer); ok && err == nil {
 		for i, a := range answers {
 			if a.Err != nil {
-				b.n.metrics.Retrying("balancer_reassignment", a.Err, "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition)
+				b.o.Retrying("balancer_reassignment", a.Err, "topic", c.Partitions[i].Topic, "partition", c.Partitions[i].Partition)
 			}
 		}
-	} else if b.n.ending.Err() == nil {
-		b.n.metrics.Retrying("balancer_reassignment", err)
+	} else if ctx.Err() == nil {
+		b.o.Retrying("balancer_reassignment", err)
 	}
 }
 
 // cluster describes the cluster to the planner, without sizes. calm is false while a broker is drained or may come back soon: then nothing is
 // evened out. Drained brokers are for the command that drains them, and the balancer only leaves them alone.
-func (b *balancer) cluster(image *controller.Image, now time.Time) (c balance.Cluster, calm bool) {
+func (b *Balancer) cluster(image *controller.Image, now time.Time) (c balance.Cluster, calm bool) {
 	calm = true
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	drained := image.DrainedBrokers()
 	for broker := range image.Brokers() {
 		since, down := b.down[broker.ID]
-		item := balance.Broker{ID: broker.ID, Down: !broker.Active(), Dead: down && now.Sub(since) >= b.n.o.Config.Duration("balancer.dead.broker.ms"), Cordoned: drained[broker.ID]}
+		item := balance.Broker{ID: broker.ID, Down: !broker.Active(), Dead: down && now.Sub(since) >= b.o.Config.Duration("balancer.dead.broker.ms"), Cordoned: drained[broker.ID]}
 		if broker.Rack != nil {
 			item.Rack = *broker.Rack
 		}
@@ -294,25 +315,25 @@ func (b *balancer) cluster(image *controller.Image, now time.Time) (c balance.Cl
 }
 
 // disks asks the brokers how full their disks are, and how large their replicas. It returns false if one that lives did not tell.
-func (b *balancer) disks(c *balance.Cluster) bool {
-	if b.n.peers == nil {
+func (b *Balancer) disks(ctx context.Context, c *balance.Cluster) bool {
+	if b.o.Peers == nil {
 		return false // a node that is only a controller has no way to ask
 	}
 	told, known := map[int32]*kmsg.DescribeLogDirsResponse{}, true
-	ctx, cancel := context.WithTimeout(b.n.ending, callTimeout)
+	bounded, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	for _, broker := range c.Brokers {
 		if broker.Down {
 			continue
 		}
-		answer, err := b.n.peers.Do(ctx, broker.ID, 0, kmsg.NewPtrDescribeLogDirsRequest())
+		answer, err := b.o.Peers.Do(bounded, broker.ID, 0, kmsg.NewPtrDescribeLogDirsRequest())
 		resp, ok := answer.(*kmsg.DescribeLogDirsResponse)
 		if err == nil && ok && resp.ErrorCode != 0 {
 			err = kafkaproto.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil || !ok {
-			if b.n.ending.Err() == nil {
-				b.n.metrics.Retrying("balancer_describe_log_dirs", err, "broker", broker.ID)
+			if ctx.Err() == nil {
+				b.o.Retrying("balancer_describe_log_dirs", err, "broker", broker.ID)
 			}
 			known = false
 			continue
@@ -321,9 +342,4 @@ func (b *balancer) disks(c *balance.Cluster) bool {
 	}
 	cli.AddSizes(c, told)
 	return known
-}
-
-func isActiveController(n *Node) bool {
-	id, _, known := n.quorum.Leader()
-	return known && id == n.settings.nodeID
 }

@@ -1,4 +1,9 @@
-package node
+// Package liveness keeps Metadata responses from sending clients to a broker that has just died.
+//
+// A client requests metadata within a millisecond of its leader's death, before the controller can have noticed. If the response names
+// the dead leader again, the client may not retry for seconds (five with franz-go). So before each response that names brokers, the node
+// pings the brokers it is connected to. If one is dead, the response waits until the controller has fenced it and elected new leaders.
+package liveness
 
 import (
 	"context"
@@ -8,23 +13,43 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/rounds"
 	"github.com/streambus/streambus/peer"
 )
 
-// liveness keeps clients from being sent to brokers that have just died.
-//
-// A client asks for metadata within a millisecond of its leader's death, before the controller, or even this node, can have
-// noticed. Told of the dead leader once more, it may not ask again for seconds (metadata.min.age of franz-go: five). So before each
-// answer that names brokers, this node asks all brokers that it is connected to for a sign of life. If one has died, the answer
-// waits until the controller has fenced it and others lead.
-type liveness struct {
-	n      *Node
-	rounds rounds // of questions to all brokers; those who ask at the same time share one
+// Peers sends requests to other brokers, as peer.Pool does.
+type Peers interface {
+	Connected() []int32
+	Do(ctx context.Context, node int32, lane int, req kmsg.Request) (kmsg.Response, error)
+}
 
-	departed departed
+// Options are the dependencies of a Monitor.
+type Options struct {
+	Clock          env.Clock
+	Image          func() *controller.Image
+	Peers          Peers
+	SessionTimeout time.Duration
+	Go             func(func()) // starts a goroutine that the node waits for when it stops
+}
+
+// Monitor tracks brokers that may be dead but are not fenced yet, and those that were fenced recently.
+type Monitor struct {
+	o     Options
+	ctx   context.Context
+	pings rounds.Group
 
 	mu       sync.Mutex
-	suspects map[int32]suspect // by node id
+	suspects map[int32]suspect
+	departed map[int32]time.Time // until when Metadata lists a fenced broker
+}
+
+// New returns a monitor whose background work stops with ctx.
+func New(ctx context.Context, o Options) *Monitor {
+	m := &Monitor{o: o, ctx: ctx, suspects: map[int32]suspect{}, departed: map[int32]time.Time{}}
+	m.pings = rounds.Group{Work: m.pingAll, Go: o.Go}
+	return m
 }
 
 // suspect is one registration of a broker whose connection broke.
@@ -34,7 +59,7 @@ type suspect struct {
 }
 
 const (
-	signTimeout  = 100 * time.Millisecond
+	pingTimeout  = 100 * time.Millisecond
 	fenceTimeout = 1500 * time.Millisecond
 	probeTimeout = 300 * time.Millisecond // how long a broker that could not be asked is tried to be asked again
 	fencePoll    = time.Millisecond
@@ -42,103 +67,97 @@ const (
 )
 
 // AwaitFencing returns when the metadata names no dead broker, as far as this node can tell within fenceTimeout.
-func (l *liveness) AwaitFencing(ctx context.Context) {
-	clock := l.n.o.Env.Clock
+func (m *Monitor) AwaitFencing(ctx context.Context) {
+	clock := m.o.Clock
 	end := clock.Now().Add(fenceTimeout)
-	if len(l.n.peers.Connected()) > 0 {
-		l.rounds.wait(ctx)
+	if len(m.o.Peers.Connected()) > 0 {
+		m.pings.Wait(ctx)
 	}
-	for l.anySuspect() && clock.Now().Before(end) && l.pause(ctx, fencePoll) {
+	for m.anySuspect() && clock.Now().Before(end) && m.pause(ctx, fencePoll) {
 	}
 }
 
-// JustDied returns whether clients are still told of a fenced broker.
-func (l *liveness) JustDied(id int32) bool { return l.departed.has(id) }
-
-func (l *liveness) pause(ctx context.Context, wait time.Duration) bool {
-	t := l.n.o.Env.Clock.NewTimer(wait)
+func (m *Monitor) pause(ctx context.Context, wait time.Duration) bool {
+	t := m.o.Clock.NewTimer(wait)
 	defer t.Stop()
 	select {
 	case <-t.C():
 		return true
 	case <-ctx.Done():
-	case <-l.n.ending.Done():
+	case <-m.ctx.Done():
 	}
 	return false
 }
 
-// askAll asks all brokers that this node is connected to.
-func (l *liveness) askAll() {
+// pingAll pings all brokers that this node is connected to.
+func (m *Monitor) pingAll() {
 	var all sync.WaitGroup
-	for _, id := range l.n.peers.Connected() {
-		all.Go(func() { l.ask(id) })
+	for _, id := range m.o.Peers.Connected() {
+		all.Go(func() { m.ping(id) })
 	}
 	all.Wait()
 }
 
-// ask asks one broker for a sign of life. A broker that does not answer in time is no suspect: its session decides.
-func (l *liveness) ask(id int32) {
-	if err := l.requestVersions(id, signTimeout); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		l.connectionFailed(id, peer.SignLane, err)
+// ping suspects a broker whose connection fails. After a timeout, the decision is left to its session.
+func (m *Monitor) ping(id int32) {
+	if err := m.requestVersions(id, pingTimeout); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		m.ConnectionFailed(id, err)
 	}
 }
 
-func (l *liveness) requestVersions(id int32, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(l.n.ending, timeout)
+func (m *Monitor) requestVersions(id int32, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
-	_, err := l.n.peers.Do(ctx, id, peer.SignLane, kmsg.NewPtrApiVersionsRequest())
+	_, err := m.o.Peers.Do(ctx, id, peer.SignLane, kmsg.NewPtrApiVersionsRequest())
 	return err
 }
 
-// connectionFailed is told of connections that broke or were refused (peer.Events).
-func (l *liveness) connectionFailed(id int32, _ int, err error) {
-	b, ok := l.n.quorum.Image().Broker(id)
-	if !ok || !b.Active() || errors.Is(err, peer.ErrClosed) || l.n.ending.Err() != nil {
+// ConnectionFailed reports that a connection to a broker broke or was refused.
+func (m *Monitor) ConnectionFailed(id int32, err error) {
+	b, ok := m.o.Image().Broker(id)
+	if !ok || !b.Active() || errors.Is(err, peer.ErrClosed) || m.ctx.Err() != nil {
 		return
 	}
-	suspected := suspect{b.Epoch, l.n.o.Env.Clock.Now().Add(fenceTimeout)}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if was, known := l.suspects[id]; known && was.epoch == suspected.epoch {
+	suspected := suspect{b.Epoch, m.o.Clock.Now().Add(fenceTimeout)}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if was, known := m.suspects[id]; known && was.epoch == suspected.epoch {
 		return
 	}
-	if l.suspects == nil {
-		l.suspects = make(map[int32]suspect)
-	}
-	l.suspects[id] = suspected
-	l.n.running.Go(func() { l.probe(id, suspected.epoch) })
+	m.suspects[id] = suspected
+	m.o.Go(func() { m.probe(id, suspected.epoch) })
 }
 
 // probe clears a broker that answers, or of which nothing can be told. Only a refused connection proves that a process is dead. That a
 // connection is accepted does not prove that it lives: a process that is being killed accepts connections for some milliseconds more.
-func (l *liveness) probe(id int32, epoch int64) {
-	clock := l.n.o.Env.Clock
+func (m *Monitor) probe(id int32, epoch int64) {
+	clock := m.o.Clock
 	for end := clock.Now().Add(probeTimeout); clock.Now().Before(end); {
-		err := l.requestVersions(id, signTimeout)
+		err := m.requestVersions(id, pingTimeout)
 		if errors.Is(err, peer.ErrRefused) {
 			return
 		}
-		if err == nil || !l.pause(l.n.ending, probePause) {
+		if err == nil || !m.pause(m.ctx, probePause) {
 			break
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.suspects[id].epoch == epoch {
-		delete(l.suspects, id)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.suspects[id].epoch == epoch {
+		delete(m.suspects, id)
 	}
 }
 
 // anySuspect says whether the metadata, as clients are told it now, still names a broker that may be dead.
-func (l *liveness) anySuspect() (waiting bool) {
-	image, now := l.n.quorum.Image(), l.n.o.Env.Clock.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id, s := range l.suspects {
+func (m *Monitor) anySuspect() (waiting bool) {
+	image, now := m.o.Image(), m.o.Clock.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, s := range m.suspects {
 		b, ok := image.Broker(id)
 		switch {
 		case !ok || !b.Active() || b.Epoch != s.epoch:
-			delete(l.suspects, id)
+			delete(m.suspects, id)
 		case !now.After(s.until):
 			waiting = true
 		} // else the controller does not fence it: later answers do not wait for that again

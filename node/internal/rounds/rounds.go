@@ -1,15 +1,18 @@
-package node
+// Package rounds lets concurrent callers share one run of some work. Unlike singleflight, each caller gets a run that starts after its
+// call: callers that arrive during a round share the next one.
+//
+// A node uses it to ping other brokers and to catch up with the controller: a result from before the call would be stale.
+package rounds
 
 import (
 	"context"
 	"sync"
 )
 
-// rounds lets several callers share one run of some work. Each caller needs a run that begins after its call, so those that call while one
-// round runs share the next round.
-type rounds struct {
-	work func()
-	run  func(func()) // starts a goroutine
+// Group runs Work in rounds, one at a time.
+type Group struct {
+	Work func()
+	Go   func(func()) // starts a goroutine
 
 	mu       sync.Mutex
 	running  *round
@@ -19,15 +22,15 @@ type rounds struct {
 // round is one run of the work.
 type round struct{ done chan struct{} } // closed at its end
 
-// wait returns at the end of a round that began after the call of wait, or when ctx ends.
-func (r *rounds) wait(ctx context.Context) {
+// Wait returns at the end of a round that began after the call of Wait, or when ctx ends.
+func (r *Group) Wait(ctx context.Context) {
 	r.mu.Lock()
 	mine := r.upcoming
 	if mine == nil {
 		mine = &round{done: make(chan struct{})}
 		if r.running == nil {
 			r.running = mine
-			r.run(func() { r.runRounds(mine) })
+			r.Go(func() { r.runRounds(mine) })
 		} else {
 			r.upcoming = mine
 		}
@@ -40,9 +43,9 @@ func (r *rounds) wait(ctx context.Context) {
 }
 
 // runRounds runs a round, and then further ones while callers wait for them.
-func (r *rounds) runRounds(current *round) {
+func (r *Group) runRounds(current *round) {
 	for current != nil {
-		r.work()
+		r.Work()
 		close(current.done)
 		r.mu.Lock()
 		current = r.upcoming

@@ -1,0 +1,79 @@
+package liveness
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/quorumtest"
+	"github.com/streambus/streambus/peer"
+)
+
+const (
+	otherBroker    = 2
+	sessionTimeout = 3 * time.Second
+)
+
+// failingPeer is the other broker. Every request to it ends with err.
+type failingPeer struct{ err error }
+
+func (failingPeer) Connected() []int32 { return []int32{otherBroker} }
+
+func (p failingPeer) Do(context.Context, int32, int, kmsg.Request) (kmsg.Response, error) {
+	return nil, p.err
+}
+
+func newMonitor(t *testing.T, peerErr error) (*Monitor, *quorumtest.Quorum) {
+	q := quorumtest.New(t)
+	return New(t.Context(), Options{
+		Clock: env.System().Clock, Image: q.Image, Peers: failingPeer{peerErr}, SessionTimeout: sessionTimeout, Go: func(f func()) { go f() },
+	}), q
+}
+
+func TestAwaitFencing(t *testing.T) {
+	for name, c := range map[string]struct {
+		peerErr           error
+		fencedAfter, want time.Duration
+	}{
+		"alive":                 {nil, time.Hour, 0},
+		"slow":                  {context.DeadlineExceeded, time.Hour, 0},
+		"dead":                  {peer.ErrRefused, time.Second - 1, time.Second},
+		"dead and never fenced": {peer.ErrRefused, time.Hour, fenceTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, q := newMonitor(t, c.peerErr)
+				defer time.AfterFunc(c.fencedAfter, func() { q.Fence(otherBroker) }).Stop()
+				for i, want := range []time.Duration{c.want, 0} { // only the first response waits
+					start := time.Now()
+					m.AwaitFencing(t.Context())
+					if waited := time.Since(start); waited != want {
+						t.Errorf("response %d waited %v, want %v", i, waited, want)
+					}
+					time.Sleep(time.Millisecond)
+				}
+			})
+		})
+	}
+}
+
+func TestFencedBrokerIsListedForASessionUnlessItsHostIsUnreachable(t *testing.T) {
+	for peerErr, listed := range map[error]bool{peer.ErrRefused: true, context.DeadlineExceeded: false} {
+		synctest.Test(t, func(t *testing.T) {
+			m, q := newMonitor(t, peerErr)
+			m.BrokerChanged(q.Fence(otherBroker))
+			time.Sleep(sessionTimeout - 1)
+			if m.JustDied(otherBroker) != listed {
+				t.Errorf("%v: listed during the session: %v", peerErr, !listed)
+			}
+			time.Sleep(time.Nanosecond)
+			if m.JustDied(otherBroker) {
+				t.Errorf("%v: listed after the session", peerErr)
+			}
+		})
+	}
+}

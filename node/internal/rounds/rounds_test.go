@@ -1,0 +1,32 @@
+package rounds
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+func TestCallersDuringARoundShareTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all sync.WaitGroup
+		var returned atomic.Int32
+		finish := make(chan struct{})
+		g := Group{Work: func() { <-finish }, Go: all.Go}
+		for range 4 {
+			all.Go(func() {
+				g.Wait(t.Context())
+				returned.Add(1)
+			})
+			synctest.Wait()
+		}
+		for round, want := range []int32{1, 4} {
+			finish <- struct{}{}
+			synctest.Wait()
+			if got := returned.Load(); got != want {
+				t.Errorf("%d callers returned after round %d, want %d", got, round, want)
+			}
+		}
+		all.Wait()
+	})
+}
