@@ -42,18 +42,18 @@ func TestReadmeIsShortAndBeginsWithWhatMatters(t *testing.T) {
 		t.Errorf("README.md has %d lines, more than %d", len(lines), longestReadme)
 	}
 	first := strings.Join(lines[:firstScreen], "\n")
-	for _, what := range []string{"make run", "make test", "Not served yet"} {
+	for _, what := range []string{"go install", "make run", "make test"} {
 		if !strings.Contains(first, what) {
 			t.Errorf("README.md's first %d lines do not have %q", firstScreen, what)
 		}
 	}
 }
 
-func TestReadmeLinksEveryPageWithALine(t *testing.T) {
-	readme := read(t, "../README.md")
+func TestIndexListsEveryPage(t *testing.T) {
+	index := read(t, "README.md")
 	for _, page := range pages(t) {
-		if !strings.HasPrefix(page, "../") && !strings.Contains(readme, "\n| [docs/"+page+"](docs/"+page+") | ") {
-			t.Errorf("README.md's table of pages has no line for docs/%s", page)
+		if filepath.Base(page) != "README.md" && !strings.Contains(index, "]("+page+") | ") {
+			t.Errorf("docs/README.md has no table row for %s", page)
 		}
 	}
 }
@@ -92,16 +92,16 @@ func TestNoPageKeepsADiary(t *testing.T) {
 // step is a file and a function in it, as the pages name them: `broker/conn.go` `serve`.
 var step = regexp.MustCompile("`([a-z0-9_/]+\\.go)` `([A-Za-z0-9_]+)`")
 
-func TestTheWayOfAProduceRequestIsTheCodes(t *testing.T) {
+func TestArchitectureNamesExistingFunctions(t *testing.T) {
 	page := read(t, "ARCHITECTURE.md")
-	_, section, ok := strings.Cut(page, "\n## The way of a produce request\n")
+	_, section, ok := strings.Cut(page, "\n## Produce path\n")
 	if !ok {
-		t.Fatal("docs/ARCHITECTURE.md has no section on the way of a produce request")
+		t.Fatal("docs/ARCHITECTURE.md has no section on the produce path")
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	steps := step.FindAllStringSubmatch(section, -1)
 	if len(steps) < 12 {
-		t.Errorf("the way of a produce request names %d functions; it has more steps than that", len(steps))
+		t.Errorf("the produce path names %d functions; it has more steps than that", len(steps))
 	}
 	for _, m := range step.FindAllStringSubmatch(page, -1) {
 		if !hasFunction(t, "../"+m[1], m[2]) {
