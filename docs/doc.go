@@ -1,4 +1,3 @@
-// Package docs holds the project's documents and, in its tests, what keeps the ones that list things true: every row of
-// compatibility.md against the tests that hold it, and its table of API versions against the one the broker serves from.
-// It has no code and is imported by nothing. Read compatibility_test.go first.
+// Package docs contains the manual, starting at README.md. Its tests check the manual's links, and verify the tests, files,
+// functions and API versions that it cites against the source. The package has no code.
 package docs

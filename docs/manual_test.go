@@ -26,7 +26,7 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// pages are the manual: README.md and all that stands in docs/.
+// pages are the manual: README.md and every page in docs/.
 func pages(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob("*.md")
@@ -58,32 +58,54 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-var markdownLink = regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
+// markdownLink captures the path and the anchor of a link; either may be empty.
+var markdownLink = regexp.MustCompile(`\]\(([^)#]*)#?([^)]*)\)`)
 
 // codeSpan matches inline code, in which Markdown has no links.
 var codeSpan = regexp.MustCompile("`[^`\n]+`")
 
-func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
+var (
+	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// hasAnchor reports whether GitHub derives anchor from one of the page's headings.
+func hasAnchor(page, anchor string) bool {
+	for _, m := range heading.FindAllStringSubmatch(page, -1) {
+		if strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
+}
+
+func TestLinksAndAnchorsResolve(t *testing.T) {
 	for _, page := range pages(t) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeSpan.ReplaceAllString(read(t, page), ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join(filepath.Dir(page), m[1])); err != nil {
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
+			}
+			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s links to %s, which does not exist", page, m[1])
+			} else if m[2] != "" && !hasAnchor(read(t, target), m[2]) {
+				t.Errorf("%s links to %s#%s, which matches no heading", page, m[1], m[2])
 			}
 		}
 	}
 }
 
-// diary is what only belongs into a commit: when something was measured, and what it was before.
+// diary matches dates and accounts of single runs, which belong in commit messages.
 var diary = regexp.MustCompile(`\b20[0-9]{2}-[0-9]{2}-[0-9]{2}\b|\b(?i:today|yesterday|last week|an hour before|the hour before)\b|(?i:\bseeds? (from )?[0-9]{3,})`)
 
 func TestNoPageKeepsADiary(t *testing.T) {
 	for _, page := range pages(t) {
 		for i, line := range strings.Split(read(t, page), "\n") {
 			if m := diary.FindString(line); m != "" {
-				t.Errorf("%s:%d: %q: a page says what is", page, i+1, m)
+				t.Errorf("%s:%d: %q: describe the current behaviour, without history", page, i+1, m)
 			}
 		}
 	}
