@@ -36,7 +36,8 @@ func (r *runbook) steps(page, heading string, count int) (blocks [][]string) {
 	section, _, _ = strings.Cut(section, "\n## ")
 	for i, block := range strings.Split(section, "```") {
 		if i%2 == 1 {
-			blocks = append(blocks, strings.Split(strings.TrimSpace(block), "\n"))
+			_, code, _ := strings.Cut(block, "\n") // drops the language tag
+			blocks = append(blocks, strings.Split(strings.TrimSpace(code), "\n"))
 		}
 	}
 	if len(blocks) != count {
