@@ -221,6 +221,7 @@ func (p *Pool) Forget(node int32) {
 	var removed []*link
 	for id, l := range p.links {
 		if id.node == node {
+			l.closeErr = ErrClosed // under the lock, or a connection that fails now would start a new back-off
 			removed = append(removed, l)
 			delete(p.links, id)
 		}
