@@ -131,7 +131,9 @@ func checkConfig(r controller.ConfigResource, key, value string) error {
 	case r.Kind != controller.TopicConfig:
 		return nil
 	case key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true"):
-		return unsupported("the tiered topic "+r.Name, "disable its tiering in Kafka first (remote.storage.enable=false, KIP-950)")
+		return unsupported("the tiered topic "+r.Name, "migrate with `streambus link create`, which also copies the remote records. "+
+			"Disabling tiering in Kafka (remote.storage.enable=false with remote.log.delete.on.disable=true) allows the import, "+
+			"but permanently deletes the topic's remote data")
 	}
 	if err := config.ValidateTopic(key, value); err != nil {
 		return unsupported(fmt.Sprintf("%s of topic %s (%v)", key, r.Name, err), "change or delete it in Kafka first")
