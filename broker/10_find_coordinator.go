@@ -86,7 +86,7 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 	name := kafkaproto.OffsetsTopic
 	switch req.CoordinatorType { // 0 in version 0
 	case groupCoordinator:
-		if none.err = r.authorize(describeGroup, key); none.err == nil && keepsOldCoordinator(r.conn, key) {
+		if none.err = r.authorize(describeGroup, key); none.err == nil && keepsOldCoordinator(r, key) {
 			none.err = kafkaproto.ErrCoordinatorNotAvailable
 		}
 	case transactionCoordinator:

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
+	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/broker/internal/taskpool"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
@@ -74,9 +75,7 @@ type peer struct {
 	principal *security.Principal // of the next request
 	byToken   bool                // it logged in with a delegation token
 	subject   *subject            // see authorizer; nil before the first request
-	refusedAt time.Time           // when a standby first refused a request
-	refusedIn int32               // the link's epoch then
-	lookup    lookup              // see keepsOldCoordinator
+	standby   standby.Conn
 	commits   commitRun
 
 	software, softwareVersion string                   // what ApiVersions named

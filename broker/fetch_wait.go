@@ -189,7 +189,7 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 		f.waiting = append(f.waiting, p.part)
 	}
 	currentEpoch, lastEpoch := p.currentEpoch, p.lastEpoch
-	if f.replica < 0 && sentOn(f.r, f.session.image) != nil && movesByItself(f.r) { // it knows no epoch of a mirror, and must not learn one
+	if f.replica < 0 && sentOn(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata { // it knows no epoch of a mirror, and must not learn one
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
 	p.result = p.part.Read(partition.ReadRequest{

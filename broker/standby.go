@@ -12,27 +12,24 @@ package broker
 import (
 	"errors"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// seesStandby tells whether a request is served by a standby itself: those of its nodes, its admin API, links, and the command line. This is no
-// right: all of them are authorized as always, and partitions refuse their writes.
+// seesStandby reports whether a standby serves the request's client itself.
 func seesStandby(r *request) bool {
-	id := textOf(r.header.ClientID)
-	if node, ok := strings.CutPrefix(id, "broker-"); ok {
-		_, err := strconv.Atoi(node)
-		return err == nil
-	}
-	return r.conn.known || r.principal.Type == nodes.PrincipalType || id == kafkaproto.CommandLineClient || id == kafkaproto.LinkClient
+	return standby.IsLocal(textOf(r.header.ClientID), r.conn.known || r.principal.Type == nodes.PrincipalType)
+}
+
+func standbyClient(r *request) standby.Client {
+	return standby.Classify(r.conn.software, r.conn.softwareVersion, r.req)
 }
 
 // sentOn returns the link by which a request's client is sent to another cluster, or nil.
@@ -61,7 +58,7 @@ func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 	if s.catchUp != nil {
 		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
 	}
-	for l = s.quorum.Image().Standby(); l != nil && l.State != controller.LinkFollowing && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
+	for l = s.quorum.Image().Standby(); standby.Switching(l) && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
 		<-s.env.Clock.NewTimer(standbyPause).C()
 	}
 	return l, waited
@@ -70,22 +67,19 @@ func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 // refusedByStandby returns true if it has answered a request that is not in the order of answers yet.
 func refusedByStandby(r *request) bool {
 	c, s := r.conn, r.conn.s
-	switch kmsg.Key(r.header.Key) {
-	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.DescribeCluster, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry:
-		return false
-	case kmsg.InitProducerID: // ids are unique in both clusters, and Java's producer asks its bootstrap broker for one
-		if r.req.(*kmsg.InitProducerIDRequest).TransactionalID == nil {
-			return false
-		}
-	}
-	if seesStandby(r) {
+	if standby.AlwaysServed(r.req) || seesStandby(r) {
 		return false
 	}
 	l, waited := awaitSwitch(r)
-	if key := kmsg.Key(r.header.Key); l == nil || key == kmsg.Metadata || key == kmsg.FindCoordinator || key == kmsg.Fetch && readsFromMirrors(r, l) {
+	var resp kmsg.Response
+	var all bool
+	switch standby.Decide(s.env.Clock.Now(), l, standbyClient(r), r.req, c.standby, waited) {
+	case standby.Serve:
 		return false
+	case standby.Relay:
+		resp, all = relay(r, l)
+	case standby.Reject, standby.Wait: // Wait: the connection is closing
 	}
-	resp, all := relay(r, l, waited)
 	if resp == nil && s.quorum.Image().Standby() == nil { // the writes have come back meanwhile
 		return false
 	}
@@ -105,34 +99,18 @@ func refusedByStandby(r *request) bool {
 		addLeadersOfSource(r, produced)
 	}
 	r.reply(resp)
-	noteRefusal(c, l.Epoch)
+	noteRefusal(r, l)
 	return true
 }
 
-const (
-	// javaMovesWithin lets Java's client ask for the new addresses on the connections that it has, or it would connect to the old ones again. It sends
-	// a request again after 100 ms.
-	javaMovesWithin = 60 * time.Millisecond
-	// pythonMovesWithin ends a connection of kafka-python with its second refusal. The client never leaves one, and has asked for the addresses by then.
-	pythonMovesWithin = 60 * time.Millisecond
-	// othersMoveWithin is left to other clients. Most of them move by themselves, and kafkajs fails a commit if its connection ends under it.
-	othersMoveWithin = 250 * time.Millisecond
-)
-
-// wasRefused tells whether a request of a connection has been refused since the last switch.
-func wasRefused(c *conn, linkEpoch int32) bool {
-	return !c.refusedAt.IsZero() && c.refusedIn == linkEpoch
-}
-
-// noteRefusal closes the connection of a client that stays with it.
-func noteRefusal(c *conn, linkEpoch int32) {
+// noteRefusal closes the connection of a client that does not leave it.
+func noteRefusal(r *request, l *controller.Link) {
+	c := r.conn
 	clock := c.s.env.Clock
-	switch {
-	case !wasRefused(c, linkEpoch):
-		if c.refusedAt, c.refusedIn = clock.Now(), linkEpoch; c.software == "apache-kafka-java" {
-			clock.AfterFunc(javaMovesWithin, c.drain)
-		}
-	case clock.Now().Sub(c.refusedAt) >= othersMoveWithin, c.software == "kafka-python" && clock.Now().Sub(c.refusedAt) >= pythonMovesWithin:
+	switch closeConn, delay := c.standby.Rejected(clock.Now(), l, standbyClient(r)); {
+	case closeConn && delay > 0:
+		clock.AfterFunc(delay, c.drain)
+	case closeConn:
 		c.drain()
 	}
 }

@@ -1,67 +1,36 @@
 package broker
 
-// For some minutes after a switch (controller.Link.Deadline), the cluster that has handed over passes on what a refusal would spoil:
-//
-//   - Produce of a client that has not named its software. kafkajs, which is one, sends all parts of a send again as new records if one broker has
-//     taken its part and another refuses. Such clients move when they ask for metadata by themselves.
-//   - Produce that has waited for the switch. Else a producer's pause after the refusal would come on top of that wait.
-//   - OffsetCommit of a member that has not named its software. Its next heartbeat is refused and moves it, and kafka-go and kafkajs begin again at what
-//     is committed then. Other clients repeat a commit, and librdkafka moves soonest by its refusal.
-//   - Produce, OffsetCommit and Heartbeat of a client that moves by itself. Its fetches are answered from the mirrors.
-//   - LeaveGroup. Else a program that begins anew would wait for the session of its old member.
-//
-// The rights of the client are checked here, and those of the link's user there. If either lacks one, the request is refused as all others are.
+// For some minutes after a switch, the cluster that handed over proxies requests that clients cannot safely retry (standby.Decide).
+// The client is authorized here, and the link's user in the active cluster. If either lacks a permission, the request is rejected like any other.
 
 import (
 	"bytes"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/standby"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
 
-// passesOn tells whether this cluster has handed over a short time ago.
-func passesOn(s *Server, l *controller.Link) bool {
-	return l.State == controller.LinkFollowing && s.env.Clock.Now().UnixMilli() < l.Deadline
-}
-
-// movesByItself tells a request of platformatic-kafka. That client asks for metadata every five seconds, and a refusal would end its stream: it sends
-// the same fetch again to one broker, also if the partitions are at several now. It names its software on its first connection only. Other
-// clients that know flexible versions do so on all: both came with Kafka 2.4.
-func movesByItself(r *request) bool {
-	return r.conn.software == "platformatic-kafka" || r.conn.software == "" && r.req.IsFlexible()
-}
-
-// readsFromMirrors tells whether a consumer's fetch is served by a cluster that has handed over.
+// readsFromMirrors reports whether a standby serves a consumer's fetch.
 func readsFromMirrors(r *request, l *controller.Link) bool {
-	return movesByItself(r) && passesOn(r.conn.s, l)
+	return standbyClient(r).PollsMetadata && standby.Relaying(r.conn.s.env.Clock.Now(), l)
 }
 
-// relay returns the other cluster's answer to a request, or nil if it is not passed on. all is false if a part of the answer is a refusal.
-func relay(r *request, l *controller.Link, waited bool) (resp kmsg.Response, all bool) {
-	if !passesOn(r.conn.s, l) {
-		return nil, false
-	}
-	staysForNow := r.conn.software == "" || movesByItself(r)
+// relay returns the active cluster's response, or nil if the request cannot be relayed. all is false if part of it was rejected.
+func relay(r *request, l *controller.Link) (resp kmsg.Response, all bool) {
 	switch req := r.req.(type) {
 	case *kmsg.ProduceRequest:
-		// Behind a refusal these records could pass earlier ones.
-		if !wasRefused(r.conn, l.Epoch) && (waited || staysForNow) {
-			if resp, all = relayProduce(r, l, req); resp != nil {
-				r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
-			}
-			return resp, all
+		if resp, all = relayProduce(r, l, req); resp != nil {
+			r.delay = r.use(security.ProducerByteRate, float64(r.bytesIn))
 		}
+		return resp, all
 	case *kmsg.OffsetCommitRequest:
-		if staysForNow {
-			resp = relayCommit(r, l, req)
-		}
+		resp = relayCommit(r, l, req)
 	case *kmsg.HeartbeatRequest:
-		if movesByItself(r) {
-			resp = relayHeartbeat(r, l, req)
-		}
+		resp = relayHeartbeat(r, l, req)
 	case *kmsg.LeaveGroupRequest:
 		resp = relayLeave(r, l, req)
 	}
@@ -134,7 +103,7 @@ func saveCaught(p *produce, frame *frame) {
 	l, _ := awaitSwitch(r)
 	var answer kmsg.Response
 	all := false
-	if l != nil && passesOn(p.s, l) {
+	if standby.Relaying(p.s.env.Clock.Now(), l) {
 		ask := &kmsg.ProduceRequest{Version: p.req.Version, Acks: p.req.Acks}
 		for _, b := range caught {
 			ask.Topics = append(ask.Topics, kmsg.ProduceRequestTopic{
@@ -159,7 +128,7 @@ func saveCaught(p *produce, frame *frame) {
 		}
 	}
 	if l = p.image.Standby(); l != nil && !all {
-		noteRefusal(r.conn, l.Epoch)
+		noteRefusal(r, l)
 	}
 }
 
