@@ -42,3 +42,6 @@ func serveLinks(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterRe
 
 // CreateOffsetsTopic creates the topic of the group coordinators if it is missing.
 func CreateOffsetsTopic(s *Server) { s.coordinatorTopic(kafkaproto.OffsetsTopic) }
+
+// CreateShareStateTopic creates the topic of the share coordinators if it is missing.
+func CreateShareStateTopic(s *Server) { s.coordinatorTopic(kafkaproto.ShareGroupsTopic) }

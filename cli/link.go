@@ -59,7 +59,7 @@ type LinkSettings struct {
 }
 
 // LinkParts are what a link copies beside topics.
-var LinkParts = []string{"acls", "groups", "quotas"}
+var LinkParts = []string{"acls", "groups", "group-configs", "quotas"}
 
 // LinkAccess is how brokers reach another cluster. It has the contents of files, because they are on the machine of the command line.
 type LinkAccess struct {

@@ -31,6 +31,7 @@ type LinkStatus struct {
 type LinkLag struct {
 	Partitions    int     `json:"partitions"`
 	Stalled       int     `json:"stalled"` // partitions that are not being copied
+	Stopped       int     `json:"stopped"` // stalled partitions that need an operator
 	RecordsBehind int64   `json:"records_behind"`
 	SecondsBehind float64 `json:"seconds_behind"` // of the one that is furthest behind
 }
@@ -40,6 +41,9 @@ func (l *LinkLag) Add(p *LinkPartition) {
 	l.Partitions++
 	if p.State != LinkCopying {
 		l.Stalled++
+	}
+	if p.State == LinkStopped {
+		l.Stopped++
 	}
 	l.RecordsBehind, l.SecondsBehind = l.RecordsBehind+p.RecordsBehind, max(l.SecondsBehind, p.SecondsBehind)
 }

@@ -23,6 +23,8 @@ type copier struct {
 	wake  chan struct{}
 	bytes atomic.Int64 // fetched so far
 
+	verifications chan struct{} // a semaphore
+
 	// Of the goroutine in run.
 	image *controller.Image
 	lanes map[int32]*lane
@@ -41,7 +43,8 @@ type mirror struct {
 	sourceID kafkaproto.TopicID
 
 	// copier.mu guards these.
-	lane       *lane // nil: the copier has it
+	lane       *lane // nil: the copier has it, unless verifying
+	verifying  bool
 	err        error // why it is not being copied
 	retryAt    time.Time
 	failures   int
@@ -54,6 +57,8 @@ type mirror struct {
 	from        kafkaproto.Offset      // where the next fetch begins
 	lastEpoch   kafkaproto.LeaderEpoch // of the record before
 	sourceStart kafkaproto.Offset
+	lease       gapLease
+	atGap       bool // it needs verification before the next append
 }
 
 var (
@@ -68,7 +73,7 @@ const (
 )
 
 func newCopier(s *source) *copier {
-	return &copier{source: s, wake: make(chan struct{}, 1), lanes: map[int32]*lane{}}
+	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), lanes: map[int32]*lane{}}
 }
 
 func (c *copier) run(ctx context.Context) {
@@ -137,7 +142,7 @@ func (c *copier) due() (due, cut []*mirror, next time.Duration) {
 	now, next := c.now(), mostPause
 	for _, m := range c.mirrors {
 		switch {
-		case m.lane != nil:
+		case m.lane != nil, m.verifying:
 		case m.retryAt.After(now):
 			next = min(next, max(m.retryAt.Sub(now), leastPause))
 		case errors.Is(m.err, errCut):
@@ -225,7 +230,17 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m.lane, m.sourceEpoch, l.joining = l, p.LeaderEpoch, append(l.joining, m)
+	if m.sourceEpoch != p.LeaderEpoch || m.failures >= maxLeaseFailures { // each replica of the source compacts by itself
+		m.lease = gapLease{}
+	}
+	m.sourceEpoch = p.LeaderEpoch
+	if m.atGap {
+		m.verifying = true
+		c.all.Go(func() { c.verify(ctx, m, l.broker) })
+		return nil
+	}
+	m.lane = l
+	l.joining = append(l.joining, m)
 	return nil
 }
 
@@ -243,7 +258,7 @@ func (c *copier) failed(m *mirror, err error) {
 	if errors.As(err, &stopped{}) && !errors.As(m.err, &stopped{}) {
 		c.Logger.Warn("a mirror is not being copied", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
-	if c.Retrying != nil && err != nil && !errors.Is(err, errCut) && !errors.Is(err, context.Canceled) {
+	if c.Retrying != nil && err != nil && !errors.Is(err, errCut) && !errors.Is(err, errVerifying) && !errors.Is(err, context.Canceled) {
 		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
 	}
 	m.completeAt = m.complete()
@@ -268,6 +283,13 @@ func (c *copier) note(m *mirror, text string) {
 	defer c.mu.Unlock()
 	c.events = append(c.events, fmt.Sprintf("%s %s: %s", c.now().UTC().Format(time.RFC3339), m, text))
 	c.events = c.events[max(0, len(c.events)-mostLines):]
+}
+
+func (c *copier) maxFetchBytes() int32 {
+	if c.Bandwidth > 0 {
+		return int32(min(fetchBytes, c.Bandwidth/4))
+	}
+	return fetchBytes
 }
 
 // pace counts bytes that a fetch has brought, and returns how long the lane has to wait to keep the bandwidth.

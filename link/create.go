@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -118,13 +117,11 @@ const firstFetchVersion = 13
 // checkSource reads all that the link copies, but for records. A topic that can't be copied refuses a new link only: one that exists must be able to
 // get new credentials.
 func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
-	versions, err := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}).RequestWith(ctx, s)
+	versions, err := maxVersions(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
-		return k.ApiKey == kmsg.Fetch.Int16() && k.MaxVersion >= firstFetchVersion
-	}) {
+	if versions[kmsg.Fetch] < firstFetchVersion {
 		return nil, errors.New("the source does not fetch by topic ids: a link needs Apache Kafka 3.1 or later")
 	}
 	p, err := s.planTopics(ctx)
@@ -133,7 +130,10 @@ func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 	}
 	_, err = s.readRules(ctx)
 	if err == nil && s.copiesOffsets() {
-		_, err = s.readOffsets(ctx)
+		_, _, err = s.groupReader().readGroups(ctx)
+	}
+	if err == nil {
+		_, err = s.groupReader().readGroupConfigs(ctx)
 	}
 	if isNew {
 		err = errors.Join(append(p.refused, err, s.checkAuthorizer(ctx, &s.opened))...)

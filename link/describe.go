@@ -49,6 +49,16 @@ func (r *report) lag() (lag cli.LinkLag) {
 	return lag
 }
 
+// stoppedNotes names the partitions that need an operator, with the reasons.
+func (r *report) stoppedNotes() (notes []string) {
+	for _, p := range r.Partitions {
+		if p.State == cli.LinkStopped {
+			notes = append(notes, fmt.Sprintf("mirror %s is stopped: %s", p.place(), p.Error))
+		}
+	}
+	return firstLines(notes)
+}
+
 // reported returns the topics that reports are about: the mirrors, which during a promotion are topics like all others.
 func reported(image *controller.Image, link string) []*controller.Topic {
 	if l := image.Link(link); l != nil && l.State == controller.LinkPromoting {

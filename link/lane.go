@@ -97,10 +97,9 @@ func (l *lane) giveBack(m *mirror, err error) {
 
 func (l *lane) request() *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(fetchWait.Milliseconds()), 1, fetchBytes
-	if l.Bandwidth > 0 {
-		req.MaxBytes = int32(min(fetchBytes, l.Bandwidth/4))
-	}
+	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = l.maxFetchBytes()
 	if req.SessionID, req.SessionEpoch = l.session, l.sessionEpoch; l.sessionEpoch == 0 {
 		maps.Copy(l.changed, l.members)
 		clear(l.removed)

@@ -26,6 +26,12 @@ func (l *lane) take(ctx context.Context, f *fetched, askedAt time.Time) error {
 	case len(f.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(f.RecordBatches).Magic() < 2:
 		return stopped{fmt.Errorf("offset %d has the message format of Kafka before 0.11, which a link does not copy", m.from)}
 	}
+	if err := l.admitGaps(m, f.RecordBatches, askedAt); err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		m.sourceEnd = kafkaproto.Offset(f.HighWatermark)
+		return err
+	}
 	last, err := m.Append(f.RecordBatches, m.from)
 	if err == nil && last != nil {
 		err = m.fromEnd()

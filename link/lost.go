@@ -107,10 +107,7 @@ func (t *tail) rewrite(batches []byte) (out []byte, err error) {
 			t.from = min(t.from, b.BaseOffset()) // a cut takes whole batches
 			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch()) | 1<<62)
 		}
-		aborted := b.IsTransactional() && slices.ContainsFunc(t.aborted, func(a log.AbortedTxn) bool {
-			return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
-		})
-		if !aborted && !b.IsControl() && b.NumRecords() > 0 {
+		if !inTransactions(b, t.aborted) && !b.IsControl() && b.NumRecords() > 0 {
 			out, err = t.appendBatch(out, b)
 		}
 	}

@@ -45,6 +45,9 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	if unknown > 0 {
 		notes = append(notes, fmt.Sprintf("what %d of them lack is not known: their leaders have not reached the source", unknown))
 	}
+	if lag.Stopped > 0 {
+		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their state from before that", lag.Stopped))
+	}
 	return done(r, append(notes, all.abortedNotes()...)...), run.takeWrites(ctx, r.DryRun)
 }
 

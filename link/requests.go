@@ -64,6 +64,7 @@ const (
 
 	opReport = "report"
 	opCommit = "commit"
+	opShares = "commit-shares"
 	opLimit  = "limit"
 	opKeep   = "keep"
 )
@@ -90,6 +91,7 @@ func operations() map[string]operation {
 		opHandOver: {alter, (*Service).handOver},
 		opReport:   {node, (*Service).report},
 		opCommit:   {node, (*Service).commitOffsets},
+		opShares:   {node, (*Service).commitShareOffsets},
 		opLimit:    {node, (*Service).limitOffsets},
 		opKeep:     {node, (*Service).keepLost},
 	}

@@ -37,6 +37,8 @@ type Options struct {
 	// CatchUp returns when this node knows what was decided before, within a bounded time.
 	CatchUp            func(context.Context)
 	CreateOffsetsTopic func()
+	// CreateShareStateTopic creates the topic of the share coordinators if it is missing. It may be nil.
+	CreateShareStateTopic func()
 	// Retrying is called when a background operation failed and will be retried. It may be nil.
 	Retrying func(operation string, err error, attrs ...any)
 }

@@ -15,6 +15,7 @@ import (
 type settings struct {
 	cli.LinkSettings
 	topics, groups filter
+	user           string // at the source, for error messages
 }
 
 // filter selects names. A nil expression includes all, or excludes none.
@@ -38,7 +39,11 @@ func newSettings(given cli.LinkSettings) (settings, error) {
 		errs = append(errs, err)
 		return whole
 	}
-	s := settings{given, filter{compile(given.Topics), compile(given.ExcludeTopics)}, filter{compile(given.Groups), compile(given.ExcludeGroups)}}
+	s := settings{
+		LinkSettings: given,
+		topics:       filter{compile(given.Topics), compile(given.ExcludeTopics)},
+		groups:       filter{compile(given.Groups), compile(given.ExcludeGroups)},
+	}
 	for _, part := range s.Skip {
 		if !slices.Contains(cli.LinkParts, part) {
 			errs = append(errs, fmt.Errorf("--skip takes %s, not %q", strings.Join(cli.LinkParts, ", "), part))

@@ -22,7 +22,6 @@ type source struct {
 	*Service
 	settings
 	opened controller.Link // as it was then: its state may have changed since
-	user   string
 	client *kgo.Client
 	err    error // why there is no client
 }
@@ -119,6 +118,22 @@ func (s *source) metadata(ctx context.Context, names []string) (*kmsg.MetadataRe
 	return resp, s.checkCluster(textOf(resp.ClusterID))
 }
 
+// maxVersions returns the highest version that the source supports of each API.
+func maxVersions(ctx context.Context, client kmsg.Requestor) (map[kmsg.Key]int16, error) {
+	resp, err := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "streambus", ClientSoftwareVersion: "link", NodeID: -1}).RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode != 0 {
+		return nil, kafkaproto.ErrorForCode(resp.ErrorCode)
+	}
+	versions := map[kmsg.Key]int16{}
+	for _, k := range resp.ApiKeys {
+		versions[kmsg.Key(k.ApiKey)] = k.MaxVersion
+	}
+	return versions, nil
+}
+
 // checkCluster refuses another cluster at the source's address.
 func (s *source) checkCluster(id string) error {
 	if want := s.opened.Peer; want != "" && id != want {
@@ -131,13 +146,13 @@ func (s *source) checkCluster(id string) error {
 type stopped struct{ error }
 
 // denied names the ACL that the link's user lacks. resource is as `kafka-acls` takes it.
-func (s *source) denied(operation, resource string) error {
+func (s *settings) denied(operation, resource string) error {
 	return stopped{fmt.Errorf("a permission is missing at %s: kafka-acls --add --allow-principal User:%s --operation %s %s",
 		strings.Join(s.From, ","), s.user, operation, resource)}
 }
 
 // refusal is the error for a code in the source's answer, nil for 0.
-func (s *source) refusal(code int16, operation, resource string) error {
+func (s *settings) refusal(code int16, operation, resource string) error {
 	switch err := kafkaproto.ErrorForCode(code); err {
 	case nil:
 		return nil

@@ -89,12 +89,15 @@ func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int6
 	err := s.retry(ctx, settleTime, func() error {
 		all := s.gather(ctx)
 		lag = all.lag()
+		if stops := all.stoppedNotes(); len(stops) > 0 {
+			return errors.New(summary(stops))
+		}
 		if i := slices.IndexFunc(all.Partitions, func(p partitionReport) bool { return p.State != cli.LinkCopying }); i >= 0 {
 			return fmt.Errorf("%d partitions are not being copied, such as %s: %s", lag.Stalled, all.Partitions[i].place(), all.Partitions[i].Error)
 		}
 		return nil
 	})
-	if lag.RecordsBehind > maxLag {
+	if lag.Stopped == 0 && lag.RecordsBehind > maxLag {
 		return fmt.Errorf("the copy is %d records and %.1f s behind, and --max-lag is %d", lag.RecordsBehind, lag.SecondsBehind, maxLag)
 	}
 	return err

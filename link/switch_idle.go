@@ -29,7 +29,7 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 	if err := s.awaitEnds(ctx, ends, within); err != nil {
 		return nil, err
 	}
-	offsets := offsetSync{source: s}
+	offsets := offsetSync{source: s, final: true}
 	if err := s.retry(ctx, within, func() error { return offsets.sync(ctx, l) }); err != nil {
 		return nil, err
 	}

@@ -3,12 +3,11 @@ package link
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
@@ -21,11 +20,12 @@ type offsetSync struct {
 	*source
 	committed map[groupPartition]offset
 	since     time.Time
+	final     bool // of a switch: an offset that cannot be copied now is an error
 }
 
 type groupPartition struct {
 	group     string
-	topic     kafkaproto.TopicID
+	mirror    *controller.Origin // a mirror that is deleted and copied again has the same topic id, but no offsets
 	partition int32
 }
 
@@ -44,18 +44,26 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	if o.committed == nil || o.now().Sub(o.since) > recommitInterval {
 		o.committed, o.since = map[groupPartition]offset{}, o.now()
 	}
-	offsets, err := o.readOffsets(ctx)
+	consumers, shares, err := o.groupReader().readGroups(ctx)
+	return errors.Join(err, o.copyOffsets(ctx, opCommit, consumers), o.copyOffsets(ctx, opShares, shares))
+}
+
+// copyOffsets stores the offsets that have changed. op is opCommit or opShares.
+func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[string][]offset) error {
 	image := o.Quorum.Image()
 	if o.dropCommitted(image, offsets); len(offsets) == 0 {
-		return err
+		return nil
 	}
 	// After the offsets were read: if the source has made a topic anew before, its mirror is not being copied any more.
 	ends := o.gather(ctx).byPlace()
 	for group, list := range offsets {
 		offsets[group] = withinCopy(list, ends)
+		if o.final && len(offsets[group]) < len(list) {
+			return fmt.Errorf("group %s has offsets in a partition that is not being copied", group)
+		}
 	}
 	o.dropCommitted(image, offsets)
-	return errors.Join(err, o.commit(ctx, image, offsets))
+	return o.commit(ctx, image, op, offsets)
 }
 
 // withinCopy lowers offsets to the ends of their mirrors: a group that was ahead would skip the first records after a promotion.
@@ -79,7 +87,7 @@ func (o *offsetSync) key(image *controller.Image, group string, at offset) (grou
 	if !ok || t.MirroredBy() != o.opened.Name {
 		return groupPartition{}, false
 	}
-	return groupPartition{group, t.ID, at.Partition}, true
+	return groupPartition{group, t.Origin, at.Partition}, true
 }
 
 // dropCommitted leaves only new offsets of mirrors.
@@ -95,51 +103,8 @@ func (o *offsetSync) dropCommitted(image *controller.Image, offsets map[string][
 	}
 }
 
-// readOffsets returns the offsets of the selected groups, with the names that topics have here. With an error there may be those of some groups.
-func (s *source) readOffsets(ctx context.Context) (map[string][]offset, error) {
-	list, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, s)
-	if list == nil {
-		return nil, err
-	}
-	errs := []error{err, s.refusal(list.ErrorCode, "Describe", "--cluster")}
-	var asked []kmsg.OffsetFetchRequestGroup
-	for _, g := range list.Groups {
-		if s.groups.selects(g.Group) && g.ProtocolType != "share" {
-			asked = append(asked, kmsg.OffsetFetchRequestGroup{Group: g.Group, MemberEpoch: -1})
-		}
-	}
-	offsets := map[string][]offset{}
-	for some := range slices.Chunk(asked, groupsAtOnce) {
-		resp, err := (&kmsg.OffsetFetchRequest{Groups: some}).RequestWith(ctx, s)
-		if kind, _ := cli.BrokerError(err); kind != nil { // the coordinator was not told
-			err = s.refusal(kind.Code, "Describe", "--group '*'")
-		}
-		if errs = append(errs, err); resp == nil {
-			continue
-		}
-		for _, g := range resp.Groups {
-			if g.ErrorCode != kafkaproto.ErrGroupIDNotFound.Num {
-				errs = append(errs, s.refusal(g.ErrorCode, "Describe", "--group "+g.Group))
-				offsets[g.Group] = s.offsetsOf(g.Topics)
-			}
-		}
-	}
-	return offsets, about("groups (or --skip groups)", errors.Join(errs...))
-}
-
-func (s *source) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (offsets []offset) {
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			if p.ErrorCode == 0 && p.Offset >= 0 {
-				offsets = append(offsets, offset{place{s.Rename + t.Topic, p.Partition}, p.Offset, p.LeaderEpoch, textOf(p.Metadata)})
-			}
-		}
-	}
-	return offsets
-}
-
 // commit sends offsets to the brokers that coordinate their groups.
-func (o *offsetSync) commit(ctx context.Context, image *controller.Image, offsets map[string][]offset) error {
+func (o *offsetSync) commit(ctx context.Context, image *controller.Image, op string, offsets map[string][]offset) error {
 	o.CreateOffsetsTopic()
 	t, ok := o.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
@@ -156,14 +121,14 @@ func (o *offsetSync) commit(ctx context.Context, image *controller.Image, offset
 			byNode[id][group] = offsets[group]
 		}
 		for id, its := range byNode {
-			errs = append(errs, o.commitAt(ctx, image, id, its))
+			errs = append(errs, o.commitAt(ctx, image, op, id, its))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, node int32, offsets map[string][]offset) error {
-	refused, err := callNode[map[string]string](ctx, o.source, node, opCommit, request{Offsets: offsets})
+func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, op string, node int32, offsets map[string][]offset) error {
+	refused, err := callNode[map[string]string](ctx, o.source, node, op, request{Offsets: offsets})
 	if err != nil {
 		return err
 	}
@@ -183,6 +148,15 @@ func (o *offsetSync) commitAt(ctx context.Context, image *controller.Image, node
 
 // commitOffsets answers commitAt with the reasons why groups were refused.
 func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
+	return s.commitGroups(r, func(group string, rows []groups.CommitOffset) error {
+		return s.writeOffsets(ctx, group, rows, func(some []groups.CommitOffset) any {
+			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: some}
+		})
+	}), nil
+}
+
+// commitGroups calls write with each group's offsets in the link's mirrors, and returns the errors by group.
+func (s *Service) commitGroups(r *request, write func(group string, rows []groups.CommitOffset) error) map[string]string {
 	image, refused := s.Quorum.Image(), map[string]string{}
 	var mu sync.Mutex
 	inParallel(slices.Collect(maps.Keys(r.Offsets)), groupsAtOnce, func(group string) {
@@ -192,10 +166,11 @@ func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
 				rows = append(rows, at.commit(t.ID))
 			}
 		}
-		err := s.writeOffsets(ctx, group, rows, func(some []groups.CommitOffset) any {
-			return groups.OffsetCommit{Group: group, Generation: -1, Retention: -1, Offsets: some}
-		})
-		if errors.Is(err, kafkaproto.ErrUnknownMemberID) {
+		if len(rows) == 0 {
+			return
+		}
+		err := write(group, rows)
+		if errors.Is(err, kafkaproto.ErrUnknownMemberID) || errors.Is(err, kafkaproto.ErrNonEmptyGroup) {
 			err = errors.New("it has members here, and keeps its own offsets while it has: leave it out with --exclude-groups")
 		}
 		if err != nil {
@@ -204,7 +179,7 @@ func (s *Service) commitOffsets(ctx context.Context, r *request) (any, error) {
 			refused[group] = err.Error()
 		}
 	})
-	return refused, nil
+	return refused
 }
 
 // offsetsAtOnce is how many offsets fit into one batch of a coordinator, each with the longest metadata.

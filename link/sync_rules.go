@@ -119,11 +119,12 @@ func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
 	return quotas, s.refusal(resp.ErrorCode, "DescribeConfigs", "--cluster")
 }
 
-// syncRules adds what the source has, and removes what it had. ACLs and quotas that were only ever here stay. The link notes a rule before it is
+// syncRules adds what the source has, and removes what it had. ACLs, quotas and group configs that were only ever here stay. The link notes a rule before it is
 // added, and forgets it after it is removed, so that a crash leaves none behind.
 func (s *source) syncRules(ctx context.Context) error {
 	before := s.following()
 	r, err := s.readRules(ctx)
+	configs, configsErr := s.groupReader().readGroupConfigs(ctx) // a failure must not hold back ACLs
 	l := s.following()
 	if err != nil || l == nil || before == nil || l.Epoch != before.Epoch {
 		return err
@@ -134,6 +135,16 @@ func (s *source) syncRules(ctx context.Context) error {
 	}
 	for q := range r.quotas {
 		seen = append(seen, q.hash())
+	}
+	for group, set := range configs {
+		for key := range set {
+			seen = append(seen, hashOfGroupConfig(group, key))
+		}
+	}
+	configHashes, _ := slices.BinarySearch(l.Seen, 0)
+	knownConfigs := l.Seen[:configHashes]
+	if configsErr != nil { // unreadable configs are not gone
+		seen = append(seen, knownConfigs...)
 	}
 	seen = sortedSet(seen)
 	gone := func(hash int64) bool {
@@ -147,7 +158,10 @@ func (s *source) syncRules(ctx context.Context) error {
 	if err := errors.Join(s.applyACLs(ctx, r.acls, gone), s.applyQuotas(ctx, r.quotas, gone)); err != nil {
 		return err
 	}
-	return s.noteSeen(ctx, seen)
+	if err = s.applyGroupConfigs(ctx, configs, gone); err != nil {
+		seen = sortedSet(slices.Concat(seen, knownConfigs))
+	}
+	return errors.Join(configsErr, err, s.noteSeen(ctx, seen))
 }
 
 func sortedSet(hashes []int64) []int64 {

@@ -165,16 +165,22 @@ func (s *source) applyTopics(ctx context.Context, p *plan) error {
 	if s.following() == nil {
 		return errs[0]
 	}
-	for some := range slices.Chunk(p.configs, topicsAtOnce) {
+	errs = append(errs, s.changeConfigs(ctx, p.configs))
+	if len(p.obsolete) > 0 {
+		_, err := s.Quorum.Submit(ctx, controller.DeleteTopics{Topics: p.obsolete})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (s *source) changeConfigs(ctx context.Context, changes []controller.ChangeConfig) error {
+	var errs []error
+	for some := range slices.Chunk(changes, topicsAtOnce) {
 		answers, err := submit[[]controller.ChangeConfigsAnswer](ctx, s.Service, controller.ChangeConfigs{Resources: some})
 		errs = append(errs, err)
 		for _, a := range answers {
 			errs = append(errs, about(a.Resource.Name, a.Err))
 		}
-	}
-	if len(p.obsolete) > 0 {
-		_, err := s.Quorum.Submit(ctx, controller.DeleteTopics{Topics: p.obsolete})
-		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }

@@ -12,6 +12,7 @@ func newLinks(n *Node) *link.Service {
 	return link.New(link.Options{
 		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host,
 		Peers: n.peers, CatchUp: n.catchUp, Retrying: n.metrics.Retrying, CreateOffsetsTopic: func() { broker.CreateOffsetsTopic(n.server) },
+		CreateShareStateTopic: func() { broker.CreateShareStateTopic(n.server) },
 	})
 }
 

@@ -20,13 +20,14 @@ var (
 	linkRecordsDesc  = linkDesc("streambus_link_lag_records", "Records that the source has told of, and the mirrors led by this node lack.")
 	linkSecondsDesc  = linkDesc("streambus_link_lag_seconds", "What the source had committed so long ago is in all mirrors led by this node.")
 	linkStalledDesc  = linkDesc("streambus_link_stalled_partitions", "Partitions of mirrors led by this node that are not being copied.")
+	linkStoppedDesc  = linkDesc("streambus_link_stopped_partitions", "Stalled mirror partitions led by this node that need an operator.")
 	linkProblemsDesc = linkDesc("streambus_link_problems", "Reasons why topics, configs, ACLs, quotas or offsets are not copied.")
 	linkBytesDesc    = linkDesc("streambus_link_bytes_total", "Bytes of records that this node has fetched from the source.")
 )
 
 // Describe implements prometheus.Collector.
 func (LinkFigures) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{linkRecordsDesc, linkSecondsDesc, linkStalledDesc, linkProblemsDesc, linkBytesDesc} {
+	for _, d := range []*prometheus.Desc{linkRecordsDesc, linkSecondsDesc, linkStalledDesc, linkStoppedDesc, linkProblemsDesc, linkBytesDesc} {
 		ch <- d
 	}
 }
@@ -37,6 +38,7 @@ func (figures LinkFigures) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(linkRecordsDesc, prometheus.GaugeValue, float64(lag.RecordsBehind), link)
 		ch <- prometheus.MustNewConstMetric(linkSecondsDesc, prometheus.GaugeValue, lag.SecondsBehind, link)
 		ch <- prometheus.MustNewConstMetric(linkStalledDesc, prometheus.GaugeValue, float64(lag.Stalled), link)
+		ch <- prometheus.MustNewConstMetric(linkStoppedDesc, prometheus.GaugeValue, float64(lag.Stopped), link)
 		ch <- prometheus.MustNewConstMetric(linkProblemsDesc, prometheus.GaugeValue, float64(problems), link)
 		ch <- prometheus.MustNewConstMetric(linkBytesDesc, prometheus.CounterValue, float64(bytes), link)
 	})

@@ -286,6 +286,8 @@ var Sections = []Section{
 			Meaning: "What the source had committed so long ago is in all of them. Up to 0.5 when nothing is written"},
 		{Name: "streambus_link_stalled_partitions", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Partitions that are not being copied. `streambus link describe` says why"},
+		{Name: "streambus_link_stopped_partitions", Kind: gauge, Labels: []string{"link"},
+			Meaning: "Stalled partitions that need an operator"},
 		{Name: "streambus_link_problems", Kind: gauge, Labels: []string{"link"},
 			Meaning: "Reasons why topics, configs, ACLs, quotas or offsets are not copied"},
 		{Name: "streambus_link_bytes_total", Kind: counter, Labels: []string{"link"},

@@ -1,0 +1,63 @@
+package gapcheck
+
+import (
+	"fmt"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// HasGap reports whether the response to a fetch at from lacks any offset up to its last whole batch.
+func HasGap(batches []byte, from kafkaproto.Offset) bool {
+	for len(batches) > 0 {
+		b, rest, err := kafkaproto.NextBatch(batches)
+		if err != nil {
+			break
+		}
+		if b.NextOffset() > from {
+			if leavesGap(b, from) {
+				return true
+			}
+			from = b.NextOffset()
+		}
+		batches = rest
+	}
+	return false
+}
+
+func leavesGap(b kafkaproto.Batch, from kafkaproto.Offset) bool {
+	return b.BaseOffset() > from || b.NumRecords() <= b.LastOffsetDelta()
+}
+
+// Reader returns batches of a log from an offset on, of which the last may be partial, and the log's current end.
+type Reader func(from kafkaproto.Offset) (batches []byte, end kafkaproto.Offset, err error)
+
+// cursor iterates over the batches of a log.
+type cursor struct {
+	read     Reader
+	offset   kafkaproto.Offset
+	end      kafkaproto.Offset
+	buffered []byte
+}
+
+// next returns nil at the end of the log.
+func (c *cursor) next() (kafkaproto.Batch, error) {
+	for refilled := false; c.offset < c.end; {
+		b, rest, err := kafkaproto.NextBatch(c.buffered)
+		switch {
+		case err == nil:
+			c.buffered = rest
+			if b.NextOffset() > c.offset {
+				c.offset = b.NextOffset()
+				return b, b.CheckCRC()
+			}
+		case refilled:
+			return nil, fmt.Errorf("no batch at offset %d, below the log end offset %d: %w", c.offset, c.end, err)
+		default:
+			if c.buffered, c.end, err = c.read(c.offset); err != nil {
+				return nil, err
+			}
+			refilled = true
+		}
+	}
+	return nil, nil
+}

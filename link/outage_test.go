@@ -1,0 +1,124 @@
+package link_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/cli"
+)
+
+func startCompactedSource(t *testing.T, deleteRetentionMillis string) *cluster {
+	return startSource(t, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0", "delete.retention.ms="+deleteRetentionMillis)
+}
+
+func TestMissedTombstoneStopsMirrorUntilCopiedAgain(t *testing.T) {
+	t.Parallel()
+	source := startCompactedSource(t, "100")
+	mirror := startCluster(t, 1)
+	source.produce(source.local, "a=1 b=1")
+	source.commit("readers", 2)
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.awaitLog("a=1 b=1")
+	mirror.whileDown(func() {
+		source.produce(source.local, "a c=1")
+		source.compactTo("b=1 c=1")
+	})
+	mirror.awaitDescribed("Stopped:1")
+	mirror.whileDown(func() {})
+	mirror.awaitDescribed("Stopped:1")
+	if _, err := mirror.command(cli.LinkRequest{Op: "switch"}); err == nil || !strings.Contains(err.Error(), "tombstone for the key at offset 0") {
+		t.Fatalf("switch: %v", err)
+	}
+	mirror.awaitLog("a=1 b=1")
+
+	for range 2 { // the second time, the link has already copied the group's offset since it started
+		_, err := mirror.admin.DeleteTopic(t.Context(), topic)
+		must(t, err)
+		mirror.awaitLog("b=1 c=1")
+		mirror.awaitOffset("readers", 2)
+	}
+	mirror.switchHere()
+}
+
+func TestMissedAbortMarkerStopsMirror(t *testing.T) {
+	t.Parallel()
+	source := startCompactedSource(t, "100")
+	mirror := startCluster(t, 1)
+	source.produce(source.local, "a=1")
+	writer := source.beginTransaction("b=aborted")
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.awaitLog("a=1 b=aborted")
+	mirror.whileDown(func() {
+		must(t, writer.EndTransaction(source.context(), kgo.TryAbort))
+		must(t, writer.BeginTransaction())
+		source.produce(writer, "c=1")
+		must(t, writer.EndTransaction(source.context(), kgo.TryCommit))
+		source.compactTo("a=1 c=1 MARKER")
+	})
+	mirror.awaitDescribed("the marker for the transaction")
+	mirror.awaitCommitted("a=1")
+}
+
+func TestMirrorContinuesAcrossHarmlessGaps(t *testing.T) {
+	t.Parallel()
+	for retention, c := range map[string]struct{ written, want string }{
+		"0":        {written: "a=2 a=3 c=1 c", want: "b=1 a=3"},
+		"86400000": {written: "a=2 a=3 b", want: "a=3 b"},
+	} {
+		t.Run(retention, func(t *testing.T) {
+			t.Parallel()
+			source := startCompactedSource(t, retention)
+			mirror := startCluster(t, 1)
+			source.produce(source.local, "a=1 b=1")
+			mirror.linkTo(source, cli.LinkSettings{Readable: true})
+			mirror.awaitLog("a=1 b=1")
+			mirror.whileDown(func() {
+				source.produce(source.local, c.written)
+				source.compactTo(c.want)
+			})
+			mirror.switchHere()
+			mirror.compactTo(c.want)
+		})
+	}
+}
+
+// The bandwidth limit pauses the first copy for 90 s after the large record.
+func TestSlowFirstCopyStopsOnEveryLeader(t *testing.T) {
+	t.Parallel()
+	source := startCompactedSource(t, "100")
+	mirror := startCluster(t, 3)
+	source.produce(source.local, "a="+strings.Repeat("x", 900_000)+" b=1")
+	mirror.linkTo(source, cli.LinkSettings{Readable: true, Replicas: 3, Bandwidth: 10_000})
+	mirror.awaitDescribed("RecordsBehind:1 ")
+	source.produce(source.local, "a")
+	source.compactTo("b=1")
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.awaitDescribed("Stopped:1")
+	eventually(t, func() error {
+		if leader := mirror.Leader(topic, 0); leader != nil {
+			return leader.Restart(mirror.context())
+		}
+		return errors.New("no leader")
+	})
+	mirror.awaitDescribed("Stopped:1")
+}
+
+func TestRetentionOvertakesOpenTransaction(t *testing.T) {
+	t.Parallel()
+	source := startSource(t)
+	mirror := startCluster(t, 1)
+	writer := source.beginTransaction("a=aborted")
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.awaitLog("a=aborted")
+	mirror.whileDown(func() {
+		must(t, writer.EndTransaction(source.context(), kgo.TryAbort))
+		source.awaitLog("a=aborted MARKER")
+		source.produce(source.local, "b=1")
+		deleted, err := source.admin.DeleteRecords(t.Context(), offsetAt(2))
+		must(t, errors.Join(err, deleted.Error()))
+	})
+	mirror.awaitCommitted("b=1")
+}
