@@ -102,11 +102,11 @@ func (c *Config) Dynamic() Dynamic {
 // throttles are the properties that can only be set on a running broker.
 var throttles = finish([]Key{
 	{Name: "follower.replication.throttled.rate", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Update: PerBroker, Meaning: Served,
-		Doc: "Bytes a second at which throttled replicas of this broker fetch."},
+		Doc: "Maximum bytes per second that this broker fetches for throttled replicas."},
 	{Name: "leader.replication.throttled.rate", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Update: PerBroker, Meaning: Served,
-		Doc: "Bytes a second at which throttled replicas are read from this broker."},
+		Doc: "Maximum bytes per second that this broker sends for throttled replicas."},
 	{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Update: PerBroker, Meaning: Served,
-		Doc: "Bytes a second at which replicas move between the directories of this broker."},
+		Doc: "Maximum bytes per second for moving replicas between this broker's log directories."},
 }, BrokerScope)
 
 // lookupDynamic finds the row of a property that is set on a running broker. For listener.name.NAME.PROPERTY, listener is true

@@ -52,7 +52,7 @@ func (c *Config) checkInEffect(names []string, set map[string]string, perBroker 
 			continue
 		}
 		if needsRestart(k) && !same(get(name), c.values[name]) {
-			return &Error{Key: name, Text: name + " can't be changed while the broker runs: start it anew with the new value"}
+			return &Error{Key: name, Text: name + " cannot be changed dynamically: restart the broker with the new value"}
 		}
 		if err := checkChange(name, c.Int64(name), get); err != nil {
 			return err
@@ -139,7 +139,7 @@ func checkDynamicSetting(c *Config, name, text string) error {
 	case s.missing:
 		return &Error{Key: name, Value: s.written, Reason: s.unresolved}
 	case s.unresolved != "":
-		return &Error{Key: name, Text: name + " refers to a config provider that config.providers of this broker does not name"}
+		return &Error{Key: name, Text: name + " refers to a config provider that is not in this broker's config.providers"}
 	case s.written != "" && readFromMetadata(k):
 		return &Error{Key: name, Value: s.written, Reason: "as a dynamic config it must be a literal value"}
 	}

@@ -71,9 +71,9 @@ func TestBrokersTakeOnlyWhatCanChangeWhileTheyRun(t *testing.T) {
 		{"log.cleanup.policy", "bad", true, "Invalid value bad for configuration log.cleanup.policy: String must be one of: compact, delete"},
 		{"leader.replication.throttled.rate", "-2", true, "Invalid value -2 for configuration leader.replication.throttled.rate: Value must be at least 0"},
 		{"listeners", "PLAINTEXT://127.0.0.1:9", true, ""},
-		{"listeners", "PLAINTEXT://127.0.0.1:10", true, "listeners can't be changed while the broker runs: start it anew with the new value"},
+		{"listeners", "PLAINTEXT://127.0.0.1:10", true, "listeners cannot be changed dynamically: restart the broker with the new value"},
 		{"max.connections.per.ip.overrides", "10.0.0.1:5,::1:6", true, ""},
-		{"max.connections.per.ip.overrides", "h:b", true, "Invalid value h:b for configuration max.connections.per.ip.overrides: it must be IP:number pairs divided by commas; names are not looked up"},
+		{"max.connections.per.ip.overrides", "h:b", true, "Invalid value h:b for configuration max.connections.per.ip.overrides: expected comma-separated IP:count pairs; host names are not resolved"},
 		{"a.plugins.own", "x", true, ""},
 		{"log.roll.ms", "0", true, "log.roll.ms must be greater than or equal to 1"},
 		{"log.roll.jitter.ms", "-1", false, "log.roll.jitter.ms must be greater than or equal to 0"},
@@ -93,8 +93,8 @@ func TestBrokersTakeOnlyWhatCanChangeWhileTheyRun(t *testing.T) {
 		{"log.local.retention.ms", "604800001", true, "Invalid value 604800001 for configuration log.local.retention.ms: Value must not be more than log.retention.ms property value: 604800000"},
 		{"log.local.retention.bytes", "5", true, ""},
 		{"log.remote.copy.lag.ms", "604800001", true, "Invalid value 604800001 for configuration log.remote.copy.lag.ms: Value must not exceed log.local.retention.ms (effective value: 604800000)"},
-		{"config.providers", "env", true, "config.providers can't be changed while the broker runs: start it anew with the new value"},
-		{"ssl.client.auth", "required", true, "ssl.client.auth can't be changed while the broker runs: start it anew with the new value"},
+		{"config.providers", "env", true, "config.providers cannot be changed dynamically: restart the broker with the new value"},
+		{"ssl.client.auth", "required", true, "ssl.client.auth cannot be changed dynamically: restart the broker with the new value"},
 		{"principal.builder.class", "com.example.Mine", true, "Invalid value com.example.Mine for configuration principal.builder.class: Class com.example.Mine could not be found."},
 	} {
 		err := c.CheckDynamic(map[string]string{row.name: row.value}, row.perBroker)

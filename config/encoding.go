@@ -22,13 +22,13 @@ func Text(raw string) (text, reason string) {
 		text = raw
 	}
 	if strings.ContainsRune(text, 0) {
-		return "", "is no text, or is UTF-16 or UTF-32 without a byte order mark" + advice
+		return "", "is not text, or is UTF-16 or UTF-32 without a byte order mark" + advice
 	}
 	if utf8.ValidString(text) {
 		return text, ""
 	}
 	if text != raw {
-		return "", "begins with a byte order mark, and is not in that encoding" + advice
+		return "", "does not match the encoding of its byte order mark" + advice
 	}
 	var latin1 strings.Builder
 	for i := range len(raw) {

@@ -18,7 +18,7 @@ func markGateways(c *Config, listeners, given []Listener) error {
 			return v.Error("gateway", "a controller listener can't be a gateway")
 		case !slices.ContainsFunc(given, func(g Listener) bool { return c.advertises(g, listeners) == i && g.Host != "" && g.Port != 0 }):
 			return v.Error("gateway", fmt.Sprintf(
-				"a gateway needs the one address at which clients reach all nodes: add it to advertised.listeners, like %s://kafka.example.com:9092", l.Name))
+				"a gateway requires a single address for all nodes: add it to advertised.listeners, like %s://kafka.example.com:9092", l.Name))
 		}
 	}
 	return nil

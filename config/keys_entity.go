@@ -8,17 +8,17 @@ var groupConfigKeys = []Key{
 	{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", Valid: atLeast(1)},
 	{Name: "consumer.session.timeout.ms", Type: Int, Default: "45000", Valid: atLeast(1)},
 	{Name: "errors.deadletterqueue.copy.record.enable", Type: Boolean, Default: "false",
-		Doc: "Whether dead letters have the key and value of the original record."},
+		Doc: "Whether dead-letter records include the original key and value."},
 	{Name: "errors.deadletterqueue.topic.name", Type: String,
-		Doc: "Topic for the records that this share group could not process. Empty: none."},
+		Doc: "Dead-letter queue topic for records that this share group could not process. Empty: none."},
 	{Name: "share.assignment.interval.ms", Type: Int, Default: "1000", Valid: atLeast(0)},
 	{Name: "share.assignor.offload.enable", Type: Boolean, Default: "true"},
 	{Name: "share.auto.offset.reset", Type: String, Default: "latest", Valid: offsetReset{},
-		Doc: "Where a share group begins: latest, earliest, or by_duration: and how long ago, as in ISO 8601."},
+		Doc: "Initial position of a share group: latest, earliest, or by_duration: followed by an ISO 8601 duration."},
 	{Name: "share.delivery.count.limit", Type: Int, Default: "5", Valid: atLeast(2)},
 	{Name: "share.heartbeat.interval.ms", Type: Int, Default: "5000", Valid: atLeast(1)},
 	{Name: "share.isolation.level", Type: String, Default: "read_uncommitted", Valid: oneOf{"read_committed", "read_uncommitted"},
-		Doc: "Whether a share group is given the records of transactions that are not committed."},
+		Doc: "Whether a share group receives records of uncommitted transactions."},
 	{Name: "share.partition.max.record.locks", Type: Int, Default: "2000", Valid: atLeast(100)},
 	{Name: "share.record.lock.duration.ms", Type: Int, Default: "30000", Valid: atLeast(1000)},
 	{Name: "share.renew.acknowledge.enable", Type: Boolean, Default: "true",
@@ -60,8 +60,8 @@ var groupBounds = []struct{ name, least, most string }{
 // clientMetricsKeys are the properties of a subscription to the metrics of clients (KIP-714).
 var clientMetricsKeys = []Key{
 	{Name: "interval.ms", Type: Int, Default: "300000", Doc: "How often clients push the metrics."},
-	{Name: "match", Type: List, Valid: someOf{empty: true}, Doc: "Which clients it is for: name=pattern pairs, all of which must hold."},
-	{Name: "metrics", Type: List, Valid: someOf{empty: true}, Doc: "Prefixes of the names of the metrics; * is all."},
+	{Name: "match", Type: List, Valid: someOf{empty: true}, Doc: "Client selectors as name=pattern pairs, all of which must match."},
+	{Name: "metrics", Type: List, Valid: someOf{empty: true}, Doc: "Metric name prefixes; * matches all."},
 }
 
 // entityTable finishes the rows of groups or of client metrics.

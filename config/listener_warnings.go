@@ -53,11 +53,11 @@ func whyUnread(listeners []Listener, name string, k *Key, v value) string {
 	i := slices.IndexFunc(listeners, func(l Listener) bool { return strings.EqualFold(l.Name, own) })
 	switch {
 	case i < 0:
-		return "listeners has no listener of that name"
+		return "no listener has that name"
 	case own != strings.ToLower(own):
-		return "the name of the listener must be in lower case here"
+		return "the listener name in the prefix must be lowercase"
 	case !readForListeners(k.Name):
-		return k.Name + " is the same for all listeners"
+		return k.Name + " cannot be set per listener"
 	case (listeners[i].Name == AdminHTTP || listeners[i].Name == RESTHTTP) && !ofTLS(k.Name) && !strings.HasPrefix(k.Name, "sasl."):
 		return "HTTP listeners read only ssl.* and sasl.* properties"
 	case ofTLS(k.Name) && !listeners[i].TLS():
@@ -65,7 +65,7 @@ func whyUnread(listeners []Listener, name string, k *Key, v value) string {
 	case ofSASL(k.Name) && !listeners[i].SASL():
 		return "the listener is " + listeners[i].Protocol + ", which has no SASL"
 	case k.Meaning == Accepted && v.text != k.defaultValue().text:
-		return "it is accepted as it is"
+		return "the setting is ignored"
 	}
 	return ""
 }

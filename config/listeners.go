@@ -42,7 +42,7 @@ func (c *Config) Listeners() ([]Listener, error) {
 	}
 	own := slices.DeleteFunc(all, c.isControllerListener)
 	if len(own) == 0 && slices.Contains(c.List("process.roles"), "broker") {
-		return nil, c.bad("listeners", "it needs a listener that is not a controller listener")
+		return nil, c.bad("listeners", "at least one non-controller listener is required")
 	}
 	return own, nil
 }
@@ -131,7 +131,7 @@ func (c *Config) InterBrokerListener() (string, error) {
 	case !c.IsSet(name):
 		property = protocol
 	case c.Origin(protocol) != OriginDefault:
-		return "", c.bad(protocol, name+" is set, too: set only one of them")
+		return "", c.bad(protocol, name+" is also set: set only one of them")
 	}
 	wanted := c.String(property)
 	switch {
@@ -169,7 +169,7 @@ func (c *Config) allListeners() ([]Listener, error) {
 		return nil, err
 	}
 	if len(listeners) == 0 {
-		return nil, c.bad("listeners", "it needs at least one listener")
+		return nil, c.bad("listeners", "at least one listener is required")
 	}
 	if err := c.distinct(listeners); err != nil {
 		return nil, err
@@ -182,10 +182,10 @@ func (c *Config) distinct(listeners []Listener) error {
 	for i, a := range listeners {
 		for _, b := range listeners[:i] {
 			if a.Name == b.Name {
-				return c.bad("listeners", "listener "+a.Name+" is there twice")
+				return c.bad("listeners", "duplicate listener "+a.Name)
 			}
 			if a.Port == b.Port && a.Port != 0 && !ipv4And6(a.Host, b.Host) {
-				return c.bad("listeners", fmt.Sprintf("port %d is there twice", a.Port))
+				return c.bad("listeners", fmt.Sprintf("duplicate port %d", a.Port))
 			}
 		}
 	}
@@ -262,7 +262,7 @@ func (c *Config) advertiseSelf(l *Listener) error {
 		l.AdvertisedHost = c.ownName(*l)
 	case wildcard(l.Host):
 		return c.bad("listeners", fmt.Sprintf(
-			"clients can't connect to %s: say in advertised.listeners under which address they reach listener %s, like %s://myhost:%d",
+			"clients can't connect to %s: set advertised.listeners to a reachable address for listener %s, such as %s://myhost:%d",
 			l.Host, l.Name, l.Name, l.Port))
 	}
 	return nil
@@ -278,7 +278,7 @@ func (c *Config) ownName(l Listener) string {
 
 func notListened(name string) string {
 	if name == "" {
-		return "with several listeners each address must say for which it is, like NAME://host:port"
+		return "with several listeners, each address must name its listener: NAME://host:port"
 	}
 	return "listener " + name + " is not in listeners"
 }
@@ -300,11 +300,11 @@ func (c *Config) protocols() (map[string]string, error) {
 		name, protocol = strings.TrimSpace(name), strings.ToUpper(strings.TrimSpace(protocol))
 		switch {
 		case !ok || name == "":
-			return nil, c.bad(key, "it must be name:protocol pairs divided by commas")
+			return nil, c.bad(key, "expected comma-separated name:protocol pairs")
 		case !slices.Contains(securityProtocols, protocol):
-			return nil, c.bad(key, "protocols must be of "+strings.Join(securityProtocols, ", "))
+			return nil, c.bad(key, "the protocol must be one of "+strings.Join(securityProtocols, ", "))
 		case m[strings.ToUpper(name)] != "":
-			return nil, c.bad(key, "listener "+name+" is there twice")
+			return nil, c.bad(key, "duplicate listener "+name)
 		}
 		m[strings.ToUpper(name)] = protocol
 	}

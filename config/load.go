@@ -123,7 +123,7 @@ func (k *Key) defaultValue() value {
 	}
 	parsed, reason := parse(k.Type, k.Default)
 	if reason != "" {
-		panic("config: the default of " + k.Name + " is bad: " + reason)
+		panic("config: the default of " + k.Name + " is invalid: " + reason)
 	}
 	return value{text: format(parsed), parsed: parsed, isSet: true}
 }
@@ -157,14 +157,14 @@ func (c *Config) assign(s setting) (warning string, err error) {
 	case k.Meaning != Accepted || format(parsed) == k.defaultValue().text || s.key != k.Name: // those of listeners: see withoutListener
 		return "", nil
 	case withoutEffect[k.Name] != "":
-		return fmt.Sprintf("it has no effect here: %s (%s)", withoutEffect[k.Name], s.source), nil
+		return fmt.Sprintf("it has no effect in StreamBus: %s (%s)", withoutEffect[k.Name], s.source), nil
 	}
-	return fmt.Sprintf("it has no effect here and is accepted as it is (%s)", s.source), nil
+	return fmt.Sprintf("it has no effect in StreamBus and is ignored (%s)", s.source), nil
 }
 
 // hiddenReason stands for a reason that could tell something about a provider's value.
 func hiddenReason(key string) string {
-	return "the value that it refers to is not allowed; streambus config print --set " + key + "=VALUE says why"
+	return "the referenced value is invalid; for details run streambus config print --set " + key + "=VALUE"
 }
 
 // unknown returns a warning about a key that is not in the table, or nothing if a provider uses the key.
@@ -173,14 +173,14 @@ func (c *Config) unknown(s setting) string {
 		if name, _, _ = strings.Cut(name, "."); slices.Contains(c.List("config.providers"), name) {
 			return ""
 		}
-		return fmt.Sprintf("config.providers does not name this provider (%s)", s.source)
+		return fmt.Sprintf("this provider is not in config.providers (%s)", s.source)
 	}
 	for prefix, what := range prefixes {
 		if strings.HasPrefix(s.key, prefix) {
-			return fmt.Sprintf("%s; it has no effect here (%s)", what, s.source)
+			return fmt.Sprintf("%s; it has no effect in StreamBus (%s)", what, s.source)
 		}
 	}
-	text := fmt.Sprintf("there is no such configuration; it is ignored (%s)", s.source)
+	text := fmt.Sprintf("unknown property; it is ignored (%s)", s.source)
 	if near := nearest(s.key); near != "" {
 		text += "; did you mean " + near + "?"
 	}
@@ -189,7 +189,7 @@ func (c *Config) unknown(s setting) string {
 
 // prefixes open families of keys that Kafka hands to plugins or to one listener.
 var prefixes = map[string]string{
-	"listener.name.": "a setting of one listener",
+	"listener.name.": "a per-listener setting",
 	"rsm.config.":    "a setting of a remote storage plugin",
 	"rlmm.config.":   "a setting of a remote metadata plugin",
 	"telemetry.":     "a setting of a telemetry plugin",

@@ -107,7 +107,7 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"log.cleanup.policy=keep":          {"log.cleanup.policy", "value keep", "compact, delete"},
 		"log.flush.policy=sometimes":       {"log.flush.policy", "always, interval, never"},
 		"listeners=PLAINTEXT//x":           {"listeners", "NAME://host:port"},
-		"listeners=PLAINTEXT://:0,[::1]:9": {"PLAINTEXT is there twice"},
+		"listeners=PLAINTEXT://:0,[::1]:9": {"duplicate listener PLAINTEXT"},
 		"listeners=PLAINTEXT://:9,A://h:9\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,A:PLAINTEXT": {"port 9"},
 		"listeners=FOO://h:1":                        {"FOO", "listener.security.protocol.map"},
 		"listeners=PLAINTEXT://0.0.0.0:9092":         {"0.0.0.0", "advertised.listeners"},
@@ -124,7 +124,7 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"group.share.heartbeat.interval.ms=15001":                                                  {"group.share.heartbeat.interval.ms must be less than or equal to group.share.max.heartbeat.interval.ms"},
 		"group.consumer.max.session.timeout.ms=44999":                                              {"group.consumer.max.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms"},
 		"group.streams.max.heartbeat.interval.ms=90000\ngroup.streams.heartbeat.interval.ms=45000": {"group.streams.heartbeat.interval.ms must be less than group.streams.session.timeout.ms"},
-		"group.consumer.assignors=range,org.acme.Mine":                                             {"org.acme.Mine is not there", "uniform or range"},
+		"group.consumer.assignors=range,org.acme.Mine":                                             {"unknown assignor org.acme.Mine", "uniform or range"},
 		"admin.listener=here":                                                                      {"admin.listener", "host:port"},
 		"schema.registry.url=registry:8081":                                                        {"schema.registry.url", "http://host:port"},
 		"schema.registry.url=http://a:8081,http://me:hidden-word@b:8081":                           {"schema.registry.url", "schema.registry.basic.auth.user.info"},
@@ -164,8 +164,8 @@ func TestUnknownAndIneffectiveKeysAreNamed(t *testing.T) {
 		all += w.String() + "\n"
 	}
 	for _, want := range []string{
-		"num.partitons: there is no such configuration", "did you mean num.partitions?", "num.io.threads: it has no effect",
-		"listener.name.client.ssl.key.password: it has no effect: listeners has no listener of that name", "nonsense: ", "KAFKA_NONSENSE",
+		"num.partitons: unknown property", "did you mean num.partitions?", "num.io.threads: it has no effect",
+		"listener.name.client.ssl.key.password: it has no effect: no listener has that name", "nonsense: ", "KAFKA_NONSENSE",
 		"log.retention.hours: it has no effect: log.retention.ms is set",
 	} {
 		if !strings.Contains(all, want) {

@@ -16,7 +16,7 @@ func Markdown() string {
 	working := func(k *Key) bool { return k.Meaning != Accepted }
 	ignored := func(k *Key) bool { return k.Meaning == Accepted }
 
-	b.WriteString("\n## Properties that work here\n\nProperties in *italics* are StreamBus's own. Kafka does not know them.\n")
+	b.WriteString("\n## Supported properties\n\nProperties in *italics* are specific to StreamBus.\n")
 	for i, t := range tasks {
 		writeTable(&b, t.title, "", rows, func(k *Key) bool { return k.Scope == BrokerScope && working(k) && sectionOf(k, tasks) == i })
 	}
@@ -24,8 +24,8 @@ func Markdown() string {
 		writeTable(&b, s.title, s.text, rows, func(k *Key) bool { return k.Scope == s.scope && working(k) })
 	}
 
-	b.WriteString("\n## Properties without effect\n\nThese are Kafka's. Their values are checked, and a value that is not the default gives a warning at the start.\n")
-	b.WriteString("Protective settings among them [stop the start](#what-is-refused).\n")
+	b.WriteString("\n## Properties without effect\n\nThese Kafka properties are validated but ignored. A non-default value logs a warning at startup.\n")
+	b.WriteString("Protective settings among them [prevent startup](#rejected-settings).\n")
 	for i, r := range reasons {
 		writeTable(&b, r.title, r.text, rows, func(k *Key) bool { return ignored(k) && sectionOf(k, reasons) == i })
 	}
@@ -38,7 +38,7 @@ const introduction = `# Configuration
 StreamBus reads Apache Kafka's configuration: the same ` + "`server.properties`" + `, the same environment as Apache's container image,
 the same names and values. Without any configuration it serves 127.0.0.1:9092 and keeps its data in ./data.
 
-| source, strongest first | example |
+| source, highest precedence first | example |
 |---|---|
 | flag | ` + "`streambus serve --listen 0.0.0.0:9092`" + ` |
 | --set | ` + "`streambus serve --set num.partitions=12`" + ` |
@@ -46,18 +46,18 @@ the same names and values. Without any configuration it serves 127.0.0.1:9092 an
 | file | ` + "`streambus serve --config server.properties`" + ` |
 
 - ` + "`streambus config print --changed`" + ` shows each value that is not a default, and where it comes from.
-- A bad value stops the start. The message names the file and line, the value, and what is allowed.
-- A name that does not exist gives a warning with the nearest name that does.
+- An invalid value prevents startup. The message names the file and line, the value, and what is allowed.
+- An unknown property logs a warning that suggests the closest name.
 
 ### Change a running broker
-` + "`streambus config set broker 1 log.retention.ms=86400000`" + ` changes one broker, ` + "`--default`" + ` in place of 1 all of them; Kafka's
-` + "`kafka-configs`" + ` does the same. Properties marked **live** can be changed so, those marked **live, one broker** only for one. The value
-for one broker goes before the value for all, and both go before what the broker was started with. A topic that does not set a
-property itself follows the broker.
+` + "`streambus config set broker 1 log.retention.ms=86400000`" + ` changes one broker, and ` + "`--default`" + ` instead of 1 changes all brokers; Kafka's
+` + "`kafka-configs`" + ` does the same. Properties marked **live** are dynamic; those marked **live, one broker** can be set only per broker. A per-broker
+value overrides the cluster-wide default, and both override the static configuration. Topics inherit the broker's value unless they
+override it.
 
-### One listener
+### Per-listener settings
 ` + "`listener.name.NAME.PROPERTY`" + `, with the listener's name in lower case, sets a property for one listener: all that begin with ` + "`ssl.`" + ` or ` + "`sasl.`" + `,
-` + "`gateway`, `max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. What belongs to one way to log in has its name, too:
+` + "`gateway`" + `, ` + "`max.connections`" + `, ` + "`max.connection.creation.rate`" + ` and ` + "`connections.max.reauth.ms`" + `. Settings for one SASL mechanism also include its name:
 ` + "`listener.name.NAME.MECHANISM.PROPERTY`" + `.
 ` + "```properties" + `
 listeners=PLAINTEXT://127.0.0.1:9092,PUBLIC://broker1.example.com:9094
@@ -68,10 +68,10 @@ listener.name.public.ssl.keystore.password=${directory:/run/secrets:keystore}
 ` + "```" + `
 
 ### Files
-A file may be UTF-8, UTF-16 with a byte order mark, or Latin-1, with the line ends of any system. The syntax is that of Java's
+A file may be UTF-8, UTF-16 with a byte order mark, or Latin-1, with any line endings. The syntax is that of Java's
 properties: ` + "`key=value`" + `, ` + "`key: value`" + ` or ` + "`key value`" + `; a backslash at the end continues a line; ` + "`\\u00e9`" + ` is a character; ` + "`#`" + ` and ` + "`!`" + ` begin comments.
 
-### Values from elsewhere
+### Config providers
 ` + "```properties" + `
 config.providers=env,file,directory
 config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
@@ -84,11 +84,11 @@ broker.rack=${env:RACK}
 num.partitions=${file:/etc/streambus/defaults.properties:partitions}
 ssl.keystore.password=${directory:/run/secrets:keystore}
 ` + "```" + `
-The names before ` + "`.class`" + ` are free. Both parameters may be left out. A reference without a value stops the start, where Kafka would take
-it as it is written. Error messages show the reference and never the value.
+Provider names are arbitrary, and both parameters are optional. An unresolved reference prevents startup, whereas Kafka would use
+it literally. Error messages show the reference and never the value.
 
 Dynamic broker configs may have references, too. The metadata and DescribeConfigs keep the reference; each broker resolves it with its own providers
-at startup and whenever a broker config changes. A reference without a value is rejected. Throttle rates, min.insync.replicas,
+at startup and whenever a broker config changes. An unresolved reference is rejected. Throttle rates, min.insync.replicas,
 unclean.leader.election.enable, cordoned.log.dirs and StreamBus's own properties must be literal there.
 `
 
@@ -100,18 +100,18 @@ type section struct {
 
 // tasks are what operators want to do.
 var tasks = []section{
-	{"Form a cluster", "", regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.|controller\.)`)},
-	{"Listen for clients", "", regexp.MustCompile(`^(listeners?|advertised|inter\.broker|admin)\b`)},
-	{"Create topics", "", regexp.MustCompile(`^(auto\.create|delete\.topic|num\.partitions|default\.replication)`)},
-	{"Keep and delete records", "", regexp.MustCompile(`^log\.(retention|roll|segment|clean)`)},
-	{"Accept records", "", regexp.MustCompile(`^(message\.|max\.decompressed|compression|log\.message|producer\.)`)},
-	{"Use the disk", "", regexp.MustCompile(`^(log\.(dir|flush|wal|unsealed|scrub)|unsafe\.|metadata\.|num\.recovery|cordoned)`)},
-	{"Replicate and fail over", "", regexp.MustCompile(`^(min\.insync|replica|num\.replica|unclean|balancer|broker\.|auto\.leader|leader\.|controlled)`)},
-	{"Serve groups and transactions", "", regexp.MustCompile(`^(group|offset|transaction|share|errors|add\.partitions)`)},
-	{"Tier records", "", regexp.MustCompile(`^(remote|log\.(remote|local)|follower)`)},
-	{"Secure connections", "", regexp.MustCompile(`^(ssl|sasl|security|principal|delegation|authorizer|super|allow\.everyone|connections?\.(max\.reauth|failed))`)},
-	{"Limit requests and connections", "", regexp.MustCompile(`^(connections|max\.|fetch|socket|queued|request|quota|client|early)`)},
-	{"Read the configuration, write the log, measure", "", regexp.MustCompile(`^(config|log\.(level|format)|metric|kafka\.metrics|telemetry)`)},
+	{"Cluster and metadata quorum", "", regexp.MustCompile(`^(node\.id|broker\.(id|rack)|process\.roles|cluster\.|controller\.)`)},
+	{"Listeners", "", regexp.MustCompile(`^(listeners?|advertised|inter\.broker|admin)\b`)},
+	{"Topic creation", "", regexp.MustCompile(`^(auto\.create|delete\.topic|num\.partitions|default\.replication)`)},
+	{"Retention and compaction", "", regexp.MustCompile(`^log\.(retention|roll|segment|clean)`)},
+	{"Record validation", "", regexp.MustCompile(`^(message\.|max\.decompressed|compression|log\.message|producer\.)`)},
+	{"Storage", "", regexp.MustCompile(`^(log\.(dir|flush|wal|unsealed|scrub)|unsafe\.|metadata\.|num\.recovery|cordoned)`)},
+	{"Replication and failover", "", regexp.MustCompile(`^(min\.insync|replica|num\.replica|unclean|balancer|broker\.|auto\.leader|leader\.|controlled)`)},
+	{"Group and transaction coordinators", "", regexp.MustCompile(`^(group|offset|transaction|share|errors|add\.partitions)`)},
+	{"Tiering", "", regexp.MustCompile(`^(remote|log\.(remote|local)|follower)`)},
+	{"Authentication and encryption", "", regexp.MustCompile(`^(ssl|sasl|security|principal|delegation|authorizer|super|allow\.everyone|connections?\.(max\.reauth|failed))`)},
+	{"Request and connection limits", "", regexp.MustCompile(`^(connections|max\.|fetch|socket|queued|request|quota|client|early)`)},
+	{"Config providers, logging and metrics", "", regexp.MustCompile(`^(config|log\.(level|format)|metric|kafka\.metrics|telemetry)`)},
 	{"Other", "", regexp.MustCompile(``)},
 }
 
@@ -124,30 +124,30 @@ var scopes = []struct {
 	scope       Scope
 	title, text string
 }{
-	{TopicScope, "Topics", "`streambus config set topic NAME key=value`. The default is the value of the broker's property that is named."},
-	{GroupScope, "Groups", "`streambus config set group NAME key=value`. The default is the value of the broker's property that is named."},
-	{ClientMetricsScope, "Subscriptions to clients' metrics", "`streambus config set client-metrics NAME key=value`."},
+	{TopicScope, "Topics", "`streambus config set topic NAME key=value`. Defaults come from the broker property shown."},
+	{GroupScope, "Groups", "`streambus config set group NAME key=value`. Defaults come from the broker property shown."},
+	{ClientMetricsScope, "Client metrics subscriptions", "`streambus config set client-metrics NAME key=value`."},
 }
 
 // reasons say why properties have no effect.
 var reasons = []section{
 	{"Java classes", "There is no Java virtual machine to load them.",
 		regexp.MustCompile(`\.class(\.name|\.path)?$|reporters$|impl\.prefix$|^security\.providers`)},
-	{"Security", "What is listed here is about renewing Kerberos tickets, about clients, or chooses among parts of Java.",
+	{"Security", "These configure Kerberos ticket renewal, clients, or Java security providers.",
 		regexp.MustCompile(`^(ssl|sasl|security|delegation|connections\.max\.reauth|connection\.failed|early)`)},
-	{"Tiered storage", "What is listed here is not implemented.",
+	{"Tiered storage", "These are not implemented.",
 		regexp.MustCompile(`^(remote|log\.(remote|local)|local|follower\.fetch)`)},
-	{"Groups and transactions", "What is listed here is not implemented, or has no equivalent.",
+	{"Groups and transactions", "These are not implemented or have no equivalent.",
 		regexp.MustCompile(`^(group|share|streams|consumer|errors|offset|transaction|add\.partitions|producer\.id)`)},
-	{"Quotas and metrics", "Quotas are not implemented. Metrics are served on admin.listener, without samples and windows.",
+	{"Quotas and metrics", "These settings are not implemented. Metrics are served on admin.listener, without samples or windows.",
 		regexp.MustCompile(`quota|^(metrics?|kafka\.metrics|telemetry|interval\.ms|match)`)},
-	{"Other", "These are about parts that StreamBus does not have, such as index files and thread pools, or are not implemented.",
+	{"Other", "These configure components that StreamBus does not have, such as index files and thread pools, or are not implemented.",
 		regexp.MustCompile(``)},
 }
 
 const refused = `
-## What is refused
-Settings that somebody relies on for protection are refused if they would have no effect. The broker does not start with these:
+## Rejected settings
+Security and data protection settings are rejected if they would have no effect. The broker does not start with these:
 
 | setting | reason |
 |---|---|
@@ -156,9 +156,9 @@ Settings that somebody relies on for protection are refused if they would have n
 | ssl.engine.factory.class on a listener with TLS | Java classes can't be loaded. |
 | a class of config.providers other than the three above | Java classes can't be loaded. |
 
-A running broker refuses to change its listeners, their security, and config.providers: start it anew with the new value.
+A running broker rejects changes to its listeners, their security, and config.providers: restart it with the new value.
 
-The settings below stop the start too, with or without a listener prefix, unless they have Kafka's default or name its built-in class. To run without
+The settings below also prevent startup, with or without a listener prefix, unless they have Kafka's default or name its built-in class. To run without
 one of them, or without ssl.engine.factory.class, list its name in unsafe.ignore.properties. A name without a prefix covers all listeners.
 
 | setting | reason |
@@ -185,7 +185,7 @@ func writeTable(b *strings.Builder, title, text string, rows []Key, belongs func
 			if text != "" {
 				fmt.Fprintf(b, "%s\n", text)
 			}
-			b.WriteString("\n| property | type | default | allowed | what it does |\n|---|---|---|---|---|\n")
+			b.WriteString("\n| property | type | default | allowed | description |\n|---|---|---|---|---|\n")
 			begun = true
 		}
 		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", k.shownName(), k.Type, k.shownDefault(), k.shownRange(), k.Doc+k.live())

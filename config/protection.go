@@ -31,7 +31,7 @@ var protections = map[string]protection{
 	"security.providers":             {loss: noJava + "the built-in TLS and SASL implementations would be used"},
 	"ssl.provider":                   {[]string{"SunJSSE"}, noJava + "the built-in TLS implementation would be used"},
 	"ssl.trustmanager.algorithm":     {[]string{"PKIX", "SunPKIX", "SunX509", "X509", "X.509"}, noJava + "the trust store alone would validate certificates"},
-	"principal.builder.class":        {[]string{kafkaSecurity + "authenticator.DefaultKafkaPrincipalBuilder"}, noJava + "clients would have other names"},
+	"principal.builder.class":        {[]string{kafkaSecurity + "authenticator.DefaultKafkaPrincipalBuilder"}, noJava + "clients would have different principals"},
 	"log.cleaner.enable":             {[]string{"true"}, "compaction is always on, so compacted topics would lose their older records"},
 	"rsm.config.encryption.enabled":  {[]string{"false"}, noJava + "tiered topics would be uploaded unencrypted"},
 	checkRevocation:                  {[]string{"false"}, "CRLs and OCSP are not supported, so revoked certificates would be accepted"},
@@ -101,7 +101,7 @@ func dropIgnored(settings []setting) (kept []setting, warnings []Warning) {
 // checkProtection rejects a foreign authorizer. It can't be ignored, because every client could then do everything.
 func (c *Config) checkProtection() error {
 	if class := c.String("authorizer.class.name"); class != "" && !slices.Contains(authorizers, class) {
-		return c.bad("authorizer.class.name", "only Kafka's own authorizer is served: "+authorizers[0])
+		return c.bad("authorizer.class.name", "only Kafka's built-in authorizer is supported: "+authorizers[0])
 	}
 	for _, name := range c.List(ignoreProperty) {
 		if !mayIgnore(name) {
@@ -121,12 +121,12 @@ var authorizers = []string{"org.apache.kafka.metadata.authorizer.StandardAuthori
 func withoutAuthorizer(c *Config) []Warning {
 	class := c.String("authorizer.class.name")
 	if class == authorizers[1] {
-		return []Warning{{Key: "authorizer.class.name", Text: "Kafka 4 does not have it any more; " + authorizers[0] + " takes its place, and the ACLs that were in ZooKeeper must be made anew"}}
+		return []Warning{{Key: "authorizer.class.name", Text: "it was removed in Kafka 4; use " + authorizers[0] + " and recreate the ACLs that were in ZooKeeper"}}
 	}
 	var warnings []Warning
 	for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found"} {
 		if class == "" && c.Origin(key) != OriginDefault {
-			warnings = append(warnings, Warning{Key: key, Text: "a setting of an authorizer; there is none (authorizer.class.name), and every client may do everything"})
+			warnings = append(warnings, Warning{Key: key, Text: "an authorizer setting, but authorizer.class.name is unset, so all access is allowed"})
 		}
 	}
 	return warnings

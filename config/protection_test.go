@@ -7,11 +7,11 @@ import (
 
 func TestProtectionThatIsNotThereStopsTheStart(t *testing.T) {
 	for file, want := range map[string]string{
-		"authorizer.class.name=com.example.Authorizer":                     "only Kafka's own authorizer is served",
+		"authorizer.class.name=com.example.Authorizer":                     "only Kafka's built-in authorizer is supported",
 		"super.users=admin":                                                "expected a string in format principalType:principalName but got admin",
 		"security.inter.broker.protocol=SSL":                               "there is no listener of that name",
-		"principal.builder.class=com.example.Mine":                         "clients would have other names",
-		"listener.name.plaintext.principal.builder.class=com.example.Mine": "clients would have other names",
+		"principal.builder.class=com.example.Mine":                         "clients would have different principals",
+		"listener.name.plaintext.principal.builder.class=com.example.Mine": "clients would have different principals",
 	} {
 		if _, _, err := Load(Sources{File: file}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", file, err)
@@ -21,8 +21,8 @@ func TestProtectionThatIsNotThereStopsTheStart(t *testing.T) {
 
 func TestProtectionWithoutEffectIsTold(t *testing.T) {
 	for setting, want := range map[string]string{
-		"super.users=User:admin": "every client may do everything",
-		"authorizer.class.name=kafka.security.authorizer.AclAuthorizer": "must be made anew",
+		"super.users=User:admin": "all access is allowed",
+		"authorizer.class.name=kafka.security.authorizer.AclAuthorizer": "recreate the ACLs",
 		"ssl.client.auth=required":                                      "no listener has TLS",
 		"listener.name.plaintext.ssl.client.auth=required":              "the listener is PLAINTEXT, which has no TLS",
 	} {

@@ -75,7 +75,7 @@ func (s *setting) resolve(k *Key, providers map[string]provider) {
 		parts := reference.FindStringSubmatch(whole)
 		p, ok := providers[parts[1]]
 		if !ok {
-			s.unresolved = fmt.Sprintf("%s is taken as it is written, because config.providers names no %q", whole, parts[1])
+			s.unresolved = fmt.Sprintf("%s is used literally, because config.providers does not list %q", whole, parts[1])
 			return whole
 		}
 		s.written = written
@@ -98,7 +98,7 @@ func newEnvProvider(s *Sources, param providerParams) (provider, error) {
 	}
 	return func(path, key string) (string, string) {
 		if path != "" {
-			return "", "variables of the environment have no path"
+			return "", "an environment variable reference cannot have a path"
 		}
 		if !allowed.MatchString(key) {
 			return "", "allowlist.pattern does not allow this variable"
@@ -108,7 +108,7 @@ func newEnvProvider(s *Sources, param providerParams) (provider, error) {
 				return text, ""
 			}
 		}
-		return "", "there is no such variable in the environment"
+		return "", "the environment variable is not set"
 	}, nil
 }
 
@@ -121,7 +121,7 @@ func newFileProvider(s *Sources, param providerParams) (provider, error) {
 		}
 		settings, err := parseProperties(text, name)
 		if err != nil {
-			return "", name + " is no properties file"
+			return "", name + " is not a properties file"
 		}
 		for _, s := range slices.Backward(settings) {
 			if s.key == key {
@@ -166,7 +166,7 @@ func (s *Sources) read(name string, allowed []string) (text, reason string) {
 		return "", "allowed.paths does not allow " + name
 	}
 	if s.ReadFile == nil {
-		return "", "files can't be read here"
+		return "", "file access is not available"
 	}
 	raw, err := s.ReadFile(name)
 	if err != nil {

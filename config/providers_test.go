@@ -59,8 +59,8 @@ config.providers.file.param.allowed.paths=/a,/b/
 config.providers.dir.param.allowed.paths=/b
 `
 	for _, row := range [][3]string{
-		{allProviders, "${env:NONE}", "there is no such variable in the environment"},
-		{allProviders, "${env:a:NONE}", "variables of the environment have no path"},
+		{allProviders, "${env:NONE}", "the environment variable is not set"},
+		{allProviders, "${env:a:NONE}", "an environment variable reference cannot have a path"},
 		{allProviders, "${file:/a:y}", "/a has no such key"},
 		{allProviders, "${file:/none:y}", "open /none: file does not exist"},
 		{allProviders, "${dir:/b:../a}", "it must name a directory, and a file in it"},
@@ -80,7 +80,7 @@ config.providers.dir.param.allowed.paths=/b
 
 func TestReferencesOfPropertiesWithoutEffectOnlyWarn(t *testing.T) {
 	_, warnings, err := Load(Sources{File: allProviders + "sasl.kerberos.kinit.cmd=${env:NONE}\nbroker.rack=${vault:a}\n"})
-	if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0].Text, `names no "vault"`) || !strings.Contains(warnings[1].Text, "no such variable") {
+	if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0].Text, `does not list "vault"`) || !strings.Contains(warnings[1].Text, "variable is not set") {
 		t.Error(warnings, err)
 	}
 }

@@ -13,5 +13,5 @@ func selectorWarnings(c *Config) []Warning {
 	if c.String(replicaSelectorKey) == "" || ReadsByRack(c) {
 		return nil
 	}
-	return []Warning{{Key: replicaSelectorKey, Text: "consumers read from leaders, because only Kafka's own selector is served: " + rackAwareSelector}}
+	return []Warning{{Key: replicaSelectorKey, Text: "consumers read from leaders, because only Kafka's built-in selector is supported: " + rackAwareSelector}}
 }

@@ -41,7 +41,7 @@ func checkRules(get valuesByName) error {
 	}
 	overrides := get("max.connections.per.ip.overrides").text
 	if _, ok := parseOverrides(overrides); !ok {
-		return &Error{Key: "max.connections.per.ip.overrides", Value: overrides, Reason: "it must be IP:number pairs divided by commas; names are not looked up"}
+		return &Error{Key: "max.connections.per.ip.overrides", Value: overrides, Reason: "expected comma-separated IP:count pairs; host names are not resolved"}
 	}
 	if get.number("max.connections.per.ip") == 0 && overrides == "" {
 		return refuse("max.connections.per.ip", " can be set to zero only if max.connections.per.ip.overrides property is set.")
@@ -52,13 +52,13 @@ func checkRules(get valuesByName) error {
 	assignors, _ := get("group.consumer.assignors").parsed.([]string)
 	for _, name := range assignors {
 		if _, ok := ConsumerAssignors[name]; !ok {
-			return refuse("group.consumer.assignors", ": %s is not there. An assignor is uniform or range; classes of Java can't be used", name)
+			return refuse("group.consumer.assignors", ": unknown assignor %s. Use uniform or range; Java classes can't be loaded", name)
 		}
 	}
 	tasks, _ := get("group.streams.assignors").parsed.([]string)
 	for _, name := range tasks {
 		if _, ok := streamsAssignors[name]; !ok {
-			return refuse("group.streams.assignors", ": %s is not there. The assignor is sticky; classes of Java can't be used", name)
+			return refuse("group.streams.assignors", ": unknown assignor %s. Use sticky; Java classes can't be loaded", name)
 		}
 	}
 	return checkCordoned(get)

@@ -11,7 +11,7 @@ func checkSchemaRegistry(c *Config) error {
 	for _, text := range c.List(addresses) {
 		u, err := url.Parse(text)
 		if strings.Contains(text, "@") {
-			return &Error{Key: addresses, Value: hidden, Reason: "user and password belong into " + login, Source: c.get(addresses).source}
+			return &Error{Key: addresses, Value: hidden, Reason: "set the user and password in " + login, Source: c.get(addresses).source}
 		}
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			return c.bad(addresses, "expected addresses like http://host:port")

@@ -87,7 +87,7 @@ func (c *Config) shadowed() []Warning {
 	warnings := slices.Concat(withoutListener(c), withoutAuthorizer(c), selectorWarnings(c))
 	const beat, session = "broker.heartbeat.interval.ms", "broker.session.timeout.ms"
 	if c.Int64(beat)*2 > c.Int64(session) {
-		warnings = append(warnings, Warning{Key: beat, Text: "it is not well below " + session + ": brokers will beat more often"})
+		warnings = append(warnings, Warning{Key: beat, Text: "it is too close to " + session + ": brokers will send heartbeats more often"})
 	}
 	for _, names := range [][]string{
 		brokerSynonyms["log.retention.ms"], brokerSynonyms["log.roll.ms"], brokerSynonyms["log.roll.jitter.ms"],

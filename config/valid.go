@@ -93,10 +93,10 @@ func (brokerIDs) Check(p any) string {
 	list := p.([]string)
 	for i, s := range list {
 		if n, err := strconv.ParseInt(s, 10, 32); err != nil || n < 0 {
-			return "a broker id is a number, but got " + s
+			return "expected a numeric broker id, but got " + s
 		}
 		if slices.Contains(list[:i], s) {
-			return "broker " + s + " is there twice"
+			return "duplicate broker " + s
 		}
 	}
 	return ""
@@ -163,7 +163,7 @@ func (v someOf) String() string {
 	case v.allowed != nil:
 		return "[" + strings.Join(v.allowed, ", ") + "]"
 	case v.empty:
-		return "no element twice"
+		return "no duplicates"
 	}
 	return "non-empty list"
 }

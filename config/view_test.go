@@ -78,11 +78,11 @@ func TestValuesOfListenersAreCheckedAndToldByTheirWholeName(t *testing.T) {
 
 func TestValuesThatNoListenerReadsAreNamed(t *testing.T) {
 	for setting, want := range map[string]string{
-		"listener.name.outside.max.connections=5":          "listeners has no listener of that name",
-		"listener.name.PLAINTEXT.max.connections=5":        "must be in lower case",
-		"listener.name.plaintext.num.partitions=5":         "num.partitions is the same for all listeners",
-		"listener.name.plaintext.max.connections.per.ip=5": "max.connections.per.ip is the same for all listeners",
-		"listener.name.plaintext.nonsense=5":               "a setting of one listener",
+		"listener.name.outside.max.connections=5":          "no listener has that name",
+		"listener.name.PLAINTEXT.max.connections=5":        "must be lowercase",
+		"listener.name.plaintext.num.partitions=5":         "num.partitions cannot be set per listener",
+		"listener.name.plaintext.max.connections.per.ip=5": "max.connections.per.ip cannot be set per listener",
+		"listener.name.plaintext.nonsense=5":               "a per-listener setting",
 	} {
 		_, warnings, err := Load(Sources{File: setting})
 		if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0].Text, want) {

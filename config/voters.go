@@ -29,14 +29,14 @@ func parseVoters(list []string) (voters []Voter, reason string) {
 		id, addr, ok := strings.Cut(text, "@")
 		n, err := strconv.ParseInt(strings.TrimSpace(id), 10, 32)
 		if !ok || err != nil || n < 0 {
-			return nil, "it must be id@host:port entries divided by commas"
+			return nil, "expected comma-separated id@host:port entries"
 		}
 		host, port, err := splitHostPort(strings.TrimSpace(addr))
 		if err != nil {
 			return nil, err.Error()
 		}
 		if slices.ContainsFunc(voters, func(v Voter) bool { return v.ID == int32(n) }) {
-			return nil, "node " + id + " is there twice"
+			return nil, "duplicate node " + id
 		}
 		voters = append(voters, Voter{ID: int32(n), Addr: net.JoinHostPort(host, strconv.Itoa(int(port)))})
 	}
@@ -60,7 +60,7 @@ func (serverList) Check(p any) string {
 	for _, text := range p.([]string) {
 		i := strings.LastIndexByte(text, ':')
 		if i <= 0 || strings.ContainsAny(text, "@/ *") {
-			return "it must be host:port entries divided by commas"
+			return "expected comma-separated host:port entries"
 		}
 		if _, err := strconv.ParseUint(text[i+1:], 10, 16); err != nil {
 			return "ports must be between 0 and 65535"
@@ -116,7 +116,7 @@ type clusterID struct{}
 func (clusterID) Check(p any) string {
 	switch id := p.(string); {
 	case len(id) > 255:
-		return "a cluster id has 255 bytes at most"
+		return "a cluster id must not exceed 255 bytes"
 	case strings.ContainsFunc(id, unicode.IsControl):
 		return "a cluster id must be one line of text"
 	}
