@@ -16,12 +16,12 @@ type backupMetrics struct {
 
 func newBackupMetrics(r *prometheus.Registry) backupMetrics {
 	m := backupMetrics{
-		bytes:    counter(r, "streambus_backup_bytes_total", "Bytes that this node has put into the backup."),
-		failures: counter(r, "streambus_backup_failures_total", "Rounds of the backup that are not whole in the store. The next one has what they lack."),
+		bytes:    counter(r, "streambus_backup_bytes_total", "Bytes uploaded to the backup by this node."),
+		failures: counter(r, "streambus_backup_failures_total", "Backup rounds that failed."),
 		last:     new(atomic.Int64),
 	}
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "streambus_backup_last_timestamp_seconds", Help: "Up to when the store has everything of this node, as Unix time; 0 without a backup.",
+		Name: "streambus_backup_last_timestamp_seconds", Help: "Unix time up to which this node's backup is complete; 0 without a backup.",
 	}, func() float64 { return float64(m.last.Load()) }))
 	return m
 }

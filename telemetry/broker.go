@@ -40,21 +40,21 @@ func newBrokerMetrics(r *prometheus.Registry) brokerMetrics {
 	m := brokerMetrics{
 		byKey: new(sync.Map), listeners: new(sync.Map), errorCounts: new(sync.Map),
 		connections: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "streambus_connections", Help: "Connections of clients now."}, []string{"listener"}),
+			Name: "streambus_connections", Help: "Open client connections."}, []string{"listener"}),
 		handling: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "streambus_request_seconds", Help: "From a request's last byte to its answer being ready, waits of long polls included.",
+			Name: "streambus_request_seconds", Help: "Time from receiving a request until its response is ready, including long-poll waits.",
 			Buckets: seconds}, []string{"api"}),
-		opened:       counters(r, "streambus_connections_opened_total", "Connections that clients opened.", "listener"),
-		refused:      counters(r, "streambus_connections_refused_total", "Connections refused by a limit.", "listener", "limit"),
-		failed:       counters(r, "streambus_connections_failed_total", "Connections closed for what came in on them.", "listener"),
-		bytesIn:      counter(r, "streambus_request_bytes_total", "Bytes of requests."),
-		bytesOut:     counter(r, "streambus_response_bytes_total", "Bytes of answers."),
+		opened:       counters(r, "streambus_connections_opened_total", "Client connections accepted.", "listener"),
+		refused:      counters(r, "streambus_connections_refused_total", "Connections rejected by a limit.", "listener", "limit"),
+		failed:       counters(r, "streambus_connections_failed_total", "Connections closed for a protocol error, such as a malformed frame or an unknown request.", "listener"),
+		bytesIn:      counter(r, "streambus_request_bytes_total", "Request bytes received."),
+		bytesOut:     counter(r, "streambus_response_bytes_total", "Response bytes sent."),
 		produced:     counter(r, "streambus_produced_bytes_total", "Bytes of record batches in Produce requests."),
-		fetched:      counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch answers."),
-		errors:       counters(r, "streambus_partition_errors_total", "Errors of partitions inside Produce and Fetch answers.", "api", "error"),
-		adminRefused: counters(r, "streambus_admin_refused_total", "Requests that the admin listener has refused.", "reason"),
-		logins:       counters(r, "streambus_logins_total", "Logins of clients by SASL, with their outcome.", "listener", "mechanism", "result"),
-		transactions: counters(r, "streambus_transactions_total", "Transactions that clients ended, by version of the protocol and outcome.", "version", "result"),
+		fetched:      counter(r, "streambus_fetched_bytes_total", "Bytes of record batches in Fetch responses."),
+		errors:       counters(r, "streambus_partition_errors_total", "Partition errors in Produce and Fetch responses, by Kafka error name.", "api", "error"),
+		adminRefused: counters(r, "streambus_admin_refused_total", "Requests rejected by the admin listener.", "reason"),
+		logins:       counters(r, "streambus_logins_total", "SASL authentications by result: ok or failed.", "listener", "mechanism", "result"),
+		transactions: counters(r, "streambus_transactions_total", "Transactions completed by clients, by protocol version (1, 2) and commit or abort.", "version", "result"),
 	}
 	r.MustRegister(m.connections, m.handling)
 	return m

@@ -70,8 +70,8 @@ func (s *clientSample) extent() extent { return extent{1, len(s.name) + len(s.la
 func newClientMetrics(r *prometheus.Registry) *clientMetrics {
 	c := &clientMetrics{
 		now: time.Now, clients: map[string]*clientPage{},
-		dropped: counter(r, "streambus_client_metrics_dropped_total", "Series of clients that were left out because there are too many."),
-		errors:  counters(r, "streambus_client_metrics_errors_total", "Requests of clients about their metrics that were refused.", "error"),
+		dropped: counter(r, "streambus_client_metrics_dropped_total", "Client metric series dropped because of the series limit."),
+		errors:  counters(r, "streambus_client_metrics_errors_total", "Rejected client telemetry requests, by Kafka error name.", "error"),
 	}
 	gauge := func(name, help string, read func() int) {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
@@ -81,8 +81,8 @@ func newClientMetrics(r *prometheus.Registry) *clientMetrics {
 			return float64(read())
 		}))
 	}
-	gauge("streambus_client_metrics_clients", "Clients whose metrics are served here.", func() int { return len(c.clients) })
-	gauge("streambus_client_metrics_series", "Series of these metrics.", func() int { return c.extent.series })
+	gauge("streambus_client_metrics_clients", "Clients whose metrics this node exposes.", func() int { return len(c.clients) })
+	gauge("streambus_client_metrics_series", "Client metric series exposed.", func() int { return c.extent.series })
 	return c
 }
 

@@ -30,17 +30,17 @@ var clusterRows = []struct {
 	desc *prometheus.Desc
 	of   func(*clusterCounts) int
 }{
-	{desc("streambus_cluster_topics", "Topics of the cluster. Served by the active controller, as are all that begin with streambus_cluster."),
+	{desc("streambus_cluster_topics", "Topics in the cluster. Only the active controller reports streambus_cluster metrics."),
 		func(c *clusterCounts) int { return c.topics }},
 	{desc("streambus_cluster_partitions", "Partitions of the cluster."),
 		func(c *clusterCounts) int { return c.partitions }},
 	{desc("streambus_cluster_offline_partitions", "Partitions without a leader: they can be neither written nor read."),
 		func(c *clusterCounts) int { return c.offline }},
-	{desc("streambus_cluster_preferred_replica_imbalance", "Partitions that their preferred replica, the first that was assigned, does not lead."),
+	{desc("streambus_cluster_preferred_replica_imbalance", "Partitions not led by their preferred replica."),
 		func(c *clusterCounts) int { return c.withoutPreferred }},
 }
 
-var brokersDesc = desc("streambus_cluster_brokers", "Registered brokers, by state: active, or fenced because the controller has not heard of them.", "state")
+var brokersDesc = desc("streambus_cluster_brokers", "Registered brokers by state: active, or fenced after missed heartbeats or during shutdown.", "state")
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)

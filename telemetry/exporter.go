@@ -24,7 +24,7 @@ func noBounds(kafkaproto.TopicPartition) (b partition.Bounds, ok bool) { return 
 
 var (
 	exporterBrokers    = family{name: "kafka_brokers", kind: "gauge", help: "Brokers that serve clients."}
-	exporterBroker     = family{name: "kafka_broker_info", kind: "gauge", help: "1 for each of these brokers.", labels: []string{"id", "address"}}
+	exporterBroker     = family{name: "kafka_broker_info", kind: "gauge", help: "1 for each active broker.", labels: []string{"id", "address"}}
 	exporterPartitions = family{name: "kafka_topic_partitions", kind: "gauge", help: "Partitions of a topic.", labels: []string{"topic"}}
 )
 
@@ -54,9 +54,9 @@ var exporterRows = []struct {
 		func(p *ledPartition) int64 { return oneIf(p.of.Leader == p.of.Replicas[0]) }},
 	{byPartition("kafka_topic_partition_replicas", "Replicas of a partition."), true,
 		func(p *ledPartition) int64 { return int64(len(p.of.Replicas)) }},
-	{byPartition("kafka_topic_partition_in_sync_replica", "Replicas in sync."), true,
+	{byPartition("kafka_topic_partition_in_sync_replica", "Number of in-sync replicas."), true,
 		func(p *ledPartition) int64 { return int64(len(p.of.ISR)) }},
-	{byPartition("kafka_topic_partition_under_replicated_partition", "1 if replicas are not in sync."), true,
+	{byPartition("kafka_topic_partition_under_replicated_partition", "1 if the partition is under-replicated."), true,
 		func(p *ledPartition) int64 { return oneIf(len(p.of.ISR) < len(p.of.Replicas)) }},
 }
 

@@ -22,18 +22,18 @@ const otherGroups = "(other)"
 var (
 	groupMembers = family{name: "streambus_group_members", kind: "gauge", help: "Members of a group.", labels: []string{"group"}}
 	groupRecords = family{name: "streambus_group_lag_records", kind: "gauge", labels: []string{"group", "topic"},
-		help: "Records of a topic that a group has not read yet. Markers of transactions do not count."}
+		help: "Consumer lag of a group on a topic, in records, excluding transaction markers."}
 	groupSeconds = family{name: "streambus_group_lag_seconds", kind: "gauge", labels: []string{"group", "topic"},
 		help: "Age of the oldest record of a topic that a group has not read yet."}
 
 	exporterMembers = family{name: "kafka_consumergroup_members", kind: "gauge", help: "Members of a group.", labels: []string{"consumergroup"}}
 	exporterOffset  = family{name: "kafka_consumergroup_current_offset", kind: "gauge", help: "Committed offset of a group in a partition.",
 		labels: []string{"consumergroup", "topic", "partition"}}
-	exporterLag = family{name: "kafka_consumergroup_lag", kind: "gauge", help: "Records of a partition that a group has not read yet.",
+	exporterLag = family{name: "kafka_consumergroup_lag", kind: "gauge", help: "Consumer lag of a group on a partition, in records.",
 		labels: []string{"consumergroup", "topic", "partition"}}
 	exporterOffsetSum = family{name: "kafka_consumergroup_current_offset_sum", kind: "gauge", help: "Sum of a group's committed offsets in a topic.",
 		labels: []string{"consumergroup", "topic"}}
-	exporterLagSum = family{name: "kafka_consumergroup_lag_sum", kind: "gauge", help: "Records of a topic that a group has not read yet.",
+	exporterLagSum = family{name: "kafka_consumergroup_lag_sum", kind: "gauge", help: "Consumer lag of a group on a topic, in records.",
 		labels: []string{"consumergroup", "topic"}}
 )
 

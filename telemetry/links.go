@@ -17,11 +17,11 @@ func linkDesc(name, help string) *prometheus.Desc {
 }
 
 var (
-	linkRecordsDesc  = linkDesc("streambus_link_lag_records", "Records that the source has told of, and the mirrors led by this node lack.")
-	linkSecondsDesc  = linkDesc("streambus_link_lag_seconds", "What the source had committed so long ago is in all mirrors led by this node.")
-	linkStalledDesc  = linkDesc("streambus_link_stalled_partitions", "Partitions of mirrors led by this node that are not being copied.")
+	linkRecordsDesc  = linkDesc("streambus_link_lag_records", "Lag behind the source of a link, in records, for mirror partitions led by this node.")
+	linkSecondsDesc  = linkDesc("streambus_link_lag_seconds", "Time lag behind the source for mirror partitions led by this node.")
+	linkStalledDesc  = linkDesc("streambus_link_stalled_partitions", "Stalled mirror partitions led by this node.")
 	linkStoppedDesc  = linkDesc("streambus_link_stopped_partitions", "Stalled mirror partitions led by this node that need an operator.")
-	linkProblemsDesc = linkDesc("streambus_link_problems", "Reasons why topics, configs, ACLs, quotas or offsets are not copied.")
+	linkProblemsDesc = linkDesc("streambus_link_problems", "Problems that prevent mirroring topics, configs, ACLs, quotas or offsets.")
 	linkBytesDesc    = linkDesc("streambus_link_bytes_total", "Bytes of records that this node has fetched from the source.")
 )
 

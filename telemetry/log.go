@@ -20,11 +20,11 @@ type engineMetrics struct {
 
 func newEngineMetrics(r *prometheus.Registry) engineMetrics {
 	return engineMetrics{
-		syncs:       histogram(r, "streambus_log_sync_seconds", "Time of each fdatasync of the write-ahead log.", seconds),
+		syncs:       histogram(r, "streambus_log_sync_seconds", "Latency of fdatasync on the write-ahead log.", seconds),
 		sealed:      counter(r, "streambus_log_sealed_files_total", "Files of the write-ahead log that were sealed."),
-		unlinked:    counter(r, "streambus_log_unlinked_files_total", "Files that were unlinked because no record in them is needed any more."),
-		corruptions: counter(r, "streambus_log_corruptions_total", "Damaged places found in files."),
-		troubles:    counter(r, "streambus_log_troubles_total", "Operations that failed and are tried again."),
+		unlinked:    counter(r, "streambus_log_unlinked_files_total", "Obsolete files deleted."),
+		corruptions: counter(r, "streambus_log_corruptions_total", "Corrupt regions found in data files."),
+		troubles:    counter(r, "streambus_log_troubles_total", "Storage operations that failed and are retried."),
 	}
 }
 
@@ -37,10 +37,10 @@ func (m *Metrics) LogEvents() log.Events {
 		Unlinked: func(uint32) { e.unlinked.Inc() },
 		Full: func(full bool, free uint64) {
 			if full {
-				l.Error("disk is full: producers are refused until there is room", "free", free)
+				l.Error("disk is full, rejecting produce requests", "free", free)
 				return
 			}
-			l.Info("disk has room again", "free", free)
+			l.Info("disk space available, accepting produce requests", "free", free)
 		},
 		Recovered: func(r log.Recovery) {
 			l.Info("log recovered", "clean", r.Clean, "logs", r.Logs, "files", r.Files, "frames", r.Frames, "bytes", r.Bytes,
@@ -50,13 +50,13 @@ func (m *Metrics) LogEvents() log.Events {
 			e.corruptions.Inc()
 			l.Error("corruption found", "error", err)
 		},
-		IndexRebuilt: func(reason error) { l.Warn("index made anew from the files", "reason", reason) },
+		IndexRebuilt: func(reason error) { l.Warn("index rebuilt from the data files", "reason", reason) },
 		Quarantined: func(id kafkaproto.TopicPartition) {
-			l.Warn("log quarantined: the metadata does not know it", "topic", id.Topic.String(), "partition", int32(id.Partition),
+			l.Warn("log quarantined: partition not found in the metadata", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition),
 				"kept", log.QuarantineTime)
 		},
 		Retained: func(id kafkaproto.TopicPartition, start kafkaproto.Offset) {
-			l.Debug("retention moved the log start", "topic", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start))
+			l.Debug("retention advanced the log start offset", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start))
 		},
 		Trouble: func(what string, err error) {
 			e.troubles.Inc()
@@ -81,27 +81,27 @@ var engineRows = []struct {
 	row("streambus_log_logs", "Logs in the data directory.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Logs) }),
 	row("streambus_log_open_files", "Files the engine holds open.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.OpenFiles) }),
 	row("streambus_log_wal_files", "Files of the write-ahead log.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.WALFiles) }),
-	row("streambus_log_spare_files", "Files that are no longer needed and are kept to be written again.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Spares) }),
-	row("streambus_log_recycled_files_total", "Files of the write-ahead log that were begun in a spare one.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Recycled) }),
-	row("streambus_log_unsealed_bytes", "Bytes that a start after a crash would have to read.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.UnsealedBytes) }),
-	row("streambus_log_queued_bytes", "Bytes of appends that wait to be written.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.QueuedBytes) }),
-	row("streambus_log_live_bytes", "Bytes of records that retention keeps.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.LiveBytes) }),
+	row("streambus_log_spare_files", "Obsolete files kept for reuse.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Spares) }),
+	row("streambus_log_recycled_files_total", "Write-ahead log files created by reusing an obsolete file.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Recycled) }),
+	row("streambus_log_unsealed_bytes", "Bytes that crash recovery would have to scan.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.UnsealedBytes) }),
+	row("streambus_log_queued_bytes", "Bytes queued for writing.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.QueuedBytes) }),
+	row("streambus_log_live_bytes", "Bytes of records within retention.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.LiveBytes) }),
 	row("streambus_log_memory_entries", "Index entries in memory.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.MemoryEntries) }),
 	row("streambus_log_quarantined", "Logs in quarantine.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(len(s.Quarantined)) }),
-	row("streambus_log_full", "1 while the disk is too full to take records.", prometheus.GaugeValue, func(s log.Stats) float64 { return bit(s.Full) }),
+	row("streambus_log_full", "1 while the disk is too full to accept records.", prometheus.GaugeValue, func(s log.Stats) float64 { return bit(s.Full) }),
 	row("streambus_log_appends_total", "Appends.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Appends) }),
 	row("streambus_log_appended_bytes_total", "Bytes of record batches appended.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.AppendedBytes) }),
 	row("streambus_log_frames_total", "Frames written.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Frames) }),
 	row("streambus_log_written_bytes_total", "Bytes written to the write-ahead log, frame headers included.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.WrittenBytes) }),
 	row("streambus_log_writes_total", "Vectored writes.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Writes) }),
-	row("streambus_log_scrubbed_bytes_total", "Bytes of files that were read again from the disk and checked.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Scrubbed) }),
+	row("streambus_log_scrubbed_bytes_total", "Bytes read and verified by the scrubber.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Scrubbed) }),
 	row("streambus_log_linked_bytes", "Bytes of segments imported from Apache Kafka that are still in use.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Linked.Bytes) }),
 	row("streambus_log_unchecked_bytes", "Bytes of imported segments that have not passed their first check.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.Linked.UncheckedBytes) }),
-	row("streambus_log_sorted_files", "Files of level 1, in which each log's records lie side by side.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.SortedFiles) }),
-	row("streambus_log_compaction_backlog_bytes", "Bytes of record batches that wait to be copied to level 1.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.CompactionBacklog) }),
+	row("streambus_log_sorted_files", "Level 1 files, which store each log's records contiguously.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.SortedFiles) }),
+	row("streambus_log_compaction_backlog_bytes", "Bytes of record batches waiting to be copied to level 1.", prometheus.GaugeValue, func(s log.Stats) float64 { return float64(s.CompactionBacklog) }),
 	row("streambus_log_compacted_bytes_total", "Bytes of record batches that compaction has copied.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Compacted) }),
-	row("streambus_log_cleaned_bytes_total", "Bytes of record batches that compaction by key has read.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),
-	row("streambus_log_cleaned_away_bytes_total", "Bytes of those that compaction by key has left out.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.CleanedAway) }),
+	row("streambus_log_cleaned_bytes_total", "Bytes of record batches read by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Cleaned) }),
+	row("streambus_log_cleaned_away_bytes_total", "Bytes of record batches removed by log compaction.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.CleanedAway) }),
 	row("streambus_log_syncs_total", "Syncs.", prometheus.CounterValue, func(s log.Stats) float64 { return float64(s.Syncs) }),
 }
 

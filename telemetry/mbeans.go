@@ -61,7 +61,7 @@ func (m *Metrics) spelled(as spelling) []byte {
 		if name == "" {
 			continue
 		}
-		f, labels := family{name: name, kind: b.kind, help: "As Apache Kafka has it."}, b.labels
+		f, labels := family{name: name, kind: b.kind, help: "Equivalent of the Apache Kafka metric."}, b.labels
 		if as == confluent {
 			labels = confluentLabels(labels)
 		}
@@ -131,7 +131,7 @@ func (m *Metrics) view() *mbeanView {
 func (m *Metrics) serveSpelled(w http.ResponseWriter, r *http.Request, processes http.Handler) {
 	as, ok := spellings[r.URL.Query().Get("names")]
 	if !ok {
-		http.Error(w, "names is strimzi or confluent", http.StatusBadRequest)
+		http.Error(w, "names must be strimzi or confluent", http.StatusBadRequest)
 		return
 	}
 	processes.ServeHTTP(w, r)     // process_* have the same names everywhere

@@ -1,10 +1,12 @@
 package telemetry
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -15,6 +17,7 @@ type quorumMetrics struct {
 	events    prometheus.Counter
 	failures  prometheus.Counter
 	snapshots prometheus.Counter
+	image     *atomic.Pointer[func() *controller.Image] // set by ResolveTopicNames
 }
 
 func newQuorumMetrics(r *prometheus.Registry) quorumMetrics {
@@ -22,7 +25,8 @@ func newQuorumMetrics(r *prometheus.Registry) quorumMetrics {
 		commits:   histogram(r, "streambus_metadata_commit_seconds", "Time from proposing a batch of metadata events to its commit.", seconds),
 		events:    counter(r, "streambus_metadata_events_total", "Metadata events committed by this controller."),
 		failures:  counter(r, "streambus_metadata_failed_batches_total", "Batches of metadata events that were not committed."),
-		snapshots: counter(r, "streambus_metadata_snapshots_total", "Snapshots of the metadata."),
+		snapshots: counter(r, "streambus_metadata_snapshots_total", "Metadata snapshots taken."),
+		image:     new(atomic.Pointer[func() *controller.Image]),
 	}
 }
 
@@ -47,10 +51,10 @@ func (m *Metrics) QuorumEvents() quorum.Events {
 		},
 		DiskFull: func(full bool) {
 			if full {
-				l.Error("disk is full: metadata can't change until there is room")
+				l.Error("disk is full, rejecting metadata changes")
 				return
 			}
-			l.Info("metadata can change again")
+			l.Info("disk space available, accepting metadata changes")
 		},
 	}
 }
@@ -61,16 +65,16 @@ func (m *Metrics) PartitionEvents() partition.Events {
 	return partition.Events{
 		Retrying: m.Retrying,
 		Offline: func(ids []kafkaproto.TopicPartition, err error) {
-			l.Error("partitions are offline", "count", len(ids), "first", ids[0].String(), "error", err)
+			l.Error("partitions are offline", "count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0]), "error", err)
 		},
 		Damaged: func(ids []kafkaproto.TopicPartition, err error) {
-			l.Error("records of this broker's replicas are damaged: they leave the ISR and are fetched anew from others", "count", len(ids), "first", ids[0].String(), "error", err)
+			l.Error("corrupt replicas are leaving the ISR to re-replicate from other brokers", "count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0]), "error", err)
 		},
 		Moved: func(id kafkaproto.TopicPartition, to string) {
-			l.Info("a replica has moved to another directory", "log", id.String(), "dir", to)
+			l.Info("replica moved to another log directory", m.topicAttr(id), "log", id.String(), "dir", to)
 		},
 		BadConfig: func(topic string, err error) {
-			l.Error("topic's configs can't be read: the broker's defaults hold", "topic", topic, "error", err)
+			l.Error("invalid topic configuration, using the broker defaults", "topic", topic, "error", err)
 		},
 	}
 }

@@ -59,7 +59,7 @@ func (m *Metrics) writeSeries(w http.ResponseWriter) {
 const fixedSeries = 1000
 
 var summedTopics = family{
-	name: "streambus_metrics_summed_topics", kind: "gauge", help: "Topics without series of their own, because there are more than metrics.series.max.",
+	name: "streambus_metrics_summed_topics", kind: "gauge", help: "Topics whose series are aggregated because of metrics.series.max.",
 }
 
 // Page returns what Handler answers.

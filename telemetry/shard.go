@@ -21,10 +21,10 @@ func newShardMetrics(r *prometheus.Registry, kind, topic string) shardMetrics {
 	name := "streambus_" + kind + "_coordinator_"
 	return shardMetrics{
 		loads:    histogram(r, name+"load_seconds", "Time to load a partition of "+topic+".", seconds),
-		failures: counter(r, name+"failures_total", "Partitions of "+topic+" whose coordinator failed and was loaded anew."),
+		failures: counter(r, name+"failures_total", "Partitions of "+topic+" whose coordinator failed and was reloaded."),
 		records:  counter(r, name+"records_total", "Records written to "+topic+"."),
-		steps:    counter(r, name+"writes_total", "Requests and timers that led to records."),
-		batches:  counter(r, name+"batches_total", "Appends to "+topic+"; each holds what waited together."),
+		steps:    counter(r, name+"writes_total", "Coordinator operations (requests and timers) that wrote records."),
+		batches:  counter(r, name+"batches_total", "Batched appends to "+topic+"."),
 	}
 }
 

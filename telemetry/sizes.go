@@ -35,7 +35,7 @@ type storedLog interface {
 
 var (
 	partitionBytes = family{
-		name: "streambus_partition_log_bytes", kind: "gauge", help: "Bytes of record batches that this node has of a partition.",
+		name: "streambus_partition_log_bytes", kind: "gauge", help: "Size of the local replica of a partition, in bytes of record batches.",
 		labels: []string{"topic", "partition"},
 	}
 	directoryBytes = family{
@@ -43,7 +43,7 @@ var (
 		labels: []string{"directory"},
 	}
 	directoryFree = family{
-		name: "streambus_directory_free_bytes", kind: "gauge", help: "Bytes that the disk of a data directory has left.",
+		name: "streambus_directory_free_bytes", kind: "gauge", help: "Free disk space of a data directory, in bytes.",
 		labels: []string{"directory"},
 	}
 )

@@ -22,9 +22,9 @@ func (m *Metrics) watchTracing() {
 	count := func(name, help string, read func() uint64) {
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) }))
 	}
-	count("streambus_trace_spans_total", "Spans that the OTLP endpoint has taken.", func() uint64 { sent, _ := m.tracer.Counts(); return sent })
-	count("streambus_trace_spans_dropped_total", "Spans that the OTLP endpoint has not taken.", func() uint64 { _, dropped := m.tracer.Counts(); return dropped })
-	count("streambus_client_metrics_unsent_total", "Pushes of clients that the OTLP endpoint has not taken.", func() uint64 { _, dropped := m.passer.Counts(); return dropped })
+	count("streambus_trace_spans_total", "Spans exported to the OTLP endpoint.", func() uint64 { sent, _ := m.tracer.Counts(); return sent })
+	count("streambus_trace_spans_dropped_total", "Spans dropped because the OTLP endpoint was slow, unreachable or rejected them.", func() uint64 { _, dropped := m.tracer.Counts(); return dropped })
+	count("streambus_client_metrics_unsent_total", "Client metric pushes dropped because the OTLP endpoint was slow, unreachable or rejected them.", func() uint64 { _, dropped := m.passer.Counts(); return dropped })
 }
 
 // pushed takes the metrics of a client. Only those that can be read are passed on, or the collector would refuse the others with them.

@@ -78,7 +78,7 @@ func New(logger *slog.Logger) *Metrics {
 	m.quorum = newQuorumMetrics(m.registry)
 	m.groupShards = newShardMetrics(m.registry, "group", "__consumer_offsets")
 	m.shareShards = newShardMetrics(m.registry, "share", "__share_group_state")
-	m.letters = counters(m.registry, "streambus_share_dead_letters_total", "Dead letters of share groups, by whether they could be written.", "result")
+	m.letters = counters(m.registry, "streambus_share_dead_letters_total", "Dead-letter records of share groups: written, or given up after all retries.", "result")
 	m.transactionShards = newShardMetrics(m.registry, "transaction", "__transaction_state")
 	m.retries = newRetries(m.registry, logger)
 	m.slow.log = logger
@@ -146,7 +146,7 @@ func (m *Metrics) Watch(s Source) {
 		}
 		return float64(len(partitions()))
 	})
-	gauge("streambus_offline_directories", "Data directories of this node of which nothing is served: they have failed, or could not be opened.",
+	gauge("streambus_offline_directories", "Offline data directories on this node.",
 		func() float64 { return float64(s.Offline()) })
 	gauge("streambus_active_controller", "1 on the active controller, 0 on all other nodes.", func() float64 { return bit(active()) })
 	gauge("streambus_controller_epoch", "Epoch of the active controller that this node knows.",

@@ -22,15 +22,15 @@ func newStoreMetrics(r *prometheus.Registry) storeMetrics {
 	return storeMetrics{
 		requests: counters(r, "streambus_store_requests_total", "Requests to the object store, by call and result.", "call", "result"),
 		bytes:    counters(r, "streambus_store_bytes_total", "Bytes of objects sent to the store (put) and received from it (get).", "call"),
-		seconds:  histogram(r, "streambus_store_request_seconds", "Time of each request to the object store.", seconds),
-		uploaded: counter(r, "streambus_tier_uploaded_bytes_total", "Bytes of logs that the object store has got."),
-		troubles: counter(r, "streambus_tier_troubles_total", "Work on tiered logs that failed and is tried again."),
-		replaced: counter(r, "streambus_tier_replaced_objects_total", "Objects that were lost or damaged in the store, and have been uploaded again."),
+		seconds:  histogram(r, "streambus_store_request_seconds", "Object store request latency.", seconds),
+		uploaded: counter(r, "streambus_tier_uploaded_bytes_total", "Bytes uploaded to tiered storage."),
+		troubles: counter(r, "streambus_tier_troubles_total", "Tiered storage operations that failed and are retried."),
+		replaced: counter(r, "streambus_tier_replaced_objects_total", "Missing or corrupt objects that were uploaded again."),
 	}
 }
 
 var waitingBytes = family{
-	name: "streambus_tier_waiting_bytes", kind: "gauge", help: "Bytes of complete segments of tiered logs led here that the object store has not got yet.",
+	name: "streambus_tier_waiting_bytes", kind: "gauge", help: "Bytes of closed segments waiting for upload.",
 }
 
 // waitingForStore is how many bytes are to be uploaded.
@@ -62,14 +62,14 @@ func (m *Metrics) TierEvents() carrier.Events {
 	return carrier.Events{
 		Failed: func(id kafkaproto.TopicPartition, what string, err error) {
 			m.store.troubles.Inc()
-			m.Retrying("tiered_storage", err, "log", id.String(), "what", what)
+			m.Retrying("tiered_storage", err, m.topicAttr(id), "log", id.String(), "what", what)
 		},
 		Stopped: func(id kafkaproto.TopicPartition, err error) {
-			m.log.Error("a log is not uploaded any more", "log", id.String(), "error", err)
+			m.log.Error("tiered storage uploads stopped for partition", m.topicAttr(id), "log", id.String(), "error", err)
 		},
 		Replaced: func(id kafkaproto.TopicPartition, why error) {
 			m.store.replaced.Inc()
-			m.log.Warn("an object has been uploaded again", "log", id.String(), "because", why)
+			m.log.Warn("object uploaded again", m.topicAttr(id), "log", id.String(), "because", why)
 		},
 		Uploaded: func(_ kafkaproto.TopicPartition, bytes int64) { m.store.uploaded.Add(float64(bytes)) },
 	}

@@ -18,17 +18,17 @@ var topicRows = []struct {
 	family
 	of func(*partition.TopicTraffic) *uint64
 }{
-	{byTopic("streambus_topic_records_in_total", "Records that partitions led here have taken."),
+	{byTopic("streambus_topic_records_in_total", "Records appended to partitions led by this node."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.MessagesIn }},
-	{byTopic("streambus_topic_bytes_in_total", "Bytes of record batches that partitions led here have taken."),
+	{byTopic("streambus_topic_bytes_in_total", "Bytes of record batches produced to this node, as received."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.BytesIn }},
-	{byTopic("streambus_topic_bytes_out_total", "Bytes of record batches that consumers were sent."),
+	{byTopic("streambus_topic_bytes_out_total", "Bytes of record batches sent to consumers."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.BytesOut }},
-	{byTopic("streambus_topic_bytes_rejected_total", "Bytes of record batches that were refused because they are too large."),
+	{byTopic("streambus_topic_bytes_rejected_total", "Bytes of record batches rejected as too large."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.BytesRejected }},
 	{byTopic("streambus_topic_replication_bytes_in_total", "Bytes of record batches that this node has fetched from leaders."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.ReplicationBytesIn }},
-	{byTopic("streambus_topic_replication_bytes_out_total", "Bytes of record batches that followers were sent."),
+	{byTopic("streambus_topic_replication_bytes_out_total", "Bytes sent to followers."),
 		func(t *partition.TopicTraffic) *uint64 { return &t.ReplicationBytesOut }},
 }
 

@@ -50,19 +50,19 @@ func ReadSettings(signal Signal, getenv func(string) string, node int32) (*Setti
 		s.Endpoint = strings.TrimSuffix(cmp.Or(strings.TrimSpace(getenv("OTEL_EXPORTER_OTLP_ENDPOINT")), defaultEndpoint), "/") + "/v1/" + strings.ToLower(string(signal))
 	}
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_ENDPOINT is no address of http or https: %q", s.Endpoint)
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_ENDPOINT is not an http or https URL: %q", s.Endpoint)
 	}
 	if protocol := get("PROTOCOL"); protocol != "" && protocol != "http/protobuf" {
-		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s; only http/protobuf is spoken, which collectors take on port 4318", protocol)
+		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s; only http/protobuf is supported (collector port 4318)", protocol)
 	}
 	var err error
 	if s.Headers, err = pairs(get("HEADERS")); err != nil {
-		return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is no list of name=value") // a value may be a secret
+		return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS is not a list of name=value pairs") // a value may be a secret
 	}
 	if text := get("TIMEOUT"); text != "" {
 		ms, err := strconv.Atoi(text)
 		if err != nil || ms <= 0 {
-			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT is no number of milliseconds: %q", text)
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_TIMEOUT is not a number of milliseconds: %q", text)
 		}
 		s.Timeout = time.Duration(ms) * time.Millisecond
 	}
@@ -75,7 +75,7 @@ func ReadSettings(signal Signal, getenv func(string) string, node int32) (*Setti
 func (s *Settings) readResource(getenv func(string) string, node int32) error {
 	more, err := pairs(getenv("OTEL_RESOURCE_ATTRIBUTES"))
 	if err != nil {
-		return errors.New("OTEL_RESOURCE_ATTRIBUTES is no list of name=value")
+		return errors.New("OTEL_RESOURCE_ATTRIBUTES is not a list of name=value pairs")
 	}
 	name := cmp.Or(getenv("OTEL_SERVICE_NAME"), more["service.name"], "streambus")
 	s.Resource = []Attribute{Text("service.name", name), Text("service.instance.id", strconv.Itoa(int(node)))}
@@ -113,7 +113,7 @@ func readTLS(trusted, certificate, key string) (*tls.Config, error) {
 			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %w", err)
 		}
 		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %s has no certificate in PEM", trusted)
+			return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_CERTIFICATE: %s contains no PEM certificate", trusted)
 		}
 	}
 	if certificate != "" {

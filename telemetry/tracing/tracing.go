@@ -184,7 +184,7 @@ func (e *Exporter) post(ctx context.Context, head, body []byte) error {
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be used again
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %s", e.s.Endpoint, resp.Status)
+		return fmt.Errorf("%s returned %s", e.s.Endpoint, resp.Status)
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: streambus
-description: A cluster of StreamBus, a broker for the clients and tools of Apache Kafka
+description: A cluster of StreamBus, a Kafka-compatible broker
 type: application
 version: 0.1.0
 appVersion: latest
