@@ -116,7 +116,7 @@ var (
 
 // AccessServiceClient is a client for the streambus.v1.AccessService service.
 type AccessServiceClient interface {
-	// ListACLs returns a page of ACLs. What a request leaves out matches any.
+	// ListACLs returns a page of ACLs. An omitted filter matches everything.
 	ListACLs(context.Context, *ListACLsRequest) (*ListACLsResponse, error)
 	// AddACLs adds an ACL for each combination of a resource with a principal, a host and an operation.
 	AddACLs(context.Context, *AddACLsRequest) (*ACLChanges, error)
@@ -124,15 +124,15 @@ type AccessServiceClient interface {
 	RemoveACLs(context.Context, *RemoveACLsRequest) (*ACLChanges, error)
 	// ListUsers returns the users who have a password in the cluster.
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
-	// SetPassword gives a user a password; one who does not exist is created.
+	// SetPassword sets a user's password, creating the user if necessary.
 	SetPassword(context.Context, *SetPasswordRequest) (*UserChanges, error)
-	// RemoveUsers takes passwords away. ACLs and quotas of the users stay.
+	// RemoveUsers deletes SCRAM credentials. The users' ACLs and quotas are kept.
 	RemoveUsers(context.Context, *RemoveUsersRequest) (*UserChanges, error)
 	// ListOperations returns what the caller may do with the cluster, topics, groups and transactional ids.
 	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)
 	// ListQuotas returns quotas, all or those of an entity.
 	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasResponse, error)
-	// AlterQuotas sets and removes quotas of an entity: all that the request says, or none.
+	// AlterQuotas atomically sets and removes quotas of an entity.
 	AlterQuotas(context.Context, *AlterQuotasRequest) (*AlterQuotasResponse, error)
 }
 
@@ -144,7 +144,7 @@ func NewAccessServiceClient(client *connect.Client) AccessServiceClient {
 
 // AccessServiceHandler is an implementation of the streambus.v1.AccessService service.
 type AccessServiceHandler interface {
-	// ListACLs returns a page of ACLs. What a request leaves out matches any.
+	// ListACLs returns a page of ACLs. An omitted filter matches everything.
 	ListACLs(context.Context, *ListACLsRequest) (*ListACLsResponse, error)
 	// AddACLs adds an ACL for each combination of a resource with a principal, a host and an operation.
 	AddACLs(context.Context, *AddACLsRequest) (*ACLChanges, error)
@@ -152,15 +152,15 @@ type AccessServiceHandler interface {
 	RemoveACLs(context.Context, *RemoveACLsRequest) (*ACLChanges, error)
 	// ListUsers returns the users who have a password in the cluster.
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
-	// SetPassword gives a user a password; one who does not exist is created.
+	// SetPassword sets a user's password, creating the user if necessary.
 	SetPassword(context.Context, *SetPasswordRequest) (*UserChanges, error)
-	// RemoveUsers takes passwords away. ACLs and quotas of the users stay.
+	// RemoveUsers deletes SCRAM credentials. The users' ACLs and quotas are kept.
 	RemoveUsers(context.Context, *RemoveUsersRequest) (*UserChanges, error)
 	// ListOperations returns what the caller may do with the cluster, topics, groups and transactional ids.
 	ListOperations(context.Context, *ListOperationsRequest) (*ListOperationsResponse, error)
 	// ListQuotas returns quotas, all or those of an entity.
 	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasResponse, error)
-	// AlterQuotas sets and removes quotas of an entity: all that the request says, or none.
+	// AlterQuotas atomically sets and removes quotas of an entity.
 	AlterQuotas(context.Context, *AlterQuotasRequest) (*AlterQuotasResponse, error)
 }
 

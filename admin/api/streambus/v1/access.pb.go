@@ -88,9 +88,9 @@ type ListOperationsResponse struct {
 	Cluster []string `protobuf:"bytes,1,rep,name=cluster,proto3" json:"cluster,omitempty"`
 	// In the order of the request.
 	Topics []*TopicOperations `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// What the caller may do with at least one topic, whichever that is.
+	// Operations that the caller may perform on at least one topic.
 	AnyTopic []string `protobuf:"bytes,3,rep,name=any_topic,json=anyTopic,proto3" json:"any_topic,omitempty"`
-	// In the order of the request, whether there are such groups or not.
+	// In request order, including groups that do not exist.
 	Groups           []*GroupOperations           `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	TransactionalIds []*TransactionalIdOperations `protobuf:"bytes,5,rep,name=transactional_ids,json=transactionalIds,proto3" json:"transactional_ids,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -329,17 +329,17 @@ type ListACLsRequest struct {
 	Cluster          bool                   `protobuf:"varint,6,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// literal (the default), prefixed, any or match.
 	Pattern string `protobuf:"bytes,7,opt,name=pattern,proto3" json:"pattern,omitempty"`
-	// Who are allowed or denied something: User:NAME, or NAME.
+	// Principals of allow or deny ACLs: User:NAME or NAME.
 	Principals      []string `protobuf:"bytes,8,rep,name=principals,proto3" json:"principals,omitempty"`
 	AllowPrincipals []string `protobuf:"bytes,9,rep,name=allow_principals,json=allowPrincipals,proto3" json:"allow_principals,omitempty"`
 	DenyPrincipals  []string `protobuf:"bytes,10,rep,name=deny_principals,json=denyPrincipals,proto3" json:"deny_principals,omitempty"`
 	AllowHosts      []string `protobuf:"bytes,11,rep,name=allow_hosts,json=allowHosts,proto3" json:"allow_hosts,omitempty"`
 	DenyHosts       []string `protobuf:"bytes,12,rep,name=deny_hosts,json=denyHosts,proto3" json:"deny_hosts,omitempty"`
-	// Such as READ, in any case.
+	// Such as READ (case-insensitive).
 	Operations []string `protobuf:"bytes,13,rep,name=operations,proto3" json:"operations,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,14,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same selection.
+	// nextPageToken of the previous page, with the same selection.
 	PageToken     string `protobuf:"bytes,15,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -644,13 +644,13 @@ type AddACLsRequest struct {
 	AllowHosts []string `protobuf:"bytes,10,rep,name=allow_hosts,json=allowHosts,proto3" json:"allow_hosts,omitempty"`
 	// Empty: all.
 	DenyHosts []string `protobuf:"bytes,11,rep,name=deny_hosts,json=denyHosts,proto3" json:"deny_hosts,omitempty"`
-	// Such as READ, in any case; empty: all.
+	// Such as READ (case-insensitive); empty: all.
 	Operations []string `protobuf:"bytes,12,rep,name=operations,proto3" json:"operations,omitempty"`
-	// What a producer needs, in place of operations.
+	// Use the operations that a producer needs, instead of operations.
 	Producer bool `protobuf:"varint,13,opt,name=producer,proto3" json:"producer,omitempty"`
-	// What a consumer needs, in place of operations.
+	// Use the operations that a consumer needs, instead of operations.
 	Consumer bool `protobuf:"varint,14,opt,name=consumer,proto3" json:"consumer,omitempty"`
-	// With producer: what one without a transactional id needs to write each record once.
+	// With producer: include idempotent writes.
 	Idempotent    bool `protobuf:"varint,15,opt,name=idempotent,proto3" json:"idempotent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1447,7 +1447,7 @@ type ListQuotasRequest struct {
 	User     string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	ClientId string                 `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Ip       string                 `protobuf:"bytes,3,opt,name=ip,proto3" json:"ip,omitempty"`
-	// The quota of all users who have none of their own.
+	// The default quota for users.
 	DefaultUser     bool `protobuf:"varint,4,opt,name=default_user,json=defaultUser,proto3" json:"default_user,omitempty"`
 	DefaultClientId bool `protobuf:"varint,5,opt,name=default_client_id,json=defaultClientId,proto3" json:"default_client_id,omitempty"`
 	DefaultIp       bool `protobuf:"varint,6,opt,name=default_ip,json=defaultIp,proto3" json:"default_ip,omitempty"`
@@ -1574,7 +1574,7 @@ func (x *ListQuotasResponse) GetQuotas() []*Quotas {
 type Quotas struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Entity *QuotaEntity           `protobuf:"bytes,1,opt,name=entity,proto3" json:"entity,omitempty"`
-	// Bytes a second, percent of a processor, or connections a second, by name.
+	// Quota values by name: bytes per second, percent of a thread, or connections per second.
 	Quotas        map[string]float64 `protobuf:"bytes,2,rep,name=quotas,proto3" json:"quotas,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1719,7 +1719,7 @@ type AlterQuotasRequest struct {
 	// Such as producer_byte_rate.
 	Set    map[string]float64 `protobuf:"bytes,7,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	Remove []string           `protobuf:"bytes,8,rep,name=remove,proto3" json:"remove,omitempty"`
-	// Remove all that the entity has.
+	// Remove all quotas of the entity.
 	RemoveAll     bool `protobuf:"varint,9,opt,name=remove_all,json=removeAll,proto3" json:"remove_all,omitempty"`
 	DryRun        bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -41,8 +41,8 @@ var (
 
 // BundleServiceClient is a client for the streambus.v1.BundleService service.
 type BundleServiceClient interface {
-	// CollectBundle returns files about the cluster and each of its nodes: configurations without secrets, metadata, metrics, figures of the last day, slow
-	// requests, the last lines of the log, profiles. There is no record among them.
+	// CollectBundle returns diagnostics for the cluster and each node: configuration without secrets, metadata, metrics and their last day of history,
+	// slow requests, recent log lines and profiles. It includes no records.
 	CollectBundle(context.Context, *CollectBundleRequest) (*CollectBundleResponse, error)
 }
 
@@ -54,8 +54,8 @@ func NewBundleServiceClient(client *connect.Client) BundleServiceClient {
 
 // BundleServiceHandler is an implementation of the streambus.v1.BundleService service.
 type BundleServiceHandler interface {
-	// CollectBundle returns files about the cluster and each of its nodes: configurations without secrets, metadata, metrics, figures of the last day, slow
-	// requests, the last lines of the log, profiles. There is no record among them.
+	// CollectBundle returns diagnostics for the cluster and each node: configuration without secrets, metadata, metrics and their last day of history,
+	// slow requests, recent log lines and profiles. It includes no records.
 	CollectBundle(context.Context, *CollectBundleRequest) (*CollectBundleResponse, error)
 }
 

@@ -23,7 +23,7 @@ const (
 
 type CollectBundleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For how long the nodes profile their processors, 30 at most. 0: not at all.
+	// CPU profile duration, at most 30. 0: no CPU profile.
 	ProfileSeconds int32 `protobuf:"varint,1,opt,name=profile_seconds,json=profileSeconds,proto3" json:"profile_seconds,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -69,7 +69,7 @@ func (x *CollectBundleRequest) GetProfileSeconds() int32 {
 type CollectBundleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Files []*BundleFile          `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// Of what could not be collected.
+	// Errors for items that could not be collected.
 	Errors        []*Error `protobuf:"bytes,2,rep,name=errors,proto3" json:"errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

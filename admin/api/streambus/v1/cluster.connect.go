@@ -75,11 +75,11 @@ var (
 type ClusterServiceClient interface {
 	// DescribeCluster returns the nodes, the quorum and the state of all partitions.
 	DescribeCluster(context.Context, *DescribeClusterRequest) (*DescribeClusterResponse, error)
-	// DescribeFeatures returns the levels that the nodes have agreed on.
+	// DescribeFeatures returns the finalized and supported feature levels.
 	DescribeFeatures(context.Context, *DescribeFeaturesRequest) (*DescribeFeaturesResponse, error)
-	// CheckListeners connects to every address that brokers advertise, as streambus doctor does, and judges what answers there.
+	// CheckListeners connects to every advertised listener and reports problems, like streambus doctor.
 	CheckListeners(context.Context, *CheckListenersRequest) (*CheckListenersResponse, error)
-	// UpdateFeatures sets levels: all of them, or none.
+	// UpdateFeatures atomically sets feature levels.
 	UpdateFeatures(context.Context, *UpdateFeaturesRequest) (*UpdateFeaturesResponse, error)
 }
 
@@ -93,11 +93,11 @@ func NewClusterServiceClient(client *connect.Client) ClusterServiceClient {
 type ClusterServiceHandler interface {
 	// DescribeCluster returns the nodes, the quorum and the state of all partitions.
 	DescribeCluster(context.Context, *DescribeClusterRequest) (*DescribeClusterResponse, error)
-	// DescribeFeatures returns the levels that the nodes have agreed on.
+	// DescribeFeatures returns the finalized and supported feature levels.
 	DescribeFeatures(context.Context, *DescribeFeaturesRequest) (*DescribeFeaturesResponse, error)
-	// CheckListeners connects to every address that brokers advertise, as streambus doctor does, and judges what answers there.
+	// CheckListeners connects to every advertised listener and reports problems, like streambus doctor.
 	CheckListeners(context.Context, *CheckListenersRequest) (*CheckListenersResponse, error)
-	// UpdateFeatures sets levels: all of them, or none.
+	// UpdateFeatures atomically sets feature levels.
 	UpdateFeatures(context.Context, *UpdateFeaturesRequest) (*UpdateFeaturesResponse, error)
 }
 

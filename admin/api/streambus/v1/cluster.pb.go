@@ -26,7 +26,7 @@ type DescribeClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also list the partitions that need attention.
 	Partitions bool `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// List no more than so many partitions, those with the worst troubles. 0: all.
+	// Maximum number of partitions to list, keeping the least healthy. 0: all.
 	PartitionLimit int32 `protobuf:"varint,2,opt,name=partition_limit,json=partitionLimit,proto3" json:"partition_limit,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -82,15 +82,15 @@ type DescribeClusterResponse struct {
 	// The active controller; -1: unknown.
 	Controller      int32 `protobuf:"varint,2,opt,name=controller,proto3" json:"controller,omitempty"`
 	ControllerEpoch int32 `protobuf:"varint,3,opt,name=controller_epoch,json=controllerEpoch,proto3" json:"controller_epoch,omitempty"`
-	// The quorum that keeps the metadata.
+	// The metadata quorum.
 	Quorum *Quorum        `protobuf:"bytes,4,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	Nodes  []*Node        `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Totals *ClusterTotals `protobuf:"bytes,6,opt,name=totals,proto3" json:"totals,omitempty"`
-	// Partitions that need attention, if they were asked for.
+	// Unhealthy partitions, if requested.
 	TroubledPartitions []*TroubledPartition `protobuf:"bytes,7,rep,name=troubled_partitions,json=troubledPartitions,proto3" json:"troubled_partitions,omitempty"`
-	// What could not be found out.
+	// Errors that make the description incomplete.
 	Errors []*Error `protobuf:"bytes,8,rep,name=errors,proto3" json:"errors,omitempty"`
-	// Reassignments that have not ended.
+	// Reassignments in progress.
 	Moves         []*WaitingMove `protobuf:"bytes,9,rep,name=moves,proto3" json:"moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -193,7 +193,7 @@ type WaitingMove struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The replicas that the partition is to have.
+	// The target replicas.
 	To            []int32 `protobuf:"varint,3,rep,packed,name=to,proto3" json:"to,omitempty"`
 	WaitsFor      string  `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -330,16 +330,16 @@ type QuorumMember struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Node        int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	DirectoryId *string                `protobuf:"bytes,2,opt,name=directory_id,json=directoryId,proto3,oneof" json:"directory_id,omitempty"`
-	// host:port of the cluster listener, of voters only.
+	// host:port of the cluster listener; set only for voters.
 	Address *string `protobuf:"bytes,3,opt,name=address,proto3,oneof" json:"address,omitempty"`
 	Voter   bool    `protobuf:"varint,4,opt,name=voter,proto3" json:"voter,omitempty"`
 	Leader  bool    `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
 	// The end of its log; -1: unknown to the leader.
 	EndOffset int64 `protobuf:"varint,6,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// How many entries only the leader has.
+	// Number of entries behind the leader.
 	Lag       *int64                 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	LastFetch *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_fetch,json=lastFetch,proto3" json:"last_fetch,omitempty"`
-	// When it last had all entries of the leader.
+	// When the member was last caught up with the leader.
 	LastCaughtUp  *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=last_caught_up,json=lastCaughtUp,proto3" json:"last_caught_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -441,7 +441,7 @@ func (x *QuorumMember) GetLastCaughtUp() *timestamppb.Timestamp {
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// host:port of a broker's listener for clients, else of a controller's.
+	// host:port of a broker's client listener, or of a controller's listener.
 	Address *string `protobuf:"bytes,2,opt,name=address,proto3,oneof" json:"address,omitempty"`
 	Rack    *string `protobuf:"bytes,3,opt,name=rack,proto3,oneof" json:"rack,omitempty"`
 	// broker, controller, or both.
@@ -450,9 +450,9 @@ type Node struct {
 	State    string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Leaders  int32  `protobuf:"varint,6,opt,name=leaders,proto3" json:"leaders,omitempty"`
 	Replicas int32  `protobuf:"varint,7,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// Of its replicas.
+	// Total size of its replicas.
 	Bytes *int64 `protobuf:"varint,8,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
-	// Why the node did not answer.
+	// Why the node is unreachable.
 	Error         *string `protobuf:"bytes,9,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1135,7 +1135,7 @@ func (*CheckListenersRequest) Descriptor() ([]byte, []int) {
 
 type CheckListenersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From which the addresses were tried. Elsewhere the same names may lead elsewhere.
+	// The node that ran the checks. Names may resolve differently on other machines.
 	Node          int32              `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Listeners     []*CheckedListener `protobuf:"bytes,2,rep,name=listeners,proto3" json:"listeners,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1278,7 +1278,7 @@ type Finding struct {
 	// ok, warning or problem.
 	Severity string `protobuf:"bytes,1,opt,name=severity,proto3" json:"severity,omitempty"`
 	What     string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
-	// Why it matters, and what to do about it. Not set: all is in order.
+	// Explanation and suggested fix. Not set if there is no problem.
 	Why           *string `protobuf:"bytes,3,opt,name=why,proto3,oneof" json:"why,omitempty"`
 	Do            *string `protobuf:"bytes,4,opt,name=do,proto3,oneof" json:"do,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -64,7 +64,7 @@ type ConfigServiceClient interface {
 	DescribeConfigs(context.Context, *DescribeConfigsRequest) (*DescribeConfigsResponse, error)
 	// DiffConfigs compares the configs of two resources, or those of one with the defaults.
 	DiffConfigs(context.Context, *DiffConfigsRequest) (*DiffConfigsResponse, error)
-	// AlterConfigs changes some configs of a resource: all that the request says, or none.
+	// AlterConfigs atomically changes configs of a resource.
 	AlterConfigs(context.Context, *AlterConfigsRequest) (*AlterConfigsResponse, error)
 }
 
@@ -80,7 +80,7 @@ type ConfigServiceHandler interface {
 	DescribeConfigs(context.Context, *DescribeConfigsRequest) (*DescribeConfigsResponse, error)
 	// DiffConfigs compares the configs of two resources, or those of one with the defaults.
 	DiffConfigs(context.Context, *DiffConfigsRequest) (*DiffConfigsResponse, error)
-	// AlterConfigs changes some configs of a resource: all that the request says, or none.
+	// AlterConfigs atomically changes configs of a resource.
 	AlterConfigs(context.Context, *AlterConfigsRequest) (*AlterConfigsResponse, error)
 }
 

@@ -27,9 +27,9 @@ type DescribeConfigsRequest struct {
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// At most 1,000; empty: all of the kind.
 	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
-	// Of the kind broker: what is set for all brokers; excludes names.
+	// For kind broker: the cluster-wide defaults. Cannot be combined with names.
 	Default bool `protobuf:"varint,3,opt,name=default,proto3" json:"default,omitempty"`
-	// Also those that have their default.
+	// Include configs with default values.
 	All bool `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
 	// With types, synonyms and documentation.
 	Verbose       bool `protobuf:"varint,5,opt,name=verbose,proto3" json:"verbose,omitempty"`
@@ -157,7 +157,7 @@ func (x *DescribeConfigsResponse) GetErrors() []*Error {
 type ConfigDescription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Empty: the default of all brokers.
+	// Empty: the cluster-wide broker defaults.
 	Name          string         `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Configs       []*ConfigValue `protobuf:"bytes,3,rep,name=configs,proto3" json:"configs,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -388,7 +388,7 @@ type DiffConfigsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Of the other resource; empty: compare with the defaults.
+	// Kind of the other resource; empty: compare with the defaults.
 	OtherKind     string `protobuf:"bytes,3,opt,name=other_kind,json=otherKind,proto3" json:"other_kind,omitempty"`
 	OtherName     string `protobuf:"bytes,4,opt,name=other_name,json=otherName,proto3" json:"other_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -585,13 +585,13 @@ func (x *ConfigDifference) GetSensitive() bool {
 type AlterConfigsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Empty, of the kind broker: for all brokers.
+	// Empty for kind broker: the cluster-wide defaults.
 	Name  string            `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Set   map[string]string `protobuf:"bytes,3,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Unset []string          `protobuf:"bytes,4,rep,name=unset,proto3" json:"unset,omitempty"`
-	// To add to lists.
+	// Values to add to list configs.
 	Append map[string]string `protobuf:"bytes,5,rep,name=append,proto3" json:"append,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// To take out of lists.
+	// Values to remove from list configs.
 	Subtract      map[string]string `protobuf:"bytes,6,rep,name=subtract,proto3" json:"subtract,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	DryRun        bool              `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields

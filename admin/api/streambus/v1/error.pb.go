@@ -21,12 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Error is one of Kafka's errors. Failed calls have it as a detail; calls for many things have one for each that failed.
+// Error is a Kafka error. A failed call has it as a detail; a batch call returns one per failed item.
 type Error struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Kafka's name of the error, such as UNKNOWN_TOPIC_OR_PARTITION.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Kafka's number of the error.
+	// Kafka's error code.
 	Number int32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	// Whether the same call may succeed later.
 	Retriable bool `protobuf:"varint,3,opt,name=retriable,proto3" json:"retriable,omitempty"`

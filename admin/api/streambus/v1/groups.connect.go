@@ -82,9 +82,9 @@ type GroupServiceClient interface {
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// DescribeGroups returns groups with their members, offsets and lag.
 	DescribeGroups(context.Context, *DescribeGroupsRequest) (*DescribeGroupsResponse, error)
-	// ResetOffsets moves what a group without members has committed.
+	// ResetOffsets resets the committed offsets of an inactive group.
 	ResetOffsets(context.Context, *ResetOffsetsRequest) (*ResetOffsetsResponse, error)
-	// DeleteOffsets deletes what a group has committed of topics that its members don't read.
+	// DeleteOffsets deletes a group's offsets for topics that it is not subscribed to.
 	DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error)
 	// DeleteGroups deletes groups without members.
 	DeleteGroups(context.Context, *DeleteGroupsRequest) (*DeleteGroupsResponse, error)
@@ -102,9 +102,9 @@ type GroupServiceHandler interface {
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// DescribeGroups returns groups with their members, offsets and lag.
 	DescribeGroups(context.Context, *DescribeGroupsRequest) (*DescribeGroupsResponse, error)
-	// ResetOffsets moves what a group without members has committed.
+	// ResetOffsets resets the committed offsets of an inactive group.
 	ResetOffsets(context.Context, *ResetOffsetsRequest) (*ResetOffsetsResponse, error)
-	// DeleteOffsets deletes what a group has committed of topics that its members don't read.
+	// DeleteOffsets deletes a group's offsets for topics that it is not subscribed to.
 	DeleteOffsets(context.Context, *DeleteOffsetsRequest) (*DeleteOffsetsResponse, error)
 	// DeleteGroups deletes groups without members.
 	DeleteGroups(context.Context, *DeleteGroupsRequest) (*DeleteGroupsResponse, error)

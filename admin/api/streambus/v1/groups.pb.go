@@ -23,17 +23,17 @@ const (
 
 type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only groups whose name has this text, in any case.
+	// Only groups whose name contains this text (case-insensitive).
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Such as Stable or Empty, in any case; empty: all.
+	// Such as Stable or Empty (case-insensitive); empty: all.
 	States []string `protobuf:"bytes,2,rep,name=states,proto3" json:"states,omitempty"`
 	// classic, consumer, share or streams; empty: all.
 	Types []string `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
-	// group, state, type or coordinator; with a minus in front, the largest first. Empty: group.
+	// group, state, type or coordinator; prefix with - for descending order. Empty: group.
 	OrderBy string `protobuf:"bytes,4,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same filter and order.
+	// nextPageToken of the previous page, with the same filter and order.
 	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -372,13 +372,13 @@ type GroupDescription struct {
 	State        string  `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	ProtocolType string  `protobuf:"bytes,4,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
 	Assignor     *string `protobuf:"bytes,5,opt,name=assignor,proto3,oneof" json:"assignor,omitempty"`
-	// Not of a classic group.
+	// Not set for classic groups.
 	Epoch       *int32            `protobuf:"varint,6,opt,name=epoch,proto3,oneof" json:"epoch,omitempty"`
 	Coordinator *GroupCoordinator `protobuf:"bytes,7,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
 	MemberCount int32             `protobuf:"varint,8,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
 	Members     []*GroupMember    `protobuf:"bytes,9,rep,name=members,proto3" json:"members,omitempty"`
 	Partitions  []*GroupPartition `protobuf:"bytes,10,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Of the partitions whose lag is known.
+	// Sum over the partitions whose lag is known.
 	TotalLag      *int64 `protobuf:"varint,11,opt,name=total_lag,json=totalLag,proto3,oneof" json:"total_lag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -554,14 +554,14 @@ func (x *GroupCoordinator) GetPort() int32 {
 type GroupMember struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	MemberId string                 `protobuf:"bytes,1,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`
-	// Of a static member.
+	// Set for static members.
 	InstanceId *string  `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3,oneof" json:"instance_id,omitempty"`
 	ClientId   string   `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Host       string   `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
 	Subscribed []string `protobuf:"bytes,5,rep,name=subscribed,proto3" json:"subscribed,omitempty"`
 	// The partitions that it reads, by topic.
 	Assignment map[string]*PartitionList `protobuf:"bytes,6,rep,name=assignment,proto3" json:"assignment,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Of a streams group.
+	// Set for streams groups.
 	Tasks         *GroupTasks `protobuf:"bytes,7,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -650,7 +650,7 @@ func (x *GroupMember) GetTasks() *GroupTasks {
 type GroupTasks struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Active []string               `protobuf:"bytes,1,rep,name=active,proto3" json:"active,omitempty"`
-	// Copies of the state of others' tasks.
+	// Standby tasks.
 	Standby       []string `protobuf:"bytes,2,rep,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -749,10 +749,10 @@ type GroupPartition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Not set: nothing is committed. Of a share group: the first record that nobody has processed.
+	// Not set: no committed offset. For a share group: the first unprocessed offset.
 	Committed *int64  `protobuf:"varint,3,opt,name=committed,proto3,oneof" json:"committed,omitempty"`
 	Metadata  *string `protobuf:"bytes,4,opt,name=metadata,proto3,oneof" json:"metadata,omitempty"`
-	// The high watermark; not set: the leader did not answer.
+	// The high watermark; not set: the leader did not respond.
 	LogEnd        *int64  `protobuf:"varint,5,opt,name=log_end,json=logEnd,proto3,oneof" json:"log_end,omitempty"`
 	Lag           *int64  `protobuf:"varint,6,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	MemberId      *string `protobuf:"bytes,7,opt,name=member_id,json=memberId,proto3,oneof" json:"member_id,omitempty"`
@@ -868,9 +868,9 @@ type ResetOffsetsRequest struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Topics, or partitions as orders:0,3-5.
 	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// All topics that the group has committed something of; excludes topics.
+	// All topics with committed offsets. Cannot be combined with topics.
 	AllTopics bool `protobuf:"varint,3,opt,name=all_topics,json=allTopics,proto3" json:"all_topics,omitempty"`
-	// earliest, latest, current, an offset, +10 or -10 from what is committed, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago.
+	// earliest, latest, current, an offset, +10 or -10 from the committed offset, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m.
 	To            string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	DryRun        bool   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1011,7 +1011,7 @@ type ResetOffset struct {
 	// Not set: nothing was committed.
 	Before *int64 `protobuf:"varint,4,opt,name=before,proto3,oneof" json:"before,omitempty"`
 	Offset int64  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
-	// Why it differs from the offset that was asked for.
+	// Why it differs from the requested offset.
 	Warning       *string `protobuf:"bytes,6,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1206,7 +1206,7 @@ type DeletedOffset struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Not set: nothing is committed of it any more.
+	// Not set: the offset was deleted.
 	Error         *string `protobuf:"bytes,3,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1266,7 +1266,7 @@ func (x *DeletedOffset) GetError() string {
 type DeleteGroupsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// A group that does not exist is no error.
+	// Ignore groups that do not exist.
 	IfExists      bool `protobuf:"varint,2,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields

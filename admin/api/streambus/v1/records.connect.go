@@ -100,15 +100,15 @@ var (
 type RecordServiceClient interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest) (RecordServiceReadClientStream, error)
-	// Produce writes records, and answers when all are acknowledged or have failed.
+	// Produce writes records and responds when all are acknowledged or have failed.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
-	// ProduceStream writes records as they come, and acknowledges each. Acknowledgements may come in another order.
+	// ProduceStream writes a stream of records and acknowledges each, possibly out of order.
 	ProduceStream(context.Context) (RecordServiceProduceStreamClientStream, error)
 	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
 	ReadBatches(context.Context, *ReadRequest) (RecordServiceReadBatchesClientStream, error)
 	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
 	ProduceBatches(context.Context) (RecordServiceProduceBatchesClientStream, error)
-	// Consume reads as a member of a group. The first request says what; the others commit, if commits are manual.
+	// Consume reads as a member of a group. The first request subscribes; with manual commits, later requests commit offsets.
 	Consume(context.Context) (RecordServiceConsumeClientStream, error)
 	// DeleteRecords deletes the oldest records of partitions.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
@@ -275,15 +275,15 @@ func (s RecordServiceConsumeClientStream) Close() error {
 type RecordServiceHandler interface {
 	// Read returns records as they are in the partitions, without a group.
 	Read(context.Context, *ReadRequest, RecordServiceReadServerStream) error
-	// Produce writes records, and answers when all are acknowledged or have failed.
+	// Produce writes records and responds when all are acknowledged or have failed.
 	Produce(context.Context, *ProduceRequest) (*ProduceResponse, error)
-	// ProduceStream writes records as they come, and acknowledges each. Acknowledgements may come in another order.
+	// ProduceStream writes a stream of records and acknowledges each, possibly out of order.
 	ProduceStream(context.Context, RecordServiceProduceStreamServerStream) error
 	// ReadBatches is Read with up to 1,000 records in a message, which is many times as fast.
 	ReadBatches(context.Context, *ReadRequest, RecordServiceReadBatchesServerStream) error
 	// ProduceBatches is ProduceStream with up to 1,000 records in a message, and one acknowledgement for them.
 	ProduceBatches(context.Context, RecordServiceProduceBatchesServerStream) error
-	// Consume reads as a member of a group. The first request says what; the others commit, if commits are manual.
+	// Consume reads as a member of a group. The first request subscribes; with manual commits, later requests commit offsets.
 	Consume(context.Context, RecordServiceConsumeServerStream) error
 	// DeleteRecords deletes the oldest records of partitions.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)

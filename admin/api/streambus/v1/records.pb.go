@@ -26,13 +26,13 @@ const (
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// To write: not set lets the key decide, as Kafka's producers do.
+	// If not set when producing, the partition is chosen by key, as in Kafka's producers.
 	Partition *int32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Ignored when written.
 	Offset *int64 `protobuf:"varint,3,opt,name=offset,proto3,oneof" json:"offset,omitempty"`
 	// Ignored when written.
 	LeaderEpoch *int32 `protobuf:"varint,4,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
-	// Milliseconds since 1970. To write: not set is the present time.
+	// Epoch milliseconds. If not set when producing, the current time.
 	Timestamp *int64 `protobuf:"varint,5,opt,name=timestamp,proto3,oneof" json:"timestamp,omitempty"`
 	// CreateTime or LogAppendTime; ignored when written.
 	TimestampType *string `protobuf:"bytes,6,opt,name=timestamp_type,json=timestampType,proto3,oneof" json:"timestamp_type,omitempty"`
@@ -194,21 +194,23 @@ type ReadRequest struct {
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Empty: all.
 	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// earliest (the default), latest, an offset, -10 for the last ten of each partition, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago.
+	// earliest (the default), latest, an offset, -10 for the last ten of each partition, a time such as 2026-01-31T12:00:00Z, or a duration ago such as
+	// 15m.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	// Go on with records that are written later. Else the stream ends where the partitions ended at its start.
+	// Keep streaming new records. Otherwise the stream stops at the current end offsets.
 	Follow bool `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
-	// The stream ends after so many records; 0: no limit.
+	// The stream ends after this many records; 0: no limit.
 	Count int64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
-	// Leave out records of transactions that are open or were aborted.
+	// Omit records of transactions that are open or were aborted.
 	ReadCommitted bool `protobuf:"varint,6,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
-	// Words that must all hold: text, -text, key:text, value:text, header.NAME:text, value.FIELD:text, value.FIELD>10 (also <, >=, <=, =).
+	// Conditions that must all match: text, -text, key:text, value:text, header.NAME:text, value.FIELD:text, value.FIELD>10 (also <, >=, <=, =).
 	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
-	// The last records to read: an offset, a time, or 15m for so long ago. Empty: where the partitions ended at the start. Excludes follow.
+	// The last records to read: an offset, a time, or a duration ago such as 15m. Empty: the current end offsets. Cannot be combined with follow.
 	Until string `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
-	// Exactly these offsets, as 0:100-150 for partition 0 from 100 up to, not including, 150, or 0:100- without an end. Excludes partitions, from and until.
+	// Exactly these offsets, as 0:100-150 for partition 0 from 100 up to, not including, 150, or 0:100- without an end. Cannot be combined with
+	// partitions, from and until.
 	Ranges []string `protobuf:"bytes,9,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	// The first message is the progress: it says what there is to read.
+	// Send a progress message first, with the ranges to be read.
 	Announce      bool `protobuf:"varint,10,opt,name=announce,proto3" json:"announce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -318,7 +320,7 @@ type ReadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of the two is set.
 	Record *Record `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	// Comes each second, and at the end.
+	// Sent every second and at the end.
 	Progress      *ReadProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -368,18 +370,18 @@ func (x *ReadResponse) GetProgress() *ReadProgress {
 	return nil
 }
 
-// ReadProgress says how far a stream has looked.
+// ReadProgress reports how far a stream has scanned.
 type ReadProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Records that were looked at.
+	// Records scanned.
 	Looked int64 `protobuf:"varint,1,opt,name=looked,proto3" json:"looked,omitempty"`
-	// Records that the filter let through.
+	// Records that matched the filter.
 	Found int64 `protobuf:"varint,2,opt,name=found,proto3" json:"found,omitempty"`
-	// Everything that was asked for has been read.
+	// All requested records have been read.
 	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	// What is not read yet. As the ranges of another request, it goes on from here.
+	// Unread ranges. Pass them as ranges in another request to resume.
 	Remaining []string `protobuf:"bytes,4,rep,name=remaining,proto3" json:"remaining,omitempty"`
-	// How many offsets these are, but for ranges without an end.
+	// Number of unread offsets, excluding open-ended ranges.
 	RemainingOffsets int64 `protobuf:"varint,5,opt,name=remaining_offsets,json=remainingOffsets,proto3" json:"remaining_offsets,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -636,11 +638,11 @@ func (x *Acknowledgement) GetError() *Error {
 	return nil
 }
 
-// Batch has records of one topic. It is no transaction: each of its records is written or fails by itself.
+// Batch holds records of one topic. It is not atomic: each record succeeds or fails independently.
 type Batch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// To write: not set lets each record's key decide.
+	// If not set when producing, each record's partition is chosen by key.
 	Partition *int32 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// At most 1,000.
 	Records       []*BatchRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
@@ -699,12 +701,12 @@ func (x *Batch) GetRecords() []*BatchRecord {
 	return nil
 }
 
-// BatchRecord is a Record without what its Batch says.
+// BatchRecord is a Record without the fields of its Batch.
 type BatchRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ignored when written.
 	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
-	// Milliseconds since 1970. To write: 0 is the present time.
+	// Epoch milliseconds. If 0 when producing, the current time.
 	Timestamp int64  `protobuf:"varint,2,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
 	Key       []byte `protobuf:"bytes,3,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	// Not set: null.
@@ -783,7 +785,7 @@ type ReadBatchesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of the two is set.
 	Batch *Batch `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Comes each second, and at the end.
+	// Sent every second and at the end.
 	Progress      *ReadProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -838,11 +840,11 @@ type BatchAcknowledgement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of the batch in the stream; the first is 0.
 	Number int64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// Of each record, in the order of the batch.
+	// Partition of each record, in batch order.
 	Partitions []int32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Likewise; -1: it was not written.
+	// Offset of each record; -1: not written.
 	Offsets []int64 `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
-	// Why records were not written. Their numbers count within the batch.
+	// Errors of failed records, numbered within the batch.
 	Failed        []*Acknowledgement `protobuf:"bytes,4,rep,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -910,20 +912,20 @@ type ConsumeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Topics []string               `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Where the group has committed nothing: earliest (the default), latest, a time, or 15m for so long ago.
+	// Start position without a committed offset: earliest (the default), latest, a time, or a duration ago such as 15m.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Makes the member static.
 	InstanceId string `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// cooperative-sticky (the default), range, roundrobin or sticky.
 	Assignor string `protobuf:"bytes,5,opt,name=assignor,proto3" json:"assignor,omitempty"`
-	// The stream ends after so many records; 0: no limit.
+	// The stream ends after this many records; 0: no limit.
 	Count int64 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
-	// The stream ends where the partitions ended at its start.
+	// Stop at the current end offsets.
 	UntilEnd      bool `protobuf:"varint,7,opt,name=until_end,json=untilEnd,proto3" json:"until_end,omitempty"`
 	ReadCommitted bool `protobuf:"varint,8,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
-	// Commit only what later requests of the stream say. Else each record is committed after it was sent.
+	// Commit only the offsets given in later requests. Otherwise each record is committed after it is sent.
 	ManualCommit bool `protobuf:"varint,9,opt,name=manual_commit,json=manualCommit,proto3" json:"manual_commit,omitempty"`
-	// To commit, in later requests.
+	// Offsets to commit, in later requests.
 	Commit        []*CommitOffset `protobuf:"bytes,10,rep,name=commit,proto3" json:"commit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1033,7 +1035,7 @@ type CommitOffset struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Of the next record to read.
+	// Offset of the next record to read.
 	Offset        int64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1139,7 +1141,7 @@ type DeleteRecordsRequest struct {
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// By partition, the first offset to keep; -1: delete all.
 	Offsets map[int32]int64 `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Delete older records in all partitions: a time, or 24h for so long ago. Excludes offsets.
+	// Delete older records in all partitions: a time, or a duration ago such as 24h. Cannot be combined with offsets.
 	Before        string `protobuf:"bytes,3,opt,name=before,proto3" json:"before,omitempty"`
 	DryRun        bool   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields

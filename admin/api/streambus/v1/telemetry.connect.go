@@ -74,13 +74,13 @@ var (
 
 // TelemetryServiceClient is a client for the streambus.v1.TelemetryService service.
 type TelemetryServiceClient interface {
-	// ListMetrics returns the metrics of the node that is asked, as they are at /metrics.
+	// ListMetrics returns the metrics of the responding node, as served at /metrics.
 	ListMetrics(context.Context, *ListMetricsRequest) (*ListMetricsResponse, error)
-	// ReadHistory returns how rates, sizes and lag have changed within the last day, for charts. All nodes that are up are asked.
+	// ReadHistory returns up to one day of rates, sizes and lag from all live nodes.
 	ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error)
-	// ListSlowRequests returns the last requests that took longer than slow.request.ms, with the stages of their way. All nodes that are up are asked.
+	// ListSlowRequests returns recent requests slower than slow.request.ms from all live nodes, with per-stage timings.
 	ListSlowRequests(context.Context, *ListSlowRequestsRequest) (*ListSlowRequestsResponse, error)
-	// ListAuditEvents returns a page of who logged in, was refused, and changed what: the files (audit.file) of all nodes that are up in one, newest first.
+	// ListAuditEvents returns a page of the merged audit logs (audit.file) of all live nodes, newest first.
 	ListAuditEvents(context.Context, *ListAuditEventsRequest) (*ListAuditEventsResponse, error)
 }
 
@@ -92,13 +92,13 @@ func NewTelemetryServiceClient(client *connect.Client) TelemetryServiceClient {
 
 // TelemetryServiceHandler is an implementation of the streambus.v1.TelemetryService service.
 type TelemetryServiceHandler interface {
-	// ListMetrics returns the metrics of the node that is asked, as they are at /metrics.
+	// ListMetrics returns the metrics of the responding node, as served at /metrics.
 	ListMetrics(context.Context, *ListMetricsRequest) (*ListMetricsResponse, error)
-	// ReadHistory returns how rates, sizes and lag have changed within the last day, for charts. All nodes that are up are asked.
+	// ReadHistory returns up to one day of rates, sizes and lag from all live nodes.
 	ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error)
-	// ListSlowRequests returns the last requests that took longer than slow.request.ms, with the stages of their way. All nodes that are up are asked.
+	// ListSlowRequests returns recent requests slower than slow.request.ms from all live nodes, with per-stage timings.
 	ListSlowRequests(context.Context, *ListSlowRequestsRequest) (*ListSlowRequestsResponse, error)
-	// ListAuditEvents returns a page of who logged in, was refused, and changed what: the files (audit.file) of all nodes that are up in one, newest first.
+	// ListAuditEvents returns a page of the merged audit logs (audit.file) of all live nodes, newest first.
 	ListAuditEvents(context.Context, *ListAuditEventsRequest) (*ListAuditEventsResponse, error)
 }
 

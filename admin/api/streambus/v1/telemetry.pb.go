@@ -24,7 +24,7 @@ const (
 
 type ListMetricsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only metrics whose name has this text.
+	// Only metrics whose name contains this text.
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Only series that have these labels.
 	Labels        map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -78,7 +78,7 @@ func (x *ListMetricsRequest) GetLabels() map[string]string {
 
 type ListMetricsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node that is asked.
+	// The responding node.
 	Node          int32     `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Metrics       []*Metric `protobuf:"bytes,2,rep,name=metrics,proto3" json:"metrics,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -191,20 +191,20 @@ func (x *Metric) GetValue() float64 {
 
 type ReadHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// bytes.in, bytes.out and records.in (a second), size (bytes), end (the sum of the high watermarks), lag.records, lag.seconds, and produce.seconds (the
-	// 99th percentile). Empty: all that there are.
+	// bytes.in, bytes.out and records.in (per second), size (bytes), end (the sum of the high watermarks), lag.records, lag.seconds, and
+	// produce.seconds (the 99th percentile). Empty: all.
 	Metrics []string `protobuf:"bytes,1,rep,name=metrics,proto3" json:"metrics,omitempty"`
-	// Figures of these topics; * stands for all.
+	// Topics to return metrics for; * for all.
 	Topics []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Figures of these groups; * stands for all. Without topics and groups the figures are those of the whole cluster.
+	// Groups to return metrics for; * for all. Without topics and groups, cluster-wide metrics are returned.
 	Groups []string `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
-	// Beside those of the whole cluster, the figures of each node.
+	// Also return per-node metrics.
 	ByNode bool `protobuf:"varint,4,opt,name=by_node,json=byNode,proto3" json:"by_node,omitempty"`
-	// A time such as 2026-01-31T12:00:00Z, or 15m for so long ago. Empty: an hour ago. It can be a day ago at most.
+	// A time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m. Empty: an hour ago. It can be a day ago at most.
 	From string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
-	// As from. Empty: now.
+	// Same format as from. Empty: now.
 	To string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
-	// The time between two values: 5 at least, and 60 for what was more than an hour ago. 0: the least.
+	// Interval between values: at least 5, or 60 for data older than an hour. 0: the minimum.
 	StepSeconds   int32 `protobuf:"varint,7,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -295,7 +295,7 @@ type ReadHistoryResponse struct {
 	Begin       *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=begin,proto3" json:"begin,omitempty"`
 	StepSeconds int32                  `protobuf:"varint,2,opt,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`
 	Series      []*Series              `protobuf:"bytes,3,rep,name=series,proto3" json:"series,omitempty"`
-	// Of topics and groups that are not there, and of nodes that don't answer: what these have is missing.
+	// Errors for unknown topics and groups and for unreachable nodes, whose data is missing from the result.
 	Errors        []*Error `protobuf:"bytes,4,rep,name=errors,proto3" json:"errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -359,7 +359,7 @@ func (x *ReadHistoryResponse) GetErrors() []*Error {
 	return nil
 }
 
-// Series is a figure over time. Rates and sizes are sums of all nodes, a lag or a latency is the largest of them.
+// Series is a time series. Rates and sizes are summed over all nodes; lag and latency are the maximum.
 type Series struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Metric string                 `protobuf:"bytes,1,opt,name=metric,proto3" json:"metric,omitempty"`
@@ -439,13 +439,13 @@ func (x *Series) GetValues() []float32 {
 
 type ListSlowRequestsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only requests whose API, client, peer or topic has this text, in any case.
+	// Only requests whose API, client, peer or topic contains this text (case-insensitive).
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// time, took or node; with a minus in front, the largest first. Empty: -time.
+	// time, took or node; prefix with - for descending order. Empty: -time.
 	OrderBy string `protobuf:"bytes,2,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same filter and order.
+	// nextPageToken of the previous page, with the same filter and order.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -515,7 +515,7 @@ type ListSlowRequestsResponse struct {
 	Requests []*SlowRequest `protobuf:"bytes,1,rep,name=requests,proto3" json:"requests,omitempty"`
 	// Empty: this is the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Of nodes that don't answer.
+	// Errors for unreachable nodes.
 	Errors        []*Error `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -575,17 +575,17 @@ func (x *ListSlowRequestsResponse) GetErrors() []*Error {
 type SlowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// When the request had come in.
+	// When the request was received.
 	Time   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
 	Api    string                 `protobuf:"bytes,3,opt,name=api,proto3" json:"api,omitempty"`
 	TookMs float64                `protobuf:"fixed64,4,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
-	// One after the other. Of a Produce: queue, write, flush, replicate, send; else: handle, wait, send.
+	// In order. For Produce: queue, write, flush, replicate, send; otherwise: handle, wait, send.
 	Stages   []*Stage `protobuf:"bytes,5,rep,name=stages,proto3" json:"stages,omitempty"`
 	ClientId string   `protobuf:"bytes,6,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// The client's address.
 	Peer     string `protobuf:"bytes,7,opt,name=peer,proto3" json:"peer,omitempty"`
 	Listener string `protobuf:"bytes,8,opt,name=listener,proto3" json:"listener,omitempty"`
-	// Of the first records of a Produce.
+	// The first topic of a Produce request.
 	Topic         *string `protobuf:"bytes,9,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
 	BytesIn       int64   `protobuf:"varint,10,opt,name=bytes_in,json=bytesIn,proto3" json:"bytes_in,omitempty"`
 	BytesOut      int64   `protobuf:"varint,11,opt,name=bytes_out,json=bytesOut,proto3" json:"bytes_out,omitempty"`
@@ -754,16 +754,16 @@ func (x *Stage) GetTookMs() float64 {
 
 type ListAuditEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only events that have all these words in some field, in any case.
+	// Only events that have all these words in some field (case-insensitive).
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	// login, login.failed, denied, changed, validated or omitted; empty: all.
 	Events []string `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// A time such as 2026-01-31T12:00:00Z, or 15m for so long ago. Empty: any.
+	// A time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m. Empty: any.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same filter.
+	// nextPageToken of the previous page, with the same filter.
 	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -846,7 +846,7 @@ type ListAuditEventsResponse struct {
 	Events []*AuditEvent          `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// Empty: this is the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Of nodes that don't answer, or keep no audit log.
+	// Errors for nodes that are unreachable or have no audit log.
 	Errors        []*Error `protobuf:"bytes,3,rep,name=errors,proto3" json:"errors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -915,14 +915,14 @@ type AuditEvent struct {
 	Client    *string `protobuf:"bytes,7,opt,name=client,proto3,oneof" json:"client,omitempty"`
 	Api       *string `protobuf:"bytes,8,opt,name=api,proto3,oneof" json:"api,omitempty"`
 	Operation *string `protobuf:"bytes,9,opt,name=operation,proto3,oneof" json:"operation,omitempty"`
-	// What was changed, or the type and name of what was refused.
+	// The changed resource, or the type and name of the denied resource.
 	Resource *string `protobuf:"bytes,10,opt,name=resource,proto3,oneof" json:"resource,omitempty"`
 	// Kafka's name of the error.
 	Code   *string `protobuf:"bytes,11,opt,name=code,proto3,oneof" json:"code,omitempty"`
 	Reason *string `protobuf:"bytes,12,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
-	// How often, if more than once.
+	// Number of occurrences, if more than one.
 	Count *int32 `protobuf:"varint,13,opt,name=count,proto3,oneof" json:"count,omitempty"`
-	// How many events before this one the node could not keep.
+	// Number of events that the node dropped before this one.
 	Lost *int32 `protobuf:"varint,14,opt,name=lost,proto3,oneof" json:"lost,omitempty"`
 	// Where its line begins in the node's file.
 	Position int64 `protobuf:"varint,15,opt,name=position,proto3" json:"position,omitempty"`

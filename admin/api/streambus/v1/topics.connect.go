@@ -118,11 +118,11 @@ type TopicServiceClient interface {
 	AlterTopic(context.Context, *AlterTopicRequest) (*AlterTopicResponse, error)
 	// DeleteTopics deletes topics with all their records.
 	DeleteTopics(context.Context, *DeleteTopicsRequest) (*DeleteTopicsResponse, error)
-	// DescribePartitions returns all that is known of partitions and their replicas.
+	// DescribePartitions returns details of partitions and their replicas.
 	DescribePartitions(context.Context, *DescribePartitionsRequest) (*DescribePartitionsResponse, error)
-	// ElectLeaders lets other replicas lead.
+	// ElectLeaders runs preferred or unclean leader elections.
 	ElectLeaders(context.Context, *ElectLeadersRequest) (*ElectLeadersResponse, error)
-	// ListProducers returns the producers whose state the leaders of partitions keep.
+	// ListProducers returns the active producers of partitions.
 	ListProducers(context.Context, *ListProducersRequest) (*ListProducersResponse, error)
 }
 
@@ -144,11 +144,11 @@ type TopicServiceHandler interface {
 	AlterTopic(context.Context, *AlterTopicRequest) (*AlterTopicResponse, error)
 	// DeleteTopics deletes topics with all their records.
 	DeleteTopics(context.Context, *DeleteTopicsRequest) (*DeleteTopicsResponse, error)
-	// DescribePartitions returns all that is known of partitions and their replicas.
+	// DescribePartitions returns details of partitions and their replicas.
 	DescribePartitions(context.Context, *DescribePartitionsRequest) (*DescribePartitionsResponse, error)
-	// ElectLeaders lets other replicas lead.
+	// ElectLeaders runs preferred or unclean leader elections.
 	ElectLeaders(context.Context, *ElectLeadersRequest) (*ElectLeadersResponse, error)
-	// ListProducers returns the producers whose state the leaders of partitions keep.
+	// ListProducers returns the active producers of partitions.
 	ListProducers(context.Context, *ListProducersRequest) (*ListProducersResponse, error)
 }
 

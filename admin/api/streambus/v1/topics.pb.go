@@ -24,15 +24,15 @@ const (
 
 type ListTopicsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only topics whose name has this text, in any case.
+	// Only topics whose name contains this text (case-insensitive).
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Also topics that the cluster keeps for itself.
+	// Include internal topics.
 	Internal bool `protobuf:"varint,2,opt,name=internal,proto3" json:"internal,omitempty"`
-	// name, partitions or replicationFactor; with a minus in front, the largest first. Empty: name.
+	// name, partitions or replicationFactor; prefix with - for descending order. Empty: name.
 	OrderBy string `protobuf:"bytes,3,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same filter and order.
+	// nextPageToken of the previous page, with the same filter and order.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -345,7 +345,7 @@ type TopicDescription struct {
 	Internal          bool                   `protobuf:"varint,3,opt,name=internal,proto3" json:"internal,omitempty"`
 	ReplicationFactor int32                  `protobuf:"varint,4,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	Partitions        []*Partition           `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Those that are set on the topic itself.
+	// Topic-level overrides.
 	Configs       map[string]string `protobuf:"bytes,6,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -432,9 +432,9 @@ type Partition struct {
 	Replicas        []int32 `protobuf:"varint,4,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
 	Isr             []int32 `protobuf:"varint,5,rep,packed,name=isr,proto3" json:"isr,omitempty"`
 	OfflineReplicas []int32 `protobuf:"varint,6,rep,packed,name=offline_replicas,json=offlineReplicas,proto3" json:"offline_replicas,omitempty"`
-	// The log start offset; not set if the leader does not answer.
+	// The log start offset; not set if the leader does not respond.
 	Start *int64 `protobuf:"varint,7,opt,name=start,proto3,oneof" json:"start,omitempty"`
-	// The high watermark; not set if the leader does not answer.
+	// The high watermark; not set if the leader does not respond.
 	End           *int64  `protobuf:"varint,8,opt,name=end,proto3,oneof" json:"end,omitempty"`
 	Error         *string `protobuf:"bytes,9,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -541,10 +541,10 @@ type CreateTopicRequest struct {
 	Partitions int32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// 0: default.replication.factor of the brokers.
 	ReplicationFactor int32 `protobuf:"varint,3,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
-	// The brokers of each partition, such as 1:2,2:3 for two partitions with two replicas each; takes the place of the two above.
+	// The brokers of each partition, such as 1:2,2:3 for two partitions with two replicas each; replaces partitions and replicationFactor.
 	ReplicaAssignment string            `protobuf:"bytes,4,opt,name=replica_assignment,json=replicaAssignment,proto3" json:"replica_assignment,omitempty"`
 	Configs           map[string]string `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// A topic that exists is no error.
+	// Succeed if the topic already exists.
 	IfNotExists   bool `protobuf:"varint,6,opt,name=if_not_exists,json=ifNotExists,proto3" json:"if_not_exists,omitempty"`
 	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -717,13 +717,13 @@ func (x *CreateTopicResponse) GetDryRun() bool {
 type AlterTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	// The new number of partitions; 0: as it is.
+	// The new number of partitions; 0: unchanged.
 	Partitions int32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The brokers of each partition that is added, such as 1:2,2:3; empty: the cluster chooses.
 	ReplicaAssignment string `protobuf:"bytes,3,opt,name=replica_assignment,json=replicaAssignment,proto3" json:"replica_assignment,omitempty"`
-	// To set.
+	// Configs to set.
 	Configs map[string]string `protobuf:"bytes,4,rep,name=configs,proto3" json:"configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// To reset to their defaults.
+	// Configs to reset to their defaults.
 	DeleteConfigs []string `protobuf:"bytes,5,rep,name=delete_configs,json=deleteConfigs,proto3" json:"delete_configs,omitempty"`
 	DryRun        bool     `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -806,7 +806,7 @@ type AlterTopicResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	DryRun bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Not set: as it was.
+	// Not set: unchanged.
 	Partitions       *int32          `protobuf:"varint,3,opt,name=partitions,proto3,oneof" json:"partitions,omitempty"`
 	PartitionsBefore int32           `protobuf:"varint,4,opt,name=partitions_before,json=partitionsBefore,proto3" json:"partitions_before,omitempty"`
 	Configs          []*ConfigChange `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty"`
@@ -952,7 +952,7 @@ func (x *ConfigChange) GetBefore() string {
 type DeleteTopicsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Topics []string               `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
-	// A topic that does not exist is no error.
+	// Ignore topics that do not exist.
 	IfExists      bool `protobuf:"varint,2,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1207,9 +1207,9 @@ type PartitionDescription struct {
 	Size          *int64          `protobuf:"varint,13,opt,name=size,proto3,oneof" json:"size,omitempty"`
 	ReplicaStates []*ReplicaState `protobuf:"bytes,14,rep,name=replica_states,json=replicaStates,proto3" json:"replica_states,omitempty"`
 	Error         *string         `protobuf:"bytes,15,opt,name=error,proto3,oneof" json:"error,omitempty"`
-	// Of a tiered partition: the first offset on the leader's disk.
+	// For a tiered partition: the first offset on the leader's disk.
 	DiskStart *int64 `protobuf:"varint,16,opt,name=disk_start,json=diskStart,proto3,oneof" json:"disk_start,omitempty"`
-	// Of a tiered partition: the first offset that the object store does not have yet.
+	// For a tiered partition: the first offset that the object store does not have yet.
 	TieredEnd     *int64 `protobuf:"varint,17,opt,name=tiered_end,json=tieredEnd,proto3,oneof" json:"tiered_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1374,13 +1374,13 @@ type ReplicaState struct {
 	Offline  bool    `protobuf:"varint,5,opt,name=offline,proto3" json:"offline,omitempty"`
 	Dir      *string `protobuf:"bytes,6,opt,name=dir,proto3,oneof" json:"dir,omitempty"`
 	Size     *int64  `protobuf:"varint,7,opt,name=size,proto3,oneof" json:"size,omitempty"`
-	// How many records of the leader it lacks.
+	// Number of records behind the leader.
 	Lag *int64 `protobuf:"varint,8,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
-	// The end of its log.
+	// The log end offset.
 	Written *int64 `protobuf:"varint,9,opt,name=written,proto3,oneof" json:"written,omitempty"`
-	// The end of the part that survives a power cut.
+	// The end offset of the records flushed to disk.
 	Flushed *int64 `protobuf:"varint,10,opt,name=flushed,proto3,oneof" json:"flushed,omitempty"`
-	// It moves to this directory.
+	// The replica is moving to this directory.
 	Future        bool `protobuf:"varint,11,opt,name=future,proto3" json:"future,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1497,7 +1497,7 @@ type ElectLeadersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topics, or partitions as orders:0,3-5.
 	Partitions []string `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Of every partition; excludes partitions.
+	// All partitions. Cannot be combined with partitions.
 	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
 	// preferred (the default), or unclean, which may lose records.
 	Type          string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`

@@ -87,11 +87,11 @@ type TransactionServiceClient interface {
 	ListTransactions(context.Context, *ListTransactionsRequest) (*ListTransactionsResponse, error)
 	// DescribeTransactions returns the state of transactional ids.
 	DescribeTransactions(context.Context, *DescribeTransactionsRequest) (*DescribeTransactionsResponse, error)
-	// FindHangingTransactions returns transactions that no coordinator will end, and for which readers wait.
+	// FindHangingTransactions returns open transactions that no coordinator will complete. They block read_committed consumers.
 	FindHangingTransactions(context.Context, *FindHangingTransactionsRequest) (*FindHangingTransactionsResponse, error)
 	// AbortTransaction ends a hanging transaction in one partition.
 	AbortTransaction(context.Context, *AbortTransactionRequest) (*AbortTransactionResponse, error)
-	// TerminateTransactions aborts what is open under transactional ids, and refuses their producers from then on.
+	// TerminateTransactions aborts the open transactions of transactional ids and fences their producers.
 	TerminateTransactions(context.Context, *TerminateTransactionsRequest) (*TerminateTransactionsResponse, error)
 }
 
@@ -107,11 +107,11 @@ type TransactionServiceHandler interface {
 	ListTransactions(context.Context, *ListTransactionsRequest) (*ListTransactionsResponse, error)
 	// DescribeTransactions returns the state of transactional ids.
 	DescribeTransactions(context.Context, *DescribeTransactionsRequest) (*DescribeTransactionsResponse, error)
-	// FindHangingTransactions returns transactions that no coordinator will end, and for which readers wait.
+	// FindHangingTransactions returns open transactions that no coordinator will complete. They block read_committed consumers.
 	FindHangingTransactions(context.Context, *FindHangingTransactionsRequest) (*FindHangingTransactionsResponse, error)
 	// AbortTransaction ends a hanging transaction in one partition.
 	AbortTransaction(context.Context, *AbortTransactionRequest) (*AbortTransactionResponse, error)
-	// TerminateTransactions aborts what is open under transactional ids, and refuses their producers from then on.
+	// TerminateTransactions aborts the open transactions of transactional ids and fences their producers.
 	TerminateTransactions(context.Context, *TerminateTransactionsRequest) (*TerminateTransactionsResponse, error)
 }
 

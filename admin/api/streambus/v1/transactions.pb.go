@@ -24,18 +24,18 @@ const (
 
 type ListTransactionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only ids that have this text, in any case.
+	// Only ids that contain this text (case-insensitive).
 	Filter string `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Such as Ongoing, in any case; empty: all.
+	// Such as Ongoing (case-insensitive); empty: all.
 	States      []string `protobuf:"bytes,2,rep,name=states,proto3" json:"states,omitempty"`
 	ProducerIds []int64  `protobuf:"varint,3,rep,packed,name=producer_ids,json=producerIds,proto3" json:"producer_ids,omitempty"`
-	// Only transactions that began longer ago, such as 15m.
+	// Only transactions running longer than this, such as 15m.
 	LongerThan string `protobuf:"bytes,4,opt,name=longer_than,json=longerThan,proto3" json:"longer_than,omitempty"`
-	// transactionalId, state, producerId or coordinator; with a minus in front, the largest first. Empty: transactionalId.
+	// transactionalId, state, producerId or coordinator; prefix with - for descending order. Empty: transactionalId.
 	OrderBy string `protobuf:"bytes,5,opt,name=order_by,json=orderBy,proto3" json:"order_by,omitempty"`
-	// 100 if it is not set, 1,000 at most.
+	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,6,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// nextPageToken of the page before, with the same filter and order.
+	// nextPageToken of the previous page, with the same filter and order.
 	PageToken     string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -511,7 +511,7 @@ type FindHangingTransactionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topics, or partitions as orders:0,3-5; empty: all.
 	Partitions []string `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// Only partitions that have a replica there.
+	// Only partitions with a replica on this broker.
 	Broker *int32 `protobuf:"varint,2,opt,name=broker,proto3,oneof" json:"broker,omitempty"`
 	// transaction.max.timeout.ms of the brokers, such as 15m, which is also the default.
 	MaxTimeout    string `protobuf:"bytes,3,opt,name=max_timeout,json=maxTimeout,proto3" json:"max_timeout,omitempty"`
@@ -634,7 +634,7 @@ type HangingTransaction struct {
 	TransactionStart *int64                 `protobuf:"varint,8,opt,name=transaction_start,json=transactionStart,proto3,oneof" json:"transaction_start,omitempty"`
 	// Not set: no coordinator knows the producer.
 	TransactionalId *string `protobuf:"bytes,9,opt,name=transactional_id,json=transactionalId,proto3,oneof" json:"transactional_id,omitempty"`
-	// Since its last record.
+	// Time since its last record.
 	DurationMs    int64 `protobuf:"varint,10,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -744,7 +744,7 @@ type AbortTransactionRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Topic     string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The first offset of the transaction, as FindHangingTransactions tells.
+	// The first offset of the transaction, as returned by FindHangingTransactions.
 	StartOffset   int64 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -968,7 +968,7 @@ func (x *TerminateTransactionsResponse) GetErrors() []*Error {
 type TerminatedTransaction struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	TransactionalId string                 `protobuf:"bytes,1,opt,name=transactional_id,json=transactionalId,proto3" json:"transactional_id,omitempty"`
-	// Its state until then.
+	// The state before termination.
 	Before        string `protobuf:"bytes,2,opt,name=before,proto3" json:"before,omitempty"`
 	ProducerId    int64  `protobuf:"varint,3,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
