@@ -25,17 +25,17 @@ help: ## List the targets
 	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat)"
 
 .PHONY: run
-run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C ends it)
+run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C stops it)
 	@exec '$(BIN)' serve $(ARGS)
 
 .PHONY: image
-image: ## Build the image streambus/streambus, which takes the place of Kafka's (needs Docker and a Debian)
+image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's (needs Docker and a Debian host)
 	@docker/rootfs.sh
 	@docker build -t streambus/streambus docker
 
 .PHONY: deb rpm
 deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
-rpm: ## Build bin/streambus_VERSION_ARCH.rpm, likewise
+rpm: ## Build bin/streambus_VERSION_ARCH.rpm (same variables as deb)
 deb rpm: bin/completion.bash
 	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w -X main.version=$(VERSION)' -o bin/$@/streambus ./cmd/streambus
 	@deploy/packages/build.sh $@ '$(VERSION)' '$(ARCH)' bin/$@/streambus $< bin
@@ -76,7 +76,7 @@ api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that comm
 	  go -C tools/apicheck run . -write $(API_RELEASE).txtar.gz "$$dir"
 
 .PHONY: cluster
-cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C ends them)
+cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C stops them)
 	@exec cmd/streambus/cluster.sh '$(BIN)' $(ARGS)
 
 .PHONY: build
@@ -84,7 +84,7 @@ build: ## Build bin/streambus
 	@go build -o '$(BIN)' ./cmd/streambus
 
 .PHONY: setup
-setup: ## Install what test-all needs beside Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)
+setup: ## Install the dependencies of test-all other than Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)
 	@compat-tests/setup.sh all
 
 # $(call gotest,NAME) is `go test` with a summary of skipped and failed tests. It records durations in bin/results/NAME.json.
@@ -102,7 +102,7 @@ test: build bin/gotestsum ## Run the short Go tests with invariants on, and smok
 	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
 
 .PHONY: test-rest
-test-rest: build setup bin/gotestsum ## Run what test-all has beyond test
+test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
 	@long="$$(go run ./internal/cmd/longtests $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
@@ -144,7 +144,7 @@ check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, 
 	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck; do (cd $$module && "$$tool" ./...) || exit; done
 
 .PHONY: proto
-proto: ## Make the Go code of the admin API out of its .proto files
+proto: ## Generate the Go code of the admin API from its .proto files
 	go run ./admin/api/generate
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
@@ -167,7 +167,7 @@ fuzz: ## Run every fuzz target for FUZZTIME
 	done
 
 .PHONY: sim
-sim: ## Run N seeds of the simulated cluster from SEED on (a random one), see docs/HACKING.md
+sim: ## Run N seeds of the simulated cluster starting at SEED (default: random), see docs/HACKING.md
 	go test ./sim -count=1 -timeout=0 -run='^TestManySeeds$$' -args -seed=$(SEED) -n=$(N) $(SIMARGS)
 
 .PHONY: model
@@ -176,11 +176,11 @@ model: ## Check random operations on three real nodes against a model (DURATION=
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
 
 .PHONY: sim-bugs
-sim-bugs: ## Plant known bugs one after the other and see that the simulated cluster finds each
+sim-bugs: ## Inject known bugs and check that the simulation detects each
 	go test -tags=plantedbugs ./sim ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$'
 
 .PHONY: bench
-bench: build ## Measure the figures to be reached beside a ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
+bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
 	@go build -o bin/ ./bench/ceiling ./bench/compare
 	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
@@ -194,19 +194,19 @@ bench-targets: build setup ## Run the stock clients' scenarios one at a time at 
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='$(RUN)' -bench='$(or $(RUN),.)' -benchtime=1x .
 
 .PHONY: bench-go
-bench-go: ## Run the benchmarks that live beside the code (BENCH=regexp)
+bench-go: ## Run the Go microbenchmarks (BENCH=regexp)
 	go test -run='^$$' -bench='$(BENCH)' -benchmem ./...
 
 .PHONY: compat
-compat: build setup ## Run the stock clients' tests alone, with every line of their output (RUN=regexp)
+compat: build setup ## Run only the client compatibility tests, verbosely (RUN=regexp)
 	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
 
 .PHONY: shots
-shots: build setup ## Write pictures of the console's pages, light and dark, into bin/shots
+shots: build setup ## Write screenshots of the console's pages, light and dark, into bin/shots
 	cd compat-tests && SHOTS='$(CURDIR)/bin/shots' STREAMBUS_BIN='$(BIN)' go test -count=1 -run='^TestTheConsoleIsForEverybody$$' .
 
 .PHONY: compat-full
-compat-full: build setup ## Run the stock clients' tests at the sizes of the goals, franz-go's own suite with all its records
+compat-full: build setup ## Run the client compatibility tests and franz-go's own suite at full size
 	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
 
 .PHONY: failover
@@ -214,17 +214,17 @@ failover: build setup ## Measure failover of three nodes, each fault thirty time
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
 
 .PHONY: rehearse
-rehearse: build ## Lose a disk, all disks, the metadata, a region and a topic, recover, and print the table (WHAT=raft, TIMES=30)
+rehearse: build ## Rehearse disaster recovery from the loss of a disk, all disks, the metadata, a region or a topic (WHAT=raft, TIMES=30)
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=$(or $(TIMES),1) -timeout=180m -run='^TestRehearse$$/^$(or $(WHAT),.*)$$' .
 
 .PHONY: chaos
-chaos: build setup ## Three nodes under faults of all kinds (DURATION=1h, SEED=n, CHAOS_FAULTS=words of their names)
+chaos: build setup ## Run three nodes under fault injection (DURATION=1h, SEED=n, CHAOS_FAULTS=name fragments)
 	cd compat-tests && DURATION=$(or $(DURATION),1h) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestChaos' .
 
 .PHONY: soak
-soak: build ## One node with all that its storage does, killed and started again all the time (DURATION=10m, SEED=n)
+soak: build ## Soak-test the storage of one node with repeated kills and restarts (DURATION=10m, SEED=n)
 	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='TestSoak$$' .
 
 .PHONY: clean
-clean: ## Remove what was built (not ./data)
+clean: ## Remove build output (not ./data)
 	rm -rf bin

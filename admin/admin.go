@@ -62,7 +62,7 @@ type Options struct {
 }
 
 // ErrNoLogin: nobody has logged in.
-var ErrNoLogin = errors.New("log in as a user of Kafka")
+var ErrNoLogin = errors.New("authentication required: log in as a Kafka user")
 
 // ErrRefused is the reason why who has logged in is refused.
 type ErrRefused string
@@ -215,7 +215,7 @@ func (s *Server) ServeRESTProxy(l net.Listener) { s.serve(s.proxyHTTP, l) }
 
 func (s *Server) serve(h *http.Server, l net.Listener) {
 	if err := h.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
-		s.log.Error("admin listener ended", "address", l.Addr().String(), "error", err)
+		s.log.Error("admin listener stopped", "address", l.Addr().String(), "error", err)
 	}
 }
 

@@ -48,11 +48,11 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (g *guard) admit(r *http.Request) (rpc.User, error) {
 	if name := hostName(r.Host); !isAddress(name) && name != "localhost" && !strings.HasSuffix(name, ".localhost") && !g.knownHost(name) {
 		g.refused("host")
-		return rpc.User{}, ErrRefused("this listener is not called " + name + ": add the name to admin.hosts, or use an address")
+		return rpc.User{}, ErrRefused("the Host header " + name + " is not allowed: add it to admin.hosts, or use an IP address")
 	}
 	if err := g.origins.Check(r); err != nil {
 		g.refused("origin")
-		return rpc.User{}, ErrRefused("a page of another site may change nothing here: " + err.Error())
+		return rpc.User{}, ErrRefused("cross-origin write rejected: " + err.Error())
 	}
 	return g.login(r)
 }

@@ -41,13 +41,13 @@ func (s *state) leave(p *part, b *broker, goal Goal, reason string, may func(*br
 	to := s.target(p, b.ID, may)
 	switch {
 	case !slices.ContainsFunc(p.now, func(id int32) bool { return !s.brokers[id].Down }):
-		why = "no broker that has a replica lives"
+		why = "all replicas are offline"
 	case p.Leaderless:
 		why = "it has no leader to copy from"
 	case to == nil && s.target(p, b.ID, func(*broker) bool { return true }) != nil:
-		why = "each other broker that could have it is on a rack that has a replica already"
+		why = "every other eligible broker is on a rack that already has a replica"
 	case to == nil:
-		why = "each other broker that may get replicas has one already"
+		why = "every other eligible broker already has a replica"
 	default:
 		s.replace(p, b.ID, to.ID, goal, reason)
 		return

@@ -394,5 +394,5 @@ func (p *produce) endUnanswered() {
 }
 
 func errUnanswered(err error) error {
-	return kafkaproto.ErrNetworkException.With("a produce request with acks=0 failed, which can't be answered: %w", err)
+	return kafkaproto.ErrNetworkException.With("produce request with acks=0 failed: %w", err)
 }

@@ -110,7 +110,7 @@ func checkMetadataTopics(req *kmsg.MetadataRequest) error {
 			return kafkaproto.ErrInvalidRequest.With("a topic's name can't be null in version %d", req.Version)
 		}
 		if req.Topics[i].TopicID != [16]byte{} {
-			return kafkaproto.ErrInvalidRequest.With("topics can't be asked for by id in version %d", req.Version)
+			return kafkaproto.ErrInvalidRequest.With("topic ids are not supported in version %d", req.Version)
 		}
 	}
 	return nil

@@ -135,10 +135,10 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	t, ok := s.quorum.Image().Topic(name)
 	switch {
 	case !ok:
-		s.log.Warn("cannot create a coordinator's topic", "topic", name, "error", err)
+		s.log.Warn("cannot create coordinator topic", "topic", name, "error", err)
 		return nil
 	case err == nil:
-		s.log.Info("coordinator's topic created", "topic", name, "partitions", len(t.Partitions))
+		s.log.Info("coordinator topic created", "topic", name, "partitions", len(t.Partitions))
 	}
 	return t // an error means here that another request has created it
 }

@@ -61,7 +61,7 @@ func checkEndpointType(kind int8) error {
 	case brokerEndpoints:
 		return nil
 	case controllerEndpoints:
-		return kafkaproto.ErrMismatchedEndpointType.With("this is a listener of a broker; controllers were asked for. Use bootstrap.servers (--bootstrap-server): brokers serve all requests")
+		return kafkaproto.ErrMismatchedEndpointType.With("a controller endpoint was requested from a broker listener. Use bootstrap.servers (--bootstrap-server): brokers handle all requests")
 	}
-	return kafkaproto.ErrUnsupportedEndpointType.With("endpoint type %d has no meaning", kind)
+	return kafkaproto.ErrUnsupportedEndpointType.With("unknown endpoint type %d", kind)
 }

@@ -51,7 +51,7 @@ func (s *Server) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) error
 		})
 	}
 	if err != nil {
-		s.log.Warn("metrics of a client can't be read", "client", clientIDOf(r), "instance", id.String(), "error", err)
+		s.log.Warn("cannot decode client metrics", "client", clientIDOf(r), "instance", id.String(), "error", err)
 		s.clientMetrics.MarkInvalid(id)
 		return kafkaproto.ErrInvalidRecord
 	}

@@ -73,7 +73,7 @@ func pageOfTopics(image *controller.Image, req *kmsg.DescribeTopicPartitionsRequ
 	slices.SortFunc(names, strings.Compare)
 	names = slices.Compact(names)
 	if req.Cursor != nil && !slices.Contains(names, first) {
-		return nil, kafkaproto.ErrInvalidRequest.With("the cursor's topic %s is not among the topics that are asked for", first)
+		return nil, kafkaproto.ErrInvalidRequest.With("the cursor's topic %s is not among the requested topics", first)
 	}
 	return names, nil
 }

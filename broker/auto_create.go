@@ -34,7 +34,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	}
 	answers, err := submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
 	if err != nil {
-		s.log.Warn("cannot create topics on demand", "topics", len(topics), "first", topics[0].Name, "error", err)
+		s.log.Warn("cannot auto-create topics", "topics", len(topics), "first", topics[0].Name, "error", err)
 		for _, t := range topics {
 			failed[t.Name] = kafkaproto.ErrLeaderNotAvailable
 		}
@@ -44,12 +44,12 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:
-			s.log.Info("topic created on demand", "topic", a.Name, "partitions", a.NumPartitions)
+			s.log.Info("topic auto-created", "topic", a.Name, "partitions", a.NumPartitions)
 		case errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists): // another request has created it
 		case errors.Is(a.Err, kafkaproto.ErrInvalidTopicException):
 			failed[a.Name] = a.Err
 		default:
-			s.log.Warn("cannot create a topic on demand", "topic", a.Name, "error", a.Err)
+			s.log.Warn("cannot auto-create topic", "topic", a.Name, "error", a.Err)
 			failed[a.Name] = kafkaproto.ErrLeaderNotAvailable
 		}
 	}

@@ -189,7 +189,7 @@ func (s *Server) checkBrokerChange(image *controller.Image, c *configChange) err
 	}
 	for name := range c.Set {
 		if next[name] != "" && !config.HasDynamicEffect(name) {
-			s.log.Warn("a property was set on brokers that has no effect here", "key", name)
+			s.log.Warn("dynamic broker config has no effect in StreamBus", "key", name)
 		}
 	}
 	return nil

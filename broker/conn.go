@@ -225,7 +225,7 @@ func (c *conn) completed(r *request) bool {
 	c.mu.Lock()
 	if r.done {
 		c.mu.Unlock()
-		panic("broker: a request was answered twice: " + r.api.name)
+		panic("broker: duplicate response: " + r.api.name)
 	}
 	r.done, r.answered, r.wake = true, now, nil
 	if c.closed {
@@ -402,7 +402,7 @@ func (c *conn) logClose(reason error) {
 func (c *conn) finish() {
 	if p := recover(); p != nil {
 		c.s.logPanic(p, "peer", c.remote)
-		c.close(fmt.Errorf("a bug in the broker: %v", p))
+		c.close(fmt.Errorf("internal broker error: %v", p))
 	}
 	c.close(errPeerClosed)
 	c.s.memory.endOverdraft(c)

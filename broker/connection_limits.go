@@ -20,7 +20,7 @@ import (
 //     its own. A client of a gateway counts only where it has connected.
 
 // errGaveWay is why a client's connection was closed for another broker's.
-var errGaveWay = errors.New("closed for a connection of another broker: there are max.connections")
+var errGaveWay = errors.New("max.connections reached: closed to admit an inter-broker connection")
 
 // admitLocked says why a new connection can't be let in, "" if it can, and which other one is to be closed for it, if any.
 func (s *Server) admitLocked(c *conn) (refused string, leaves *conn) {

@@ -56,7 +56,7 @@ func describeControllers(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.EndpointType, resp.ClusterID = controllerEndpoints, s.clusterID()
 	if req.EndpointType != controllerEndpoints {
-		err := cmp.Or(checkEndpointType(req.EndpointType), error(kafkaproto.ErrMismatchedEndpointType.With("this is a listener of a controller; brokers were asked for")))
+		err := cmp.Or(checkEndpointType(req.EndpointType), error(kafkaproto.ErrMismatchedEndpointType.With("a broker endpoint was requested from a controller listener")))
 		resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
 		r.reply(resp)
 		return

@@ -84,7 +84,7 @@ func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.logPanic(p, "api", r.api.name, "version", r.header.Version, "peer", c.remote)
-			c.close(fmt.Errorf("a bug in the handler of %s", r.api.name))
+			c.close(fmt.Errorf("internal error in the %s handler", r.api.name))
 			r.releaseFrame()
 			ok = false
 		}

@@ -28,7 +28,7 @@ type Gateway struct {
 	Dial func(node int32, who security.Client, fetches bool) (net.Conn, error)
 }
 
-var errNotByGateway = kafkaproto.ErrInvalidRequest.With("a gateway listener can't change a single broker: change the default of all brokers, or use another listener")
+var errNotByGateway = kafkaproto.ErrInvalidRequest.With("per-broker changes are not supported on a gateway listener: change the cluster-wide default, or use another listener")
 
 // forwards says whether a request of a gateway listener is passed on. A Produce that any broker refuses as a whole is not: parts of it might pass.
 func forwards(req kmsg.Request) bool {
@@ -95,7 +95,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 				defer func() {
 					if p := recover(); p != nil {
 						s.logPanic(p, "peer", c.remote)
-						c.close(fmt.Errorf("a bug in the gateway: %v", p))
+						c.close(fmt.Errorf("internal gateway error: %v", p))
 					}
 				}()
 				f()

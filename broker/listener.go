@@ -89,7 +89,7 @@ func startConn(c *conn) {
 	}
 	s.mu.Unlock()
 	if refused != "" {
-		s.log.Warn("connection refused", "peer", c.remote, "listener", c.listener, "reason", refused)
+		s.log.Warn("connection rejected", "peer", c.remote, "listener", c.listener, "reason", refused)
 		if s.events.ConnectionRefused != nil {
 			s.events.ConnectionRefused(c.listener, refused)
 		}
@@ -151,8 +151,8 @@ const (
 
 var (
 	errIdle    = errors.New("idle longer than connections.max.idle.ms")
-	errStalled = fmt.Errorf("a request stopped arriving for %v", frameStall)
-	errNotRead = errors.New("the client has taken no byte of its answer for connections.max.idle.ms")
+	errStalled = fmt.Errorf("request read stalled for %v", frameStall)
+	errNotRead = errors.New("response write timed out after connections.max.idle.ms")
 )
 
 func (s *Server) startSweeperLocked() {

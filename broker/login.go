@@ -83,17 +83,17 @@ func (c *conn) passGate(f *frame) (pass, goOn bool) {
 		c.reject(errSessionOver)
 		return false, false
 	}
-	what := "something that is no request"
+	what := "an invalid request"
 	if row := c.s.api(key); row != nil {
 		what = row.name
 	}
-	c.reject(strangerError{fmt.Errorf("the client has sent %s before it logged in: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
+	c.reject(strangerError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
 	return false, false
 }
 
-var errTwoLogins = errors.New("the client has begun a login in the middle of another one")
+var errTwoLogins = errors.New("unexpected SASL handshake during authentication")
 
-var errSessionOver = errors.New("the login has ended, and the client did not log in again")
+var errSessionOver = errors.New("SASL session expired without re-authentication")
 
 // beginLogin chooses a mechanism.
 func (c *conn) beginLogin(name string, now time.Time) error {
@@ -119,7 +119,7 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 		c.login.again = now
 	}
 	if m == nil {
-		return kafkaproto.ErrUnsupportedSaslMechanism.With("the listener does not have the mechanism %.50q", name)
+		return kafkaproto.ErrUnsupportedSaslMechanism.With("SASL mechanism %.50q is not enabled on this listener", name)
 	}
 	c.login.running = &runningLogin{by: m, Mechanism: m.Begin()}
 	return nil
@@ -180,7 +180,7 @@ func (c *conn) failLogin(err error) (text string) {
 	c.noteLogin(name, err)
 	text = security.LoginErrorText(err, name, c.login.mechanism != nil)
 	c.login.running = nil
-	c.login.failed = strangerError{fmt.Errorf("the login has failed: %w", err)}
+	c.login.failed = strangerError{fmt.Errorf("SASL authentication failed: %w", err)}
 	c.s.pause(c.s.config.Duration("connection.failed.authentication.delay.ms"))
 	return text
 }

@@ -106,7 +106,7 @@ func TestClientsLogInBeforeTheySendAnythingElse(t *testing.T) {
 			early.send(metadataRequest())
 			early.mustBeClosed()
 		}
-		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "has sent Metadata before it logged in") {
+		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "sent Metadata before SASL authentication") {
 			t.Errorf("logged %q", lines)
 		}
 	})

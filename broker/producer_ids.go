@@ -33,7 +33,7 @@ func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerI
 	// After a link has raised the ids, the rest of the block may be ids of the other cluster.
 	if p.remaining == 0 || s.quorum.Image().NextProducerID()-p.nextID >= controller.ProducerIDStride {
 		if err := p.refill(s); err != nil {
-			s.log.Warn("no producer ids", "error", err)
+			s.log.Warn("cannot allocate producer ids", "error", err)
 			return 0, kafkaproto.ErrCoordinatorLoadInProgress
 		}
 	}

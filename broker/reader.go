@@ -173,7 +173,7 @@ func (fr *frameReader) grow(f *frame, size int) bool {
 // foreignProtocol names the protocol to which a connection's first bytes belong, "" if they may be a Kafka request.
 func foreignProtocol(b []byte) string {
 	if len(b) >= 3 && b[0] == 0x16 && b[1] == 0x03 {
-		return "a TLS handshake, and this listener is not encrypted (security.protocol)"
+		return "a TLS handshake, but this listener is not encrypted (security.protocol)"
 	}
 	switch string(b[:4]) {
 	case "GET ", "POST", "HEAD", "PUT ", "OPTI", "DELE", "PATC", "CONN", "PRI ":

@@ -115,7 +115,7 @@ func (c *conn) writeWhile(may func() bool, together func(r *request, bytes int) 
 	defer func() {
 		if p := recover(); p != nil {
 			c.s.logPanic(p, "peer", c.remote)
-			c.close(fmt.Errorf("a bug while writing an answer: %v", p))
+			c.close(fmt.Errorf("internal error while writing a response: %v", p))
 			c.stopWriting()
 		}
 	}()

@@ -25,7 +25,7 @@ func submit[A any](s *Server, c controller.Command, timeoutMillis int32) (A, err
 		return none, nil
 	case err == nil:
 	case errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil:
-		return none, kafkaproto.ErrRequestTimedOut.With("the active controller has not answered in time")
+		return none, kafkaproto.ErrRequestTimedOut.With("timed out waiting for the active controller")
 	default:
 		return none, err
 	}

@@ -22,7 +22,7 @@ import (
 // loginTime is how long a client may take for its TLS handshake and its login together.
 const loginTime = 10 * time.Second
 
-var errLoginTime = fmt.Errorf("the TLS handshake and the login took more than %v", loginTime)
+var errLoginTime = fmt.Errorf("TLS handshake and authentication timed out after %v", loginTime)
 
 // secure applies the listener's options to a new connection, whose reader does not run yet.
 func (c *conn) secure() {
@@ -96,11 +96,11 @@ func handshakeError(err error) error {
 		if what == "" {
 			what = "neither TLS nor the Kafka protocol"
 		}
-		return strangerError{fmt.Errorf("this listener has TLS, and what came is %s", what)}
+		return strangerError{fmt.Errorf("this listener requires TLS, but received %s", what)}
 	case errors.As(err, &alert) || strings.HasPrefix(err.Error(), "remote error"):
-		return strangerError{fmt.Errorf("the client has ended the TLS handshake, perhaps because it does not trust the listener's certificate: %w", err)}
+		return strangerError{fmt.Errorf("the client aborted the TLS handshake, perhaps because it does not trust the listener's certificate: %w", err)}
 	}
-	return strangerError{fmt.Errorf("the TLS handshake has failed: %w", err)}
+	return strangerError{fmt.Errorf("TLS handshake failed: %w", err)}
 }
 
 // closeWrite ends the stream for the client, who may still send.

@@ -95,7 +95,7 @@ func TestTLSOnAPlainListenerIsExplainedOnce(t *testing.T) {
 		}
 		nc.Close()
 	}
-	if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "a TLS handshake, and this listener is not encrypted") {
+	if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], "a TLS handshake, but this listener is not encrypted") {
 		t.Errorf("logged %q", lines)
 	}
 }

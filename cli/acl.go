@@ -126,7 +126,7 @@ func (l ACLChanges) WriteTable(w io.Writer) error {
 func principalOf(text string) (string, error) {
 	text = strings.TrimSpace(text)
 	if text == "" || strings.HasPrefix(text, ":") {
-		return "", usagef("%q is no principal: write User:NAME", text)
+		return "", usagef("invalid principal %q: expected User:NAME", text)
 	}
 	if !strings.Contains(text, ":") {
 		text = "User:" + text

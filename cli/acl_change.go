@@ -61,7 +61,7 @@ func createACLs(ctx context.Context, client *kgo.Client, list []ACL) (ACLChanges
 	}
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil && len(resp.Results) != len(list) {
-		err = errors.New("the broker did not answer for all")
+		err = errors.New("the broker's response is incomplete")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("add ACLs: %w", err)
@@ -93,7 +93,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 		return nil, err
 	}
 	if len(selection) == 1 && selection[0] == (ACL{}) {
-		return nil, usagef("say which ACLs to remove: of a resource, a principal, a host or an operation")
+		return nil, usagef("specify which ACLs to remove by resource, principal, host or operation")
 	}
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
@@ -142,7 +142,7 @@ func deleteACLs(ctx context.Context, client *kgo.Client, list []ACL) (ACLChanges
 	}
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil && len(resp.Results) != len(list) {
-		err = errors.New("the broker did not answer for all")
+		err = errors.New("the broker's response is incomplete")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("remove ACLs: %w", err)

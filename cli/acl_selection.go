@@ -67,7 +67,7 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 	} {
 		for _, name := range kind.names {
 			if name = strings.TrimSpace(name); name == "" {
-				return nil, usagef("the name of a resource is empty")
+				return nil, usagef("the resource name is empty")
 			}
 			if kind.name == "USER" && name != "*" {
 				var err error
@@ -83,7 +83,7 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 	}
 	if len(list) == 0 {
 		if s.Pattern != "" {
-			return nil, usagef("a pattern needs the name of a resource")
+			return nil, usagef("a pattern type requires a resource name")
 		}
 		list = []ACL{{}}
 	}
@@ -94,9 +94,9 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 func (s *ACLSelection) checkRoles() error {
 	switch {
 	case s.Idempotent && !s.Producer:
-		return usagef("idempotence is for producers")
+		return usagef("idempotent requires the producer option")
 	case (s.Producer || s.Consumer) && len(s.Operations) > 0:
-		return usagef("the operations of producers and consumers are known: leave them out")
+		return usagef("operations cannot be combined with the producer or consumer option")
 	case (s.Producer || s.Consumer) && len(s.Topics) == 0:
 		return usagef("a producer or consumer needs a topic")
 	case s.Consumer && len(s.Groups) == 0:
@@ -167,7 +167,7 @@ func (s *ACLSelection) operations(resourceType string) ([]string, error) {
 		list = append(list, map[string][]string{"TOPIC": {"READ", "DESCRIBE"}, "GROUP": {"READ"}}[resourceType]...)
 	}
 	if len(list) == 0 {
-		return nil, usagef("a %s has no use for a resource of type %s", map[bool]string{true: "producer", false: "consumer"}[s.Producer], resourceType)
+		return nil, usagef("%s ACLs do not apply to a resource of type %s", map[bool]string{true: "producer", false: "consumer"}[s.Producer], resourceType)
 	}
 	return list, nil
 }
@@ -176,7 +176,7 @@ func (s *ACLSelection) operations(resourceType string) ([]string, error) {
 func (s *ACLSelection) Complete() ([]ACL, error) {
 	switch {
 	case len(s.Principals) > 0 || len(s.AllowPrincipals)+len(s.DenyPrincipals) == 0:
-		return nil, usagef("say whom to allow or deny something")
+		return nil, usagef("specify a principal to allow or deny")
 	case len(s.AllowHosts) > 0 && len(s.AllowPrincipals) == 0 || len(s.DenyHosts) > 0 && len(s.DenyPrincipals) == 0:
 		return nil, usagef("a host needs a principal")
 	}
@@ -188,13 +188,13 @@ func (s *ACLSelection) Complete() ([]ACL, error) {
 		a := &list[i]
 		switch {
 		case a.ResourceType == "":
-			return nil, usagef("name a resource: a topic, a group, a transactional id, a delegation token, a user or the cluster")
+			return nil, usagef("specify a resource: a topic, a group, a transactional id, a delegation token, a user or the cluster")
 		case a.PatternType != "LITERAL" && a.PatternType != "PREFIXED":
-			return nil, usagef("the pattern %s is only for selecting ACLs", strings.ToLower(a.PatternType))
+			return nil, usagef("pattern type %s is valid only for listing and removing ACLs", strings.ToLower(a.PatternType))
 		case a.Operation == "":
 			a.Operation = "ALL"
 		case a.Operation != "ALL" && !slices.Contains(aclOperations[a.ResourceType], a.Operation):
-			return nil, usagef("%s is no operation on a resource of type %s (allowed: ALL, %s)", a.Operation, a.ResourceType, strings.Join(aclOperations[a.ResourceType], ", "))
+			return nil, usagef("%s is not a valid operation on a resource of type %s (allowed: ALL, %s)", a.Operation, a.ResourceType, strings.Join(aclOperations[a.ResourceType], ", "))
 		}
 		if a.Host == "" {
 			a.Host = "*"

@@ -115,20 +115,20 @@ func TestProducersAndConsumersGetWhatTheyNeed(t *testing.T) {
 func TestACLsThatMakeNoSenseAreRefused(t *testing.T) {
 	a, topic := []string{"a"}, []string{"t"}
 	for want, s := range map[string]ACLSelection{
-		"say whom":                             {Topics: topic},
-		"name a resource":                      {AllowPrincipals: a},
-		"a host needs a principal":             {Topics: topic, AllowPrincipals: a, DenyHosts: a},
-		"only for selecting":                   {Topics: topic, AllowPrincipals: a, Pattern: "match"},
-		"unknown pattern":                      {Topics: topic, AllowPrincipals: a, Pattern: "x"},
-		"unknown operation":                    {Topics: topic, AllowPrincipals: a, Operations: a},
-		"CLUSTER_ACTION is no operation on":    {Topics: topic, AllowPrincipals: a, Operations: []string{"ClusterAction"}},
-		"needs a topic":                        {AllowPrincipals: a, Producer: true},
-		"needs a group":                        {Topics: topic, AllowPrincipals: a, Consumer: true},
-		"is for producers":                     {Topics: topic, AllowPrincipals: a, Idempotent: true},
-		"leave them out":                       {Topics: topic, AllowPrincipals: a, Producer: true, Operations: []string{"read"}},
-		"a producer has no use for a resource": {Topics: topic, Groups: a, AllowPrincipals: a, Producer: true},
-		"is no principal":                      {Topics: topic, AllowPrincipals: []string{" "}},
-		"a resource is empty":                  {Topics: []string{""}, AllowPrincipals: a},
+		"specify a principal":                        {Topics: topic},
+		"specify a resource":                         {AllowPrincipals: a},
+		"a host needs a principal":                   {Topics: topic, AllowPrincipals: a, DenyHosts: a},
+		"only for listing and removing":              {Topics: topic, AllowPrincipals: a, Pattern: "match"},
+		"unknown pattern":                            {Topics: topic, AllowPrincipals: a, Pattern: "x"},
+		"unknown operation":                          {Topics: topic, AllowPrincipals: a, Operations: a},
+		"CLUSTER_ACTION is not a valid operation on": {Topics: topic, AllowPrincipals: a, Operations: []string{"ClusterAction"}},
+		"needs a topic":                              {AllowPrincipals: a, Producer: true},
+		"needs a group":                              {Topics: topic, AllowPrincipals: a, Consumer: true},
+		"requires the producer option":               {Topics: topic, AllowPrincipals: a, Idempotent: true},
+		"cannot be combined":                         {Topics: topic, AllowPrincipals: a, Producer: true, Operations: []string{"read"}},
+		"producer ACLs do not apply to a resource":   {Topics: topic, Groups: a, AllowPrincipals: a, Producer: true},
+		"invalid principal":                          {Topics: topic, AllowPrincipals: []string{" "}},
+		"resource name is empty":                     {Topics: []string{""}, AllowPrincipals: a},
 	} {
 		if _, err := AddACLs(t.Context(), Target{}, s); !isUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)

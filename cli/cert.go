@@ -86,7 +86,7 @@ func CreateAuthority(o CertOptions) (*Cert, error) {
 // CreateCertificate makes a key with a certificate that the authority in the same folder signs. It is good for a broker and for a client.
 func CreateCertificate(o CertOptions) (*Cert, error) {
 	if o.Name == authorityFile || o.Name != filepath.Base(o.Name) {
-		return nil, &UsageError{Err: fmt.Errorf("a certificate can't be called %q", o.Name)}
+		return nil, &UsageError{Err: fmt.Errorf("invalid certificate name %q", o.Name)}
 	}
 	authority, authorityKey, err := readAuthority(o.Dir)
 	if err != nil {
@@ -153,7 +153,7 @@ func readAuthority(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 		path := filepath.Join(dir, name)
 		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, fmt.Errorf("%s does not exist: make an authority first, with streambus cert create-ca", path)
+			return nil, nil, fmt.Errorf("%s does not exist: create a CA first with streambus cert create-ca", path)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -174,7 +174,7 @@ func readAuthority(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	}
 	own, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !own.PublicKey.Equal(c.PublicKey) {
-		return nil, nil, fmt.Errorf("the key and the certificate of the authority in %s don't belong together", dir)
+		return nil, nil, fmt.Errorf("the CA key and certificate in %s do not match", dir)
 	}
 	return c, own, nil
 }
@@ -198,9 +198,9 @@ func (c *Cert) write(o CertOptions, files []CertFile) error {
 		files[i].Path = filepath.Join(dir, o.Name+files[i].Path)
 		if _, err := os.Lstat(files[i].Path); err == nil && !o.Replace {
 			if o.Name == authorityFile {
-				return fmt.Errorf("%s exists; what it has signed would be worth nothing with another one", files[i].Path)
+				return fmt.Errorf("%s exists; replacing it would invalidate all certificates signed by this CA", files[i].Path)
 			}
-			return fmt.Errorf("%s exists; --replace replaces it", files[i].Path)
+			return fmt.Errorf("%s exists; use --replace to overwrite it", files[i].Path)
 		}
 	}
 	for _, f := range files {

@@ -144,7 +144,7 @@ func TestAssignmentsArePartitionsOfBrokers(t *testing.T) {
 
 func TestNobodyAtTheAddressIsOneClearErrorAtOnce(t *testing.T) {
 	_, err := ListTopics(t.Context(), Target{Bootstrap: []string{"127.0.0.1:1"}, Timeout: 5 * time.Second}, ListTopicsOptions{})
-	if err == nil || !strings.Contains(Explain(err), "no broker answers at 127.0.0.1:1") {
+	if err == nil || !strings.Contains(Explain(err), "cannot connect to a broker at 127.0.0.1:1") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -89,7 +89,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	defer cancel()
 	if err := client.Ping(ctx); err != nil {
 		client.Close()
-		return nil, fmt.Errorf("no broker answers at %s: %w", strings.Join(seeds, ","), t.explainSecurity(err))
+		return nil, fmt.Errorf("cannot connect to a broker at %s: %w", strings.Join(seeds, ","), t.explainSecurity(err))
 	}
 	return client, nil
 }

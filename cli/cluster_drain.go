@@ -39,14 +39,14 @@ func (d *Drained) WriteTable(w io.Writer) error {
 			return err
 		}
 	}
-	text := fmt.Sprintf("node %d has no replicas, and gets none until: streambus cluster undrain %d", d.Node, d.Node)
+	text := fmt.Sprintf("node %d has no replicas and will get none until you run: streambus cluster undrain %d", d.Node, d.Node)
 	switch {
 	case d.DryRun && d.ForRestart:
-		text = fmt.Sprintf("node %d would lose its leaderships", d.Node)
+		text = fmt.Sprintf("node %d would give up leadership of its partitions", d.Node)
 	case d.DryRun:
 		text = fmt.Sprintf("node %d would lose %d replicas", d.Node, len(d.Moves))
 	case d.ForRestart:
-		text = fmt.Sprintf("node %d can be restarted. After it: streambus cluster undrain %d", d.Node, d.Node)
+		text = fmt.Sprintf("node %d can be restarted. Afterwards, run: streambus cluster undrain %d", d.Node, d.Node)
 	}
 	if len(d.Leads) > 0 {
 		text += "\nno other broker can lead " + some(d.Leads)
@@ -135,7 +135,7 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	}
 	if len(names) > 0 {
 		slices.Sort(topics)
-		return nil, fmt.Errorf("nothing was moved, because replicas of topics %s have no other place: %s", some(slices.Compact(topics)), some(names))
+		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s", some(slices.Compact(topics)), some(names))
 	}
 	return plan, nil
 }
@@ -186,7 +186,7 @@ func (d *drainer) move(ctx context.Context, plan []balance.Move) error {
 		}
 		if len(plan) == 0 && time.Since(idle) > moveHangs && d.o.Say != nil {
 			idle = time.Now()
-			d.o.Say("waiting for moves that somebody else has begun: " + some(left))
+			d.o.Say("waiting for other reassignments to finish: " + some(left))
 		}
 		select {
 		case <-ctx.Done():
@@ -225,7 +225,7 @@ func (d *drainer) awaitLeaders(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("interrupted while it leads %s", some(d.Leads))
+			return fmt.Errorf("interrupted while the node still leads %s", some(d.Leads))
 		case <-time.After(movePoll):
 		}
 	}
@@ -265,7 +265,7 @@ type Undrained struct {
 
 // WriteTable prints a sentence.
 func (u *Undrained) WriteTable(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "node %d gets replicas of new topics and leaderships again. To give it its share of the others: streambus cluster balance\n", u.Node)
+	_, err := fmt.Fprintf(w, "node %d can host and lead partitions again. To rebalance existing partitions, run: streambus cluster balance\n", u.Node)
 	return err
 }
 

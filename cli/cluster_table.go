@@ -83,7 +83,7 @@ func (c *ClusterDescription) writeTroubled(w io.Writer) error {
 	}
 	fmt.Fprintln(w)
 	if len(c.Troubled) == 0 {
-		_, err := fmt.Fprintln(w, "no partition is in trouble")
+		_, err := fmt.Fprintln(w, "all partitions are healthy")
 		return err
 	}
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "TROUBLE")

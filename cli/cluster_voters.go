@@ -112,7 +112,7 @@ func (t Target) changeNode(ctx context.Context, what string, change func(context
 func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
 	if err == nil && d.Quorum == nil {
-		err = fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerNotAvailable, "no broker tells of the metadata quorum"})
+		err = fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerNotAvailable, "no broker returned the state of the metadata quorum"})
 	}
 	if d == nil || d.Quorum == nil {
 		return nil, err

@@ -48,7 +48,7 @@ func ParseConfigChanges(op ConfigOp, args []string) ([]ConfigChange, error) {
 			}
 			c.Name, c.Value = pairs[0][0], &pairs[0][1]
 		} else if arg == "" || strings.Contains(arg, "=") {
-			return nil, usagef("%q is not the name of a property", arg)
+			return nil, usagef("%q is not a property name", arg)
 		}
 		if seen[c.Name] {
 			return nil, usagef("property %q is given twice", c.Name)
@@ -79,7 +79,7 @@ type AlteredConfigs struct {
 func (a *AlteredConfigs) WriteTable(w io.Writer) error {
 	verb := "changed"
 	if a.DryRun {
-		verb = "could be changed:"
+		verb = "would change:"
 	}
 	fmt.Fprintf(w, "%s %v\n", verb, ConfigResource{a.Kind, a.Name})
 	t := NewTableWriter(w, "KEY", "CHANGE", "VALUE", "BEFORE")
@@ -133,7 +133,7 @@ func noteBefore(ctx context.Context, client *kgo.Client, o AlterConfigsOptions) 
 		}
 		// The defaults of all brokers are described only as far as they are set.
 		if e == nil && c.Op == ConfigUnset && o.Resource.Name != "" {
-			return fmt.Errorf("unset config of %v: there is no property %q", o.Resource, c.Name)
+			return fmt.Errorf("unset config of %v: unknown property %q", o.Resource, c.Name)
 		}
 	}
 	return nil
@@ -163,7 +163,7 @@ func alterConfigs(ctx context.Context, client *kgo.Client, r ConfigResource, cha
 		}
 	}
 	if !answered {
-		return errors.New("the broker answered nothing")
+		return errors.New("empty response from the broker")
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (o *DescribeConfigsOptions) named() ([]ConfigResource, error) {
 	}
 	if o.Default {
 		if kind != "broker" || len(o.Names) > 0 {
-			return nil, &UsageError{errors.New("--default is for brokers, and takes the place of a name")}
+			return nil, &UsageError{errors.New("--default applies only to brokers and cannot be combined with a name")}
 		}
 		return []ConfigResource{{Kind: kind}}, nil
 	}

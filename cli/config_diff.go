@@ -45,7 +45,7 @@ func DiffConfigs(ctx context.Context, t Target, r, other ConfigResource) (*Confi
 	resources := []ConfigResource{r}
 	if other.Kind != "" {
 		if other == r {
-			return nil, usagef("%v is the same on both sides", r)
+			return nil, usagef("cannot compare %v with itself", r)
 		}
 		resources = append(resources, other)
 	}

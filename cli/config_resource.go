@@ -50,11 +50,11 @@ func ParseConfigResource(kind, name string) (ConfigResource, error) {
 			return r, nil
 		}
 		if id, err := strconv.ParseInt(name, 10, 32); err != nil || id < 0 {
-			return r, usagef("%s %q: the name of a broker is its number", kind, name)
+			return r, usagef("%s %q: expected a numeric broker id", kind, name)
 		}
 	default:
 		if name == "" {
-			return r, usagef("a %s without a name has no configuration", kind)
+			return r, usagef("a %s name is required", kind)
 		}
 	}
 	return r, nil
@@ -66,7 +66,7 @@ func parseConfigKind(kind string) (string, error) {
 			return k, nil
 		}
 	}
-	return "", unknownName("kind of resource", kind, ConfigKinds)
+	return "", unknownName("resource type", kind, ConfigKinds)
 }
 
 func (r ConfigResource) kmsgType() kmsg.ConfigResourceType { return configTypes[r.Kind] }
@@ -143,7 +143,7 @@ func fetchConfigs(ctx context.Context, client *kgo.Client, resources []ConfigRes
 		}
 	}
 	if len(errs) == 0 && len(found) == 0 {
-		errs = append(errs, errors.New("describe configs: the broker answered nothing"))
+		errs = append(errs, errors.New("describe configs: empty response from the broker"))
 	}
 	return found, errors.Join(errs...)
 }

@@ -63,7 +63,7 @@ func TestPropertiesAreSetChangedAndUnset(t *testing.T) {
 	if got := overrides(t, target, "a"); got != "cleanup.policy=compact" {
 		t.Errorf("unset: %s", got)
 	}
-	if _, err := alter(t, target, a, ConfigUnset, "retention.sm"); err == nil || !strings.Contains(err.Error(), `there is no property "retention.sm"`) {
+	if _, err := alter(t, target, a, ConfigUnset, "retention.sm"); err == nil || !strings.Contains(err.Error(), `unknown property "retention.sm"`) {
 		t.Errorf("a property that doesn't exist: %v", err)
 	}
 	_, err = alter(t, target, ConfigResource{"topic", "nope"}, ConfigSet, "retention.ms=1")
@@ -83,7 +83,7 @@ func TestADryRunChangesNoProperty(t *testing.T) {
 		t.Fatal(err)
 	}
 	golden(t, table(t, altered), `
-	could be changed: topic a
+	would change: topic a
 	KEY           CHANGE  VALUE  BEFORE
 	retention.ms  set     1000   604800000
 	`)

@@ -259,7 +259,7 @@ func (c *consumption) lookAgain(ctx context.Context, timeout time.Duration) erro
 		_, wanted := c.spans[p]
 		switch {
 		case p < 0 && errors.Is(start.Err, kerr.UnknownTopicOrPartition): // kadm's way to say that there is no such topic
-			return fmt.Errorf("consume %s: it has been deleted: %w", c.o.Topic, start.Err)
+			return fmt.Errorf("consume %s: the topic was deleted: %w", c.o.Topic, start.Err)
 		case !c.o.UntilEnd || !wanted:
 		case start.Err == nil:
 			c.advance(p, start.Offset)

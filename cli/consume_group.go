@@ -97,7 +97,7 @@ func (m *membership) clientOptions() ([]kgo.Opt, error) {
 		return nil, unknownName("assignor", name, Assignors)
 	}
 	if m.o.Group == "" || len(m.o.Topics) == 0 {
-		return nil, usagef("a group reads at least one topic and has a name")
+		return nil, usagef("a group id and at least one topic are required")
 	}
 	start := kgo.NewOffset()
 	switch m.o.Start.kind {
@@ -108,7 +108,7 @@ func (m *membership) clientOptions() ([]kgo.Opt, error) {
 	case fromTime:
 		start = start.AfterMilli(m.o.Start.time.UnixMilli())
 	default:
-		return nil, usagef("a group begins where it has committed, elsewhere at earliest, latest or a time; move what it has committed by group reset-offsets")
+		return nil, usagef("a group starts at its committed offsets, or else at earliest, latest or a timestamp; use group reset-offsets to change them")
 	}
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(m.o.Group),

@@ -74,7 +74,7 @@ type sharer struct {
 func (s *sharer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
 	for _, r := range results {
 		if r.Err != nil && s.refused == nil {
-			s.refused = fmt.Errorf("acknowledge records of %s, partition %d, which others may get again: %w", r.Topic, r.Partition, r.Err)
+			s.refused = fmt.Errorf("acknowledge records of %s, partition %d, which may be redelivered: %w", r.Topic, r.Partition, r.Err)
 		}
 	}
 }

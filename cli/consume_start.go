@@ -40,7 +40,7 @@ func ParseStart(s string) (Start, error) {
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil {
-		return Start{}, usagef("offset %q is none of earliest, latest, N, -N", s)
+		return Start{}, usagef("offset %q must be one of earliest, latest, N, -N", s)
 	}
 	if strings.HasPrefix(s, "-") {
 		return Start{kind: fromEnd, offset: -n}, nil
@@ -71,7 +71,7 @@ func ParsePartitions(lists []string) ([]int32, error) {
 			last, err = strconv.ParseInt(high, 10, 32)
 		}
 		if err != nil || first < 0 || last < first || last-first >= 1<<20 {
-			return nil, usagef("partition %q is neither a number nor a range as 0-3", part)
+			return nil, usagef("partition %q is neither a number nor a range such as 0-3", part)
 		}
 		for p := first; p <= last; p++ {
 			all = append(all, int32(p))
@@ -170,7 +170,7 @@ func (s Start) in(whole span, at int64) (span, error) {
 	case fromOffset:
 		// A consumer would continue at one of the ends, but the user has asked for this offset.
 		if s.offset < whole.start || s.offset > whole.end {
-			return span{}, fmt.Errorf("offset %d is not between its start %d and its end %d", s.offset, whole.start, whole.end)
+			return span{}, fmt.Errorf("offset %d is out of range (log start %d, end %d)", s.offset, whole.start, whole.end)
 		}
 		from = s.offset
 	}

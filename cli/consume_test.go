@@ -142,7 +142,7 @@ func TestConsumeNamesWhatIsWrong(t *testing.T) {
 	}
 	o = NewConsumeOptions("a")
 	o.Start, _ = ParseStart("9")
-	if _, err := Consume(t.Context(), target, o, &bytes.Buffer{}); err == nil || !strings.Contains(err.Error(), "offset 9 is not between its start 0 and its end 3") {
+	if _, err := Consume(t.Context(), target, o, &bytes.Buffer{}); err == nil || !strings.Contains(err.Error(), "offset 9 is out of range (log start 0, end 3)") {
 		t.Errorf("offset out of range: %v", err)
 	}
 	o = NewConsumeOptions("a")

@@ -24,7 +24,7 @@ func usagef(format string, args ...any) error {
 // Explain writes an error as one line: what was attempted, Kafka's name of the error, and its text.
 func Explain(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return oneLine(strings.Replace(err.Error(), context.DeadlineExceeded.Error(), "no answer in time", 1))
+		return oneLine(strings.Replace(err.Error(), context.DeadlineExceeded.Error(), "request timed out", 1))
 	}
 	return oneLine(err.Error())
 }

@@ -236,10 +236,10 @@ func (o *UpdateFeaturesOptions) plan(now *Features) (FeatureChanges, error) {
 		case given:
 			c.Level = n
 		case i < 0:
-			return nil, fmt.Errorf("update features: no broker knows %s", name)
+			return nil, fmt.Errorf("update features: no broker supports %s", name)
 		}
 		if slices.ContainsFunc(changes, func(other FeatureChange) bool { return other.Name == name }) {
-			return nil, usagef("%s is named twice", name)
+			return nil, usagef("%s is given twice", name)
 		}
 		if c.Level != c.Before {
 			c.Result = "changed"

@@ -39,7 +39,7 @@ func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int
 		}
 	}
 	if err := in.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return nil, fmt.Errorf("line %d is longer than %s: this can't be a file of offsets", number+1, FormatBytes(maxResetLine))
+		return nil, fmt.Errorf("line %d is longer than %s: not an offsets file", number+1, FormatBytes(maxResetLine))
 	} else if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (f *resetFile) add(columns, fields []string) error {
 	}
 	switch {
 	case group == "" && f.group == "":
-		return errors.New("names no group, and more than one is to be reset: write GROUP,TOPIC,PARTITION,OFFSET")
+		return errors.New("has no group, which is required when resetting several groups: use GROUP,TOPIC,PARTITION,OFFSET")
 	case group == "":
 		return errors.New("has an empty group")
 	case field(columnTopic) == "":
@@ -194,11 +194,11 @@ func splitFields(line string, separator rune) ([]string, error) {
 		if strings.HasPrefix(line, `"`) {
 			var ok bool
 			if field, line, ok = cutQuoted(line[1:]); !ok {
-				return nil, errors.New("a quote is not closed")
+				return nil, errors.New("unterminated quote")
 			}
 			line = strings.TrimLeftFunc(line, blank)
 			if end := strings.IndexFunc(line, isEnd); line != "" && end != 0 {
-				return nil, errors.New("there is text behind a closing quote")
+				return nil, errors.New("unexpected text after a closing quote")
 			}
 		} else {
 			end := strings.IndexFunc(line, isEnd)

@@ -87,7 +87,7 @@ type GroupDescriptions []GroupDescription
 // reasons.
 func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (GroupDescriptions, error) {
 	if o.All == (len(o.Groups) > 0) {
-		return nil, usagef("name the groups to describe, or all of them by --all")
+		return nil, usagef("specify the groups to describe, or --all")
 	}
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {
@@ -183,7 +183,7 @@ const consumerGroupDescribeKey = 69
 // orMissing replaces a nil error where an answer lacks what was asked for.
 func orMissing(err error) error {
 	if err == nil {
-		return errors.New("the broker did not answer for it")
+		return errors.New("missing from the broker's response")
 	}
 	return err
 }

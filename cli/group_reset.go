@@ -115,7 +115,7 @@ func prefixed(what string, err error) error {
 
 func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 	if o.AllGroups == (len(o.Groups) > 0) {
-		return resetScenario{}, usagef("name the groups, or all of them by --all-groups")
+		return resetScenario{}, usagef("specify the groups, or --all-groups")
 	}
 	s, err := o.To.scenario(now, len(distinct(o.Groups)) == 1, o.Groups)
 	if err != nil {
@@ -130,9 +130,9 @@ func (o *ResetOffsetsOptions) check(now time.Time) (resetScenario, error) {
 	}
 	switch {
 	case s.kind == resetToFile && scopes > 0:
-		return s, usagef("--from-file says which partitions: leave out --topic and --all-topics")
+		return s, usagef("--from-file cannot be combined with --topic or --all-topics")
 	case s.kind != resetToFile && scopes != 1:
-		return s, usagef("say which partitions by one of --topic, --all-topics")
+		return s, usagef("specify exactly one of --topic, --all-topics")
 	}
 	return s, nil
 }
@@ -211,13 +211,13 @@ func (p *resetPlan) partitions(ctx context.Context, group string, committed map[
 	switch {
 	case p.o.AllTopics:
 		if len(committed) == 0 && !p.o.AllGroups {
-			return nil, errors.New("nothing is committed: name topics by --topic")
+			return nil, errors.New("the group has no committed offsets: specify --topic")
 		}
 		return sortedKeys(committed), nil
 	case p.scenario.kind == resetToFile:
 		rows := p.scenario.file[group]
 		if len(rows) == 0 {
-			return nil, errors.New("the file has no offsets of this group")
+			return nil, errors.New("the file has no offsets for this group")
 		}
 		return sortedKeys(rows), nil
 	}
@@ -249,7 +249,7 @@ func (p *resetPlan) commit(ctx context.Context, group, kind string, rows []Reset
 			err = orMissing(nil)
 		}
 		if errors.Is(err, kerr.UnknownMemberID) {
-			return nil, errors.New("the group has got members meanwhile")
+			return nil, errors.New("members joined the group during the reset")
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s:%d: %w", r.Topic, r.Partition, err))

@@ -76,7 +76,7 @@ func (to ResetTo) scenario(now time.Time, oneGroup bool, groups []string) (s res
 		s.file, err = openResetFile(to.File, group)
 	}
 	if count != 1 {
-		return s, usagef("say where to by one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration, --from-file")
+		return s, usagef("specify exactly one of --to-earliest, --to-latest, --to-current, --to-offset, --shift-by, --to-datetime, --by-duration, --from-file")
 	}
 	return s, err
 }
@@ -104,7 +104,7 @@ func parseResetTime(s string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usagef("%q is neither a time as 2026-01-31T12:00:00.000 nor milliseconds", s)
+	return time.Time{}, usagef("%q is neither a time such as 2026-01-31T12:00:00.000 nor milliseconds", s)
 }
 
 // parseISODuration reads PnDTnHnMnS as java.time.Duration does, and Go's form as 15m. The error is a UsageError.
@@ -112,7 +112,7 @@ func parseISODuration(s string) (time.Duration, error) {
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, nil
 	}
-	wrong := usagef("duration %q is neither PnDTnHnMnS (P1DT12H, PT15M) nor as 15m", s)
+	wrong := usagef("duration %q is neither PnDTnHnMnS (P1DT12H, PT15M) nor a value such as 15m", s)
 	rest, negative := strings.CutPrefix(strings.ToUpper(s), "-")
 	rest, ok := strings.CutPrefix(rest, "P")
 	date, clock, timed := strings.Cut(rest, "T")
@@ -204,12 +204,12 @@ func (s *resetScenario) offset(group string, p topicPartition, l limits, committ
 		return newOffset{offset: l.end}, nil
 	case resetByShift:
 		if committed == nil {
-			return newOffset{}, errors.New("nothing is committed that could be shifted")
+			return newOffset{}, errors.New("no committed offset to shift")
 		}
 		return l.clamp(*committed + s.number), nil
 	case resetToTime:
 		if !l.timeFound {
-			return newOffset{l.end, "it has no record at or after this time, its end is taken"}, nil
+			return newOffset{l.end, "no record at or after this time, using the end offset"}, nil
 		}
 		return newOffset{offset: l.time}, nil
 	case resetToFile:
@@ -227,9 +227,9 @@ type limits struct {
 func (l limits) clamp(offset int64) newOffset {
 	switch {
 	case offset > l.end:
-		return newOffset{l.end, fmt.Sprintf("offset %d is behind its end, %d is taken", offset, l.end)}
+		return newOffset{l.end, fmt.Sprintf("offset %d is past the end offset, using %d", offset, l.end)}
 	case offset < l.start:
-		return newOffset{l.start, fmt.Sprintf("offset %d is before its start, %d is taken", offset, l.start)}
+		return newOffset{l.start, fmt.Sprintf("offset %d is before the log start offset, using %d", offset, l.start)}
 	}
 	return newOffset{offset: offset}
 }

@@ -140,7 +140,7 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, s
 	var topics []string
 	for _, s := range selections {
 		if len(s.Partitions) > 0 {
-			return nil, usagef("%s is a share group: it can only forget whole topics", group)
+			return nil, usagef("%s is a share group: offsets can be deleted only for whole topics", group)
 		}
 		topics = append(topics, s.Topic)
 	}
@@ -174,7 +174,7 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string, s
 func alterShareOffsets(ctx context.Context, admin *kadm.Client, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
 	answers, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
 	if errors.Is(err, kerr.NonEmptyGroup) {
-		return nil, errors.New("the group has got members meanwhile")
+		return nil, errors.New("members joined the group during the reset")
 	}
 	out := kadm.OffsetResponses{}
 	for topic, partitions := range answers {

@@ -174,7 +174,7 @@ func TestShiftsNeedSomethingCommitted(t *testing.T) {
 	_, err := ResetOffsets(t.Context(), target, ResetOffsetsOptions{
 		Groups: []string{"g"}, Topics: []PartitionSelection{{Topic: "a"}}, To: ResetTo{ShiftBy: "1"}, Execute: true,
 	})
-	if err == nil || !strings.Contains(err.Error(), "a:1: nothing is committed") {
+	if err == nil || !strings.Contains(err.Error(), "a:1: no committed offset") {
 		t.Errorf("got %v", err)
 	}
 }

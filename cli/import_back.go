@@ -38,19 +38,19 @@ type GivenBack struct {
 
 // WriteTable prints a sentence, and what is left to do.
 func (b *GivenBack) WriteTable(w io.Writer) error {
-	text := fmt.Sprintf("Kafka has got %s on the brokers %s, and StreamBus has stopped. Start Kafka on all nodes, then the clients", FormatBytes(b.Bytes), joinInts(b.Brokers))
+	text := fmt.Sprintf("Wrote %s back to Kafka on brokers %s, and StreamBus has stopped. Start Kafka on all nodes, then the clients", FormatBytes(b.Bytes), joinInts(b.Brokers))
 	switch {
 	case b.Cancelled:
-		text = "the cluster takes writes"
+		text = "the cluster accepts writes"
 	case b.DryRun:
-		text = fmt.Sprintf("Kafka would get about %s on the brokers %s, and StreamBus would stop", FormatBytes(b.Bytes), joinInts(b.Brokers))
+		text = fmt.Sprintf("Kafka would receive about %s on brokers %s, and StreamBus would stop", FormatBytes(b.Bytes), joinInts(b.Brokers))
 	}
 	lines := []string{text}
 	if len(b.NewPartitions) > 0 {
-		lines = append(lines, "Kafka does not get the records of "+some(b.NewPartitions))
+		lines = append(lines, "Kafka does not receive the records of "+some(b.NewPartitions))
 	}
 	if len(b.Commands) > 0 {
-		lines = append(lines, "These commands repeat in Kafka what was changed since the import:")
+		lines = append(lines, "Run these commands to apply the changes made since the import to Kafka:")
 	}
 	for _, command := range b.Commands {
 		lines = append(lines, EscapeControl(command))
@@ -99,9 +99,9 @@ func ImportBack(ctx context.Context, t Target, o ImportBackOptions) (*GivenBack,
 	case err == nil:
 		return &g.GivenBack, g.awaitEnd(ctx)
 	case !g.placed && g.setStep(context.WithoutCancel(ctx), "") == nil:
-		return nil, fmt.Errorf("%w. Kafka has got nothing, and the cluster takes writes again", err)
+		return nil, fmt.Errorf("%w. Nothing was written to Kafka, and the cluster accepts writes again", err)
 	default:
-		return nil, fmt.Errorf("%w. The cluster may take no writes: repeat this command, or give it --cancel", err)
+		return nil, fmt.Errorf("%w. The cluster may be rejecting writes: retry this command, or run it with --cancel", err)
 	}
 }
 
@@ -127,7 +127,7 @@ func (g *goingBack) plan(ctx context.Context) error {
 	}
 	slices.Sort(g.NewPartitions)
 	if g.NewPartitions = slices.Compact(g.NewPartitions); len(g.NewPartitions) > 0 && !g.o.LeaveNewPartitions {
-		return fmt.Errorf("partitions that were made after the import have records, which Kafka can't get (%s): save them, and give --leave-new-partitions", some(g.NewPartitions))
+		return fmt.Errorf("partitions created after the import have records that cannot be written back to Kafka (%s): save them, then pass --leave-new-partitions", some(g.NewPartitions))
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (g *goingBack) doStep(ctx context.Context, step string) error {
 		for _, id := range g.Brokers {
 			switch s := states[id]; {
 			case s.Step != step:
-				behind = fmt.Sprintf("node %d is not at the step %s", id, step)
+				behind = fmt.Sprintf("node %d is not at step %s", id, step)
 			case s.Problem != "":
 				return fmt.Errorf("node %d: %s", id, s.Problem)
 			default:
@@ -218,7 +218,7 @@ func differingReplicas(states map[int32]BackState) string {
 	if example == "" {
 		return ""
 	}
-	return fmt.Sprintf("replicas differ by %d records and don't catch up: %s", missing, example)
+	return fmt.Sprintf("replicas differ by %d records and are not catching up: %s", missing, example)
 }
 
 // awaitEnd waits until no broker answers: their locks and ports are free for Kafka then.
@@ -233,7 +233,7 @@ func (g *goingBack) awaitEnd(ctx context.Context) error {
 		}
 	})
 	if len(running) > 0 {
-		return fmt.Errorf("all records are in Kafka's directories, but the nodes %s still run: stop them, then start Kafka", joinInts(slices.Sorted(maps.Keys(running))))
+		return fmt.Errorf("all records are in Kafka's directories, but nodes %s are still running: stop them, then start Kafka", joinInts(slices.Sorted(maps.Keys(running))))
 	}
 	return nil
 }

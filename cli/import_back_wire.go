@@ -64,7 +64,7 @@ func askBrokers[T any](ctx context.Context, g *goingBack, question string) (map[
 			return answer, fmt.Errorf("%w (%v)", errNodeDown, err)
 		}
 		if err = kafkaError(resp.ErrorCode, nil); err == nil {
-			err = errors.New("it is no StreamBus, or one that does not know import back")
+			err = errors.New("not a StreamBus node that supports import back")
 		}
 		resp.UnknownTags.Each(func(tag uint32, value []byte) {
 			switch tag {

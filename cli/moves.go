@@ -308,9 +308,9 @@ func (m *mover) sayWhatHangs(topics kadm.TopicDetails, going []*PartitionMove) {
 		if d.Leader < 0 {
 			why = "it has no leader"
 		} else if i := slices.IndexFunc(p.To, func(id int32) bool { return slices.Contains(d.OfflineReplicas, id) }); i >= 0 {
-			why = fmt.Sprintf("broker %d does not live", p.To[i])
+			why = fmt.Sprintf("broker %d is offline", p.To[i])
 		}
-		m.o.Say(fmt.Sprintf("%s:%d has not got on for %v: %s", p.Topic, p.Partition, moveHangs, why))
+		m.o.Say(fmt.Sprintf("reassignment of %s:%d has stalled for %v: %s", p.Topic, p.Partition, moveHangs, why))
 	}
 }
 
@@ -321,7 +321,7 @@ func (m *mover) elect(ctx context.Context, set kadm.TopicsSet) {
 	}
 	if _, err := m.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil && m.o.Say != nil && !m.saidNoElection {
 		m.saidNoElection = true
-		m.o.Say("the new preferred replicas don't lead yet: " + Explain(err))
+		m.o.Say("preferred leader election is incomplete: " + Explain(err))
 	}
 }
 
@@ -344,5 +344,5 @@ func (m *mover) interrupted(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
-	return fmt.Errorf("%w: %d partitions are moved, %d are moving and go on, %d have not begun", err, count[moveDone], count[moveStarted], count[moveWaits])
+	return fmt.Errorf("%w: %d partitions moved, %d still in progress, %d not started", err, count[moveDone], count[moveStarted], count[moveWaits])
 }

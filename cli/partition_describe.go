@@ -93,8 +93,8 @@ func (p *PartitionInfo) writeDetails(w io.Writer) error {
 	t.Row("offline", orDash(joinInts(p.Offline)))
 	t.Row("start", offsetCell(p.Start))
 	if p.TieredEnd != nil {
-		t.Row("on the disk from", offsetCell(p.DiskStart))
-		t.Row("in the store up to", offsetCell(p.TieredEnd))
+		t.Row("local start offset", offsetCell(p.DiskStart))
+		t.Row("tiered up to", offsetCell(p.TieredEnd))
 	}
 	t.Row("last stable offset", offsetCell(p.Stable))
 	t.Row("high watermark", offsetCell(p.End))
@@ -305,4 +305,4 @@ func value(s *string) string {
 }
 
 // errNoPartitions is returned by commands for which no selection does not mean all partitions.
-var errNoPartitions = errors.New("name topics, or partitions as TOPIC:PARTITION")
+var errNoPartitions = errors.New("specify topics, or partitions as TOPIC:PARTITION")

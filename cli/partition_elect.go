@@ -20,7 +20,9 @@ const (
 	uncleanElection   = "unclean"
 )
 
-// UncleanWarning is shown to users who start an unclean election.
+// UncleanWarning describes the risk of an unclean election.
+//
+// Deprecated: the CLI no longer prints this text.
 const UncleanWarning = "where no replica in sync lives, an unclean election loses the records that the new leader lacks, for good"
 
 // ElectLeadersOptions selects the partitions, and the type of the election.
@@ -68,7 +70,7 @@ func (l Elections) WriteTable(w io.Writer) error {
 // reasons. An election that is not needed is no error.
 func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Elections, error) {
 	if o.All == (len(o.Partitions) > 0) {
-		return nil, &UsageError{fmt.Errorf("%w, or all of them by --all", errNoPartitions)}
+		return nil, &UsageError{fmt.Errorf("%w, or --all", errNoPartitions)}
 	}
 	if !slices.Contains(ElectionTypes, o.Type) {
 		return nil, unknownName("election type", o.Type, ElectionTypes)

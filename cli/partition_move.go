@@ -23,7 +23,7 @@ type MovePartitionsOptions struct {
 // MovePartitions gives partitions other replicas and waits until they are in sync (AlterPartitionReassignments, key 45).
 func MovePartitions(ctx context.Context, t Target, o MovePartitionsOptions) (MoveList, error) {
 	if o.Cancel == (len(o.To) > 0) {
-		return nil, usagef("say which brokers get the replicas by --to, or give --cancel")
+		return nil, usagef("specify the target brokers with --to, or --cancel")
 	}
 	admin, client, done, err := t.adminClient(ctx)
 	if err != nil {

@@ -139,7 +139,7 @@ func listedOffset(listed kadm.ListedOffsets, p topicPartition) (*int64, error) {
 		if ok && o.Err != nil {
 			return nil, o.Err
 		}
-		return nil, errors.New("its leader did not answer")
+		return nil, errors.New("no response from the partition leader")
 	case o.Err != nil:
 		return nil, o.Err
 	}

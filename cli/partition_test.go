@@ -154,10 +154,10 @@ func TestTheOldestRecordsAreDeleted(t *testing.T) {
 	deleteRecords(DeleteRecordsOptions{Before: time.UnixMilli(1005)}, "0          3             5      10   2\n1          0             4      4    4\n")
 	deleteRecords(DeleteRecordsOptions{Offsets: map[int32]int64{0: -1}}, "0          5             10     10   5\n")
 	for want, o := range map[string]DeleteRecordsOptions{
-		"offset 11 is behind its end 10": {Topic: "a", Offsets: map[int32]int64{0: 11}},
-		"topic a has no partition 2":     {Topic: "a", Offsets: map[int32]int64{2: 1}},
-		"UNKNOWN_TOPIC_OR_PARTITION":     {Topic: "nope", Offsets: map[int32]int64{0: 1}},
-		"say which records by one of":    {Topic: "a"},
+		"offset 11 is past the end offset 10": {Topic: "a", Offsets: map[int32]int64{0: 11}},
+		"topic a has no partition 2":          {Topic: "a", Offsets: map[int32]int64{2: 1}},
+		"UNKNOWN_TOPIC_OR_PARTITION":          {Topic: "nope", Offsets: map[int32]int64{0: 1}},
+		"specify exactly one of":              {Topic: "a"},
 	} {
 		if _, err := DeleteRecords(t.Context(), target, o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want %q", o, err, want)

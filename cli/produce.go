@@ -94,7 +94,7 @@ func (s *ProduceSummary) WriteTable(w io.Writer) error {
 // that failed. The error is about everything else, such as input that can't be parsed, or no broker that answers.
 func Produce(ctx context.Context, t Target, o ProduceOptions, in io.Reader) (*ProduceSummary, error) {
 	if o.Topic == "" && o.Input != InputJSON {
-		return nil, usagef("a topic must be named: only JSON input can bring its own")
+		return nil, usagef("a topic is required unless the input is JSON")
 	}
 	reader, err := newRecordReader(in, o)
 	if err != nil {

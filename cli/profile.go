@@ -77,7 +77,7 @@ func LoadProfiles(path string) (p *Profiles, warning string, err error) {
 		return nil, "", err
 	}
 	if len(text) > maxProfiles {
-		return nil, "", fmt.Errorf("%s: larger than %s, this can't be a file of profiles", path, FormatBytes(maxProfiles))
+		return nil, "", fmt.Errorf("%s: larger than %s, not a profile file", path, FormatBytes(maxProfiles))
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	dec.KnownFields(true)
@@ -93,7 +93,7 @@ func LoadProfiles(path string) (p *Profiles, warning string, err error) {
 // Save replaces the file. Only its owner can read the new one.
 func (p *Profiles) Save() error {
 	if p.path == "" {
-		return usagef("there is no place for profiles: name one with --config-file")
+		return usagef("cannot locate the profile file: specify --config-file")
 	}
 	if err := os.MkdirAll(filepath.Dir(p.path), 0o700); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (p *Profiles) Get(name string) (Profile, error) {
 	}
 	profile, ok := p.Profiles[name]
 	if !ok {
-		return Profile{}, usagef("there is no profile %q in %s (there: %s)", name, p.path, strings.Join(p.Names(), ", "))
+		return Profile{}, usagef("profile %q not found in %s (available: %s)", name, p.path, strings.Join(p.Names(), ", "))
 	}
 	return profile, nil
 }
@@ -148,9 +148,9 @@ func (p *Profiles) Get(name string) (Profile, error) {
 func (p *Profiles) Put(name string, profile Profile, replace bool) error {
 	switch _, exists := p.Profiles[name]; {
 	case name == "" || strings.ContainsAny(name, " \t\n/"):
-		return usagef("%q can't be the name of a profile", name)
+		return usagef("invalid profile name %q", name)
 	case exists && !replace:
-		return usagef("there is a profile %q: --replace it, or remove it first", name)
+		return usagef("profile %q already exists: use --replace, or remove it first", name)
 	}
 	if _, err := profile.Target().Addresses(); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (p *Profiles) Use(name string) error {
 // Remove deletes a profile.
 func (p *Profiles) Remove(name string) error {
 	if _, ok := p.Profiles[name]; !ok {
-		return usagef("there is no profile %q in %s", name, p.path)
+		return usagef("profile %q not found in %s", name, p.path)
 	}
 	delete(p.Profiles, name)
 	if p.Current == name {

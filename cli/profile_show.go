@@ -45,7 +45,7 @@ func (p *Profiles) Show(name string) (*ShownProfile, error) {
 		name = p.Current
 	}
 	if name == "" {
-		return nil, usagef("no profile is in use: name one")
+		return nil, usagef("no current profile: specify a name")
 	}
 	profile, err := p.Get(name)
 	if err != nil {

@@ -33,7 +33,7 @@ func (e *QuotaEntity) parts() (QuotaParts, error) {
 	}{{"user", e.User, e.DefaultUser}, {"client-id", e.ClientID, e.DefaultClientID}, {"ip", e.IP, e.DefaultIP}} {
 		switch {
 		case part.all && part.name != "":
-			return nil, usagef("a quota is for one %s, or for all others", part.kind)
+			return nil, usagef("specify either one %s or the default, not both", part.kind)
 		case part.all:
 			p[part.kind] = nil
 		case part.name != "":
@@ -41,7 +41,7 @@ func (e *QuotaEntity) parts() (QuotaParts, error) {
 		}
 	}
 	if _, ip := p["ip"]; ip && len(p) > 1 {
-		return nil, usagef("a quota for an address is for all users and clients there")
+		return nil, usagef("an IP quota cannot be combined with a user or client id")
 	}
 	return p, nil
 }
@@ -168,7 +168,7 @@ type AlteredQuotas struct {
 // WriteTable prints one line for each quota.
 func (a *AlteredQuotas) WriteTable(w io.Writer) error {
 	if a.DryRun {
-		fmt.Fprintln(w, "this could be changed:")
+		fmt.Fprintln(w, "would change:")
 	}
 	shown := func(v *float64) string {
 		if v == nil {
@@ -190,7 +190,7 @@ func AlterQuotas(ctx context.Context, t Target, o AlterQuotasOptions) (*AlteredQ
 		return nil, err
 	}
 	if len(parts) == 0 {
-		return nil, usagef("say whom the quota is for: a user, a client id, both, or an address")
+		return nil, usagef("specify the quota entity: a user, a client id, both, or an IP address")
 	}
 	changes, err := o.changes()
 	if err != nil {
@@ -223,7 +223,7 @@ func (o *AlterQuotasOptions) changes() ([]QuotaChange, error) {
 	for _, pair := range set {
 		v, err := strconv.ParseFloat(pair[1], 64)
 		if err != nil {
-			return nil, usagef("quota %s: %q is no number", pair[0], pair[1])
+			return nil, usagef("quota %s: %q is not a number", pair[0], pair[1])
 		}
 		changes = append(changes, QuotaChange{Name: pair[0], Value: &v})
 	}
@@ -263,7 +263,7 @@ func (a *AlteredQuotas) compare(existing QuotaList, all bool) error {
 		if before, ok := now[c.Name]; ok {
 			c.Before = &before
 		} else if c.Value == nil {
-			return fmt.Errorf("there is no quota %s for %v (there: %s)", c.Name, a.Entity, orDash(strings.Join(slices.Sorted(maps.Keys(now)), ", ")))
+			return fmt.Errorf("there is no quota %s for %v (set: %s)", c.Name, a.Entity, orDash(strings.Join(slices.Sorted(maps.Keys(now)), ", ")))
 		}
 	}
 	return nil
@@ -284,7 +284,7 @@ func alterQuotas(ctx context.Context, admin *kadm.Client, a *AlteredQuotas) erro
 	}
 	answers, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err == nil && len(answers) == 0 {
-		err = errors.New("the broker answered nothing")
+		err = errors.New("empty response from the broker")
 	}
 	if err == nil {
 		err = withMessage(answers[0].Err, answers[0].ErrMessage)

@@ -75,14 +75,14 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 
 func TestQuotasThatMakeNoSenseAreRefused(t *testing.T) {
 	for want, o := range map[string]AlterQuotasOptions{
-		"say whom":                {Set: []string{"producer_byte_rate=1"}},
-		"or for all others":       {Entity: QuotaEntity{User: "a", DefaultUser: true}},
-		"users and clients":       {Entity: QuotaEntity{User: "a", IP: "b"}},
-		"nothing to change":       {Entity: QuotaEntity{User: "a"}},
-		"unknown quota":           {Entity: QuotaEntity{User: "a"}, Set: []string{"x=1"}},
-		"is no number":            {Entity: QuotaEntity{User: "a"}, Set: []string{"producer_byte_rate=many"}},
-		"given twice":             {Entity: QuotaEntity{User: "a"}, Set: []string{"producer_byte_rate=1"}, Remove: []string{"producer_byte_rate"}},
-		`quota "x" is not key=va`: {Entity: QuotaEntity{User: "a"}, Set: []string{"x"}},
+		"specify the quota entity": {Set: []string{"producer_byte_rate=1"}},
+		"or the default, not both": {Entity: QuotaEntity{User: "a", DefaultUser: true}},
+		"cannot be combined":       {Entity: QuotaEntity{User: "a", IP: "b"}},
+		"nothing to change":        {Entity: QuotaEntity{User: "a"}},
+		"unknown quota":            {Entity: QuotaEntity{User: "a"}, Set: []string{"x=1"}},
+		"is not a number":          {Entity: QuotaEntity{User: "a"}, Set: []string{"producer_byte_rate=many"}},
+		"given twice":              {Entity: QuotaEntity{User: "a"}, Set: []string{"producer_byte_rate=1"}, Remove: []string{"producer_byte_rate"}},
+		`quota "x" is not key=va`:  {Entity: QuotaEntity{User: "a"}, Set: []string{"x"}},
 	} {
 		if _, err := AlterQuotas(t.Context(), Target{}, o); !isUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)

@@ -62,7 +62,7 @@ func (t *jsonText) UnmarshalJSON(b []byte) error {
 		b = b[6:]
 		if utf16.IsSurrogate(r) {
 			if r = utf16.DecodeRune(r, escapedUnit(b)); r == utf8.RuneError {
-				return errors.New(`half of a surrogate pair (\ud800 to \udfff) is no text: write the bytes as base64 and name the encoding`)
+				return errors.New(`unpaired surrogate (\ud800 to \udfff): encode the bytes as base64 and set the encoding field`)
 			}
 			b = b[6:]
 		}
@@ -206,7 +206,7 @@ func (j *jsonRecord) record(r *kgo.Record) (*kgo.Record, error) {
 	for _, h := range j.Headers {
 		key, err := h.KeyEncoding.decode(h.Key)
 		if err != nil {
-			return nil, fmt.Errorf("key of a header: %w", err)
+			return nil, fmt.Errorf("header key: %w", err)
 		}
 		value, err := h.Encoding.decode(h.Value)
 		if err != nil {

@@ -59,11 +59,11 @@ func (t TLS) Config() (*tls.Config, error) {
 		}
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("tls ca: %s holds no PEM certificate", t.CA)
+			return nil, fmt.Errorf("tls ca: %s contains no PEM certificate", t.CA)
 		}
 	}
 	if (t.Cert == "") != (t.Key == "") {
-		return nil, usagef("a client certificate needs its key, and a key its certificate")
+		return nil, usagef("the client certificate and key must be given together")
 	}
 	if t.Cert != "" {
 		pair, err := readKeyPair(t.Cert, t.Key)
@@ -110,7 +110,7 @@ func (s SASL) ReadPassword() (string, error) {
 		password = strings.TrimRight(string(text), "\r\n")
 	}
 	if password == "" {
-		return "", usagef("no password for user %s: name a file with --sasl-password-file, or set STREAMBUS_SASL_PASSWORD", s.User)
+		return "", usagef("no password for user %s: use --sasl-password-file, or set STREAMBUS_SASL_PASSWORD", s.User)
 	}
 	return password, nil
 }
@@ -176,7 +176,7 @@ func (t Target) securityOptions() ([]kgo.Opt, error) {
 func (t Target) explainSecurity(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) && t.TLS.CA == "" {
-		return fmt.Errorf("%w (name the file of the authority with --tls-ca)", err)
+		return fmt.Errorf("%w (specify the CA certificate with --tls-ca)", err)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 const byteOrderMark = "\ufeff"
 
 // errBrokenUTF16 is returned by textReader for text that begins as UTF-16 and does not go on as such.
-var errBrokenUTF16 = errors.New("the text begins as UTF-16, but is not valid UTF-16: save it as UTF-8")
+var errBrokenUTF16 = errors.New("the input has a UTF-16 byte order mark, but is not valid UTF-16: save it as UTF-8")
 
 // textReader reads text that was written by any editor or shell. It drops a byte order mark and converts UTF-16 to
 // UTF-8; every other byte comes through unchanged, whether it is valid UTF-8 or not. It reads ahead no more than it needs,

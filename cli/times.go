@@ -32,10 +32,10 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 		}
 	}
 	if now.IsZero() {
-		return time.Time{}, fmt.Errorf("%q is neither milliseconds nor a time as 2006-01-02T15:04:05Z", s)
+		return time.Time{}, fmt.Errorf("%q is neither milliseconds nor a time such as 2006-01-02T15:04:05Z", s)
 	}
 	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}
-	return time.Time{}, fmt.Errorf("%q is neither milliseconds, a time as 2006-01-02T15:04:05Z, nor a duration ago as 15m", s)
+	return time.Time{}, fmt.Errorf("%q is neither milliseconds, a time such as 2006-01-02T15:04:05Z, nor a duration ago such as 15m", s)
 }

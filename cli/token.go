@@ -186,7 +186,7 @@ func changeToken(ctx context.Context, t Target, id string, change func(context.C
 	}
 	i := slices.IndexFunc(found, func(d kadm.DelegationToken) bool { return d.TokenID == id })
 	if i < 0 {
-		return nil, fmt.Errorf("there is no token %s that this user may see", id)
+		return nil, fmt.Errorf("token %s not found or not authorized", id)
 	}
 	expires, err := change(ctx, admin, found[i].HMAC)
 	if err != nil {

@@ -145,7 +145,7 @@ func TestTokensAreCreatedRenewedAndExpired(t *testing.T) {
 	if ended, err := ExpireToken(t.Context(), target, "token-dave", 0); err != nil || ended[0].Expires.UnixMilli() != s.now || len(s.tokens) != 1 {
 		t.Errorf("expired: %+v, %v", ended, err)
 	}
-	if _, err := RenewToken(t.Context(), target, "token-dave", 0); err == nil || !strings.Contains(err.Error(), "there is no token token-dave") {
+	if _, err := RenewToken(t.Context(), target, "token-dave", 0); err == nil || !strings.Contains(err.Error(), "token token-dave not found") {
 		t.Errorf("renewed after its end: %v", err)
 	}
 	if _, err := CreateToken(t.Context(), target, CreateTokenOptions{Owner: ":"}); !isUsage(err) {

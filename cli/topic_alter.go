@@ -60,7 +60,7 @@ func (a *AlteredTopic) WriteTable(w io.Writer) error {
 func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 	verb := "changed"
 	if a.DryRun {
-		verb = "could be changed:"
+		verb = "would change:"
 	}
 	fmt.Fprintf(w, "%s topic %s\n", verb, a.Name)
 	t := NewTableWriter(w, "KEY", "CHANGE", "VALUE", "BEFORE")
@@ -83,7 +83,7 @@ func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 // AlterTopic adds partitions and changes properties. It copies no replicas, so it returns quickly.
 func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTopic, error) {
 	if o.empty() {
-		return nil, usagef("nothing to change: give --partitions, --config or --delete-config")
+		return nil, usagef("nothing to change: specify --partitions, --config or --delete-config")
 	}
 	a, err := AlterTopicAndReplicas(ctx, t, AlterTopicAndReplicasOptions{AlterTopicOptions: o})
 	if err != nil {
@@ -141,10 +141,10 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 
 func (o *AlterTopicAndReplicasOptions) changes() ([]ConfigChange, error) {
 	if o.Partitions < 0 {
-		return nil, usagef("a topic has at least one partition")
+		return nil, usagef("the partition count must be at least 1")
 	}
 	if o.ReplicationFactor < 0 {
-		return nil, usagef("the replication factor is at least 1")
+		return nil, usagef("the replication factor must be at least 1")
 	}
 	set, err := ParseConfigChanges(ConfigSet, o.Configs)
 	if err != nil {
@@ -163,7 +163,7 @@ func (o *AlterTopicAndReplicasOptions) changes() ([]ConfigChange, error) {
 	}
 	changes := append(set, unset...)
 	if o.empty() && o.ReplicationFactor == 0 {
-		return nil, usagef("nothing to change: give --partitions, --replication-factor, --config or --delete-config")
+		return nil, usagef("nothing to change: specify --partitions, --replication-factor, --config or --delete-config")
 	}
 	return changes, nil
 }
@@ -202,7 +202,7 @@ func (o *AlterTopicOptions) addPartitions(ctx context.Context, client *kgo.Clien
 		return err
 	}
 	if len(resp.Topics) != 1 {
-		return errors.New("the broker did not answer for it")
+		return errors.New("missing from the broker's response")
 	}
 	return kafkaError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }

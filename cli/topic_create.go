@@ -38,9 +38,9 @@ func (c *CreatedTopic) WriteTable(w io.Writer) error {
 	var err error
 	switch {
 	case c.Existed:
-		_, err = fmt.Fprintf(w, "topic %s exists already\n", c.Name)
+		_, err = fmt.Fprintf(w, "topic %s already exists\n", c.Name)
 	case c.DryRun:
-		_, err = fmt.Fprintf(w, "topic %s could be created\n", c.Name)
+		_, err = fmt.Fprintf(w, "topic %s would be created\n", c.Name)
 	default:
 		_, err = fmt.Fprintf(w, "created topic %s\n", c.Name)
 	}
@@ -65,7 +65,7 @@ func CreateTopic(ctx context.Context, t Target, o CreateTopicOptions) (*CreatedT
 		return nil, fmt.Errorf("create topic %s: %w", o.Name, err)
 	}
 	if len(resp.Topics) != 1 {
-		return nil, fmt.Errorf("create topic %s: the broker answered for %d topics", o.Name, len(resp.Topics))
+		return nil, fmt.Errorf("create topic %s: the response has %d topics", o.Name, len(resp.Topics))
 	}
 	return createdTopic(o, &resp.Topics[0])
 }
@@ -93,7 +93,7 @@ func createTopicRequest(o CreateTopicOptions, t Target) (*kmsg.CreateTopicsReque
 	topic.ReplicationFactor = o.ReplicationFactor
 	if o.Assignment != "" {
 		if o.Partitions != -1 || o.ReplicationFactor != -1 {
-			return nil, usagef("--replica-assignment says how many partitions and replicas there are: leave out --partitions and --replication-factor")
+			return nil, usagef("--replica-assignment cannot be combined with --partitions or --replication-factor")
 		}
 		var err error
 		if topic.ReplicaAssignment, err = parseAssignment(o.Assignment); err != nil {

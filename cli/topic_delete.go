@@ -76,7 +76,7 @@ func deletedTopics(o DeleteTopicsOptions, resp *kmsg.DeleteTopicsResponse) (*Del
 		err, answered := answers[name]
 		switch {
 		case !answered:
-			errs = append(errs, fmt.Errorf("delete topic %s: the broker did not answer for it", name))
+			errs = append(errs, fmt.Errorf("delete topic %s: missing from the broker's response", name))
 		case err == nil:
 			d.Deleted = append(d.Deleted, name)
 		case o.IfExists && errors.Is(err, kerr.UnknownTopicOrPartition):

@@ -85,7 +85,7 @@ func (d *DeletedRecords) WriteTable(w io.Writer) error {
 // error that joins the reasons.
 func DeleteRecords(ctx context.Context, t Target, o DeleteRecordsOptions) (*DeletedRecords, error) {
 	if (len(o.Offsets) > 0) != o.Before.IsZero() {
-		return nil, usagef("say which records by one of --offset, --before")
+		return nil, usagef("specify exactly one of --offset, --before")
 	}
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -133,7 +133,7 @@ func (o *DeleteRecordsOptions) row(p topicPartition, l limits) (DeletedPartition
 	case !o.Before.IsZero() || to == -1:
 		to = l.end
 	case to > l.end:
-		return DeletedPartition{}, fmt.Errorf("delete records of %v: offset %d is behind its end %d", p, to, l.end)
+		return DeletedPartition{}, fmt.Errorf("delete records of %v: offset %d is past the end offset %d", p, to, l.end)
 	}
 	to = max(to, l.start)
 	return DeletedPartition{Partition: p.partition, Before: l.start, Start: to, End: l.end, Deleted: to - l.start}, nil

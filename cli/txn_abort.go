@@ -36,11 +36,11 @@ func (a *AbortedTransaction) WriteTable(w io.Writer) error {
 // one that a coordinator knows would continue in its other partitions.
 func AbortTransaction(ctx context.Context, t Target, o AbortTransactionOptions) (*AbortedTransaction, error) {
 	if len(o.Partition.Partitions) != 1 {
-		return nil, usagef("name one partition, such as orders:0")
+		return nil, usagef("specify one partition, such as orders:0")
 	}
 	byProducer := o.ProducerID >= 0 && o.ProducerEpoch >= 0
 	if byProducer == (o.StartOffset >= 0) {
-		return nil, usagef("say which transaction, by its start offset, or by the id and the epoch of its producer and the epoch of its coordinator")
+		return nil, usagef("specify either the start offset, or the producer id, producer epoch and coordinator epoch")
 	}
 	admin, done, err := t.admin(ctx)
 	if err != nil {
@@ -83,5 +83,5 @@ func (o *AbortTransactionOptions) findProducer(ctx context.Context, admin *kadm.
 			return nil
 		}
 	}
-	return fmt.Errorf("no transaction that is open in %v begins at offset %d", p, o.StartOffset)
+	return fmt.Errorf("no open transaction in %v starts at offset %d", p, o.StartOffset)
 }

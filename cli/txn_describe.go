@@ -62,7 +62,7 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 // the others and an error that joins the reasons.
 func DescribeTransactions(ctx context.Context, t Target, ids []string) (TransactionDescriptions, error) {
 	if len(ids) == 0 {
-		return nil, usagef("name the transactional ids to describe")
+		return nil, usagef("specify the transactional ids to describe")
 	}
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {

@@ -116,9 +116,9 @@ func checkTransactionFilters(req *kmsg.ListTransactionsRequest, resp *kmsg.ListT
 	case len(resp.UnknownStateFilters) > 0:
 		return fmt.Errorf("the broker does not know the state %s", strings.Join(resp.UnknownStateFilters, ", "))
 	case resp.Version < 1 && req.DurationFilterMillis >= 0:
-		return errors.New("the broker is too old to select transactions by their duration")
+		return errors.New("the broker is too old to filter transactions by duration")
 	case resp.Version < 2 && req.TransactionalIDPattern != nil:
-		return errors.New("the broker is too old to select transactions by a pattern")
+		return errors.New("the broker is too old to filter transactions by pattern")
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (l TerminatedTransactions) WriteTable(w io.Writer) error {
 // and refuses the old producer from then on. If some fail, it returns the others and an error that joins the reasons.
 func TerminateTransactions(ctx context.Context, t Target, ids []string) (TerminatedTransactions, error) {
 	if len(ids) == 0 {
-		return nil, usagef("name the transactional ids to terminate")
+		return nil, usagef("specify the transactional ids to terminate")
 	}
 	client, done, err := t.open(ctx, kgo.RetryTimeout(t.timeout()))
 	if err != nil {

@@ -76,8 +76,8 @@ func TestAFilterThatABrokerCantApplyIsAnError(t *testing.T) {
 		req  kmsg.ListTransactionsRequest
 		resp kmsg.ListTransactionsResponse
 	}{
-		"too old to select transactions by their duration": {kmsg.ListTransactionsRequest{DurationFilterMillis: 5}, kmsg.ListTransactionsResponse{}},
-		"too old to select transactions by a pattern": {
+		"too old to filter transactions by duration": {kmsg.ListTransactionsRequest{DurationFilterMillis: 5}, kmsg.ListTransactionsResponse{}},
+		"too old to filter transactions by pattern": {
 			kmsg.ListTransactionsRequest{DurationFilterMillis: -1, TransactionalIDPattern: &pattern}, kmsg.ListTransactionsResponse{Version: 1},
 		},
 		"does not know the state Strange": {kmsg.ListTransactionsRequest{}, kmsg.ListTransactionsResponse{Version: 2, UnknownStateFilters: []string{"Strange"}}},
@@ -169,7 +169,7 @@ func TestATransactionIsAbortedByItsFirstOffset(t *testing.T) {
 	}
 	golden(t, table(t, aborted), fmt.Sprintf("aborted the transaction of producer %d in orders:0\n", id))
 	o.StartOffset = 8
-	if _, err := AbortTransaction(t.Context(), target, o); err == nil || err.Error() != "no transaction that is open in orders:0 begins at offset 8" {
+	if _, err := AbortTransaction(t.Context(), target, o); err == nil || err.Error() != "no open transaction in orders:0 starts at offset 8" {
 		t.Errorf("no such transaction: %v", err)
 	}
 	byProducer := AbortTransactionOptions{Partition: o.Partition, StartOffset: -1, ProducerID: 5, CoordinatorEpoch: 2}

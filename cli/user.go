@@ -114,7 +114,7 @@ func AddUser(ctx context.Context, t Target, o PasswordOptions) (CredentialList, 
 				continue
 			}
 			if slices.ContainsFunc(existing, func(c Credential) bool { return c.Mechanism == m }) {
-				return nil, fmt.Errorf("add user %s: there is one who has a password for %s", o.User, m)
+				return nil, fmt.Errorf("add user %s: a credential for %s already exists", o.User, m)
 			}
 			wanted = append(wanted, Credential{User: o.User, Mechanism: m, Iterations: leastIterations, Change: "added"})
 		}
@@ -202,10 +202,10 @@ func setPasswords(ctx context.Context, t Target, o PasswordOptions, choose func(
 // check also writes the mechanisms as Kafka does.
 func (o *PasswordOptions) check() error {
 	if o.User == "" {
-		return usagef("the name of a user is empty")
+		return usagef("the user name is empty")
 	}
 	if o.Iterations != 0 && (o.Iterations < leastIterations || o.Iterations > mostIterations) {
-		return usagef("%d iterations: from %d to %d are allowed", o.Iterations, leastIterations, mostIterations)
+		return usagef("%d iterations: must be between %d and %d", o.Iterations, leastIterations, mostIterations)
 	}
 	var err error
 	o.Mechanisms, err = knownNames("mechanism", distinct(o.Mechanisms), SCRAMMechanisms)
@@ -218,7 +218,7 @@ func alterUser(ctx context.Context, admin *kadm.Client, remove []kadm.DeleteSCRA
 		return err
 	}
 	if len(answers) == 0 {
-		return errors.New("the broker answered nothing")
+		return errors.New("empty response from the broker")
 	}
 	for _, a := range answers {
 		if a.Err != nil {
@@ -236,7 +236,7 @@ func RemoveUsers(ctx context.Context, t Target, names, mechanisms []string) (Cre
 		return nil, err
 	}
 	if len(names) == 0 {
-		return nil, usagef("no user is named")
+		return nil, usagef("no user specified")
 	}
 	admin, done, err := t.admin(ctx)
 	if err != nil {

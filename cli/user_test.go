@@ -38,7 +38,7 @@ func TestUsersAreAddedAndLogInUntilTheyAreRemoved(t *testing.T) {
 		}
 	}
 	unasked := func() (string, error) { t.Error("asked for a password"); return "", nil }
-	if _, err := AddUser(t.Context(), target, PasswordOptions{User: "alice", Password: unasked}); err == nil || !strings.Contains(err.Error(), "has a password for SCRAM-SHA-256") {
+	if _, err := AddUser(t.Context(), target, PasswordOptions{User: "alice", Password: unasked}); err == nil || !strings.Contains(err.Error(), "a credential for SCRAM-SHA-256 already exists") {
 		t.Errorf("added again: %v", err)
 	}
 	if _, err := ChangePassword(t.Context(), target, PasswordOptions{User: "bob", Password: unasked}); err == nil || !strings.HasSuffix(err.Error(), "no such user") {

@@ -171,7 +171,7 @@ func TestALostNodesReplicasAreMadeAnew(t *testing.T) {
 	f.end()
 }
 
-var balancersMove = regexp.MustCompile(`the balancer moves a partition.* topic=(\S+) partition=(\d+) from="(.*?)" to="(.*?)"`)
+var balancersMove = regexp.MustCompile(`balancer is reassigning a partition.* topic=(\S+) partition=(\d+) from="(.*?)" to="(.*?)"`)
 
 // TestAFourthNodeGetsItsShareByItself has topics with large, small and empty partitions.
 func TestAFourthNodeGetsItsShareByItself(t *testing.T) {

@@ -27,7 +27,7 @@ func TestNewNodesFoundAClusterFromTheirAddresses(t *testing.T) {
 		b.exec()
 	}
 	for _, b := range c.nodes[:2] {
-		b.awaitLog("no answer from " + servers[2])
+		b.awaitLog("no response from " + servers[2])
 	}
 	c.nodes[2].exec()
 	for _, b := range c.nodes {

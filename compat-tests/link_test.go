@@ -257,8 +257,8 @@ func TestALinkRefusesWhatItCannotCopy(t *testing.T) {
 	for words, why := range map[string]string{
 		"link create a":                          "--from",
 		"link create a --from " + nowhere:        "no answer from " + nowhere,
-		"link create a --from " + b.addr:         "can't copy itself",
-		"link create a/b --from " + a.addr:       "the name of a link",
+		"link create a --from " + b.addr:         "cannot mirror itself",
+		"link create a/b --from " + a.addr:       "a link name must",
 		create:                                   "topics of its own, such as both",
 		create + " --readable":                   "both exists here with other content",
 		create + " --topics (":                   "missing closing )",

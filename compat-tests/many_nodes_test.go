@@ -34,7 +34,7 @@ func TestBrokersThatAreNoMembersOfTheQuorum(t *testing.T) {
 		b.dir = filepath.Join(memoryDir(t), "data")
 		b.start()
 		c.nodes = append(c.nodes, b)
-		if follows := strings.Contains(b.logText(), "this node follows its events"); follows != (id > 5) {
+		if follows := strings.Contains(b.logText(), "following it as an observer"); follows != (id > 5) {
 			t.Errorf("node %d follows: %v", id, follows)
 		}
 	}

@@ -26,8 +26,8 @@ func TestMakeClusterKeepsStrangersOut(t *testing.T) {
 		says  string // the stranger
 		logs  string // the node that it calls
 	}{
-		{"without a secret", nil, "the caller has no cluster.secret.file, and this node has one", "the caller has no cluster.secret.file, and this node has one"},
-		{"with a wrong secret", []string{"--set", "cluster.secret.file=" + wrong}, "the other node has another cluster.secret.file, or none", "the other node has another cluster.secret.file, or none"},
+		{"without a secret", nil, "the peer has no cluster.secret.file, but this node requires one", "the peer has no cluster.secret.file, but this node requires one"},
+		{"with a wrong secret", []string{"--set", "cluster.secret.file=" + wrong}, "the other node has a different cluster.secret.file, or none", "the other node has a different cluster.secret.file, or none"},
 	} {
 		t.Run(stranger.who, func(t *testing.T) {
 			flags := append([]string{"--data-dir", filepath.Join(t.TempDir(), "data"), "--node-id", "4", "--join", m.cluster(1)}, stranger.flags...)
@@ -161,7 +161,7 @@ func TestTheSecretIsExchangedUnderLoad(t *testing.T) {
 	old := filepath.Join(t.TempDir(), "old")
 	writeSecrets(t, old, aSecret(0))
 	said := refusedStart(t, "--data-dir", filepath.Join(t.TempDir(), "data"), "--node-id", "4", "--join", c.nodes[0].cluster, "--set", "cluster.secret.file="+old)
-	if !strings.Contains(said, "the other node has another cluster.secret.file") {
+	if !strings.Contains(said, "the other node has a different cluster.secret.file") {
 		t.Errorf("a node with the old secret says\n%s", said)
 	}
 	c.verify()

@@ -56,7 +56,7 @@ func TestNodesThatDoNotBelongAreRefused(t *testing.T) {
 		flags []string
 		want  string
 	}{
-		{[]string{"--data-dir", stranger.dir, "--node-id", "2", "--join", member.cluster}, "refused: this node is of cluster "},
+		{[]string{"--data-dir", stranger.dir, "--node-id", "2", "--join", member.cluster}, "refused: INCONSISTENT_CLUSTER_ID: this node belongs to cluster "},
 		{[]string{"--data-dir", stranger.dir, "--node-id", "3", "--join", member.cluster}, "is of node 2, this is node 3"},
 		{[]string{"--data-dir", member.dir, "--node-id", "1"}, "in use"},
 		{[]string{"--data-dir", t.TempDir(), "--node-id", "1", "--join", member.cluster}, "node id 1 is taken"},
@@ -93,7 +93,7 @@ func TestAKafkaClientOnTheClusterListenerIsNamed(t *testing.T) {
 	}
 	defer c.Close()
 	c.Write(bytes.Repeat([]byte{0xff}, 1<<20)) // is hung up on somewhere in between
-	const line = "a Kafka client, it seems"
+	const line = "looks like a Kafka client"
 	for end := time.Now().Add(readyWithin); !strings.Contains(b.logText(), line) && time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)
 	}

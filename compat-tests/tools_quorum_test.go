@@ -221,7 +221,7 @@ func TestOurCommandsForNodes(t *testing.T) {
 	step("add-voter 2", "", "DUPLICATE_VOTER: The voter id for ReplicaKey(id=2, ")
 	step("add-voter 9", "", "node 9 has not joined the cluster: start it first")
 	step("remove-voter 9", "", "VOTER_NOT_FOUND: node 9 is not in the cluster")
-	step("remove-voter two", "", `"two" is not the id of a node`)
+	step("remove-voter two", "", `"two" is not a node id`)
 	step("remove-voter 2", "2 observer "+c.node(2).directoryID(), "")
 	c.node(2).stop()
 	c.node(2).start()
@@ -236,7 +236,7 @@ func TestOurCommandsForNodes(t *testing.T) {
 	}
 	c.node(3).stop()
 	time.Sleep(4 * time.Second) // that long a node counts as alive
-	step("remove-voter 2", "", "the others would have no majority, because only 1 of 2 answer. Not heard: [ReplicaKey(id=3, ")
+	step("remove-voter 2", "", "the others would have no majority, because only 1 of 2 are reachable. Unreachable: [ReplicaKey(id=3, ")
 	step("remove 3", "", "node 3 still has replicas (1): move them to other nodes first")
 	if out, err := commands.run("topic delete kept"); err != nil {
 		t.Fatal(err, out)

@@ -127,7 +127,7 @@ func TestHangingTransactionsAreFoundAndAborted(t *testing.T) {
 	if young := c.rows(t, "txn find-hanging orders:0"); len(young) != 0 {
 		t.Errorf("younger than the default timeout, but found %v", young)
 	}
-	if _, err := c.run("txn abort orders:0 --start-offset 12345"); err == nil || !strings.Contains(err.Error(), "begins at offset 12345") {
+	if _, err := c.run("txn abort orders:0 --start-offset 12345"); err == nil || !strings.Contains(err.Error(), "starts at offset 12345") {
 		t.Errorf("abort what is not there: %v", err)
 	}
 	out, err := c.run(fmt.Sprintf("txn abort orders:0 --start-offset %d", offset))

@@ -77,7 +77,7 @@ func decodeEvent(c, body *coder) Event {
 	}
 	t := typeOf(eventKind(kind))
 	if version >= uint64(len(t.levels)) {
-		c.fail(fmt.Sprintf("event of kind %d, version %d: this program is too old for it", kind, version))
+		c.fail(fmt.Sprintf("unsupported event kind %d, version %d: upgrade this node", kind, version))
 		return nil
 	}
 	e := t.empty()

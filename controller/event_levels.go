@@ -70,7 +70,7 @@ func checkLevel(e Event, level int16) error {
 		return kafkaproto.ErrUnsupportedVersion.With("%T has no level", e)
 	}
 	return kafkaproto.ErrUnsupportedVersion.With(
-		"This needs %s %d, and the cluster is at %d. When all nodes run a release that supports it, raise the level: streambus feature upgrade %s=%d",
+		"This requires %s %d, but the cluster is at %d. When all nodes run a release that supports it, raise the level: streambus feature upgrade %s=%d",
 		StreambusVersion, t.levels[0], level, StreambusVersion, t.levels[0])
 }
 

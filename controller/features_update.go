@@ -145,7 +145,7 @@ func (n NodeFeatures) notSupported(role string, u FeatureUpdate) string {
 		return outOfRange(who, n.Features, u)
 	}
 	if outOfRange(who, firstFeatures, u) != "" {
-		return who + " does not answer, and may not support this feature."
+		return who + " is unreachable and may not support this feature."
 	}
 	return ""
 }

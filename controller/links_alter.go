@@ -61,7 +61,7 @@ func (d linkDecision) alter(c AlterLink) error {
 		old = &Link{}
 	}
 	if old.Version != next.Version {
-		return kafkaproto.ErrInvalidUpdateVersion.With("link %s has changed meanwhile", next.Name)
+		return kafkaproto.ErrInvalidUpdateVersion.With("link %s was modified concurrently", next.Name)
 	}
 	if err := d.check(old, &next); err != nil {
 		return err
@@ -82,17 +82,17 @@ func (d linkDecision) check(old, next *Link) error {
 	invalid := kafkaproto.ErrInvalidRequest.With
 	switch {
 	case ValidateTopicName(next.Name) != nil:
-		return invalid("the name of a link has 1 to 249 letters, digits, '.', '_' and '-'")
+		return invalid("a link name must have 1 to 249 letters, digits, '.', '_' and '-'")
 	case next.State == "":
 		return nil
 	case next.Peer == d.img.clusterID:
-		return invalid("the other cluster has the id of this one, %s: a cluster can't copy itself", next.Peer)
+		return invalid("the source has this cluster's id, %s: a cluster cannot mirror itself", next.Peer)
 	case old.State == "" && len(d.img.links) >= maxLinks:
-		return invalid("a cluster has at most %d links", maxLinks)
+		return invalid("a cluster can have at most %d links", maxLinks)
 	}
 	for _, l := range d.img.links {
 		if l.Name != next.Name && (l.Standby || next.Standby) {
-			return invalid("cluster %s has the link %s: a link that sends clients on must be the only one", d.img.clusterID, l.Name)
+			return invalid("cluster %s already has link %s: a link that redirects clients must be the only one", d.img.clusterID, l.Name)
 		}
 	}
 	if !next.Standby || old.Standby || next.State != LinkFollowing {
@@ -100,7 +100,7 @@ func (d linkDecision) check(old, next *Link) error {
 	}
 	for t := range d.img.Topics() {
 		if !t.Internal && !t.KeepsLost() && t.MirroredBy() != next.Name {
-			return invalid("this cluster has topics of its own, such as %s, so it can't send all clients to the source: use --readable", t.Name)
+			return invalid("this cluster has topics of its own, such as %s, so it can't redirect all clients to the source: use --readable", t.Name)
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func (d linkDecision) follow(c *AlterLink) error {
 		}
 	}
 	if c.Copied >= 0 && (!held || partitions != int(c.Copied)) {
-		return kafkaproto.ErrInvalidRequest.With("%d partitions were copied, and the source has %d: topics were created meanwhile, or the link may not describe all", c.Copied, partitions)
+		return kafkaproto.ErrInvalidRequest.With("%d partitions were copied, but the source has %d: topics were created meanwhile, or the link is not authorized to describe them all", c.Copied, partitions)
 	}
 	return err
 }
@@ -183,7 +183,7 @@ func (d linkDecision) beginEpoch(topic kafkaproto.TopicID, p Partition, epoch ka
 // epochAbove adds a gap to an epoch, if that leaves room for elections.
 func epochAbove(epoch, gap kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, error) {
 	if epoch > math.MaxInt32-gap-firstMirrorEpochGap {
-		return 0, kafkaproto.ErrInvalidRequest.With("there is no room for leader epochs above %d", epoch)
+		return 0, kafkaproto.ErrInvalidRequest.With("no leader epochs are available above %d", epoch)
 	}
 	return max(epoch, 0) + gap, nil
 }

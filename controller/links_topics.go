@@ -65,7 +65,7 @@ func codeMirrorTopicsAnswer(c *coder, v *[]MirrorTopicAnswer) {
 func (d linkDecision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) {
 	l := d.img.Link(c.Link)
 	if l == nil || l.State != LinkFollowing {
-		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s does not follow", c.Link)
+		return nil, kafkaproto.ErrInvalidUpdateVersion.With("link %s is not following its source", c.Link)
 	}
 	ring, answers := newRing(d.img, c.Seed), make([]MirrorTopicAnswer, len(c.Topics))
 	for i := range c.Topics {

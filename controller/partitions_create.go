@@ -32,7 +32,7 @@ func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswe
 		named[t.Name] = 0
 		err := kafkaproto.ErrInvalidRequest.With("Duplicate topic name.")
 		if have, ok := d.img.Topic(t.Name); ok && have.MirroredBy() != "" {
-			err = kafkaproto.ErrPolicyViolation.With("%s is a mirror: it gets partitions when its source does.", t.Name)
+			err = kafkaproto.ErrPolicyViolation.With("%s is a mirror topic: add partitions on the source cluster.", t.Name)
 		} else if times == 1 {
 			err = d.addPartitions(t, ring)
 		}
@@ -69,7 +69,7 @@ func (d *decision) addPartitions(c CreatePartitionsTopic, ring *ring) error {
 	case more < 0:
 		return kafkaproto.ErrInvalidPartitions.With("The topic %s currently has %d partition(s); %d would not be an increase.", c.Name, have, c.Count)
 	case kafkaproto.InternalTopic(c.Name):
-		return kafkaproto.ErrInvalidPartitions.With("The number of partitions of %s says which of them holds a group or a transaction; it can't be changed.", c.Name)
+		return kafkaproto.ErrInvalidPartitions.With("The partition count of %s determines coordinator placement and can't be changed.", c.Name)
 	}
 	replicas, err := d.placeNewPartitions(c, t, more, ring)
 	if err != nil {

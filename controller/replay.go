@@ -19,7 +19,7 @@ func (img *Image) ApplyBatch(index, term uint64, data []byte) (*Image, Changes, 
 		return nil, Changes{}, err
 	}
 	if !planted.Is(planted.StaleBatch) && (b.Epoch != term || b.Base != img.lastIndex) {
-		return nil, Changes{}, fmt.Errorf("%w: of epoch %d on %d, in epoch %d on %d", ErrStale, b.Epoch, b.Base, term, img.lastIndex)
+		return nil, Changes{}, fmt.Errorf("%w: batch has epoch %d and base %d, expected epoch %d and base %d", ErrStale, b.Epoch, b.Base, term, img.lastIndex)
 	}
 	next, changes, err := img.Replay(b.Events)
 	if err != nil {
@@ -93,7 +93,7 @@ func (b *builder) apply(e Event) error {
 	switch e := e.(type) {
 	case *ClusterCreated:
 		if b.img.clusterID != "" {
-			return fmt.Errorf("%w: the cluster has an id", ErrMisfit)
+			return fmt.Errorf("%w: the cluster id is already set", ErrMisfit)
 		}
 		b.img.clusterID = e.ClusterID
 	case *FeatureChanged:

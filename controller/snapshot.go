@@ -147,7 +147,7 @@ func ReadSnapshot(r io.Reader) (*Image, error) {
 		}
 		data, err := io.ReadAll(io.LimitReader(in, int64(n)))
 		if err != nil || uint64(len(data)) < n {
-			return nil, fmt.Errorf("%w: snapshot: cut: %v", ErrUnreadable, err)
+			return nil, fmt.Errorf("%w: snapshot: truncated: %v", ErrUnreadable, err)
 		}
 		b, err := DecodeBatch(data)
 		if err != nil {

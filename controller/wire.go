@@ -181,7 +181,7 @@ func DecodeCommand(data []byte) (Command, error) {
 	c.uvarint(&kind)
 	c.uvarint(&version)
 	if c.err == nil && (kind == 0 || kind >= uint64(len(commandCodecs)) || version < commandCodecs[kind].oldest || version > commandCodecs[kind].newest) {
-		return nil, kafkaproto.ErrUnsupportedVersion.With("the active controller is of another release, which has no version %d of command %d", version, kind)
+		return nil, kafkaproto.ErrUnsupportedVersion.With("the active controller runs a release that does not support version %d of command %d", version, kind)
 	}
 	c.version = version
 	var v Command

@@ -41,7 +41,7 @@ func (m *Machine) upgrade(g *group, in *consumer.Heartbeat) (*consumer.Group, er
 	old.HandOver(&m.step)
 	c.WriteAll(&m.step)
 	g.kind = c
-	m.step.Note("a classic group has become a consumer group", "group", g.id, "members", len(members))
+	m.step.Note("classic group upgraded to a consumer group", "group", g.id, "members", len(members))
 	return c, nil
 }
 
@@ -59,5 +59,5 @@ func (m *Machine) downgrade(g *group) {
 	k := classic.New(g.id, &m.o.Classic)
 	g.kind = k
 	k.TakeOver(&m.step, generation, members, stale)
-	m.step.Note("a consumer group has become a classic group", "group", g.id, "members", len(members))
+	m.step.Note("consumer group downgraded to a classic group", "group", g.id, "members", len(members))
 }

@@ -55,9 +55,9 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var (
-	errShortBatch = errors.New("record batch is cut short")
+	errShortBatch = errors.New("record batch is truncated")
 	errBatchMagic = errors.New("record batch is not of format v2")
-	errBatchSize  = errors.New("record batch has an impossible length")
+	errBatchSize  = errors.New("record batch has an invalid length")
 )
 
 // NextBatch splits buf after its first batch. It checks only what is needed for that: a v2 magic and a length that covers

@@ -4,8 +4,8 @@ import "errors"
 
 var (
 	errMalformedRecord = ErrInvalidRecord.With("%w", errors.New("record is malformed"))
-	errTrailingRecords = ErrInvalidRecord.With("%w", errors.New("bytes are left behind the last record"))
-	errRecordCount     = ErrInvalidRecord.With("%w", errors.New("record count does not fit the batch"))
+	errTrailingRecords = ErrInvalidRecord.With("%w", errors.New("trailing bytes after the last record"))
+	errRecordCount     = ErrInvalidRecord.With("%w", errors.New("record count does not match the batch"))
 )
 
 // Records calls fn for each record of the batch in order, decompressed within MaxDecompressed. It stops at the first

@@ -62,14 +62,14 @@ func (e *RecordErrors) Error() string {
 func (e *RecordErrors) Unwrap() error { return e.Kind }
 
 var (
-	errManyBatches = ErrInvalidRecord.With("%w", errors.New("a produce request holds exactly one batch per partition"))
-	errBaseOffset  = ErrInvalidRecord.With("%w", errors.New("a client's batch has base offset 0"))
+	errManyBatches = ErrInvalidRecord.With("%w", errors.New("a produce request must contain exactly one batch per partition"))
+	errBaseOffset  = ErrInvalidRecord.With("%w", errors.New("a produced batch must have base offset 0"))
 	errControl     = ErrInvalidRecord.With("%w", errors.New("clients can't write control batches"))
 	errSequence    = ErrInvalidRecord.With("%w", errors.New("a batch with a producer id needs a sequence number"))
 
 	// ErrOffsetDeltas is Validate's for records whose offset deltas do not count up from 0. Rebuild makes a batch of them that
 	// clients can read.
-	ErrOffsetDeltas = ErrInvalidRecord.With("%w", errors.New("the offset deltas of the records do not count up from 0"))
+	ErrOffsetDeltas = ErrInvalidRecord.With("%w", errors.New("record offset deltas must be consecutive from 0"))
 )
 
 // SingleBatch is the one batch that a partition of a Produce request v3 or later must hold. An older format, or a second batch, is
@@ -97,9 +97,9 @@ func checkCutOff(p []byte) error {
 	length := int32(binary.BigEndian.Uint32(p[8:]))
 	switch {
 	case length < minMessageV0:
-		return ErrCorruptMessage.With("%w of %d, behind the first batch", errBatchSize, length)
+		return ErrCorruptMessage.With("%w of %d, after the first batch", errBatchSize, length)
 	case len(p) > magicAt && p[magicAt] > magicV2:
-		return ErrCorruptMessage.With("%w: magic %d, behind the first batch", errBatchMagic, int8(p[magicAt]))
+		return ErrCorruptMessage.With("%w: magic %d, after the first batch", errBatchMagic, int8(p[magicAt]))
 	case len(p) > magicAt && int64(len(p)) >= int64(length)+lengthEnd:
 		return errManyBatches
 	}
@@ -145,7 +145,7 @@ func (b Batch) validateHeader(opts *ValidateOptions) error {
 	case codec == CodecNone && int64(count)*minRecordLen > int64(len(b.RecordBytes())):
 		return errRecordCount
 	case !codec.Valid():
-		return ErrUnsupportedCompressionType.With("%v is not known", codec)
+		return ErrUnsupportedCompressionType.With("unknown compression: %v", codec)
 	case codec == CodecZstd && opts.NoZstd:
 		return ErrUnsupportedCompressionType.With("zstd needs Produce v7 or later")
 	case b.ProducerID() >= 0 && b.BaseSequence() < 0 && !b.IsControl():

@@ -60,7 +60,7 @@ func Compress(codec Codec, dst, src []byte) ([]byte, error) {
 	case CodecZstd:
 		return compressZstd(dst, src)
 	}
-	return dst, ErrUnsupportedCompressionType.With("%v is not known", codec)
+	return dst, ErrUnsupportedCompressionType.With("unknown compression: %v", codec)
 }
 
 // Decompress appends what src holds to dst, at most max bytes. It allocates memory as the data arrives, not as the header of src claims.
@@ -114,7 +114,7 @@ func newDecompressor(codec Codec, src []byte, max int) (io.ReadCloser, error) {
 	case CodecZstd:
 		return newZstdReader(src, max)
 	}
-	return nil, ErrUnsupportedCompressionType.With("%v is not known", codec)
+	return nil, ErrUnsupportedCompressionType.With("unknown compression: %v", codec)
 }
 
 // memoryReader gives out unpacked bytes that are in memory.

@@ -19,7 +19,7 @@ const (
 var (
 	xerialMagic  = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 	errSnappy    = errors.New("snappy block is malformed")
-	errSnappyLen = errors.New("snappy block claims an impossible length")
+	errSnappyLen = errors.New("snappy block has an invalid length")
 )
 
 // newSnappyReader unpacks a raw block at once: snappy packs at most about 21 to 1, so the block's own size bounds it.

@@ -17,7 +17,7 @@ type FetchApart struct {
 	Take func(nth, n int) error
 }
 
-var errFetchTooShort = errors.New("an answer to Fetch has more than its frame")
+var errFetchTooShort = errors.New("Fetch response exceeds its frame")
 
 // Read reads a frame of size bytes, and appends it to dst. The records that Take got are empty there.
 func (a FetchApart) Read(dst []byte, in *bufio.Reader, size int) ([]byte, error) {

@@ -30,7 +30,7 @@ type RequestHeader struct {
 // may serve fewer versions than are known.
 func (h RequestHeader) Known() bool { return h.known }
 
-var errShortHeader = errors.New("request header is cut short")
+var errShortHeader = errors.New("request header is truncated")
 
 // ParseRequestHeader reads the header of a request frame (without its 4-byte length) and returns what follows it. For
 // an unknown key or version only the first three fields can be read: then body is nil, Known is false and err nil, so

@@ -53,11 +53,11 @@ type layoutField struct {
 }
 
 var (
-	errShortBody = errors.New("the body is cut short")
-	errLongBody  = errors.New("bytes are left over behind a tagged field")
+	errShortBody = errors.New("the body is truncated")
+	errLongBody  = errors.New("trailing bytes after a tagged field")
 	errLength    = errors.New("a negative length")
-	errArray     = errors.New("an array claims more elements than there can be")
-	errTagOrder  = errors.New("tagged fields are not in rising order")
+	errArray     = errors.New("array length exceeds the remaining bytes")
+	errTagOrder  = errors.New("tagged fields are not in ascending order")
 	errVarint    = errors.New("a malformed varint")
 	errElements  = errors.New("an array has more than 1000000 elements")
 	errTagCount  = errors.New("there are more than 10000 tagged fields in one place")

@@ -10,7 +10,7 @@ import (
 const windowLen = 64 << 10
 
 var (
-	errBomb    = errors.New("more than the limit when unpacked")
+	errBomb    = errors.New("decompressed size exceeds the limit")
 	errUnpack  = errors.New("records can't be decompressed")
 	errTooLong = errors.New("record runs past the end of its batch")
 )

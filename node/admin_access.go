@@ -69,7 +69,7 @@ func (a *httpAccess) authorize(auth *adminauth.Authenticator, r *http.Request, o
 		Event: audit.Denied, Principal: user.Principal.String(), Host: user.Address.String(), Listener: broker.AdminListener, API: r.URL.Path,
 		Operation: operation.String(), Resource: kmsg.ACLResourceTypeCluster.String(),
 	})
-	return admin.ErrRefused(user.Principal.String() + " needs the right to " + operation.String() + " the cluster")
+	return admin.ErrRefused(user.Principal.String() + " needs " + operation.String() + " permission on the cluster")
 }
 
 // allows checks the ACLs of the cluster resource. A controller without an authorizer can't tell whether the brokers have one, so it allows only

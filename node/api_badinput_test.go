@@ -29,35 +29,35 @@ func TestTheAPIExplainsBadRequests(t *testing.T) {
 		status        int
 		text          string
 	}{
-		{"POST /v1/topics", `{"topic":"a"`, 400, "malformed JSON: it ends too early"},
-		{"POST /v1/topics", `{"name":"a"}`, 400, `there is no field \"name\" (allowed: topic, `},
+		{"POST /v1/topics", `{"topic":"a"`, 400, "malformed JSON: unexpected end of input"},
+		{"POST /v1/topics", `{"name":"a"}`, 400, `unknown field \"name\" (allowed: topic, `},
 		{"POST /v1/topics", `{"topic":"a/b"}`, 400, `"INVALID_TOPIC_EXCEPTION","number":17`},
 		{"POST /v1/topics", `{"topic":"orders"}`, 409, `"TOPIC_ALREADY_EXISTS","number":36,"retriable":false`},
 		{"POST /v1/topics", `{"topic":"a","configs":{"retention.sm":"1"}}`, 400, `"INVALID_CONFIG"`},
-		{"POST /v1/topics", `{"topic":"a","configs":{"a=b":"1"}}`, 400, `is not a name`},
-		{"PATCH /v1/topics/orders", `{"topic":"other","partitions":2}`, 400, "topic is in the path already"},
-		{"PATCH /v1/topics/orders", `{}`, 400, "nothing to change: give partitions, config or deleteConfig"},
+		{"POST /v1/topics", `{"topic":"a","configs":{"a=b":"1"}}`, 400, `is not a valid name`},
+		{"PATCH /v1/topics/orders", `{"topic":"other","partitions":2}`, 400, "topic is already set in the path"},
+		{"PATCH /v1/topics/orders", `{}`, 400, "nothing to change: specify partitions, config or deleteConfig"},
 		{"POST /v1/topics", big, 413, `"MESSAGE_TOO_LARGE","number":10`},
 		{"POST /v1/topics/orders/records", big[:1<<21], 413, `"MESSAGE_TOO_LARGE"`},
 		{"POST /v1/topics/orders/records?partition=7", "x", 400, "partition"},
 		{"POST /v1/topics/orders/records?header=x", "x", 400, "is not name=value"},
 		{"POST /v1/records", "{\"topic\":\"orders\",\"value\":\"a\"}\n" + big, 200, `"MESSAGE_TOO_LARGE"`},
-		{"POST /v1/records", `{"value":"a"}`, 400, "a record names none"},
-		{"GET /v1/topics?filtre=x", "", 400, `there is no field \"filtre\"`},
-		{"GET /v1/topics?pageSize=x", "", 400, `pageSize: \"x\" is not a whole number`},
+		{"POST /v1/records", `{"value":"a"}`, 400, "required for every record"},
+		{"GET /v1/topics?filtre=x", "", 400, `unknown field \"filtre\"`},
+		{"GET /v1/topics?pageSize=x", "", 400, `pageSize: \"x\" is not a 32-bit integer`},
 		{"GET /v1/topics/nope", "", 404, `"UNKNOWN_TOPIC_OR_PARTITION","number":3,"retriable":true`},
 		{"GET /v1/topics/nope/records", "", 404, "UNKNOWN_TOPIC_OR_PARTITION"},
 		{"GET /v1/topics/orders/records?from=yesterday", "", 400, "from: "},
-		{"GET /v1/topics/orders/records?from=7", "", 400, "offset 7 is not between its start 0 and its end"},
-		{"GET /v1/topics/orders/records?filter=%22a", "", 400, "a quote is not closed"},
+		{"GET /v1/topics/orders/records?from=7", "", 400, "offset 7 is out of range (log start 0, end"},
+		{"GET /v1/topics/orders/records?filter=%22a", "", 400, "unterminated quote"},
 		{"GET /v1/topics/orders/records?partitions=x", "", 400, "partitions: "},
 		{"GET /v1/groups/nope", "", 404, "GROUP_ID_NOT_FOUND"},
 		{"POST /v1/groups/g/offsets:reset", `{"to":"earliest"}`, 400, "one of topics, allTopics"},
 		{"POST /v1/groups/g/offsets:reset", `{"topics":["orders"],"to":"soon"}`, 400, "neither a time"},
-		{"GET /v1/configs/thing", "", 400, "unknown kind of resource"},
-		{"GET /v1/topics/orders/" + strings.Repeat("x", 100<<10), "", 404, "is no call of this API"},
+		{"GET /v1/configs/thing", "", 400, "unknown resource type"},
+		{"GET /v1/topics/orders/" + strings.Repeat("x", 100<<10), "", 404, "unknown endpoint"},
 		{"GET /v1/topics?filter=" + strings.Repeat("x", 100<<10), "", 431, ""},
-		{"DELETE /v1/cluster", "", 404, "DELETE /v1/cluster is no call of this API"},
+		{"DELETE /v1/cluster", "", 404, "unknown endpoint DELETE /v1/cluster"},
 	} {
 		if len(c.request) > 10<<10 {
 			c.status, c.text = 431, "" // the headers have a limit
@@ -88,7 +88,7 @@ func TestReadingEndsWhenTheTopicIsDeleted(t *testing.T) {
 		t.Fatalf("%s, %v", lines.Text(), lines.Err())
 	}
 	u.must("DELETE /v1/topics/orders", "")
-	if !lines.Scan() || !strings.Contains(lines.Text(), `{"error":{"name":"UNKNOWN_TOPIC_OR_PARTITION"`) || !strings.Contains(lines.Text(), "has been deleted") {
+	if !lines.Scan() || !strings.Contains(lines.Text(), `{"error":{"name":"UNKNOWN_TOPIC_OR_PARTITION"`) || !strings.Contains(lines.Text(), "was deleted") {
 		t.Errorf("the last line is %s, %v", lines.Text(), lines.Err())
 	}
 }

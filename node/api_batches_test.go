@@ -72,5 +72,5 @@ func TestEachRecordOfABatchHasItsOwnOutcome(t *testing.T) {
 	u.expect("POST /v1/batches?topic=orders", `{"records":[{`+first+`},{"value":"`+tooLarge+`"},{"key":"gone"}]}`, 200, `"offsets":[0,-1,1],"failed":[{"number":1,`)
 	u.expect("GET /v1/topics/orders/batches?count=1", "", 200, `"records":[{"offset":0,`+first+`}]`)
 	u.expect("POST /v1/batches?topic=orders", `{"records":[]}`, 400, "between 1 and 1000")
-	u.expect("POST /v1/batches", `{"records":[{}]}`, 400, "names none")
+	u.expect("POST /v1/batches", `{"records":[{}]}`, 400, "required for every record")
 }

@@ -113,7 +113,7 @@ func TestRefusedStreamsDisturbNobody(t *testing.T) {
 	_, u := startAPI(t)
 	record := `{"topic":"orders","value":"x"}` + "\n"
 	for range 20 {
-		u.expect("POST /v1/records", `{"value":"of no topic"}`+"\n"+strings.Repeat(record, 1000), 400, "names none")
+		u.expect("POST /v1/records", `{"value":"of no topic"}`+"\n"+strings.Repeat(record, 1000), 400, "required for every record")
 		u.expect("POST /v1/records", record, 200, `"topic":"orders"`)
 	}
 }

@@ -152,7 +152,7 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		{v1.TransactionServiceListTransactionsProcedure, "GET /v1/transactions", "", `{"transactions":[],`, `{"transactions":[],`},
 		{v1.TransactionServiceDescribeTransactionsProcedure, "GET /v1/transactions/x", "", id, "TRANSACTIONAL_ID_NOT_FOUND"},
 		{v1.TransactionServiceFindHangingTransactionsProcedure, "GET /v1/transactions:hanging?partitions=orders", "", "UNKNOWN_TOPIC_OR_PARTITION", `"transactions":[]`},
-		{v1.TransactionServiceAbortTransactionProcedure, "POST /v1/transactions:abort", `{"topic":"orders","partition":0,"startOffset":0}`, topic, "no transaction that is open"},
+		{v1.TransactionServiceAbortTransactionProcedure, "POST /v1/transactions:abort", `{"topic":"orders","partition":0,"startOffset":0}`, topic, "no open transaction"},
 		{v1.TransactionServiceTerminateTransactionsProcedure, "POST /v1/transactions:terminate", `{"transactionalIds":["x"]}`, id, "TRANSACTIONAL_ID_NOT_FOUND"},
 		{v1.TelemetryServiceListMetricsProcedure, "GET /v1/metrics?filter=streambus_partitions", "", cluster, "streambus_partitions"},
 		{v1.BundleServiceCollectBundleProcedure, "GET /v1/bundle", "", cluster, `"name":"node-1/log.txt"`},
@@ -198,7 +198,7 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 		admin.expect("GET /v1/topics", "", status, "")
 	}
 	admin.header = http.Header{"Origin": {"https://evil.example"}}
-	admin.expect("POST /v1/topics", `{"topic":"x"}`, 403, "another site")
+	admin.expect("POST /v1/topics", `{"topic":"x"}`, 403, "cross-origin")
 	admin.header = http.Header{"Sec-Fetch-Site": {"same-origin"}}
 	admin.expect("POST /v1/topics", `{"topic":"x"}`, 200, "x")
 	admin.header = nil
@@ -271,9 +271,9 @@ func TestPagesGoOnWhereTheyEnded(t *testing.T) {
 	if got := read("orderBy=-name&filter=B"); got != "b" {
 		t.Errorf("filtered: %s", got)
 	}
-	u.expect("GET /v1/topics?pageSize=2&filter=x&pageToken="+token, "", 400, "of another list")
-	u.expect("GET /v1/groups?pageToken="+token, "", 400, "of another list")
-	u.expect("GET /v1/topics?pageToken=%21", "", 400, "not one that this API has made")
+	u.expect("GET /v1/topics?pageSize=2&filter=x&pageToken="+token, "", 400, "belongs to another query")
+	u.expect("GET /v1/groups?pageToken="+token, "", 400, "belongs to another query")
+	u.expect("GET /v1/topics?pageToken=%21", "", 400, "invalid pageToken")
 	u.expect("GET /v1/topics?pageSize=1001", "", 400, "between 1 and 1000")
 	u.expect("GET /v1/topics?orderBy=size", "", 400, "allowed: name, partitions, replicationFactor")
 }

@@ -92,7 +92,7 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 		"controller.quorum.voters=1@" + at + ",2@127.0.0.1:1",
 	} {
 		err := refusedStart(t, disk, "node.id=2", setting)
-		if !strings.Contains(err.Error(), "of cluster "+stranger.dirs[0].dir.ClusterID()) || !strings.Contains(err.Error(), "of cluster "+first.dirs[0].dir.ClusterID()) {
+		if !strings.Contains(err.Error(), "to cluster "+stranger.dirs[0].dir.ClusterID()) || !strings.Contains(err.Error(), "to cluster "+first.dirs[0].dir.ClusterID()) {
 			t.Errorf("%s: %v", setting, err)
 		}
 	}
@@ -134,7 +134,7 @@ func TestAProcessWhoseRegistrationIsOverEnds(t *testing.T) {
 	go func() { ended <- n.Wait() }()
 	select {
 	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "the registration of this process is over") || !strings.Contains(err.Error(), "STALE_BROKER_EPOCH") {
+		if err == nil || !strings.Contains(err.Error(), "broker registration lost") || !strings.Contains(err.Error(), "STALE_BROKER_EPOCH") {
 			t.Errorf("it ended with %v", err)
 		}
 	case <-time.After(10 * time.Second):

@@ -27,6 +27,6 @@ func (n *Node) sendCatchUpHeartbeat() {
 	defer cancel()
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: n.epoch})
 	if err != nil && n.ending.Err() == nil {
-		n.log.Debug("the controller did not say in time what it has decided", "error", err)
+		n.log.Debug("timed out catching up with the controller's metadata", "error", err)
 	}
 }

@@ -161,5 +161,5 @@ func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
 	}
 	u.expect("GET /transactions/hanging/abort?topic=orders&partition=x&offset=0", "", 400, "is not a number")
 	status, answer = u.post("/transactions/hanging/abort", "topic", "orders", "partition", "0", "offset", "0", "sure", "yes")
-	u.expectPage(status, answer, 400, "no transaction that is open")
+	u.expectPage(status, answer, 400, "no open transaction")
 }

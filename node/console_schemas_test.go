@@ -34,11 +34,11 @@ func TestTheConsoleShowsRecordsByTheirSchemas(t *testing.T) {
 	write("others", "\x00\x00\x00\x00\x08\xff\xff")
 	for _, path := range []string{"/topics/others", "/topics/others/records/0/0"} {
 		page := u.must("GET "+path, "")
-		u.expectPage(200, page, 200, "schema 8: the schema registry does not know it")
+		u.expectPage(200, page, 200, "schema 8: not found in the schema registry")
 	}
 	u.expect("GET /topics/others", "", 200, "0x0000000008ffff")
 	registry.Close()
 	write("later", "\x00\x00\x00\x00\x09\xff\xff")
-	u.expect("GET /topics/later/records/0/0", "", 200, "schema 9: the schema registry does not answer")
+	u.expect("GET /topics/later/records/0/0", "", 200, "schema 9: the schema registry is unreachable")
 	u.expect("GET /topics/orders", "", 200, `{paid: true, by: &#34;alice&#34;}`) // this schema is known
 }

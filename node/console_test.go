@@ -172,9 +172,9 @@ func TestTheConsoleIsForWhoMay(t *testing.T) {
 
 	admin.header = http.Header{"Origin": {"https://evil.example"}}
 	status, answer = admin.post("/topics:delete", "topic", "orders", "sure", "yes")
-	admin.expectPage(status, answer, 403, "another site")
+	admin.expectPage(status, answer, 403, "cross-origin")
 	admin.header = http.Header{"Host": {"evil.example"}}
-	admin.expect("GET /topics", "", 403, "is not called evil.example")
+	admin.expect("GET /topics", "", 403, "Host header evil.example is not allowed")
 	admin.header = nil
 	admin.expect("GET /v1/topics/orders", "", 200, "orders")
 }

@@ -53,7 +53,7 @@ func (t *controllerTools) open(n *Node) error {
 	}
 	authenticates := n.secret.policy.Authenticates
 	if !authenticates(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, authenticates)) {
-		return errors.New("nodes or clients must prove who they are, and listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
+		return errors.New("authentication is required, but listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
 	}
 	if err := t.entrances.prepare(n, n.entrances.audit == nil); err != nil {
 		return err

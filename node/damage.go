@@ -28,17 +28,17 @@ func (n *Node) openDamaged(context.Context) error {
 
 func (n *Node) openDamagedDirectory(d *directory) error {
 	logs, all := log.Damaged(d.damage)
-	if id, alone := n.findOnlyReplica(logs, all); alone {
-		return n.takeOffline(d, fmt.Errorf("%w\nNo other broker in sync has %s. Start once with --set unsafe.accept.corruption=true to serve what is intact, or restore %s",
-			d.damage, id, d.path))
+	if name, alone := n.findOnlyReplica(logs, all); alone {
+		return n.takeOffline(d, fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records, or restore %s",
+			d.damage, name, d.path))
 	}
-	n.log.Error("the data directory is damaged: what it lacks is fetched from other brokers", "dir", d.path, "error", d.damage)
+	n.log.Error("data directory is corrupt, re-replicating missing records from other brokers", "dir", d.path, "error", d.damage)
 	return n.openEngine(d, true)
 }
 
 // findOnlyReplica finds a partition that may be damaged and that no other broker is in sync with, or eligible to lead. What is known to
 // be in another directory is not damaged.
-func (n *Node) findOnlyReplica(logs []kafkaproto.TopicPartition, all bool) (kafkaproto.TopicPartition, bool) {
+func (n *Node) findOnlyReplica(logs []kafkaproto.TopicPartition, all bool) (name string, found bool) {
 	self := n.settings.nodeID
 	elsewhere := func(id kafkaproto.TopicPartition, p *controller.Partition) bool {
 		other := func(id int32) bool { return id != self }
@@ -53,11 +53,11 @@ func (n *Node) findOnlyReplica(logs []kafkaproto.TopicPartition, all bool) (kafk
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
 			if (all || slices.Contains(logs, id)) && !elsewhere(id, p) {
-				return id, true
+				return fmt.Sprintf("%s-%d (topic id %s)", t.Name, p.ID, t.ID), true
 			}
 		}
 	}
-	return kafkaproto.TopicPartition{}, false
+	return "", false
 }
 
 // openEngine recovers the engine in a directory. With accept, it drops damaged records.
@@ -81,8 +81,8 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 	}
 	o.Events.Full = func(is bool, free uint64) {
 		if is && d.dir.KafkaHoldsRoom() {
-			n.log.Error("disk is full: producers are refused until there is room. Kafka's files still hold the imported records that were deleted here: "+
-				"`streambus import finish` frees that room, and ends the way back", "dir", d.path, "free", free)
+			n.log.Error("disk is full, rejecting produce requests. Kafka's files still hold deleted imported records: `streambus import "+
+				"finish` frees that space, but makes rollback impossible", "dir", d.path, "free", free)
 			return
 		}
 		full(is, free)
@@ -114,7 +114,7 @@ func (n *Node) scrub() {
 			e.Scrub(log.ScrubOptions{
 				BytesPerSecond: rate, Interval: n.o.Config.Duration("log.scrub.interval.ms"), Damaged: n.manager.Suspect,
 				Passed: func(files int, bytes int64) {
-					n.log.Debug("all files were read again", "files", files, "bytes", bytes)
+					n.log.Debug("scrub completed", "files", files, "bytes", bytes)
 				},
 			})
 		}

@@ -105,7 +105,7 @@ func (n *Node) openMissing(d *directory) error {
 		}
 	}
 	if len(unseen) > 0 {
-		return n.takeOffline(d, errors.New("it is not there, but may have held replicas (make an empty directory there to do without them)"))
+		return n.takeOffline(d, errors.New("the directory is missing and may have held replicas (create an empty directory there to continue without them)"))
 	}
 	return n.openDirectory(d)
 }
@@ -137,7 +137,7 @@ func (n *Node) takeOffline(d *directory, err error) error {
 		return err
 	}
 	n.lost.records = true
-	n.log.Error("a data directory is offline: what it holds is not served until the next start, and then only if it can be opened",
+	n.log.Error("data directory is offline, its replicas are unavailable until it is repaired and the node restarts",
 		"dir", d.path, "error", err)
 	return nil
 }
@@ -148,8 +148,8 @@ func (n *Node) checkClusterID() error {
 		if d.dir == nil || n.settings.clusterID == "" || d.dir.ClusterID() == "" || d.dir.ClusterID() == n.settings.clusterID {
 			continue
 		}
-		return fmt.Errorf("%w: %s is of cluster %s, and CLUSTER_ID (cluster.id) is %s. Set it to the directory's, or unset it; "+
-			"for another cluster give this node another directory (log.dirs, --data-dir)", log.ErrOtherCluster, d.path, d.dir.ClusterID(), n.settings.clusterID)
+		return fmt.Errorf("%w: %s belongs to cluster %s, but CLUSTER_ID (cluster.id) is %s. Correct or unset it; to join another cluster, use "+
+			"a different directory (log.dirs, --data-dir)", log.ErrOtherCluster, d.path, d.dir.ClusterID(), n.settings.clusterID)
 	}
 	return nil
 }
@@ -172,8 +172,8 @@ func (n *Node) checkDirectories() error {
 	missing := slices.ContainsFunc(known, func(id string) bool { return seen[id] == "" })
 	n.lost.directories = missing && !offline
 	if n.lost.directories {
-		n.log.Error("data directories that held replicas are gone: those are made anew, and fetched from other brokers. What no other broker has stays offline; "+
-			"start once with --set unsafe.accept.corruption=true to have that begin empty", "known", strings.Join(known, ","))
+		n.log.Error("data directories are missing, re-replicating their replicas from other brokers. Partitions without another replica "+
+			"stay offline; start once with --set unsafe.accept.corruption=true to recreate them empty", "known", strings.Join(known, ","))
 	}
 	n.lost.records = n.lost.records || n.lost.directories
 	return nil
@@ -247,7 +247,7 @@ func (n *Node) joinCluster(id string) error {
 			continue
 		}
 		if err := d.dir.SetClusterID(id); err != nil {
-			return fmt.Errorf("%w. Either meta.properties there is of another directory, or raft in %s is", err, n.settings.dirs[0])
+			return fmt.Errorf("%w. Either its meta.properties or the raft directory in %s comes from a different data directory", err, n.settings.dirs[0])
 		}
 	}
 	for _, d := range n.dirs {
@@ -255,7 +255,7 @@ func (n *Node) joinCluster(id string) error {
 			if d.dir == nil || d.engine == nil || o.dir == nil || !slices.Contains(splitIDs(o.dir.Note(noteFailedDirs)), idOf(d.dir)) {
 				continue
 			}
-			n.log.Warn("a data directory that had failed is used again: it could be opened, and what it holds was read from the disk", "dir", d.path)
+			n.log.Warn("previously failed data directory is back online", "dir", d.path)
 			if err := o.dir.SetNote(noteFailedDirs, strings.Join(without(splitIDs(o.dir.Note(noteFailedDirs)), idOf(d.dir)), ",")); err != nil {
 				return err
 			}
@@ -275,7 +275,7 @@ func (n *Node) directoryFailed(d *directory, err error) {
 		n.fail(err)
 		return
 	}
-	n.log.Error("a data directory has failed: other brokers lead what it holds, if they can; the next start uses it again if it can be opened then",
+	n.log.Error("data directory failed, moving leadership to other brokers where possible; repair it and restart the node",
 		"dir", d.path, "error", err)
 	for _, o := range n.dirs {
 		if o == d || o.dir == nil || o.offlineErr != nil {
@@ -283,7 +283,7 @@ func (n *Node) directoryFailed(d *directory, err error) {
 		}
 		note := append(splitIDs(o.dir.Note(noteFailedDirs)), idOf(d.dir))
 		if err := o.dir.SetNote(noteFailedDirs, strings.Join(note, ",")); err != nil {
-			n.log.Error("the failure could not be noted", "dir", o.path, "error", err)
+			n.log.Error("cannot record the data directory failure", "dir", o.path, "error", err)
 		}
 	}
 	if manager != nil {

@@ -15,7 +15,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 		return
 	}
 	for _, name := range setDynamicConfig(n.o.Config, next, n.settings.nodeID) {
-		n.log.Warn("what is set on brokers can't be used on this one", "key", name)
+		n.log.Warn("dynamic broker config is invalid on this broker", "key", name)
 	}
 	n.running.Go(n.entrances.tls.reload) // opening a store takes too long for here
 	if sessions := n.http.sessions.Load(); sessions != nil {

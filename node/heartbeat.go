@@ -36,7 +36,7 @@ func (n *Node) sendHeartbeats() {
 		switch {
 		case err == nil || n.ending.Err() != nil:
 		case n.registrationEnded(err):
-			n.fail(fmt.Errorf("the registration of this process is over: another one has node id %d, or the broker was unregistered: %w", n.settings.nodeID, err))
+			n.fail(fmt.Errorf("broker registration lost: another process has node id %d, or the broker was unregistered: %w", n.settings.nodeID, err))
 			return
 		default:
 			n.metrics.Retrying("broker_heartbeat", err)

@@ -50,16 +50,16 @@ func TestEveryNodeTellsTheHistoryOfTheCluster(t *testing.T) {
 		}
 	}
 	u.expect("GET /v1/history?topics=orders&topics=nope"+window, "", 200, `"errors":[{"name":"UNKNOWN_TOPIC_OR_PARTITION"`)
-	u.expect("GET /v1/history?groups=nope", "", 404, "there is none that this user may see")
+	u.expect("GET /v1/history?groups=nope", "", 404, "not found or not authorized")
 	u.expect("GET /v1/history?metrics=speed", "", 400, "allowed: bytes.in")
-	u.expect("GET /v1/history?from=1h&to=2h", "", 400, "not a whole step")
+	u.expect("GET /v1/history?from=1h&to=2h", "", 400, "shorter than one step")
 	u.expect("GET /v1/history?from=soon", "", 400, "from: ")
-	u.expect("GET /v1/history?topics=*&groups=*", "", 400, "make stepSeconds larger")
+	u.expect("GET /v1/history?topics=*&groups=*", "", 400, "increase stepSeconds")
 	u.expect("GET /v1/history?from=6h&metrics=size", "", 200, `"stepSeconds":60`)
 
 	startNode(t, env.NewMem(), "node.id=4", join)
 	await(t, "a fourth broker", nodes[1:], func(img *controller.Image) bool { return img.Active(4) })
-	u.expect("GET /v1/history?metrics=size", "", 200, "node 4: does not answer")
+	u.expect("GET /v1/history?metrics=size", "", 200, "node 4: unreachable")
 }
 
 // Those who may not see a topic or a group don't see its figures either.

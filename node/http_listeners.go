@@ -37,7 +37,7 @@ func (h *httpListeners) open(n *Node) (err error) {
 		return errors.New("rest.listener needs an admin listener: set admin.listener")
 	}
 	if h.restProxy, err = n.o.Env.Net.Listen("tcp", n.settings.restProxy); err != nil {
-		return listenError("the listener for the REST Proxy's calls", "rest.listener (empty: none)", err)
+		return listenError("the REST Proxy listener", "rest.listener (empty: none)", err)
 	}
 	return nil
 }
@@ -107,8 +107,8 @@ func (h *httpListeners) serve(n *Node) error {
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
 	if access.moreOpenThanClients() {
-		n.log.Warn("other machines reach the admin listener, or rest.listener, and no listener for clients: so a login is asked for. " +
-			"Make the first user on this machine: streambus user add NAME")
+		n.log.Warn("admin.listener or rest.listener requires authentication, because it is reachable remotely and no client listener " +
+			"is. Create the first user on this machine: streambus user add NAME")
 	}
 	return nil
 }

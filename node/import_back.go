@@ -59,7 +59,7 @@ func (w *wayBack) begin(name string) {
 		return
 	}
 	if name != "" {
-		w.n.log.Warn("the cluster takes no writes until streambus import back has ended, or is given --cancel", "step", name)
+		w.n.log.Warn("writes are rejected until streambus import back completes or is run with --cancel", "step", name)
 	}
 	ctx, cancel := context.WithCancel(w.n.ending)
 	step := &backStep{name: name, cancel: cancel, done: make(chan struct{})}
@@ -81,7 +81,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 	follows := func(name string) bool { return before != nil && before.name == name && before.err == nil }
 	switch {
 	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
-		n.log.Info("ending: Kafka has all records again, and can be started")
+		n.log.Info("import back complete, shutting down: Kafka can be started")
 		if sleep(ctx, n.o.Env.Clock, stopDelay) {
 			n.end(errStopped)
 		}
@@ -99,7 +99,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 			err = step.back.Place()
 		}
 	default:
-		err = errors.New("it was restarted during import back")
+		err = errors.New("the node was restarted during import back")
 	}
 	return err
 }
@@ -113,7 +113,7 @@ func (w *wayBack) plan() (*disk.Back, error) {
 		return imported.PlanBack(origin, w.n.quorum.Image(), w.logOf)
 	}
 	if _, known := origin.Broker(w.n.settings.nodeID); known {
-		return nil, errors.New("it does not have the directories that Kafka had")
+		return nil, errors.New("the node does not have Kafka's original directories")
 	}
 	return nil, nil
 }

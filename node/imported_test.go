@@ -81,7 +81,7 @@ func TestAnImportedClusterGoesBackOnlyAsAWhole(t *testing.T) {
 	restart(4, func() { goBack("node 4: it is down") })
 
 	disks[3].Set(env.FaultHooks{Create: func(name string) error { return map[bool]error{true: syscall.ENOSPC}[strings.Contains(name, "/back/")] }})
-	goBack("node 3: orders-0: no space left on device. Kafka has got nothing")
+	goBack("node 3: orders-0: no space left on device. Nothing was written to Kafka")
 	disks[3].Set(env.FaultHooks{})
 	produce(t, c, "orders", "four")
 

@@ -19,7 +19,7 @@ type formerKafka struct {
 }
 
 // errKafkaData: a data directory holds data of Apache Kafka.
-var errKafkaData = errors.New("the data directory holds data of Apache Kafka, which was not imported")
+var errKafkaData = errors.New("the data directory contains Apache Kafka data that was not imported")
 
 // ownNames are the directories that StreamBus creates in a data directory.
 var ownNames = []string{"wal", "index", "raft", "moves"}
@@ -78,8 +78,8 @@ func (n *Node) refuseKafkaData() error {
 			n.kafka.mixedDirs = append(n.kafka.mixedDirs, dir)
 			continue
 		}
-		return fmt.Errorf("%w: %s has %s. Nothing was changed, and Kafka can still be started there. "+
-			"Take it over with streambus import, or give StreamBus a directory of its own: log.dirs, or --data-dir", errKafkaData, dir, found)
+		return fmt.Errorf("%w: %s has %s. Nothing was changed, and Kafka can still be started there. Import it with streambus import, or give "+
+			"StreamBus a directory of its own: log.dirs, or --data-dir", errKafkaData, dir, found)
 	}
 	return nil
 }
@@ -94,9 +94,9 @@ func (n *Node) refuseLeftovers() error {
 	image := n.quorum.Image()
 	_, known := image.Broker(n.settings.nodeID)
 	if n.directoryWithRecords() == "" && (image.NumTopics() == 0 || n.settings.broker && !known) {
-		return fmt.Errorf("%w: %s. What StreamBus has there is empty, from an earlier start. Give it a directory of its own: log.dirs, or --data-dir. "+
-			"To start Kafka again, first move %s away from there", errKafkaData, dirs, strings.Join(ownNames, ", "))
+		return fmt.Errorf("%w: %s. An earlier start left only empty StreamBus files there. Give StreamBus a directory of its own: log.dirs, or"+
+			" --data-dir. To start Kafka again, first move %s elsewhere", errKafkaData, dirs, strings.Join(ownNames, ", "))
 	}
-	n.log.Warn("the data directory also holds data of Apache Kafka, which is not served", "dir", dirs)
+	n.log.Warn("data directory also contains Apache Kafka data, which is not served", "dir", dirs)
 	return nil
 }

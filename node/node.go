@@ -145,6 +145,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		_ = l.Close()
 		return err
 	}
+	n.metrics.ResolveTopicNames(n.quorum.Image)
 	if err := checkJoinedNodes(n); err != nil {
 		return err
 	}
@@ -183,11 +184,11 @@ func (n *Node) bind(context.Context) error {
 func listenError(name, setting string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		err = fmt.Errorf("%w: another process has the port. End it, or set another one", err)
+		err = fmt.Errorf("%w: another process is using the port. Stop it, or choose another port", err)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		err = fmt.Errorf("%w: this machine does not have that address. Listen on 0.0.0.0 and advertise the address instead, or set another one", err)
+		err = fmt.Errorf("%w: this machine does not have that address. Listen on 0.0.0.0 and advertise the address instead, or choose another address", err)
 	case errors.Is(err, syscall.EACCES):
-		err = fmt.Errorf("%w: this user may not open the port. Set one above 1023", err)
+		err = fmt.Errorf("%w: this user may not bind the port. Choose one above 1023", err)
 	}
 	return fmt.Errorf("%s can't be opened: %w; the address is set by %s", name, err, setting)
 }
@@ -368,7 +369,7 @@ func (n *Node) Quorum() *quorum.Quorum { return n.quorum }
 
 // fail logs a fatal error and makes Wait return it.
 func (n *Node) fail(err error) {
-	n.log.Error("ending", "error", err)
+	n.log.Error("fatal error, shutting down", "error", err)
 	n.end(err)
 }
 

@@ -18,7 +18,7 @@ import (
 func (n *Node) Responds() error {
 	if n.server != nil {
 		if err := askItself(n); err != nil {
-			return fmt.Errorf("asking the own broker: %w", err)
+			return fmt.Errorf("request to the local broker: %w", err)
 		}
 	}
 	n.stats() // locks each log

@@ -144,11 +144,11 @@ func TestListenersToWhichNobodyCanLogInAreRefused(t *testing.T) {
 		settings []string
 		want     string
 	}{
-		{nil, "has no usable SASL mechanism: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to some of PLAIN"},
+		{nil, "has no usable SASL mechanism: set listener.name.sasl_plaintext.sasl.enabled.mechanisms to one or more of PLAIN"},
 		{[]string{"sasl.enabled.mechanisms=PLAIN"}, "set listener.name.sasl_plaintext.plain.sasl.jaas.config to org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME"},
 		{[]string{"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.file=none"}, "sasl.jaas.file: "},
-		{[]string{"sasl.enabled.mechanisms=PLAIN", plainUsers, "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.1:2"}, "brokers can't log in to each other"},
-		{[]string{"sasl.enabled.mechanisms=MINE"}, "sasl.enabled.mechanisms: MINE is not served"},
+		{[]string{"sasl.enabled.mechanisms=PLAIN", plainUsers, "controller.quorum.bootstrap.servers=127.0.0.1:1,127.0.0.1:2"}, "brokers can't authenticate to each other"},
+		{[]string{"sasl.enabled.mechanisms=MINE"}, "sasl.enabled.mechanisms: MINE is not supported"},
 		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER"}, "set sasl.oauthbearer.jwks.endpoint.url"},
 		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file:///x"}, "set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true"},
 		{[]string{"sasl.enabled.mechanisms=OAUTHBEARER", "listener.name.sasl_plaintext.oauthbearer.sasl.server.callback.handler.class=com.example.Mine"}, "Java classes can't be loaded"},

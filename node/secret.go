@@ -149,8 +149,8 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	case err != nil || secret != nil || !n.settings.hasOthers():
 		return secret, true, err
 	case brokers.SASL():
-		return nil, false, fmt.Errorf("brokers can't log in to each other's listener %s: set cluster.secret.file on all nodes, or username and password in the "+
-			"sasl.jaas.config of %s, the same on all nodes", brokers.Name, n.o.Config.String("sasl.mechanism.inter.broker.protocol"))
+		return nil, false, fmt.Errorf("brokers can't authenticate to each other's listener %s: set cluster.secret.file on all nodes, or username and "+
+			"password in the sasl.jaas.config of %s, the same on all nodes", brokers.Name, n.o.Config.String("sasl.mechanism.inter.broker.protocol"))
 	}
 	return nil, false, nil
 }

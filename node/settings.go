@@ -95,7 +95,7 @@ func heartbeatInterval(c *config.Config) time.Duration {
 // offsetsCodec refuses a codec that does not exist. Kafka does so when it starts, too.
 func offsetsCodec(c *config.Config) error {
 	if codec := c.Int64("offsets.topic.compression.codec"); codec < 0 || codec > int64(kafkaproto.CodecZstd) {
-		return fmt.Errorf("offsets.topic.compression.codec is %d, and not 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)", codec)
+		return fmt.Errorf("offsets.topic.compression.codec is %d, but must be 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)", codec)
 	}
 	return nil
 }
@@ -128,9 +128,9 @@ func (s *settings) members(c *config.Config) error {
 	s.broker, s.controller = slices.Contains(roles, "broker"), slices.Contains(roles, "controller")
 	switch {
 	case !s.controller && len(s.voters) > 0:
-		return errors.New("process.roles is broker alone, and controller.quorum.voters names this node")
+		return errors.New("process.roles is broker only, but controller.quorum.voters lists this node")
 	case !s.controller && len(s.join) == 0:
-		return errors.New("process.roles is broker alone: controller.quorum.bootstrap.servers (--join) must name nodes that are controllers")
+		return errors.New("process.roles is broker only: controller.quorum.bootstrap.servers (--join) must list the controllers")
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func (n *Node) handOver(ctx context.Context) bool {
 		_, err = n.quorum.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: n.epoch})
 	}
 	if err != nil {
-		n.log.Warn("leadership was not handed over", "error", err)
+		n.log.Warn("cannot transfer partition leadership", "error", err)
 	}
 	return err == nil
 }

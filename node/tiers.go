@@ -41,9 +41,9 @@ func openStore(ctx context.Context, n *Node) error {
 	case !tiers && !backsUp:
 		return nil
 	case url == "" && backsUp:
-		return errors.New("backup.enable is set, and remote.log.storage.url does not say where the backup goes")
+		return errors.New("backup.enable requires remote.log.storage.url")
 	case url == "":
-		n.log.Warn("remote.log.storage.system.enable is set and remote.log.storage.url is not: tiered topics stay on the disks")
+		n.log.Warn("remote.log.storage.system.enable is set but remote.log.storage.url is not: tiered topics stay on local disk")
 		return nil
 	}
 	var err error
@@ -59,7 +59,7 @@ func openStore(ctx context.Context, n *Node) error {
 	if err := store.Probe(probe); errors.Is(err, objstore.ErrIgnoresConditions) {
 		return fmt.Errorf("remote.log.storage.url: %w", err)
 	} else if err != nil {
-		n.log.Warn("the object store can't be used yet", "store", store.String(), "error", err)
+		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
 		n.running.Go(func() { probeAgain(n, store) })
 	}
 	n.objects.store = store
@@ -110,7 +110,7 @@ func sweepStore(n *Node) {
 			return ok
 		})
 		if err != nil && n.ending.Err() == nil {
-			n.log.Warn("what topics have left in the object store is not deleted; it is tried again in a day", "error", err)
+			n.log.Warn("cannot delete orphaned objects from the object store, retrying in a day", "error", err)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func probeAgain(n *Node, store *objstore.Store) {
 			return
 		}
 		if err == nil {
-			n.log.Info("the object store answers", "store", store.String())
+			n.log.Info("object store is available", "store", store.String())
 			return
 		}
 	}

@@ -23,7 +23,7 @@ func export(n *Node, signal tracing.Signal, use func(*tracing.Exporter)) error {
 		return err
 	}
 	e := tracing.New(s, func(err error) {
-		n.log.Warn("the OTLP endpoint takes nothing: all is dropped until it does again", "signal", signal, "error", err)
+		n.log.Warn("OTLP export failed, dropping data until the endpoint recovers", "signal", signal, "error", err)
 	})
 	use(e)
 	n.running.Go(func() { e.Run(n.ending) })

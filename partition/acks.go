@@ -164,7 +164,7 @@ func (p *Partition) answerReady(pd *pending) bool {
 	case pd.failed != nil:
 		pd.result.Err = pd.failed
 	case pd.duplicate && pd.failures != p.failures:
-		pd.result.Err = kafkaproto.ErrKafkaStorageError.With("what this is a retry of may not have been written")
+		pd.result.Err = kafkaproto.ErrKafkaStorageError.With("the original of this retried batch may not have been written")
 	case pd.acks == replication.AcksNone:
 	case p.unavailable != nil:
 		pd.result.Err, pd.result.LeaderID, pd.result.LeaderEpoch = p.unavailable, p.metadataLeader.id, p.metadataLeader.epoch

@@ -51,7 +51,7 @@ func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Of
 func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, error) {
 	t := p.topic.Load()
 	if n := len(r.Records); n > t.segmentBytes() {
-		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes are more than segment.bytes, %d", n, t.config.SegmentBytes)
+		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", n, t.config.SegmentBytes)
 	}
 	p.role.RLock()
 	defer p.role.RUnlock()

@@ -205,7 +205,7 @@ func (s *step) reportLost() {
 	s.m.suspects.reportOffline(s.lost)
 }
 
-var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the data directory that it is in is offline, or gone")
+var errDirOffline = kafkaproto.ErrKafkaStorageError.With("the replica's data directory is offline or missing")
 
 // reportLostAgain repeats the reports of reportLost: at the first one there may have been no other replica that could lead.
 func (m *Manager) reportLostAgain() {

@@ -327,7 +327,7 @@ func (r *round) askOffset(f *following, at int64) (kafkaproto.Offset, error) {
 	}
 	list, ok := resp.(*kmsg.ListOffsetsResponse)
 	if !ok || len(list.Topics) != 1 || len(list.Topics[0].Partitions) != 1 {
-		return 0, kafkaproto.ErrUnknownServerError.With("no answer to ListOffsets")
+		return 0, kafkaproto.ErrUnknownServerError.With("no response to ListOffsets")
 	}
 	row := &list.Topics[0].Partitions[0]
 	if row.ErrorCode != 0 {

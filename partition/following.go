@@ -188,7 +188,7 @@ func (f *following) append(records []byte, hold bool, written func(error)) (held
 	return held, err
 }
 
-var errOver = errors.New("the leader epoch is over")
+var errOver = errors.New("the leader epoch has changed")
 
 // advanceStart moves the log start offset to the leader's, but not above the high watermark. Retention may have moved it already. The
 // next fetch must report it in either case, because DeleteRecords waits for that.

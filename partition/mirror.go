@@ -16,7 +16,7 @@ import (
 var ErrMirror = kafkaproto.ErrNotLeaderOrFollower.With("the topic is a mirror")
 
 // ErrMirrorExplained is ErrMirror for a client that would try again in vain.
-var ErrMirrorExplained = kafkaproto.ErrPolicyViolation.With("the topic is a mirror, which only its link writes to: write to the source, or see `streambus link --help`")
+var ErrMirrorExplained = kafkaproto.ErrPolicyViolation.With("the topic is a mirror and is read-only: write to the source, or see `streambus link --help`")
 
 // refuseMirror refuses records in such a way that their producer's later ones can't pass them if the topic takes writes again.
 func refuseMirror(l *log.Log, records []byte) error {

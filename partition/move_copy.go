@@ -254,7 +254,7 @@ func (v *move) flush() error {
 	return nil
 }
 
-var errNotFlushed = errors.New("the copy was not flushed in time")
+var errNotFlushed = errors.New("timed out flushing the replica copy")
 
 // wait waits until ready returns true, for at most restTime. It calls ready again whenever the ends of a log have moved.
 func (v *move) wait(ready func() bool) bool {

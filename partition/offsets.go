@@ -69,7 +69,7 @@ func (p *Partition) ListOffset(r ListRequest) (ListResult, error) {
 		return p.found(v, at, ok && at.Offset < bound, err)
 	default:
 		if r.Timestamp < 0 {
-			return noListResult, kafkaproto.ErrInvalidRequest.With("timestamp %d has no meaning", r.Timestamp)
+			return noListResult, kafkaproto.ErrInvalidRequest.With("invalid timestamp %d", r.Timestamp)
 		}
 		if ends := p.log().Ends(); ends.Start < ends.Local {
 			if at, ok, err := findCold(p, kafkaproto.Timestamp(r.Timestamp), ends.Local); ok || err != nil {
@@ -173,7 +173,7 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 		return kafkaproto.NoOffset, ErrMirrorExplained
 	}
 	if c := &p.topic.Load().config; c.CleanupCompact && !c.CleanupDelete {
-		return kafkaproto.NoOffset, kafkaproto.ErrPolicyViolation.With("records of a compacted topic are not deleted by offset")
+		return kafkaproto.NoOffset, kafkaproto.ErrPolicyViolation.With("records of a compacted topic cannot be deleted by offset")
 	}
 	if upTo == kafkaproto.NoOffset {
 		upTo = v.high

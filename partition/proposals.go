@@ -95,7 +95,7 @@ func (q *proposals) send(rows []proposed) bool {
 	value, err := q.m.quorum.Submit(q.m.ctx, c)
 	answers, ok := value.([]controller.AlterPartitionAnswer)
 	if err == nil && (!ok || len(answers) != len(rows)) {
-		err = fmt.Errorf("%w: %d answers to %d proposals", kafkaproto.ErrUnknownServerError, len(answers), len(rows))
+		err = fmt.Errorf("%w: %d responses to %d proposals", kafkaproto.ErrUnknownServerError, len(answers), len(rows))
 	}
 	q.m.retrying("isr_update", err, "partitions", len(rows))
 	accepted := err == nil

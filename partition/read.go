@@ -220,7 +220,7 @@ func (p *Partition) diverging(r *ReadRequest) (*replication.EpochEnd, error) {
 	}
 	mine := p.endOfEpoch(r.LastFetchedEpoch)
 	if !mine.Known() {
-		return nil, kafkaproto.ErrOffsetOutOfRange.With("no end is known of leader epoch %d, which was fetched last", r.LastFetchedEpoch)
+		return nil, kafkaproto.ErrOffsetOutOfRange.With("no end offset for last fetched leader epoch %d", r.LastFetchedEpoch)
 	}
 	if replication.Diverges(r.LastFetchedEpoch, r.Offset, mine) {
 		told := mine
@@ -239,9 +239,9 @@ func (p *Partition) checkFollower(r *ReadRequest) error {
 	case follows:
 		return nil
 	case r.CurrentLeaderEpoch >= 0:
-		return kafkaproto.ErrUnknownLeaderEpoch.With("broker %d is no replica in this epoch", r.ReplicaID)
+		return kafkaproto.ErrUnknownLeaderEpoch.With("broker %d is not a replica in this epoch", r.ReplicaID)
 	default:
-		return kafkaproto.ErrNotLeaderOrFollower.With("broker %d is no replica", r.ReplicaID)
+		return kafkaproto.ErrNotLeaderOrFollower.With("broker %d is not a replica", r.ReplicaID)
 	}
 }
 

@@ -54,7 +54,7 @@ func (m *Manager) putAsideLater(stray strayLog) {
 // clearLater tries again later to delete the old copy of a log that was moved. If the old directory has failed, the next start deletes it.
 func (m *Manager) clearLater(id kafkaproto.TopicPartition, err error) {
 	if m.events.Offline != nil {
-		m.events.Offline([]kafkaproto.TopicPartition{id}, kafkaproto.ErrKafkaStorageError.With("it has moved, but what was left behind could not be deleted: %w", err))
+		m.events.Offline([]kafkaproto.TopicPartition{id}, kafkaproto.ErrKafkaStorageError.With("the replica was moved, but its old copy could not be deleted: %w", err))
 	}
 	if m.shadows[id].Failed() == nil {
 		m.undone.clear = append(m.undone.clear, id)

@@ -115,7 +115,7 @@ func (p *Partition) appendVerified(pd *pending, a log.Append, r *AppendRequest) 
 		}
 		p.verifications.mu.Unlock()
 		if full {
-			pd.refuse(kafkaproto.ErrNotEnoughReplicas.With("%d batches wait for the transaction coordinator already", mostParked))
+			pd.refuse(kafkaproto.ErrNotEnoughReplicas.With("%d batches are already waiting for the transaction coordinator", mostParked))
 		}
 	default:
 		p.verifications.park(pd, a, r, id, epoch)
@@ -141,7 +141,7 @@ func (v *verifications) verify(u *unverified, r VerifyRequest) error {
 	switch {
 	case verifier == nil:
 		v.mu.Unlock()
-		return kafkaproto.ErrInvalidTxnState.With("the partition is in no open transaction of producer %d", r.ProducerID)
+		return kafkaproto.ErrInvalidTxnState.With("the partition is not in an open transaction of producer %d", r.ProducerID)
 	case old != nil && old.epoch > u.epoch, known && last.Epoch > u.epoch:
 		v.mu.Unlock()
 		return kafkaproto.ErrProducerFenced // as the coordinator would say, but it may know the producer id no more
@@ -186,7 +186,7 @@ func (p *Partition) Enter(r VerifyRequest, done func(error)) {
 			return
 		}
 		p.verifications.mu.Unlock()
-		err = kafkaproto.ErrNotEnoughReplicas.With("%d requests wait for the transaction coordinator already", mostParked)
+		err = kafkaproto.ErrNotEnoughReplicas.With("%d requests are already waiting for the transaction coordinator", mostParked)
 	default:
 		err = p.verifications.verify(&unverified{epoch: r.ProducerEpoch, entering: []func(error){done}}, r)
 	}

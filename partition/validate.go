@@ -49,7 +49,7 @@ func (t *topic) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, er
 		anew = r.Records
 	}
 	if len(anew) > t.segmentBytes() {
-		return nil, kafkaproto.ErrRecordListTooLarge.With("%d bytes are more than segment.bytes, %d", len(anew), t.config.SegmentBytes)
+		return nil, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", len(anew), t.config.SegmentBytes)
 	}
 	return anew, nil
 }
@@ -81,7 +81,7 @@ func (t *topic) rebuild(b kafkaproto.Batch, codec kafkaproto.Codec) (kafkaproto.
 		return nil, err
 	}
 	if n, limit := len(anew), t.config.MaxMessageBytes; limit > 0 && n > limit {
-		return nil, kafkaproto.ErrMessageTooLarge.With("record batch of %d bytes, made anew with compression %s, is larger than max.message.bytes, %d", n, codec, limit)
+		return nil, kafkaproto.ErrMessageTooLarge.With("record batch of %d bytes, recompressed with %s, is larger than max.message.bytes, %d", n, codec, limit)
 	}
 	return anew, nil
 }
@@ -89,7 +89,7 @@ func (t *topic) rebuild(b kafkaproto.Batch, codec kafkaproto.Codec) (kafkaproto.
 // noBatch turns the error for an incomplete first batch into INVALID_RECORD, as in Kafka.
 func noBatch(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return kafkaproto.ErrInvalidRecord.With("there is no whole record batch: %w", err)
+		return kafkaproto.ErrInvalidRecord.With("no complete record batch: %w", err)
 	}
 	return err
 }

@@ -302,7 +302,7 @@ func (c *conn) readLoop() {
 		switch {
 		case err == nil:
 		case errors.Is(err, io.EOF):
-			c.fail(withCause(ErrLost, errors.New("closed by the other side")))
+			c.fail(withCause(ErrLost, errors.New("closed by the peer")))
 			return
 		case errors.Is(err, ErrProtocol):
 			c.fail(err)

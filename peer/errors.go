@@ -15,23 +15,23 @@ var (
 	// ErrRefused: the node's machine refused the connection, because no process listens on the port.
 	ErrRefused = kafkaproto.ErrNetworkException.With("the connection was refused")
 	// ErrUnreachable: connecting failed for any other reason.
-	ErrUnreachable = kafkaproto.ErrNetworkException.With("no connection came about")
+	ErrUnreachable = kafkaproto.ErrNetworkException.With("cannot connect")
 	// ErrLogin: the node refuses this one, or this one the node.
-	ErrLogin = kafkaproto.ErrSaslAuthenticationFailed.With("logging in to another node failed")
+	ErrLogin = kafkaproto.ErrSaslAuthenticationFailed.With("authentication to the node failed")
 	// ErrBackoff: connecting failed a moment ago, and the back-off has not ended. The error also wraps that failure.
-	ErrBackoff = kafkaproto.ErrNetworkException.With("connecting has just failed")
+	ErrBackoff = kafkaproto.ErrNetworkException.With("backing off after a failed connection attempt")
 	// ErrBusy: Options.MaxInFlight requests are in flight on the connection.
 	ErrBusy = kafkaproto.ErrNetworkException.With("too many requests are in flight")
 	// ErrTooLarge: the request is larger than Options.MaxFrameBytes.
-	ErrTooLarge = kafkaproto.ErrMessageTooLarge.With("the request is larger than a frame may be")
+	ErrTooLarge = kafkaproto.ErrMessageTooLarge.With("the request exceeds the maximum frame size")
 	// ErrVersion: the two nodes have no version of the request in common.
-	ErrVersion = kafkaproto.ErrUnsupportedVersion.With("the node serves no version of the request that is known here")
+	ErrVersion = kafkaproto.ErrUnsupportedVersion.With("the node supports no compatible version of the request")
 	// ErrTimeout: no answer came in time. The connection is closed.
-	ErrTimeout = kafkaproto.ErrRequestTimedOut.With("no answer in time")
+	ErrTimeout = kafkaproto.ErrRequestTimedOut.With("request timed out")
 	// ErrLost: the connection broke, or was closed because another request on it was not answered in time.
 	ErrLost = kafkaproto.ErrNetworkException.With("the connection was lost")
 	// ErrProtocol: the answer is malformed, or belongs to no request. The connection is closed.
-	ErrProtocol = kafkaproto.ErrNetworkException.With("the answer is malformed")
+	ErrProtocol = kafkaproto.ErrNetworkException.With("malformed response")
 	// ErrClosed: Close or Forget closed the connection.
 	ErrClosed = kafkaproto.ErrNetworkException.With("the connections have been closed")
 )

@@ -127,7 +127,7 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 		return false, nil
 	}
 	if brokerEpoch != AnyBrokerEpoch && brokerEpoch < t.brokerEpoch {
-		return false, kafkaproto.ErrNotLeaderOrFollower.With("broker %d fetches with epoch %d, it has %d", id, brokerEpoch, t.brokerEpoch)
+		return false, kafkaproto.ErrNotLeaderOrFollower.With("broker %d fetched with broker epoch %d, expected %d", id, brokerEpoch, t.brokerEpoch)
 	}
 	if newRegistration = t.brokerEpoch != AnyBrokerEpoch && brokerEpoch > t.brokerEpoch; newRegistration {
 		*t = tracked{id: id, ends: UnknownEnds, leaderEnd: kafkaproto.NoOffset}

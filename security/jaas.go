@@ -75,7 +75,7 @@ func ParseJAASFile(text string) (JAASFile, error) {
 			return nil, t.expected(";")
 		}
 		if _, ok := file[name]; ok {
-			return nil, fmt.Errorf("line %d: a second entry for %s", t.line, name)
+			return nil, fmt.Errorf("line %d: duplicate entry for %s", t.line, name)
 		}
 		file[name] = modules
 	}
@@ -138,7 +138,7 @@ func (m *LoginModule) expand(line int) error {
 	for key, value := range m.Options {
 		text := strings.ReplaceAll(value.Reveal(), "${/}", "/")
 		if i := strings.Index(text, "${"); i >= 0 && !strings.HasPrefix(text[i:], "${{") && strings.Contains(text[i:], "}") {
-			return fmt.Errorf("line %d: the value of %s refers to a system property of Java, which StreamBus doesn't have", line, key)
+			return fmt.Errorf("line %d: the value of %s refers to a Java system property, which is not supported", line, key)
 		}
 		m.Options[key] = config.NewSecret(text)
 	}

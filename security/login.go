@@ -56,7 +56,7 @@ func refusedPublicly(format string, args ...any) error {
 	return &LoginError{Reason: text, ForClient: text}
 }
 
-var errLoginOver = refused("a message after the end of the login")
+var errLoginOver = refused("unexpected SASL message after authentication")
 
 // LoginErrorText is what a client is told about a failed login, in Kafka's words. again says that it was logged in before.
 func LoginErrorText(err error, mechanism string, again bool) string {

@@ -51,7 +51,7 @@ func ParsePrincipalMapping(text string) (*PrincipalMapping, error) {
 		}
 		parts := oneRule.FindStringSubmatch(text)
 		if parts == nil {
-			return nil, fmt.Errorf("invalid rule %s: write RULE:pattern/replacement/ with L or U behind it, or DEFAULT", text)
+			return nil, fmt.Errorf("invalid rule %s: expected RULE:pattern/replacement/ with an optional L or U suffix, or DEFAULT", text)
 		}
 		rule, err := newMappingRule(parts[1], parts[2], parts[3])
 		if err != nil {
@@ -108,12 +108,12 @@ func parseReplacement(text string, pattern *regexp.Regexp) (parts []replacementP
 			name, rest, ok := strings.Cut(text[2:], "}")
 			group := pattern.SubexpIndex(name)
 			if !ok || group < 0 {
-				return nil, fmt.Errorf("the pattern has no group of the name %q", name)
+				return nil, fmt.Errorf("the pattern has no group named %q", name)
 			}
 			parts = append(parts, replacementPart{group: group})
 			text = rest
 		case len(text) == 1 || text[1] < '0' || text[1] > '9':
-			return nil, errors.New("a $ in the replacement needs the number of a group, or a backslash before it")
+			return nil, errors.New("a $ in the replacement must be followed by a group number or escaped with a backslash")
 		default:
 			group, rest := int(text[1]-'0'), text[2:]
 			for rest != "" && rest[0] >= '0' && rest[0] <= '9' && group*10+int(rest[0]-'0') <= pattern.NumSubexp() {

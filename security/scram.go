@@ -123,16 +123,16 @@ func (s *Scram) first(now time.Time, message string) ([]byte, error) {
 func (s *Scram) final(message string) ([]byte, error) {
 	end := strings.LastIndex(message, ",p=")
 	if end < 0 {
-		return nil, refused("a final message without a proof")
+		return nil, refused("the final SCRAM message has no proof")
 	}
 	fields := strings.Split(message[:end], ",")
 	if len(fields) < 2 || !strings.HasPrefix(fields[0], "c=") || !strings.HasPrefix(fields[1], "r=") {
-		return nil, refused("a malformed final message")
+		return nil, refused("malformed final SCRAM message")
 	}
 	// librdkafka before 2.6.1 sends the client's part of the nonce twice.
 	nonce := s.clientNonce + s.nonce
 	if got := fields[1][2:]; got != nonce && got != s.clientNonce+nonce {
-		return nil, refused("the nonce of the final message is another one")
+		return nil, refused("nonce mismatch in the final SCRAM message")
 	}
 	proof, err := base64.StdEncoding.DecodeString(message[end+3:])
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *Scram) final(message string) ([]byte, error) {
 	stored, server := s.account.Credential.StoredKey.Reveal(), s.account.Credential.ServerKey.Reveal()
 	clientKey := s.mechanism.hmac([]byte(stored), signed)
 	if len(proof) != len(clientKey) {
-		return nil, refused("a proof of %d bytes", len(proof))
+		return nil, refused("invalid proof length of %d bytes", len(proof))
 	}
 	subtle.XORBytes(clientKey, clientKey, proof)
 	h := s.mechanism.hash()()
@@ -169,11 +169,11 @@ type clientFirst struct {
 func parseClientFirst(message string) (m clientFirst, err error) {
 	as, bare, ok := cutGS2Header(message)
 	if !ok {
-		return m, refused("the first message does not begin with a header without channel binding")
+		return m, refused("invalid GS2 header in the first SCRAM message; channel binding is not supported")
 	}
 	fields := strings.Split(bare, ",")
 	if len(fields) < 2 || !strings.HasPrefix(fields[0], "n=") || !strings.HasPrefix(fields[1], "r=") {
-		return m, refused("a malformed first message")
+		return m, refused("malformed first SCRAM message")
 	}
 	m = clientFirst{as: as, nonce: fields[1][2:], bare: bare}
 	if m.user, ok = saslName(fields[0][2:]); !ok {
@@ -185,7 +185,7 @@ func parseClientFirst(message string) (m clientFirst, err error) {
 	for _, f := range fields[2:] {
 		name, value, ok := strings.Cut(f, "=")
 		if !ok || name == "" {
-			return m, refused("a malformed extension")
+			return m, refused("malformed SCRAM extension")
 		}
 		if name == "tokenauth" { // KIP-48
 			m.token = strings.EqualFold(value, "true")

@@ -38,7 +38,7 @@ func parseScramUser(line string, salt func() []byte) (u ScramUser, err error) {
 		return u, fmt.Errorf("the mechanism of a user is not SCRAM-SHA-256 or SCRAM-SHA-512: write MECHANISM=[name=...,password=...]")
 	}
 	if !strings.HasPrefix(rest, "[") || !strings.HasSuffix(rest, "]") {
-		return u, fmt.Errorf("what follows %s= must stand in square brackets", name)
+		return u, fmt.Errorf("the value after %s= must be in square brackets", name)
 	}
 	given := map[string]string{}
 	for part := range strings.SplitSeq(rest[1:len(rest)-1], ",") {
@@ -71,7 +71,7 @@ func givenCredential(m ScramMechanism, given map[string]string, salt func() []by
 	if text, ok := given["iterations"]; ok {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < MinScramIterations || n > MaxScramIterations {
-			return c, fmt.Errorf("user %s: iterations is %q, and not a number from %d to %d", given["name"], text, MinScramIterations, MaxScramIterations)
+			return c, fmt.Errorf("user %s: iterations is %q, but must be a number from %d to %d", given["name"], text, MinScramIterations, MaxScramIterations)
 		}
 		iterations = n
 	}

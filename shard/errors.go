@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	errOutOfStep = errors.New("the log's end is not where the machine's records were to go: somebody else wrote there")
+	errOutOfStep = errors.New("unexpected log end offset: another writer appended to the coordinator's partition")
 	errNoCourier = errors.New("the machine sends messages, and Options.Courier is not set")
-	errNowhere   = errors.New("no partition holds the log")
+	errNowhere   = errors.New("the coordinator's partition is not available")
 )
 
 // coordinatorCode turns an error of the log into one that clients of coordinators know, as Kafka does

@@ -74,7 +74,7 @@ func (s *shard) logFailure(err error, wait time.Duration) {
 	if coordinatorCode(err) == kafkaproto.ErrNotCoordinator {
 		level = slog.LevelWarn // the leadership has gone, and the metadata that says so is on its way
 	}
-	s.host.log.Log(context.Background(), level, "coordinator failed and is loaded anew", "topic", s.host.o.Topic,
+	s.host.log.Log(context.Background(), level, "coordinator failed, reloading", "topic", s.host.o.Topic,
 		"partition", int32(s.id.Partition), "epoch", int32(s.epoch), "in", wait, "error", err)
 	if f := s.host.o.Events.Failed; f != nil {
 		f(int32(s.id.Partition), err)

@@ -17,7 +17,7 @@ import (
 // unwrittenPause is how long a load waits for the log to write records of the machine before, if it is not told earlier.
 const unwrittenPause = time.Millisecond
 
-var errEnded = errors.New("the shard has ended")
+var errEnded = errors.New("the coordinator was unloaded")
 
 // start loads a new shard. Most partitions are empty, and loaded inline.
 func (s *shard) start() {

@@ -200,7 +200,7 @@ func (s *shard) write(now time.Time, records []machine.Record, p machine.Produce
 	}
 	for _, rec := range records {
 		if err := s.machine.Replay(int64(s.logEnd), p, rec); err != nil {
-			return fmt.Errorf("replaying a record that was just decided: %w", err)
+			return fmt.Errorf("replaying a new record: %w", err)
 		}
 		s.logEnd++
 	}
@@ -264,7 +264,7 @@ func (s *shard) append(base kafkaproto.Offset, r partition.CoordinatorAppend) er
 		return err
 	}
 	if got != base || next != s.logEnd {
-		return fmt.Errorf("%w (at %d to %d, and not %d to %d)", errOutOfStep, got, next, base, s.logEnd)
+		return fmt.Errorf("%w (at %d to %d, expected %d to %d)", errOutOfStep, got, next, base, s.logEnd)
 	}
 	return nil
 }

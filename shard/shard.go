@@ -141,7 +141,7 @@ func (s *shard) callBack(done func(any, error), value any, err error) {
 	s.unanswered.Add(-1)
 	defer func() {
 		if p := recover(); p != nil {
-			s.host.log.Error("panic while a coordinator's answer was taken", "topic", s.host.o.Topic,
+			s.host.log.Error("panic in a coordinator response callback", "topic", s.host.o.Topic,
 				"partition", int32(s.id.Partition), "panic", p, "stack", string(debug.Stack()))
 		}
 	}()
@@ -152,7 +152,7 @@ func (s *shard) callBack(done func(any, error), value any, err error) {
 func (s *shard) reservePlace() error {
 	if s.unanswered.Add(1) > int64(s.host.o.QueueLimit) {
 		s.unanswered.Add(-1)
-		return kafkaproto.ErrCoordinatorNotAvailable.With("%d requests wait already", s.host.o.QueueLimit)
+		return kafkaproto.ErrCoordinatorNotAvailable.With("coordinator queue is full (%d requests)", s.host.o.QueueLimit)
 	}
 	return nil
 }

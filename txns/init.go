@@ -47,7 +47,7 @@ func (m *Machine) checkInit(in *InitProducerID) error {
 	case in.TransactionalID == "":
 		return kafkaproto.ErrInvalidRequest.With("the transactional id is empty")
 	case (in.Producer.ID == machine.NoProducer.ID) != (in.Producer.Epoch == machine.NoProducer.Epoch):
-		return kafkaproto.ErrInvalidRequest.With("a producer id and its epoch go together")
+		return kafkaproto.ErrInvalidRequest.With("producer id and epoch must be given together")
 	case in.Timeout <= 0 || in.Timeout > m.o.MaxTimeout:
 		return kafkaproto.ErrInvalidTransactionTimeout
 	}

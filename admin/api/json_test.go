@@ -129,9 +129,9 @@ func TestJSONIsThatOfTheCommandLine(t *testing.T) {
 
 func TestMalformedJSONIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		``: "ends too early", `{"topic":"a"`: "ends too early", `{"topic":"a"}}`: "follows the first value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "follows",
-		`{"topc":"a"}`: `there is no field "topc" (allowed: topic,`, `{"partitions":"x"}`: `partitions: "x" is not a whole number`, `{"partitions":4294967296}`: "32 bits",
-		`{"partitions":1.5}`: "whole number", `{"topic":{}}`: "is not a string", `{"dryRun":1.5}`: "true or false", `{"configs":["a"]}`: "configs: [\"a\"] is not an object",
+		``: "unexpected end of input", `{"topic":"a"`: "unexpected end of input", `{"topic":"a"}}`: "after the first value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "follows",
+		`{"topc":"a"}`: `unknown field "topc" (allowed: topic,`, `{"partitions":"x"}`: `partitions: "x" is not a 32-bit integer`, `{"partitions":4294967296}`: "32 bits",
+		`{"partitions":1.5}`: "integer", `{"topic":{}}`: "is not a string", `{"dryRun":1.5}`: "true or false", `{"configs":["a"]}`: "configs: [\"a\"] is not an object",
 		`{"configs":{"a":{}}}`: `configs: "a": {} is not a string`, "{\"topic\":\"\xff\"}": "not UTF-8",
 	} {
 		if err := ReadJSON([]byte(text), &v1.CreateTopicRequest{}); err == nil || !strings.Contains(err.Error(), want) {

@@ -23,7 +23,7 @@ import (
 // booleans as strings, and one value for a list of one. A field that the message doesn't have is an error.
 func ReadJSON(data []byte, m proto.Message) error {
 	if !utf8.Valid(data) {
-		return errors.New("the JSON is not UTF-8: write such bytes as base64, and name the encoding beside them")
+		return errors.New("the JSON is not UTF-8: encode binary data as base64 and set the matching encoding field")
 	}
 	in := json.NewDecoder(bytes.NewReader(data))
 	in.UseNumber()
@@ -32,7 +32,7 @@ func ReadJSON(data []byte, m proto.Message) error {
 		return malformed(err, in)
 	}
 	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("malformed JSON: something follows the first value, at byte %d", in.InputOffset())
+		return fmt.Errorf("malformed JSON: unexpected data after the first value, at byte %d", in.InputOffset())
 	}
 	return reader{}.message(m.ProtoReflect(), v)
 }
@@ -41,7 +41,7 @@ func malformed(err error, in *json.Decoder) error {
 	var syntax *json.SyntaxError
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("malformed JSON: it ends too early")
+		return errors.New("malformed JSON: unexpected end of input")
 	case errors.As(err, &syntax):
 		return fmt.Errorf("malformed JSON at byte %d: %w", syntax.Offset, err)
 	}
@@ -93,7 +93,7 @@ func unknownField(d protoreflect.MessageDescriptor, name string) error {
 	for i := range d.Fields().Len() {
 		names = append(names, d.Fields().Get(i).JSONName())
 	}
-	return fmt.Errorf("there is no field %q (allowed: %s)", name, strings.Join(names, ", "))
+	return fmt.Errorf("unknown field %q (allowed: %s)", name, strings.Join(names, ", "))
 }
 
 func (r reader) message(m protoreflect.Message, v any) error {
@@ -266,12 +266,12 @@ func (r reader) value(f protoreflect.FieldDescriptor, v any, empty func() protor
 		if n, err := strconv.ParseInt(text, 10, 32); err == nil {
 			return protoreflect.ValueOfInt32(int32(n)), nil
 		}
-		return wrong("a whole number of 32 bits")
+		return wrong("a 32-bit integer")
 	case protoreflect.Int64Kind:
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 			return protoreflect.ValueOfInt64(n), nil
 		}
-		return wrong("a whole number")
+		return wrong("an integer")
 	case protoreflect.BytesKind:
 		if isText {
 			return protoreflect.ValueOfBytes([]byte(text)), nil
@@ -288,7 +288,7 @@ func (r reader) value(f protoreflect.FieldDescriptor, v any, empty func() protor
 		}
 		return wrong("a number")
 	}
-	return protoreflect.Value{}, fmt.Errorf("%s has no form in JSON", f.Kind())
+	return protoreflect.Value{}, fmt.Errorf("%s cannot be represented in JSON", f.Kind())
 }
 
 // shown is the beginning of a value, for errors.

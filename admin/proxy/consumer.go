@@ -134,7 +134,7 @@ func (c *consumer) subscribe(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if (len(body.Topics) > 0) == (body.Pattern != "") {
-		return nil, unprocessable("name topics, or a topic_pattern")
+		return nil, unprocessable("topics or topic_pattern is required")
 	}
 	if len(c.given) > 0 {
 		return nil, illegal("Subscription to topics, partitions and pattern are mutually exclusive")

@@ -143,7 +143,7 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 		return &failure{http.StatusUnprocessableEntity, codeInvalid, "Invalid consumer configuration: " + fmt.Sprintf(format, args...)}
 	}
 	if one.format != binaryFormat && one.format != jsonFormat {
-		return nil, invalid("format %.40q is not served (allowed: binary, json)", body.Format)
+		return nil, invalid("format %.40q is not supported (allowed: binary, json)", body.Format)
 	}
 	switch body.Reset {
 	case "", "latest":

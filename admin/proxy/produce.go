@@ -40,7 +40,7 @@ func formatOf(contentType string) (format, error) {
 		return f, nil
 	}
 	return "", &failure{http.StatusUnsupportedMediaType, http.StatusUnsupportedMediaType,
-		fmt.Sprintf("HTTP 415 Unsupported Media Type: %.100s is not served; records are json or binary, without a schema registry", kind)}
+		fmt.Sprintf("HTTP 415 Unsupported Media Type: %.100s is not supported; records are json or binary, without a schema registry", kind)}
 }
 
 // decode returns the bytes of a key or a value; nil for null.
@@ -55,7 +55,7 @@ func (f format) decode(v json.RawMessage) ([]byte, error) {
 	}
 	var text string
 	if err := json.Unmarshal(v, &text); err != nil {
-		return nil, unprocessable("a key or value is not a string of base64")
+		return nil, unprocessable("a key or value is not a base64 string")
 	}
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *Server) produce(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if len(body.Records) == 0 || len(body.Records) > mostRecords {
-		return nil, unprocessable("records: there are %d, and a request has between 1 and %d", len(body.Records), mostRecords)
+		return nil, unprocessable("records: got %d, expected between 1 and %d", len(body.Records), mostRecords)
 	}
 	of := int32(-1) // the partition that the path names
 	if text := r.PathValue("partition"); text != "" {

@@ -65,7 +65,7 @@ func New(api *rpc.Server) *Server {
 		s.mux.HandleFunc(path, answering(s.withConsumer(handle)))
 	}
 	s.mux.HandleFunc("/", answering(func(r *http.Request) (any, error) {
-		return nil, &failure{http.StatusNotFound, http.StatusNotFound, "HTTP 404 Not Found: " + r.Method + " is no call of this path, or there is none"}
+		return nil, &failure{http.StatusNotFound, http.StatusNotFound, "HTTP 404 Not Found: no " + r.Method + " endpoint at this path"}
 	}))
 	return s
 }
@@ -169,7 +169,7 @@ func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
 		}
 		text, err := json.Marshal(body)
 		if err != nil {
-			status, text = http.StatusInternalServerError, []byte(`{"error_code":500,"message":"the answer has no form in JSON"}`)
+			status, text = http.StatusInternalServerError, []byte(`{"error_code":500,"message":"cannot encode the response as JSON"}`)
 		}
 		w.Header().Set("Content-Type", contentType)
 		w.WriteHeader(status)

@@ -119,7 +119,7 @@ func (h *handler) fields(m proto.Message, r *http.Request, query url.Values) err
 	for _, name := range h.inPath() {
 		f := m.ProtoReflect().Descriptor().Fields().ByJSONName(name)
 		if !f.IsList() && m.ProtoReflect().Has(f) {
-			return invalid("%s is in the path already", name)
+			return invalid("%s is already set in the path", name)
 		}
 		if err := api.SetField(m, name, []string{r.PathValue(name)}); err != nil {
 			return invalid("%v", err)

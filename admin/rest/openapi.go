@@ -41,7 +41,7 @@ func openAPI(specs []connect.Spec) object {
 	}
 	return object{
 		"openapi":    "3.1.0",
-		"info":       object{"title": "StreamBus", "version": "v1", "description": "The admin API. Names, errors and rights are those of Apache Kafka."},
+		"info":       object{"title": "StreamBus", "version": "v1", "description": "The admin API. Names, errors and permissions are those of Apache Kafka."},
 		"paths":      paths,
 		"components": object{"schemas": d.schemas, "securitySchemes": object{"user": object{"type": "http", "scheme": "basic"}, "token": object{"type": "http", "scheme": "bearer"}}},
 		"security":   []object{{}, {"user": []string{}}, {"token": []string{}}},

@@ -30,13 +30,13 @@ func New(server *connect.Server) http.Handler {
 		r := &routes[i]
 		at := slices.IndexFunc(specs, func(s connect.Spec) bool { return s.Procedure == r.procedure() })
 		if at < 0 {
-			panic("rest: there is no call " + r.call) // a test makes the handler
+			panic("rest: unknown method " + r.call) // a test makes the handler
 		}
 		mux.Handle(r.method+" "+r.path, &handler{route: r, spec: specs[at], server: server})
 	}
 	mux.HandleFunc("GET /v1/openapi.json", serveOpenAPI(specs))
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, kafkaproto.ErrResourceNotFound.With("%s %.200s is no call of this API: /v1/openapi.json has all", r.Method, r.URL.Path))
+		writeError(w, kafkaproto.ErrResourceNotFound.With("unknown endpoint %s %.200s: see /v1/openapi.json", r.Method, r.URL.Path))
 	})
 	return mux
 }

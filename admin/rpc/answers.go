@@ -31,7 +31,7 @@ func checkKeys(field string, m map[string]string) error {
 	for key := range m {
 		for _, c := range key {
 			if c == '=' || c <= ' ' {
-				return invalid("%s: %.60q is not a name", field, key)
+				return invalid("%s: %.60q is not a valid name", field, key)
 			}
 		}
 		if key == "" {

@@ -63,7 +63,7 @@ func (t telemetryService) ownAudit(req *v1.ListAuditEventsRequest, now time.Time
 		return nil, err
 	}
 	if t.s.o.AuditLog == nil {
-		return nil, kafkaproto.ErrResourceNotFound.With("there is no audit log: set audit.file")
+		return nil, kafkaproto.ErrResourceNotFound.With("the audit log is disabled: set audit.file")
 	}
 	resp := &v1.ListAuditEventsResponse{}
 	return resp, t.s.o.AuditLog(s.mayHave, func(e *v1.AuditEvent) bool {
@@ -93,7 +93,7 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 	s.words, s.events, s.size = strings.Fields(strings.ToLower(req.Filter)), req.Events, cmp.Or(int(req.PageSize), defaultPage)
 	for _, kind := range req.Events {
 		if allowed := []string{"login", "login.failed", "denied", "changed", "validated", "omitted"}; !slices.Contains(allowed, kind) {
-			return s, invalid("events: %.40q is not known (allowed: %s)", kind, strings.Join(allowed, ", "))
+			return s, invalid("events: unknown type %.40q (allowed: %s)", kind, strings.Join(allowed, ", "))
 		}
 		s.eventsInLine = append(s.eventsInLine, []byte(`"event":"`+kind+`"`))
 	}

@@ -64,12 +64,12 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 	user := c.open[who]
 	if user == nil {
 		if len(c.open) >= mostClients && !c.closeOldest() {
-			return t, nil, limitError("%d users are here already: try again later", mostClients)
+			return t, nil, limitError("too many concurrent users (%d): try again later", mostClients)
 		}
 		kafka, err := kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName),
 			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
 		if err != nil {
-			return t, nil, fmt.Errorf("making a client: %w", err)
+			return t, nil, fmt.Errorf("creating a client: %w", err)
 		}
 		user = &client{Client: kafka}
 		c.open[who] = user
@@ -78,7 +78,7 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 		}
 	}
 	if user.calls == 0 && !c.inUse.TryAcquire(who.Principal, 1) {
-		return t, nil, limitError("%s has calls from too many addresses: try again later", who.Principal)
+		return t, nil, limitError("%s has requests from too many addresses: try again later", who.Principal)
 	}
 	user.calls++
 	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }

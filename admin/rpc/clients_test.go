@@ -45,7 +45,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 		}
 		releases = append(releases, release)
 	}
-	if _, _, err := c.target(user("bob", 1)); err == nil || !strings.Contains(err.Error(), "128 users") {
+	if _, _, err := c.target(user("bob", 1)); err == nil || !strings.Contains(err.Error(), "users (128)") {
 		t.Errorf("one user too many: %v", err)
 	}
 	releases[7]()

@@ -73,7 +73,7 @@ func (clusterService) DescribeFeatures(ctx context.Context, _ *v1.DescribeFeatur
 // UpdateFeatures implements v1.ClusterServiceHandler.
 func (clusterService) UpdateFeatures(ctx context.Context, req *v1.UpdateFeaturesRequest) (*v1.UpdateFeaturesResponse, error) {
 	if len(req.Levels) == 0 {
-		return nil, invalid("levels: name a feature, such as streambus.version=2")
+		return nil, invalid("levels: specify a feature, such as streambus.version=2")
 	}
 	changes, err := cli.UpdateFeatures(ctx, target(ctx), cli.UpdateFeaturesOptions{
 		Levels: req.Levels, Downgrade: req.Downgrade || req.Unsafe, Unsafe: req.Unsafe, DryRun: req.DryRun,

@@ -22,7 +22,7 @@ func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfig
 		}
 	}
 	if len(o.Names) > mostNames {
-		return nil, invalid("names: there are %d, and one request describes at most %d", len(o.Names), mostNames)
+		return nil, invalid("names: got %d, the maximum per request is %d", len(o.Names), mostNames)
 	}
 	list, err := cli.DescribeConfigs(ctx, target(ctx), o)
 	if len(list) == 0 && err != nil {

@@ -66,7 +66,7 @@ var kinds = map[connect.Code]*kafkaproto.Error{
 
 var (
 	errStopping = kafkaproto.ErrNetworkException.With("the node is stopping")
-	errLogin    = kafkaproto.ErrSaslAuthenticationFailed.With("log in as a user of Kafka")
+	errLogin    = kafkaproto.ErrSaslAuthenticationFailed.With("authentication required: log in as a Kafka user")
 )
 
 func limitError(format string, args ...any) error {
@@ -190,5 +190,5 @@ func textOf(err error) string {
 
 // recovered makes an error of a panic.
 func recovered(p any) error {
-	return kafkaproto.ErrUnknownServerError.With("a bug in the admin API: %s", fmt.Sprint(p))
+	return kafkaproto.ErrUnknownServerError.With("internal error in the admin API: %s", fmt.Sprint(p))
 }

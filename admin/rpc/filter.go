@@ -33,7 +33,7 @@ func parseFilter(text string) (filter, error) {
 		return nil, err
 	}
 	if len(words) > mostConditions {
-		return nil, invalid("filter: it has more than %d conditions", mostConditions)
+		return nil, invalid("filter: more than %d conditions", mostConditions)
 	}
 	var f filter
 	for _, w := range words {
@@ -64,7 +64,7 @@ func splitWords(text string) (words []string, err error) {
 		}
 	}
 	if quoted {
-		return nil, invalid("filter: a quote is not closed")
+		return nil, invalid("filter: unterminated quote")
 	}
 	if begun {
 		words = append(words, string(word))
@@ -89,7 +89,7 @@ func parseCondition(word string) (condition, error) {
 	if path, ok := strings.CutPrefix(rest, "value."); ok {
 		at := strings.IndexAny(path, ":=<>")
 		if at <= 0 {
-			return c, invalid("filter: %.60q is not value.FIELD, one of : = < > <= >=, and what to compare with", word)
+			return c, invalid("filter: invalid condition %.60q: expected value.FIELD, an operator (: = < > <= >=) and a value", word)
 		}
 		c.in, c.of, c.op, c.to = "field", path[:at], path[at:at+1], path[at+1:]
 		if to, ok := strings.CutPrefix(c.to, "="); ok && (c.op == "<" || c.op == ">") {
@@ -97,7 +97,7 @@ func parseCondition(word string) (condition, error) {
 		}
 	}
 	if c.to == "" {
-		return c, invalid("filter: %.60q looks for nothing", word)
+		return c, invalid("filter: %.60q has an empty search term", word)
 	}
 	return c, nil
 }

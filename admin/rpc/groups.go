@@ -53,7 +53,7 @@ func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroups
 		view = cli.GroupOffsets
 	case cli.GroupOffsets, cli.GroupMembers, cli.GroupState:
 	default:
-		return nil, invalid("view %.40q is not known (allowed: offsets, members, state)", req.View)
+		return nil, invalid("unknown view %.40q (allowed: offsets, members, state)", req.View)
 	}
 	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: req.Groups, View: view, Topic: req.Topic})
 	if len(list) == 0 && err != nil {
@@ -72,7 +72,7 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 		return nil, err
 	}
 	if req.AllTopics == (len(req.Topics) > 0) {
-		return nil, invalid("say which partitions by one of topics, allTopics")
+		return nil, invalid("specify exactly one of topics, allTopics")
 	}
 	topics, err := cli.ParseSelections(req.Topics)
 	if err != nil {
@@ -97,7 +97,7 @@ func resetTo(to string) (r cli.ResetTo, err error) {
 	_, notDuration := time.ParseDuration(to)
 	switch {
 	case to == "":
-		return r, invalid("to: say where to by one of earliest, latest, current, an offset, +N, -N, a time or a duration ago")
+		return r, invalid("to: specify one of earliest, latest, current, an offset, +N, -N, a time or a duration ago")
 	case to == "earliest":
 		r.Earliest = true
 	case to == "latest":
@@ -174,7 +174,7 @@ func findGroups(ctx context.Context, req *v1.DeleteGroupsRequest) (*v1.DeleteGro
 		case req.IfExists:
 			resp.Missing = append(resp.Missing, name)
 		default:
-			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrGroupIDNotFound.With("delete group %s: there is none that this user may see", name)))
+			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrGroupIDNotFound.With("delete group %s: not found or not authorized", name)))
 		}
 	}
 	return resp, nil

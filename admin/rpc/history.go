@@ -57,7 +57,7 @@ func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRe
 		return nil, err
 	}
 	if series := max(countNames(req.Topics)+countNames(req.Groups), 1); series*len(metrics)*w.points > mostValues {
-		return nil, invalid("these are %d values of %d series, and more than %d: make stepSeconds larger, or ask for less", w.points, series*len(metrics), mostValues)
+		return nil, invalid("%d points for each of %d series exceed the limit of %d values: increase stepSeconds or narrow the query", w.points, series*len(metrics), mostValues)
 	}
 	may, errs := mayRead(ctx, req)
 	if may == nil {
@@ -102,7 +102,7 @@ func metricsOf(req *v1.ReadHistoryRequest) (names []string, err error) {
 	}
 	for _, name := range req.Metrics {
 		if !slices.Contains(known, name) {
-			return nil, invalid("metrics: %.40q is not known (allowed: %s)", name, strings.Join(known, ", "))
+			return nil, invalid("metrics: unknown metric %.40q (allowed: %s)", name, strings.Join(known, ", "))
 		}
 	}
 	return names, nil
@@ -150,7 +150,7 @@ func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
 	}
 	w.from = time.Unix(0, from.UnixNano()/int64(w.step)*int64(w.step)) // as the steps of the nodes
 	if w.points = int(to.Sub(w.from) / w.step); w.points < 1 {
-		return w, invalid("between from and to there is not a whole step of %s", w.step)
+		return w, invalid("the range between from and to is shorter than one step of %s", w.step)
 	}
 	return w, nil
 }
@@ -162,7 +162,7 @@ type allowed struct{ topics, groups map[string]bool }
 // it is not. Figures of the cluster need DESCRIBE on the cluster.
 func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error) {
 	if len(req.Topics)+len(req.Groups) == 0 {
-		if err := mayOnCluster(ctx, "DESCRIBE", "figures of the whole cluster"); err != nil {
+		if err := mayOnCluster(ctx, "DESCRIBE", "cluster-wide metrics"); err != nil {
 			return nil, []error{err}
 		}
 		return &allowed{}, nil
@@ -187,7 +187,7 @@ func mayRead(ctx context.Context, req *v1.ReadHistoryRequest) (*allowed, []error
 		}
 		for _, name := range req.Groups {
 			if name != everything && !a.groups[name] {
-				errs = append(errs, kafkaproto.ErrGroupIDNotFound.With("group %s: there is none that this user may see", name))
+				errs = append(errs, kafkaproto.ErrGroupIDNotFound.With("group %s: not found or not authorized", name))
 			}
 		}
 	}
@@ -233,7 +233,7 @@ func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistor
 	to, err2 := strconv.ParseInt(req.To, 10, 64)
 	step := time.Duration(req.StepSeconds) * time.Second
 	if err1 != nil || err2 != nil || step < leastStep || to < from || time.Duration(to-from)*time.Millisecond/step > mostValues {
-		return nil, invalid("this is not how nodes ask each other")
+		return nil, invalid("invalid inter-node request")
 	}
 	points := int(time.Duration(to-from) * time.Millisecond / step)
 	resp := &v1.ReadHistoryResponse{}

@@ -18,7 +18,7 @@ const checkTime = 2 * time.Second
 // CheckListeners implements v1.ClusterServiceHandler. It goes over the network as clients do, and not by the user's connections, which need none of the
 // advertised addresses.
 func (c clusterService) CheckListeners(ctx context.Context, _ *v1.CheckListenersRequest) (*v1.CheckListenersResponse, error) {
-	if err := mayOnCluster(ctx, "DESCRIBE", "the addresses of brokers"); err != nil {
+	if err := mayOnCluster(ctx, "DESCRIBE", "broker addresses"); err != nil {
 		return nil, err
 	}
 	cluster, listeners := c.s.o.Listeners()

@@ -99,7 +99,7 @@ func nodeError(err error) error {
 		detail := DetailOf(e)
 		return kafkaproto.ErrorForCode(int16(detail.Number)).With("%s", detail.Message)
 	}
-	return kafkaproto.ErrNetworkException.With("does not answer (only nodes with an admin.listener do)")
+	return kafkaproto.ErrNetworkException.With("unreachable, or has no admin.listener")
 }
 
 var errNoBroker = kafkaproto.ErrNetworkException.With("no broker is active")

@@ -57,7 +57,7 @@ func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) stri
 			names = append(names, n)
 		}
 		slices.Sort(names)
-		return nil, "", invalid("orderBy %.40q is not known (allowed: %s)", orderBy, strings.Join(names, ", "))
+		return nil, "", invalid("unknown orderBy %.40q (allowed: %s)", orderBy, strings.Join(names, ", "))
 	}
 	compare := func(a, b column, nameA, nameB string) int {
 		c := compareColumns(a, b)
@@ -105,9 +105,9 @@ func parseToken(text string, list uint64) (t pageToken, err error) {
 	}
 	switch {
 	case err != nil:
-		return t, invalid("pageToken %.40q is not one that this API has made", text)
+		return t, invalid("invalid pageToken %.40q", text)
 	case t.List != list:
-		return t, invalid("pageToken is of another list: the filter and the order must be those of the first page")
+		return t, invalid("pageToken belongs to another query: use the same filter and order as for the first page")
 	}
 	return t, nil
 }
@@ -143,7 +143,7 @@ func number(n int64) column { return column{Number: n} }
 // checkNames refuses requests for too many things, and for none.
 func checkNames(field string, names []string) error {
 	if len(names) == 0 || len(names) > mostNames {
-		return invalid("%s: name between 1 and %d", field, mostNames)
+		return invalid("%s: specify between 1 and %d names", field, mostNames)
 	}
 	if slices.Contains(names, "") {
 		return invalid("%s: a name is empty", field)

@@ -47,7 +47,7 @@ func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
 		r.Topic = topic
 	}
 	if r.Topic == "" {
-		return nil, invalid("topic: a record names none")
+		return nil, invalid("topic: required for every record")
 	}
 	if m.Partition != nil {
 		if r.Partition = *m.Partition; r.Partition < 0 {
@@ -70,7 +70,7 @@ func startOf(from string) (cli.Start, error) {
 		return start, nil
 	}
 	if start, err = cli.StartAtTime(from, time.Now()); err != nil {
-		return start, invalid("from: %.60q is none of earliest, latest, an offset, -N, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago", from)
+		return start, invalid("from: %.60q must be one of earliest, latest, an offset, -N, a time such as 2026-01-31T12:00:00Z, or a duration ago such as 15m", from)
 	}
 	return start, nil
 }
@@ -81,7 +81,7 @@ func (recordService) DeleteRecords(ctx context.Context, req *v1.DeleteRecordsReq
 		return nil, err
 	}
 	if (len(req.Offsets) > 0) == (req.Before != "") {
-		return nil, invalid("say which records by one of offsets, before")
+		return nil, invalid("specify exactly one of offsets, before")
 	}
 	o := cli.DeleteRecordsOptions{Topic: req.Topic, Offsets: req.Offsets, DryRun: req.DryRun}
 	if req.Before != "" {

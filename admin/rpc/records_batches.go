@@ -126,7 +126,7 @@ func (w *batchWriter) answered(p cli.ProducedRecord) {
 // batchToWrite returns the records that a message describes.
 func batchToWrite(m *v1.Batch) ([]kgo.Record, error) {
 	if len(m.Records) == 0 || len(m.Records) > mostRecords {
-		return nil, invalid("records: a batch has between 1 and %d, and this one %d", mostRecords, len(m.Records))
+		return nil, invalid("records: expected between 1 and %d per batch, got %d", mostRecords, len(m.Records))
 	}
 	place, err := recordToWrite(&v1.Record{Partition: m.Partition}, m.Topic)
 	if err != nil {

@@ -39,13 +39,13 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 func consumeOptions(req *v1.ConsumeRequest) (o cli.ConsumeGroupOptions, err error) {
 	switch {
 	case req.Group == "":
-		return o, invalid("group: the first request names it")
+		return o, invalid("group: required in the first request")
 	case len(req.Topics) == 0 || len(req.Topics) > mostNames:
-		return o, invalid("topics: the first request names between 1 and %d", mostNames)
+		return o, invalid("topics: the first request must list between 1 and %d", mostNames)
 	case len(req.Commit) > 0:
-		return o, invalid("commit: the first request can't commit anything")
+		return o, invalid("commit: not allowed in the first request")
 	case req.ManualCommit && (req.Count > 0 || req.UntilEnd):
-		return o, invalid("a stream with manualCommit ends when its client ends it: leave out count and untilEnd")
+		return o, invalid("count and untilEnd cannot be used with manualCommit")
 	case req.Count < 0:
 		return o, invalid("count %d is negative", req.Count)
 	}
@@ -81,7 +81,7 @@ func commitRequests(ctx context.Context, stream v1.RecordServiceConsumeServerStr
 		offsets := map[string]map[int32]kgo.EpochOffset{}
 		for _, c := range req.Commit {
 			if c.Offset < 0 || c.Topic == "" {
-				return invalid("commit: %.60q, partition %d, offset %d is not an offset", c.Topic, c.Partition, c.Offset)
+				return invalid("commit: invalid position: topic %.60q, partition %d, offset %d", c.Topic, c.Partition, c.Offset)
 			}
 			if offsets[c.Topic] == nil {
 				offsets[c.Topic] = map[int32]kgo.EpochOffset{}
@@ -89,7 +89,7 @@ func commitRequests(ctx context.Context, stream v1.RecordServiceConsumeServerStr
 			offsets[c.Topic][c.Partition] = kgo.EpochOffset{Epoch: -1, Offset: c.Offset}
 		}
 		if len(offsets) == 0 {
-			return invalid("commit: a request after the first one says what to commit")
+			return invalid("commit: required in every request after the first")
 		}
 		if err := commit(ctx, member, offsets); err != nil {
 			return err

@@ -25,7 +25,7 @@ func produceOptions(topic string) cli.ProduceOptions {
 // Produce implements v1.RecordServiceHandler.
 func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.ProduceResponse, error) {
 	if len(req.Records) == 0 || len(req.Records) > mostRecords {
-		return nil, invalid("records: a request has between 1 and %d, and this one %d", mostRecords, len(req.Records))
+		return nil, invalid("records: expected between 1 and %d per request, got %d", mostRecords, len(req.Records))
 	}
 	records := make([]*kgo.Record, len(req.Records))
 	for i, m := range req.Records {

@@ -93,9 +93,9 @@ func read(ctx context.Context, req *v1.ReadRequest, out readSender) error {
 func partToRead(req *v1.ReadRequest, o *cli.ConsumeOptions) (err error) {
 	switch {
 	case len(req.Ranges) > 0 && (len(req.Partitions) > 0 || req.From != "" || req.Until != ""):
-		return invalid("ranges: partitions, from and until say the same in another way")
+		return invalid("ranges: cannot be combined with partitions, from or until")
 	case req.Follow && req.Until != "":
-		return invalid("until: a stream that follows has no end")
+		return invalid("until: cannot be combined with follow")
 	}
 	if o.Ranges, err = cli.ParseRanges(req.Ranges); err != nil {
 		return invalid("ranges: %v", err)

@@ -161,7 +161,7 @@ func (s *skimmer) fetch(leader string, partition int32, offset int64) ([]byte, e
 	case err != nil:
 		return nil, err
 	case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-		return nil, fmt.Errorf("no partition in an answer with error %d", resp.ErrorCode)
+		return nil, fmt.Errorf("no partition in a response with error %d", resp.ErrorCode)
 	}
 	got := &resp.Topics[0].Partitions[0]
 	if got.ErrorCode != 0 {

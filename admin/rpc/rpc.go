@@ -158,7 +158,7 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 	return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {
 		defer func() {
 			if p := recover(); p != nil {
-				s.o.Logger.Error("a call panicked; this is a bug", "call", spec.Procedure, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+				s.o.Logger.Error("admin API handler panicked; this is a bug", "call", spec.Procedure, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 				err = recovered(p)
 			}
 			// A cancelled stream may return nil, which would look like its regular end.

@@ -17,7 +17,7 @@ type telemetryService struct{ s *Server }
 func mayOnCluster(ctx context.Context, operation, what string) error {
 	operations, err := cli.ClusterOperations(ctx, target(ctx))
 	if err == nil && !slices.Contains(operations, operation) {
-		err = kafkaproto.ErrClusterAuthorizationFailed.With("%s: the right to %s the cluster is needed", what, operation)
+		err = kafkaproto.ErrClusterAuthorizationFailed.With("%s: %s permission on the cluster is required", what, operation)
 	}
 	return err
 }

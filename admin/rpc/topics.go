@@ -118,7 +118,7 @@ func findTopics(ctx context.Context, req *v1.DeleteTopicsRequest) (*v1.DeleteTop
 		case req.IfExists:
 			resp.Missing = append(resp.Missing, name)
 		default:
-			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrUnknownTopicOrPartition.With("delete topic %s: there is none that this user may see", name)))
+			resp.Errors = append(resp.Errors, detailOf(kafkaproto.ErrUnknownTopicOrPartition.With("delete topic %s: not found or not authorized", name)))
 		}
 	}
 	return resp, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/avro"
 )
 
-var errMore = errors.New("there are bytes behind the value")
+var errMore = errors.New("trailing bytes after the value")
 
 func avroSchema(files []file, text string) (*Schema, error) {
 	var known avro.SchemaCache // has the types that the others define

@@ -62,10 +62,10 @@ func New(o Options) *Registry {
 
 // Errors that are meant for who looks at a record. They say nothing of the registry's address.
 var (
-	errSilent  = errors.New("the schema registry does not answer")
-	errRefused = errors.New("the schema registry refuses the user of schema.registry.basic.auth.user.info")
-	errRubbish = errors.New("the answer of the schema registry can't be read")
-	errUnknown = errors.New("the schema registry does not know it")
+	errSilent  = errors.New("the schema registry is unreachable")
+	errRefused = errors.New("the schema registry rejected the credentials in schema.registry.basic.auth.user.info")
+	errRubbish = errors.New("invalid response from the schema registry")
+	errUnknown = errors.New("not found in the schema registry")
 )
 
 // Find returns a schema. Whoever asks first for one waits until the registry has answered, for answerTime at most; the others wait with him.
@@ -145,7 +145,7 @@ func (r *Registry) fetch(ctx context.Context, id uint32) (s *Schema, size int, e
 		s = &Schema{}
 	}
 	if err != nil {
-		err = fmt.Errorf("it can't be read: %w", err)
+		err = fmt.Errorf("invalid schema: %w", err)
 	}
 	return s, size, err
 }
@@ -157,7 +157,7 @@ func (r *Registry) references(ctx context.Context, a *answer, seen map[string]bo
 			continue
 		}
 		if seen[ref.Name] = true; len(seen) > mostReferences {
-			return nil, fmt.Errorf("it refers to more than %d others", mostReferences)
+			return nil, fmt.Errorf("more than %d schema references", mostReferences)
 		}
 		other, err := r.ask(ctx, fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(ref.Subject), ref.Version))
 		if err != nil {

@@ -84,15 +84,15 @@ func TestValuesAreReadByTheirSchemas(t *testing.T) {
 		value, want string
 	}{
 		{1, string(written), `Avro [{total 12.5} {id 7} {note <nil>} {at 2023-11-14 22:13:20 +0000 UTC} {to [{zip 1010} {city Wien}]} {tags [{a 1} {b 2}]}]`},
-		{1, string(written) + "x", "Avro the value does not fit its schema"},
-		{1, string(written[:9]), "Avro the value does not fit its schema"},
-		{1, strings.Repeat("x", mostValue+1), "Avro only values of up to 256 KiB are read by their schema"},
+		{1, string(written) + "x", "Avro the value does not match its schema"},
+		{1, string(written[:9]), "Avro the value does not match its schema"},
+		{1, strings.Repeat("x", mostValue+1), "Avro values larger than 256 KiB are not decoded"},
 		{2, "\x02\x02" + fields, `Protobuf [{to [{city Wien}]} {id 7} {sizes [1 2]} {state SENT} {at 1970-01-01 00:00:01 +0000 UTC} {flags [{x true}]}]`},
 		{2, "\x04\x02\x00\x0a\x01!", `Protobuf [{code [33]}]`},
 		{2, "\x00", `Protobuf []`},
-		{2, "\x02\x08", "Protobuf the value does not fit its schema"},
-		{2, "\x03", "Protobuf the value does not fit its schema"},
-		{2, "", "Protobuf the value does not fit its schema"},
+		{2, "\x02\x08", "Protobuf the value does not match its schema"},
+		{2, "\x03", "Protobuf the value does not match its schema"},
+		{2, "", "Protobuf the value does not match its schema"},
 	} {
 		schema, err := r.Find(t.Context(), c.id)
 		if err != nil {
@@ -159,7 +159,7 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 	}
 	m := startMock(t, map[string]any{"/schemas/ids/1": map[string]any{"schema": `{"type":"thing"}`}, "/schemas/ids/2": map[string]any{"schema": "message {", "schemaType": "PROTOBUF"}})
 	for id := range uint32(2) {
-		if _, err := New(Options{URLs: []string{m.URL}}).Find(t.Context(), id+1); err == nil || !strings.Contains(err.Error(), "it can't be read") {
+		if _, err := New(Options{URLs: []string{m.URL}}).Find(t.Context(), id+1); err == nil || !strings.Contains(err.Error(), "invalid schema") {
 			t.Errorf("a schema that is none: %v", err)
 		}
 	}

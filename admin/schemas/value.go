@@ -27,11 +27,11 @@ type Field struct {
 // Fields are in the order of the schema.
 func (s *Schema) Read(b []byte) (any, error) {
 	if len(b) > mostValue {
-		return nil, fmt.Errorf("only values of up to %d KiB are read by their schema", mostValue>>10)
+		return nil, fmt.Errorf("values larger than %d KiB are not decoded", mostValue>>10)
 	}
 	v, err := s.read(b)
 	if err != nil {
-		return nil, errors.New("the value does not fit its schema")
+		return nil, errors.New("the value does not match its schema")
 	}
 	return v, nil
 }

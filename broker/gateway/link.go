@@ -35,8 +35,8 @@ const (
 
 var (
 	errFenced  = errors.New("the node is fenced")
-	errTooMany = errors.New("too many requests wait for the node")
-	errUnasked = errors.New("the node sent an answer that belongs to no request")
+	errTooMany = errors.New("too many requests are queued for the node")
+	errUnasked = errors.New("unexpected response from the node")
 )
 
 // link is a connection to one node in the name of one client. One goroutine dials and writes, another one reads.

@@ -119,12 +119,12 @@ func collect(ctx context.Context, t cli.Target, o BundleOptions) (*bundleAnswer,
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: tls, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("asking the admin listener (--admin): %w", err)
+		return nil, fmt.Errorf("calling the admin listener (--admin): %w", err)
 	}
 	defer resp.Body.Close()
 	var answer bundleAnswer
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("%s is no admin listener of StreamBus: %s, %w", o.URL, resp.Status, err)
+		return nil, fmt.Errorf("%s is not a StreamBus admin listener: %s, %w", o.URL, resp.Status, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s: %s", answer.Error.Name, answer.Error.Message)

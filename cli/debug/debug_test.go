@@ -104,7 +104,7 @@ func TestRequestsGoToTheBrokerAClientWouldChoose(t *testing.T) {
 		t.Errorf("named: %+v, %v", a, err)
 	}
 	none := int32(9)
-	if _, err := Request(t.Context(), target, RequestOptions{API: "ApiVersions", Broker: &none}); err == nil || !strings.Contains(err.Error(), "no broker 9") {
+	if _, err := Request(t.Context(), target, RequestOptions{API: "ApiVersions", Broker: &none}); err == nil || !strings.Contains(err.Error(), "unknown broker 9") {
 		t.Errorf("unknown broker: %v", err)
 	}
 }
@@ -112,18 +112,18 @@ func TestRequestsGoToTheBrokerAClientWouldChoose(t *testing.T) {
 func TestWhatCantBeMeantIsAUsageErrorThatNamesThePlace(t *testing.T) {
 	for body, want := range map[string]string{
 		`{`:                                      "not JSON",
-		`{} {}`:                                  "more behind",
-		`[]`:                                     "an array where an object",
-		`{"topicz":[]}`:                          `no field "topicz" (there: topics`,
-		`{"topics":{}}`:                          "topics: an object where an array",
+		`{} {}`:                                  "unexpected data after",
+		`[]`:                                     "an array, expected an object",
+		`{"topicz":[]}`:                          `unknown field "topicz" (allowed: topics`,
+		`{"topics":{}}`:                          "topics: got an object, expected an array",
 		`{"topics":[{"topic":1}]}`:               "topics[0].topic: a number where a string",
-		`{"topics":[{},{"topicId":"x"}]}`:        "topics[1].topicId: \"x\" is no uuid",
+		`{"topics":[{},{"topicId":"x"}]}`:        "topics[1].topicId: \"x\" is not a UUID",
 		`{"allowAutoTopicCreation":1}`:           "allowAutoTopicCreation: a number where true or false",
 		`{"allowAutoTopicCreation":null}`:        "can't be null",
-		`{"unknownTags":{"x":""}}`:               "no number of a tagged field",
+		`{"unknownTags":{"x":""}}`:               "not a tag number",
 		`{"topics":[{"unknownTags":{"1":"?"}}]}`: "not base64",
-		`{"version":3}`:                          "no field",
-		`{"topics":[{"topic":"a","partition":1}]}`: "topics[0]: no field",
+		`{"version":3}`:                          "unknown field",
+		`{"topics":[{"topic":"a","partition":1}]}`: "topics[0]: unknown field",
 	} {
 		_, err := decode([]byte(body), kmsg.NewPtrMetadataRequest())
 		var u *cli.UsageError
@@ -131,7 +131,7 @@ func TestWhatCantBeMeantIsAUsageErrorThatNamesThePlace(t *testing.T) {
 			t.Errorf("%s: %v, want %q", body, err, want)
 		}
 	}
-	if _, err := decode([]byte(`{"timeoutMillis":5000000000}`), kmsg.NewPtrProduceRequest()); err == nil || !strings.Contains(err.Error(), "5000000000 is no int32") {
+	if _, err := decode([]byte(`{"timeoutMillis":5000000000}`), kmsg.NewPtrProduceRequest()); err == nil || !strings.Contains(err.Error(), "5000000000 is not a valid int32") {
 		t.Errorf("out of range: %v", err)
 	}
 }
@@ -233,7 +233,7 @@ func TestABrokerThatClosesIsToldWithTheVersionsItServes(t *testing.T) {
 	old := int16(1)
 	target := cli.Target{Bootstrap: []string{l.Addr().String()}, Timeout: 5 * time.Second}
 	_, err = Request(t.Context(), target, RequestOptions{API: "Metadata", Version: &old})
-	if err == nil || !strings.Contains(err.Error(), "it serves versions 4-9") {
+	if err == nil || !strings.Contains(err.Error(), "the broker supports versions 4-9") {
 		t.Errorf("%v", err)
 	}
 }

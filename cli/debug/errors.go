@@ -51,7 +51,7 @@ func Errors(wanted []string) (ErrorTable, error) {
 	for _, want := range wanted {
 		found := all.matching(want)
 		if len(found) == 0 {
-			return nil, &cli.UsageError{Err: fmt.Errorf("no error of Kafka has the code or name %q", want)}
+			return nil, &cli.UsageError{Err: fmt.Errorf("unknown Kafka error code or name %q", want)}
 		}
 		list = append(list, found...)
 	}

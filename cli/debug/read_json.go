@@ -38,7 +38,7 @@ func decode(text []byte, m message) (map[string]bool, error) {
 		return nil, &cli.UsageError{Err: fmt.Errorf("the request is not JSON: %w", err)}
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, &cli.UsageError{Err: errors.New("there is more behind the request")}
+		return nil, &cli.UsageError{Err: errors.New("unexpected data after the request")}
 	}
 	if err := d.object(reflect.ValueOf(m).Elem(), value, "", ""); err != nil {
 		return nil, &cli.UsageError{Err: err}
@@ -50,7 +50,7 @@ func decode(text []byte, m message) (map[string]bool, error) {
 func (d *decoder) object(v reflect.Value, value any, path, at string) error {
 	fields, ok := value.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s: %s where an object belongs", place(at), kindOf(value))
+		return fmt.Errorf("%s: got %s, expected an object", place(at), kindOf(value))
 	}
 	for given, inner := range fields {
 		if strings.EqualFold(given, tagsName) {
@@ -91,7 +91,7 @@ func find(t reflect.Type, given string, top bool, at string) (int, string, error
 		}
 		names = append(names, name)
 	}
-	return 0, "", fmt.Errorf("%s: no field %q (there: %s)", place(strings.TrimSuffix(at, ".")), given, strings.Join(names, ", "))
+	return 0, "", fmt.Errorf("%s: unknown field %q (allowed: %s)", place(strings.TrimSuffix(at, ".")), given, strings.Join(names, ", "))
 }
 
 func place(at string) string {
@@ -138,7 +138,7 @@ func (d *decoder) value(v reflect.Value, value any, path, at string) error {
 func scalar[T any](at string, value any, kind string, set func(T) error) error {
 	t, ok := value.(T)
 	if !ok {
-		return fmt.Errorf("%s: %s where %s belongs", at, kindOf(value), kind)
+		return fmt.Errorf("%s: got %s, expected %s", at, kindOf(value), kind)
 	}
 	if err := set(t); err != nil {
 		return fmt.Errorf("%s: %w", at, err)
@@ -149,7 +149,7 @@ func scalar[T any](at string, value any, kind string, set func(T) error) error {
 func (d *decoder) slice(v reflect.Value, value any, path, at string) error {
 	list, ok := value.([]any)
 	if !ok {
-		return fmt.Errorf("%s: %s where an array belongs", at, kindOf(value))
+		return fmt.Errorf("%s: got %s, expected an array", at, kindOf(value))
 	}
 	out := reflect.MakeSlice(v.Type(), len(list), len(list))
 	for i, inner := range list {
@@ -167,7 +167,7 @@ func number(v reflect.Value, value any, at string) error {
 	if s, ok := value.(string); ok {
 		u, ok := v.Addr().Interface().(encoding.TextUnmarshaler)
 		if !ok {
-			return fmt.Errorf("%s: a string where a number belongs", at)
+			return fmt.Errorf("%s: got a string, expected a number", at)
 		}
 		if err := u.UnmarshalText([]byte(s)); err != nil {
 			return fmt.Errorf("%s: %w", at, err)
@@ -176,7 +176,7 @@ func number(v reflect.Value, value any, at string) error {
 	}
 	n, ok := value.(json.Number)
 	if !ok {
-		return fmt.Errorf("%s: %s where a number belongs", at, kindOf(value))
+		return fmt.Errorf("%s: got %s, expected a number", at, kindOf(value))
 	}
 	bits := v.Type().Bits()
 	var err error
@@ -195,7 +195,7 @@ func number(v reflect.Value, value any, at string) error {
 		v.SetFloat(f)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %s is no %s", at, n, v.Kind())
+		return fmt.Errorf("%s: %s is not a valid %s", at, n, v.Kind())
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func number(v reflect.Value, value any, at string) error {
 func readTags(v reflect.Value, value any, at string) error {
 	list, ok := value.(map[string]any)
 	if !ok {
-		return fmt.Errorf("%s: tagged fields are an object of numbers and bytes", place(at))
+		return fmt.Errorf("%s: tagged fields must be an object that maps tag numbers to bytes", place(at))
 	}
 	i := slices.IndexFunc(reflect.VisibleFields(v.Type()), func(f reflect.StructField) bool { return f.Type == tagsType })
 	if i < 0 {
@@ -213,7 +213,7 @@ func readTags(v reflect.Value, value any, at string) error {
 	for key, inner := range list {
 		n, err := strconv.ParseUint(key, 10, 32)
 		if err != nil || n > math.MaxInt32 {
-			return fmt.Errorf("%s: %q is no number of a tagged field", place(at), key)
+			return fmt.Errorf("%s: %q is not a tag number", place(at), key)
 		}
 		if err := scalar(place(at)+" tag "+key, inner, "a string", func(s string) error {
 			b, err := readBytes(s)
@@ -237,7 +237,7 @@ func readBytes(s string) ([]byte, error) {
 	s = strings.TrimPrefix(s, "base64:")
 	b, err := base64.StdEncoding.DecodeString(s)
 	if err != nil {
-		return nil, fmt.Errorf("%q is not base64; write text:... for what is text, hex:... for hex digits", s)
+		return nil, fmt.Errorf("%q is not base64; use text:... for text or hex:... for hex digits", s)
 	}
 	return b, nil
 }
@@ -249,7 +249,7 @@ func readUUID(s string) (id [16]byte, err error) {
 		b, err = hex.DecodeString(strings.ReplaceAll(s, "-", ""))
 	}
 	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("%q is no uuid", s)
+		return id, fmt.Errorf("%q is not a UUID", s)
 	}
 	return [16]byte(b), nil
 }

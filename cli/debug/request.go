@@ -49,7 +49,7 @@ func (a *Answer) Summary() string {
 	if a.Broker != anyBroker {
 		broker = fmt.Sprintf("broker %d at %s", a.Broker, a.Address)
 	}
-	return fmt.Sprintf("%s (%d) version %d to %s, %s: answered in %.1f ms", a.Name, a.Key, a.Version, broker, a.Why,
+	return fmt.Sprintf("%s (%d) version %d to %s, %s: response in %.1f ms", a.Name, a.Key, a.Version, broker, a.Why,
 		float64(a.Took.Microseconds())/1000)
 }
 
@@ -119,7 +119,7 @@ func Find(api string) (kmsg.Request, error) {
 		if req := kmsg.RequestForKey(int16(key)); req != nil {
 			return req, nil
 		}
-		return nil, &cli.UsageError{Err: fmt.Errorf("there is no API with key %d", key)}
+		return nil, &cli.UsageError{Err: fmt.Errorf("unknown API key %d", key)}
 	}
 	want := strings.TrimSuffix(strings.ToLower(api), "request")
 	for key := range int16(kmsg.MaxKey + 1) {
@@ -127,7 +127,7 @@ func Find(api string) (kmsg.Request, error) {
 			return req, nil
 		}
 	}
-	return nil, &cli.UsageError{Err: fmt.Errorf("there is no API %q (streambus debug request --list shows them)", api)}
+	return nil, &cli.UsageError{Err: fmt.Errorf("unknown API %q (streambus debug request --list shows them)", api)}
 }
 
 // Names returns the names of all APIs, in the order of their keys.
@@ -152,7 +152,7 @@ func Request(ctx context.Context, t cli.Target, o RequestOptions) (*Answer, erro
 		return nil, err
 	}
 	if o.Version != nil && (*o.Version < 0 || *o.Version > req.MaxVersion()) {
-		return nil, &cli.UsageError{Err: fmt.Errorf("%s has versions 0-%d here", kmsg.NameForKey(req.Key()), req.MaxVersion())}
+		return nil, &cli.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", kmsg.NameForKey(req.Key()), req.MaxVersion())}
 	}
 	to, err := route(ctx, t, req, o.Broker)
 	if err != nil {
@@ -183,10 +183,10 @@ func (c *conn) choose(req kmsg.Request, asked *int16) (int16, error) {
 	}
 	served, ok := c.versions[req.Key()]
 	if !ok {
-		return 0, fmt.Errorf("the broker does not serve %s; --api-version N sends it all the same", kmsg.NameForKey(req.Key()))
+		return 0, fmt.Errorf("the broker does not support %s; --api-version N sends it anyway", kmsg.NameForKey(req.Key()))
 	}
 	if served.MinVersion > req.MaxVersion() {
-		return 0, fmt.Errorf("%s: the broker serves versions %d-%d, known here are 0-%d", kmsg.NameForKey(req.Key()), served.MinVersion, served.MaxVersion, req.MaxVersion())
+		return 0, fmt.Errorf("%s: the broker supports versions %d-%d, this client 0-%d", kmsg.NameForKey(req.Key()), served.MinVersion, served.MaxVersion, req.MaxVersion())
 	}
 	return min(served.MaxVersion, req.MaxVersion()), nil
 }
@@ -210,7 +210,7 @@ func (c *conn) exchange(ctx context.Context, req kmsg.Request, a *Answer) error 
 		return err
 	}
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-		a.json, a.Warnings = json.RawMessage("null"), append(a.Warnings, "acks is 0: there is no answer")
+		a.json, a.Warnings = json.RawMessage("null"), append(a.Warnings, "acks is 0: no response is expected")
 		return nil
 	}
 	body, err := c.receive()
@@ -234,9 +234,9 @@ func (c *conn) explain(a *Answer, err error) error {
 		err = context.DeadlineExceeded
 	case errors.Is(err, net.ErrClosed), !errors.Is(err, errClosed):
 	case !ok:
-		err = fmt.Errorf("%w (it does not list this API)", err)
+		err = fmt.Errorf("%w (the broker does not advertise this API)", err)
 	case a.Version < served.MinVersion || a.Version > served.MaxVersion:
-		err = fmt.Errorf("%w (it serves versions %d-%d)", err, served.MinVersion, served.MaxVersion)
+		err = fmt.Errorf("%w (the broker supports versions %d-%d)", err, served.MinVersion, served.MaxVersion)
 	}
 	return fmt.Errorf("%s version %d to %s: %w", a.Name, a.Version, a.Address, err)
 }

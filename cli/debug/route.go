@@ -41,11 +41,11 @@ func route(ctx context.Context, t cli.Target, req kmsg.Request, broker *int32) (
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	d := destination{why: "as asked"}
+	d := destination{why: "as requested"}
 	if broker != nil {
 		d.broker = *broker
 	} else if d.broker, d.why, err = role(ctx, admin); err != nil {
-		return d, fmt.Errorf("where to send %s: %w (name a broker with --broker)", kmsg.NameForKey(req.Key()), err)
+		return d, fmt.Errorf("cannot route %s: %w (specify --broker)", kmsg.NameForKey(req.Key()), err)
 	}
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil {
@@ -53,7 +53,7 @@ func route(ctx context.Context, t cli.Target, req kmsg.Request, broker *int32) (
 	}
 	i := slices.IndexFunc(brokers, func(b kadm.BrokerDetail) bool { return b.NodeID == d.broker })
 	if i < 0 {
-		return d, fmt.Errorf("there is no broker %d (there: %v)", d.broker, brokers.NodeIDs())
+		return d, fmt.Errorf("unknown broker %d (available: %v)", d.broker, brokers.NodeIDs())
 	}
 	d.address = net.JoinHostPort(brokers[i].Host, strconv.Itoa(int(brokers[i].Port)))
 	return d, nil
@@ -95,7 +95,7 @@ func roleOf(req kmsg.Request) finder {
 
 func controller(ctx context.Context, admin *kadm.Client) (int32, string, error) {
 	m, err := admin.BrokerMetadata(ctx)
-	return m.Controller, "the controller, as Metadata has it", err
+	return m.Controller, "the controller according to Metadata", err
 }
 
 func coordinator(kind, name string) finder {
@@ -125,7 +125,7 @@ func brokerOfConfigs(v reflect.Value) finder {
 		return nil // the default of all brokers
 	}
 	return func(context.Context, *kadm.Client) (int32, string, error) {
-		return int32(id), "the broker whose configuration it is", nil
+		return int32(id), "the broker that owns the configuration", nil
 	}
 }
 
@@ -180,7 +180,7 @@ func findLeader(ctx context.Context, admin *kadm.Client, name string, id kadm.To
 	if name == "" {
 		return 0, "", fmt.Errorf("no topic has the id %s", uuidText(reflect.ValueOf(id)))
 	}
-	return 0, "", fmt.Errorf("there is no topic %s", name)
+	return 0, "", fmt.Errorf("unknown topic %s", name)
 }
 
 // firstString finds a name in the first of these fields that has one: a string, or the first of an array of strings or

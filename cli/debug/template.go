@@ -46,7 +46,7 @@ func NewTemplate(api string, version *int16) (*Template, error) {
 	t := &Template{Name: kmsg.NameForKey(req.Key()), Version: req.MaxVersion(), newest: req.MaxVersion(), Fields: fieldsOf(kmsg.RequestForKey(req.Key()))}
 	if version != nil {
 		if *version < 0 || *version > req.MaxVersion() {
-			return nil, &cli.UsageError{Err: fmt.Errorf("%s has versions 0-%d here", t.Name, req.MaxVersion())}
+			return nil, &cli.UsageError{Err: fmt.Errorf("this client supports %s versions 0-%d", t.Name, req.MaxVersion())}
 		}
 		t.Version = *version
 	}

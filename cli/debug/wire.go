@@ -112,7 +112,7 @@ func (c *conn) login(ctx context.Context, t cli.Target, address string) error {
 		return fmt.Errorf("SASL: %w", err)
 	}
 	if err := kerr.ErrorForCode(shaken.ErrorCode); err != nil {
-		return fmt.Errorf("SASL: %w (the broker has %v)", err, shaken.SupportedMechanisms)
+		return fmt.Errorf("SASL: %w (the broker supports %v)", err, shaken.SupportedMechanisms)
 	}
 	session, say, err := mechanism.Authenticate(ctx, address)
 	if err != nil {
@@ -169,10 +169,10 @@ func (c *conn) receive() ([]byte, error) {
 	}
 	size := int32(binary.BigEndian.Uint32(head[:4]))
 	if size < 4 || size > largestAnswer {
-		return nil, fmt.Errorf("an answer of %d bytes can't be one", size)
+		return nil, fmt.Errorf("invalid response size of %d bytes", size)
 	}
 	if id := int32(binary.BigEndian.Uint32(head[4:])); id != c.correlation {
-		return nil, fmt.Errorf("answer to request %d instead of %d", id, c.correlation)
+		return nil, fmt.Errorf("response has correlation id %d, expected %d", id, c.correlation)
 	}
 	var body bytes.Buffer // grows with the bytes that arrive, not with the size that the answer claims
 	if _, err := io.CopyN(&body, c.rd, int64(size-4)); err != nil {
@@ -182,7 +182,7 @@ func (c *conn) receive() ([]byte, error) {
 }
 
 // errClosed is a closed connection. Kafka closes it, too, when it can't read a request.
-var errClosed = errors.New("the broker closed the connection without an answer")
+var errClosed = errors.New("the broker closed the connection without a response")
 
 func decodeAnswer(req kmsg.Request, resp kmsg.Response, body []byte) error {
 	resp.SetVersion(req.GetVersion())
@@ -197,7 +197,7 @@ func decodeAnswer(req kmsg.Request, resp kmsg.Response, body []byte) error {
 		rest = r.Src
 	}
 	if err := resp.ReadFrom(rest); err != nil {
-		return fmt.Errorf("the answer can't be read as %s version %d: %w; its %d bytes: %x",
+		return fmt.Errorf("cannot decode the response as %s version %d: %w; its %d bytes: %x",
 			kmsg.NameForKey(req.Key()), resp.GetVersion(), err, len(body), body[:min(len(body), 512)])
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 
 func apiVersionsTool() *tool {
 	return &tool{
-		name: "kafka-broker-api-versions", class: "org.apache.kafka.tools.BrokerApiVersionsCommand", short: "show which requests the brokers understand",
+		name: "kafka-broker-api-versions", class: "org.apache.kafka.tools.BrokerApiVersionsCommand", short: "show the API versions that brokers support",
 		example: "--bootstrap-server 127.0.0.1:9092",
 		about:   "This tool helps to retrieve broker version information.",
 		options: []option{bootstrapOption, commandConfig},

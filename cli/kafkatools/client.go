@@ -47,7 +47,7 @@ func (p properties) number(name string, def int64) (int64, error) {
 	}
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil {
-		return 0, configError(name, text, "it is no whole number")
+		return 0, configError(name, text, "not an integer")
 	}
 	return n, nil
 }
@@ -69,7 +69,7 @@ func (c *call) target(p properties, bootstrap string) (cli.Target, error) {
 	t := cli.Target{ClientID: p["client.id"]}
 	for _, class := range classes {
 		if p[class] != "" {
-			return t, configError(class, p[class], "Java classes can't be loaded here")
+			return t, configError(class, p[class], "Java classes can't be loaded")
 		}
 	}
 	for _, address := range strings.Split(bootstrap, ",") {
@@ -126,7 +126,7 @@ func (c *call) login(p properties) (cli.SASL, error) {
 		s.Mechanism = "GSSAPI" // Kafka's default
 	}
 	if !slices.Contains(cli.Mechanisms, s.Mechanism) {
-		return s, configError("sasl.mechanism", s.Mechanism, "only "+strings.Join(cli.Mechanisms, ", ")+" can be used here")
+		return s, configError("sasl.mechanism", s.Mechanism, "supported mechanisms are "+strings.Join(cli.Mechanisms, ", "))
 	}
 	module, err := c.loginModule(p)
 	if err != nil {
@@ -141,7 +141,7 @@ func (c *call) login(p properties) (cli.SASL, error) {
 	if s.Mechanism == "OAUTHBEARER" {
 		file, ok := strings.CutPrefix(p["sasl.oauthbearer.token.endpoint.url"], "file://")
 		if !ok {
-			return s, configError("sasl.oauthbearer.token.endpoint.url", p["sasl.oauthbearer.token.endpoint.url"], "only a file with a token can be used here: file:///PATH")
+			return s, configError("sasl.oauthbearer.token.endpoint.url", p["sasl.oauthbearer.token.endpoint.url"], "only a token file is supported: file:///PATH")
 		}
 		s.User, s.PasswordFile = "", file
 	}

@@ -81,7 +81,7 @@ func TestSettingsOfJavaClientsAreUnderstood(t *testing.T) {
 		"Java classes can't be loaded":             {"sasl.login.class=a.B"},
 		"default.api.timeout.ms: it is no whole n": {"default.api.timeout.ms=x"},
 		"ssl.truststore.location":                  {"security.protocol=SSL", "ssl.truststore.location=/does/not/exist"},
-		"only a file with a token":                 append(common[:1:1], "sasl.mechanism=OAUTHBEARER", "sasl.jaas.config="+jaas),
+		"only a token file":                        append(common[:1:1], "sasl.mechanism=OAUTHBEARER", "sasl.jaas.config="+jaas),
 	} {
 		file := write(t, "client.properties", append(lines, "request.timeout.ms=1000")...)
 		code, out, _ := run(t, nil, "kafka-topics", "--bootstrap-server", address, "--command-config", file, "--list")
@@ -132,7 +132,7 @@ func TestOptionsAreReadAsInJava(t *testing.T) {
 		"--b 1 -- --a":      "b=1",
 		"--b":               "Option b requires an argument",
 		"--ab":              "ab is not a recognized option",
-		"--e":               "--e can't be used here: because",
+		"--e":               "--e is not supported: because",
 		"--B=1":             "B is not a recognized option",
 	} {
 		got := ""

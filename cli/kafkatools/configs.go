@@ -13,7 +13,7 @@ import (
 )
 
 // noController refuses what Kafka's tools can ask of controllers.
-var noController = option{name: "bootstrap-controller", value: "host:port,...", refused: "brokers serve all that this tool asks; use --bootstrap-server"}
+var noController = option{name: "bootstrap-controller", value: "host:port,...", refused: "use --bootstrap-server; brokers handle all requests of this tool"}
 
 // entityFlags are the options that name an entity, each with its type, in the order in which Kafka looks at them.
 var entityFlags = [][2]string{
@@ -28,11 +28,11 @@ func configsTool() *tool {
 		bootstrapOption, noController, commandConfig,
 		{name: "alter", text: "Change properties."},
 		{name: "describe", text: "Show properties."},
-		{name: "all", text: "With --describe: also properties that are not set."},
-		{name: "entity-type", value: "type", text: "Of what: topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups."},
-		{name: "entity-name", value: "name", text: "Its name."},
-		{name: "entity-default", text: "Instead of a name: all that have no value of their own."},
-		{name: "add-config", value: "key=value,...", text: "Properties to set. Values with commas go into square brackets. Of users also SCRAM-SHA-256=[iterations=4096,password=...]."},
+		{name: "all", text: "With --describe: include properties that are not set."},
+		{name: "entity-type", value: "type", text: "Entity type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups."},
+		{name: "entity-name", value: "name", text: "Entity name."},
+		{name: "entity-default", text: "Select the default entity instead of a name."},
+		{name: "add-config", value: "key=value,...", text: "Properties to set. Enclose values that contain commas in square brackets. For users, also SCRAM-SHA-256=[iterations=4096,password=...]."},
 		{name: "add-config-file", value: "file", text: "A properties file with properties to set."},
 		{name: "delete-config", value: "key,...", list: true, text: "Properties to remove."},
 	}

@@ -23,26 +23,27 @@ func consumerTool() *tool {
 		about:   "This tool helps to read data from Kafka topics and outputs it to standard output.",
 		options: []option{
 			bootstrapOption, commandConfig,
-			{name: "consumer.config", value: "file", text: "The old name of --command-config."},
-			{name: "command-property", value: "key=value", text: "A setting of the client: auto.offset.reset, group.id, or one that --command-config can have. May be repeated."},
-			{name: "consumer-property", value: "key=value", text: "The old name of --command-property."},
+			{name: "consumer.config", value: "file", text: "Deprecated alias for --command-config."},
+			{name: "command-property", value: "key=value", text: "Client property: auto.offset.reset, group.id, or any that --command-config accepts. May be repeated."},
+			{name: "consumer-property", value: "key=value", text: "Deprecated alias for --command-property."},
 			{name: "topic", value: "name", text: "The topic."},
-			{name: "include", value: "regex", text: "Instead of --topic: all topics whose whole names match."},
-			{name: "group", value: "id", text: "The group to be a member of. Without one, nothing is committed."},
-			{name: "from-beginning", text: "Begin with the oldest record where the group has committed nothing, and not with the next that comes."},
+			{name: "include", value: "regex", text: "Regular expression of topics to consume, instead of --topic."},
+			{name: "group", value: "id", text: "Consumer group id. Without one, no offsets are committed."},
+			{name: "from-beginning", text: "Start at the earliest offset instead of the latest if there is no committed offset."},
 			{name: "partition", value: "number", text: "Only this partition, without a group."},
-			{name: "offset", value: "offset", text: "Where to begin in --partition: earliest, latest or an offset; without it latest."},
-			{name: "max-messages", value: "n", text: "End after so many records."},
-			{name: "timeout-ms", value: "ms", text: "End when no record has come for so long."},
-			{name: "isolation-level", value: "level", text: "read_committed leaves out what is not committed; read_uncommitted is the default."},
+			{name: "offset", value: "offset", text: "Start offset in --partition: earliest, latest (default) or a number."},
+			{name: "max-messages", value: "n", text: "Exit after this many records."},
+			{name: "timeout-ms", value: "ms", text: "Exit if no record arrives for this long."},
+			{name: "isolation-level", value: "level", text: "read_committed omits uncommitted records; read_uncommitted is the default."},
 			{name: "formatter", value: "class", text: "Kafka's DefaultMessageFormatter or NoOpMessageFormatter."},
-			{name: "formatter-property", value: "key=value", text: "How records are printed: print.key, print.value, print.headers, print.timestamp, print.partition, print.offset=true, " +
-				"key.separator, line.separator, headers.separator, null.literal, and key.deserializer, value.deserializer with a class of Kafka's. May be repeated."},
-			{name: "property", value: "key=value", text: "The old name of --formatter-property."},
-			{name: "formatter-config", value: "file", text: "A file with such properties."},
+			{name: "formatter-property", value: "key=value", text: "Formatter property: print.key, print.value, print.headers, print.timestamp, print.partition, print.offset=true, " +
+				"key.separator, line.separator, headers.separator, null.literal, and key.deserializer, value.deserializer with a " +
+				"built-in Kafka class. May be repeated."},
+			{name: "property", value: "key=value", text: "Deprecated alias for --formatter-property."},
+			{name: "formatter-config", value: "file", text: "File with properties for the formatter or reader."},
 			{name: "key-deserializer", value: "class", text: "The same as --formatter-property key.deserializer=CLASS."},
 			{name: "value-deserializer", value: "class", text: "The same as --formatter-property value.deserializer=CLASS."},
-			{name: "skip-message-on-error", text: "Go on after a record that can't be printed."},
+			{name: "skip-message-on-error", text: "Skip records that cannot be formatted."},
 			{name: "enable-systest-events", refused: "it is for Kafka's own tests"},
 		},
 		run: runConsumer,
@@ -107,7 +108,7 @@ func runConsumer(c *call) error {
 	return c.consume(t, o, printer, time.Duration(patience)*time.Millisecond)
 }
 
-var errNoRecords = errors.New("no record has come in time")
+var errNoRecords = errors.New("timed out waiting for a record")
 
 // consume reads until the end that the options say, or until no record has come for a time, if that isn't negative.
 func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, patience time.Duration) error {
@@ -242,7 +243,7 @@ func (c *call) begin(o *cli.ConsumeGroupOptions, reset string) (err error) {
 		fmt.Fprintf(c.Err, "Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please remove one option\n", cli.EscapeControl(reset))
 		return exit(1)
 	case reset != "earliest" && reset != "latest":
-		return configError("auto.offset.reset", reset, "only earliest and latest can be used here")
+		return configError("auto.offset.reset", reset, "only earliest and latest are supported")
 	}
 	if c.has("partition") {
 		partition, err := c.number("partition", 0)

@@ -103,7 +103,7 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 	}
 	class = class[strings.LastIndexByte(class, '.')+1:]
 	if !slices.Contains([]string{"DefaultMessageFormatter", "NoOpMessageFormatter"}, class) {
-		return nil, usagef("--formatter %s can't be used here: Java classes can't be loaded", class)
+		return nil, usagef("--formatter %s is not supported: Java classes can't be loaded", class)
 	}
 	text := func(name, def string) string {
 		if value, ok := p[name]; ok {
@@ -121,7 +121,7 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 	for name, read := range map[string]*deserializer{"key.deserializer": &f.readKey, "value.deserializer": &f.readValue, "headers.deserializer": &f.readHeader} {
 		class := text(name, "StringDeserializer")
 		if *read = deserializers[class[strings.LastIndexByte(class, '.')+1:]]; *read == nil {
-			return nil, usagef("%s=%s can't be used here: Java classes can't be loaded", name, class)
+			return nil, usagef("%s=%s is not supported: Java classes can't be loaded", name, class)
 		}
 	}
 	return &recordPrinter{c: c, format: f, skipWrong: c.has("skip-message-on-error")}, nil

@@ -46,7 +46,7 @@ func parse(options []option, args []string) (*given, error) {
 		}
 		o := options[k]
 		if o.refused != "" {
-			return nil, usagef("--%s can't be used here: %s", name, o.refused)
+			return nil, usagef("--%s is not supported: %s", name, o.refused)
 		}
 		if _, ok := g.values[name]; !ok {
 			g.values[name] = nil
@@ -148,7 +148,7 @@ func (t *tool) help(w io.Writer) {
 			left += " <" + o.value + ">"
 		}
 		if o.refused != "" {
-			text = "Refused: " + o.refused
+			text = "Not supported: " + o.refused
 		}
 		if len(left) >= width {
 			fmt.Fprintln(w, left)

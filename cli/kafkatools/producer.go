@@ -19,16 +19,16 @@ func producerTool() *tool {
 		about:   "This tool helps to read data from standard input and publish it to Kafka.",
 		options: []option{
 			bootstrapOption, commandConfig,
-			{name: "producer.config", value: "file", text: "The old name of --command-config."},
-			{name: "command-property", value: "key=value", text: "A setting of the client: acks, compression.type, linger.ms, or one that --command-config can have. May be repeated."},
-			{name: "producer-property", value: "key=value", text: "The old name of --command-property."},
+			{name: "producer.config", value: "file", text: "Deprecated alias for --command-config."},
+			{name: "command-property", value: "key=value", text: "Client property: acks, compression.type, linger.ms, or any that --command-config accepts. May be repeated."},
+			{name: "producer-property", value: "key=value", text: "Deprecated alias for --command-property."},
 			{name: "topic", value: "name", text: "Required. The topic."},
-			{name: "sync", text: "Send each line at once."},
-			{name: "compression-codec", value: "codec", optional: true, text: "none, gzip, snappy, lz4 or zstd; without a value gzip."},
-			{name: "request-required-acks", value: "acks", text: "How many replicas acknowledge: -1 (all in sync), 1 or 0."},
-			{name: "timeout", value: "ms", text: "How long lines wait for others, so that they are sent together."},
-			{name: "reader-property", value: "key=value", text: "How lines are read: parse.key=true, key.separator=TEXT (a tab if it is not given). May be repeated."},
-			{name: "property", value: "key=value", text: "The old name of --reader-property."},
+			{name: "sync", text: "Send each line immediately."},
+			{name: "compression-codec", value: "codec", optional: true, text: "none, gzip, snappy, lz4 or zstd; gzip if no value is given."},
+			{name: "request-required-acks", value: "acks", text: "Required acknowledgements: -1 (all in-sync replicas), 1 or 0."},
+			{name: "timeout", value: "ms", text: "How long to wait for a batch to fill (linger.ms)."},
+			{name: "reader-property", value: "key=value", text: "Reader property: parse.key=true, key.separator=TEXT (default: tab). May be repeated."},
+			{name: "property", value: "key=value", text: "Deprecated alias for --reader-property."},
 			{name: "reader-config", refused: "use --reader-property"}, {name: "line-reader", refused: "Java classes can't be loaded"},
 			{name: "batch-size", refused: byProperty}, {name: "message-send-max-retries", refused: byProperty}, {name: "retry-backoff-ms", refused: byProperty},
 			{name: "request-timeout-ms", refused: byProperty}, {name: "metadata-expiry-ms", refused: byProperty}, {name: "max-block-ms", refused: byProperty},
@@ -129,7 +129,7 @@ func produceOptions(c *call, p properties) (cli.ProduceOptions, error) {
 	}
 	for key, value := range reader {
 		if key != "parse.key" && key != "key.separator" && !(key == "parse.headers" && !strings.EqualFold(value, "true")) {
-			return o, usagef("The reader property %s can't be used here; streambus produce has headers and nulls", key)
+			return o, usagef("The reader property %s is not supported; use streambus produce for headers and nulls", key)
 		}
 	}
 	if strings.EqualFold(strings.TrimSpace(reader["parse.key"]), "true") {

@@ -15,17 +15,17 @@ import (
 
 // storageTool is for scripts that format directories before the first start. StreamBus does that by itself, so all that format keeps is the cluster's id.
 func storageTool() *tool {
-	const byServe = "a new cluster has its newest features; streambus serve --add-scram makes the first users"
+	const byServe = "a new cluster starts at the latest feature levels; create initial users with streambus serve --add-scram"
 	return &tool{
-		name: "kafka-storage", class: "kafka.tools.StorageTool", short: "make a cluster's id, and give it to directories",
+		name: "kafka-storage", class: "kafka.tools.StorageTool", short: "generate a cluster id and format log directories",
 		example: "random-uuid", about: "The Kafka storage tool: kafka-storage random-uuid, or kafka-storage format -t ID -c FILE.",
 		options: []option{
-			{name: "cluster-id", value: "id", text: "format: the cluster's id."}, {name: "t", value: "id", text: "The same."},
-			{name: "config", value: "file", text: "format: the server.properties that names the directories."}, {name: "c", value: "file", text: "The same."},
-			{name: "ignore-formatted", text: "format: leave directories alone that have an id."}, {name: "g", text: "The same."},
-			{name: "standalone", text: "format: has no effect here; the configuration says who founds the quorum."}, {name: "s", text: "The same."},
-			{name: "no-initial-controllers", text: "The same."}, {name: "N", text: "The same."},
-			{name: "initial-controllers", value: "list", text: "The same."}, {name: "I", value: "list", text: "The same."},
+			{name: "cluster-id", value: "id", text: "format: the cluster's id."}, {name: "t", value: "id", text: "Same as the previous option."},
+			{name: "config", value: "file", text: "format: the server.properties that names the directories."}, {name: "c", value: "file", text: "Same as the previous option."},
+			{name: "ignore-formatted", text: "format: skip directories that are already formatted."}, {name: "g", text: "Same as the previous option."},
+			{name: "standalone", text: "format: no effect; the configuration determines the initial voters."}, {name: "s", text: "Same as the previous option."},
+			{name: "no-initial-controllers", text: "Same as the previous option."}, {name: "N", text: "Same as the previous option."},
+			{name: "initial-controllers", value: "list", text: "Same as the previous option."}, {name: "I", value: "list", text: "Same as the previous option."},
 			{name: "add-scram", value: "user", refused: byServe}, {name: "S", value: "user", refused: byServe},
 			{name: "feature", value: "name=level", refused: byServe}, {name: "f", value: "name=level", refused: byServe},
 			{name: "release-version", value: "version", refused: byServe}, {name: "r", value: "version", refused: byServe},

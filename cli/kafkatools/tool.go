@@ -87,11 +87,11 @@ func (e exit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 func Run(ctx context.Context, c Command) int {
 	i := slices.IndexFunc(tools(), func(t *tool) bool { return t.name == c.Tool })
 	if i < 0 {
-		fmt.Fprintf(c.Err, "there is no tool %q\n", c.Tool)
+		fmt.Fprintf(c.Err, "unknown tool %q\n", c.Tool)
 		return 1
 	}
 	t := tools()[i]
-	t.options = append(t.options, option{name: "help", text: "Print this."}, option{name: "version", text: "Print the version of Kafka that this tool is like."})
+	t.options = append(t.options, option{name: "help", text: "Print this help."}, option{name: "version", text: "Print the Kafka version that this tool is compatible with."})
 	work := &call{Command: &c, tool: t, ctx: ctx}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil {

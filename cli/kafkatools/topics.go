@@ -15,8 +15,8 @@ const topicCommand = "org.apache.kafka.tools.TopicCommand"
 
 // Options that several tools have.
 var (
-	bootstrapOption = option{name: "bootstrap-server", value: "host:port,...", text: "Required. The brokers to connect to first."}
-	commandConfig   = option{name: "command-config", value: "file", text: "A properties file with settings of the client: security.protocol, ssl.*, sasl.*, default.api.timeout.ms."}
+	bootstrapOption = option{name: "bootstrap-server", value: "host:port,...", text: "Required. The bootstrap servers."}
+	commandConfig   = option{name: "command-config", value: "file", text: "A properties file with client settings: security.protocol, ssl.*, sasl.*, default.api.timeout.ms."}
 )
 
 func topicsTool() *tool {
@@ -31,22 +31,22 @@ func topicsTool() *tool {
 			{name: "delete", text: "Delete topics."},
 			{name: "alter", text: "Add partitions to topics. Other properties are changed by kafka-configs."},
 			{name: "describe", text: "Describe topics."},
-			{name: "topic", value: "name", text: "The topic; except for --create a regular expression that the whole name matches."},
+			{name: "topic", value: "name", text: "Topic name. Except with --create, a regular expression that must match the whole name."},
 			{name: "topic-id", value: "id", text: "The id of the topic to describe."},
 			{name: "config", value: "name=value", text: "A property of the topic to create. May be repeated."},
-			{name: "delete-config", value: "name", text: "Without effect since Kafka 4.0."},
-			{name: "partitions", value: "number", text: "How many partitions the topic gets."},
-			{name: "replication-factor", value: "number", text: "How many replicas each partition gets."},
+			{name: "delete-config", value: "name", text: "No effect since Kafka 4.0."},
+			{name: "partitions", value: "number", text: "Number of partitions."},
+			{name: "replication-factor", value: "number", text: "Replication factor."},
 			{name: "replica-assignment", value: "1:2,2:3", text: "The brokers of each partition's replicas."},
 			{name: "under-replicated-partitions", text: "Describe only partitions with replicas that are not in sync."},
-			{name: "unavailable-partitions", text: "Describe only partitions without a leader that runs."},
+			{name: "unavailable-partitions", text: "Describe only partitions without an available leader."},
 			{name: "under-min-isr-partitions", text: "Describe only partitions with fewer replicas in sync than min.insync.replicas."},
 			{name: "at-min-isr-partitions", text: "Describe only partitions with as many replicas in sync as min.insync.replicas."},
-			{name: "topics-with-overrides", text: "Describe only topics with properties of their own."},
-			{name: "if-exists", text: "A topic that doesn't exist is no error."},
-			{name: "if-not-exists", text: "A topic that exists already is no error."},
-			{name: "exclude-internal", text: "Leave out the cluster's own topics."},
-			{name: "partition-size-limit-per-response", value: "number", text: "How many partitions are asked for at once."},
+			{name: "topics-with-overrides", text: "Describe only topics with configuration overrides."},
+			{name: "if-exists", text: "Ignore topics that do not exist."},
+			{name: "if-not-exists", text: "Succeed if the topic already exists."},
+			{name: "exclude-internal", text: "Exclude internal topics."},
+			{name: "partition-size-limit-per-response", value: "number", text: "Maximum partitions per response."},
 		},
 		run: runTopics, fail: failTopics,
 	}

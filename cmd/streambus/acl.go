@@ -12,9 +12,9 @@ import (
 func newACL(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "acl",
-		Short: "List, add and remove ACLs: who may do what",
-		Long: `An ACL allows or denies a principal an operation on resources. What is denied counts before what is allowed. The flags are those of
-Kafka's kafka-acls.sh, but a principal may be given without "User:", and resources of any pattern are listed if none is named.`,
+		Short: "List, add and remove ACLs",
+		Long: `An ACL allows or denies a principal an operation on a resource. Deny takes precedence over allow. The flags match
+kafka-acls.sh, except that the "User:" prefix is optional and that list shows all pattern types by default.`,
 		Example: `  streambus acl add --allow-principal alice --producer --topic orders
   streambus acl add --allow-principal bob --consumer --topic orders --group billing
   streambus acl list --topic orders --resource-pattern-type match
@@ -28,31 +28,31 @@ Kafka's kafka-acls.sh, but a principal may be given without "User:", and resourc
 // aclFlags adds the flags that select ACLs. They are the same for all three commands.
 func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
 	f := c.Flags()
-	f.StringArrayVar(&s.Topics, "topic", nil, "ACLs of this topic, '*' for the ones of all topics; may be repeated, as the flags below")
-	f.StringArrayVar(&s.Groups, "group", nil, "of this group")
-	f.StringArrayVar(&s.TransactionalIDs, "transactional-id", nil, "of this transactional id")
-	f.StringArrayVar(&s.DelegationTokens, "delegation-token", nil, "of this delegation token, by its id")
-	f.StringArrayVar(&s.Users, "user-principal", nil, "of this user: who may make and see tokens for him")
-	f.BoolVar(&s.Cluster, "cluster", false, "of the cluster")
+	f.StringArrayVar(&s.Topics, "topic", nil, "topic name, or '*' for the wildcard resource; repeatable, like the other resource flags")
+	f.StringArrayVar(&s.Groups, "group", nil, "group id")
+	f.StringArrayVar(&s.TransactionalIDs, "transactional-id", nil, "transactional id")
+	f.StringArrayVar(&s.DelegationTokens, "delegation-token", nil, "delegation token id")
+	f.StringArrayVar(&s.Users, "user-principal", nil, "user resource, for creating and describing that user's delegation tokens")
+	f.BoolVar(&s.Cluster, "cluster", false, "the cluster resource")
 	_ = c.RegisterFlagCompletionFunc("topic", a.topicNames(true))
 	_ = c.RegisterFlagCompletionFunc("group", a.groups(true))
 	_ = c.RegisterFlagCompletionFunc("transactional-id", a.transactionalIDs(true))
 	patterns := cli.ACLPatterns[:2]
-	text := "literal: the names are whole; prefixed: resources whose names begin so"
+	text := "literal: exact names; prefixed: name prefixes"
 	if toSelect {
 		patterns = cli.ACLPatterns
-		text += "; any: both; match: all ACLs that hold for a resource of that name"
-		f.StringArrayVar(&s.Principals, "principal", nil, "that allow or deny this principal something")
+		text += "; any: both; match: all ACLs that apply to a resource of that name"
+		f.StringArrayVar(&s.Principals, "principal", nil, "select allow and deny ACLs of this principal")
 	}
 	choice(c, &s.Pattern, "resource-pattern-type", "", "literal", text, patterns)
-	f.StringArrayVar(&s.AllowPrincipals, "allow-principal", nil, "that allow this principal something: User:NAME, or NAME; User:* is everybody")
-	f.StringArrayVar(&s.DenyPrincipals, "deny-principal", nil, "that deny this principal something")
-	f.StringArrayVar(&s.AllowHosts, "allow-host", nil, "and only if it connects from this address, or range such as 10.0.0.0/8 (Kafka 4.4)")
-	f.StringArrayVar(&s.DenyHosts, "deny-host", nil, "the same for what is denied")
-	choices(c, &s.Operations, "operation", "these operations", cli.ACLOperations)
-	f.BoolVar(&s.Producer, "producer", false, "the operations that a producer needs: of --topic and, if it has transactions, --transactional-id")
-	f.BoolVar(&s.Consumer, "consumer", false, "the operations that a consumer needs: of --topic and --group")
-	f.BoolVar(&s.Idempotent, "idempotent", false, "with --producer: it is idempotent (needed only before Kafka 2.8)")
+	f.StringArrayVar(&s.AllowPrincipals, "allow-principal", nil, "principal to allow: User:NAME or NAME; User:* matches all users")
+	f.StringArrayVar(&s.DenyPrincipals, "deny-principal", nil, "principal to deny")
+	f.StringArrayVar(&s.AllowHosts, "allow-host", nil, "IP address to allow, or a CIDR range such as 10.0.0.0/8 (Kafka 4.4)")
+	f.StringArrayVar(&s.DenyHosts, "deny-host", nil, "IP address or CIDR range to deny")
+	choices(c, &s.Operations, "operation", "operations", cli.ACLOperations)
+	f.BoolVar(&s.Producer, "producer", false, "the operations a producer needs on --topic and, for transactions, --transactional-id")
+	f.BoolVar(&s.Consumer, "consumer", false, "the operations a consumer needs on --topic and --group")
+	f.BoolVar(&s.Idempotent, "idempotent", false, "with --producer: include idempotent writes (needed only before Kafka 2.8)")
 	c.Args = takes(0, 0)
 	c.ValidArgsFunction = cobra.NoFileCompletions
 }
@@ -68,7 +68,7 @@ func newACLList(a *app) *cobra.Command {
 	var s cli.ACLSelection
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List ACLs, all or some",
+		Short: "List ACLs",
 		Example: `  streambus acl list
   streambus acl list --principal alice
   streambus acl list --topic orders --resource-pattern-type match -o json`,
@@ -88,9 +88,9 @@ func newACLAdd(a *app) *cobra.Command {
 	var s cli.ACLSelection
 	c := &cobra.Command{
 		Use:   "add",
-		Short: "Allow or deny principals something",
-		Long: `Adds an ACL for each combination of a principal, a host, an operation and a resource. Without --operation all operations are meant,
-without a host all hosts. An ACL that exists already is no error.`,
+		Short: "Add ACLs",
+		Long: `Adds an ACL for each combination of principal, host, operation and resource. The defaults are all operations and all
+hosts. Adding an existing ACL is not an error.`,
 		Example: `  streambus acl add --allow-principal alice --producer --topic orders --transactional-id billing-1
   streambus acl add --allow-principal bob --consumer --topic orders- --group billing- --resource-pattern-type prefixed
   streambus acl add --deny-principal 'User:*' --deny-host 10.1.2.3 --operation write,delete --topic '*'
@@ -112,15 +112,15 @@ func newACLRemove(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove",
 		Short: "Remove ACLs",
-		Long: `Removes the ACLs that streambus acl list shows for the same flags. What the flags leave out matches anything: without --operation ACLs of
-every operation are removed. It shows them and asks first, unless --yes is given.`,
+		Long: `Removes the ACLs that "streambus acl list" shows for the same flags. An omitted filter matches everything: without
+--operation, ACLs for every operation are removed. Lists the ACLs and asks for confirmation unless --yes is given.`,
 		Example: `  streambus acl remove --principal alice
   streambus acl remove --allow-principal bob --consumer --topic orders --group billing --yes
   streambus acl remove --topic orders --dry-run`,
 	}
 	a.aclFlags(c, &o.Selection, true)
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would be removed")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		patternGiven(c, &o.Selection)
 		if !yes {

@@ -122,7 +122,7 @@ func TestAGroupGoesFromItsFirstRecordToItsEnd(t *testing.T) {
 		t.Errorf("describe:\n%s", out)
 	}
 	code, out, stderr := call(t, "", "group", "reset-offsets", "g", b, "--topic", "a", "--to-offset", "9", "--export")
-	if code != exitClean || out != "a,0,3\n" || !strings.Contains(stderr, "warning: a:0: offset 9 is behind its end, 3 is taken\n") ||
+	if code != exitClean || out != "a,0,3\n" || !strings.Contains(stderr, "warning: a:0: offset 9 is past the end offset, using 3\n") ||
 		!strings.Contains(stderr, "nothing was changed") {
 		t.Errorf("export: %d %q %q", code, out, stderr)
 	}
@@ -208,7 +208,7 @@ func TestPasswordsComeFromAFileOrStandardInput(t *testing.T) {
 func TestUsersAndQuotasAreKeptByABroker(t *testing.T) {
 	b := "--bootstrap=" + broker(t, "")
 	must(t, "secret", "user", "add", "alice", b)
-	if code, _, stderr := call(t, "secret", "user", "add", "alice", b); code != exitFailed || !strings.Contains(stderr, "there is one") {
+	if code, _, stderr := call(t, "secret", "user", "add", "alice", b); code != exitFailed || !strings.Contains(stderr, "already exists") {
 		t.Errorf("added again: %d %s", code, stderr)
 	}
 	must(t, "secret", "user", "password", "alice", b, "--mechanism", "SCRAM-SHA-512", "--iterations", "8192")

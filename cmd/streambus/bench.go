@@ -17,10 +17,10 @@ import (
 func newBench(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "Put load on a broker and measure it",
-		Long: `Puts load on any Kafka-compatible broker and prints throughput and latency. produce and consume use raw connections
-and batches that are encoded once, so that the driver costs little beside the broker; e2e goes through a real client.
-With --pid of a broker on this machine its CPU time and memory are printed too.`,
+		Short: "Benchmark a broker",
+		Long: `Generates load on any Kafka-compatible broker and prints throughput and latency. produce and consume use raw connections
+and pre-encoded batches to minimize client overhead; e2e uses a real client. With the --pid of a local broker, its CPU
+time and memory are also reported.`,
 		Example: `  streambus bench produce --duration 30s --pid $(pgrep -x streambus)
   streambus bench consume
   streambus bench e2e --rate 1000`,
@@ -41,18 +41,18 @@ type benchTarget struct {
 func (t *benchTarget) add(a *app, c *cobra.Command) {
 	t.addCluster(a, c)
 	f := c.Flags()
-	f.StringVar(&t.Topic, "topic", "bench", "the topic; it is created if it does not exist")
-	f.Int32Var(&t.Partitions, "partitions", 1, "partitions of the topic, if it is created")
-	f.Int16Var(&t.ReplicationFactor, "replication-factor", -1, "replicas of the topic, if it is created; -1: the broker's default")
-	f.StringArrayVar(&t.configs, "config", nil, "a property of the topic, if it is created, key=value; may be repeated")
+	f.StringVar(&t.Topic, "topic", "bench", "topic name; created if it does not exist")
+	f.Int32Var(&t.Partitions, "partitions", 1, "partition count, if the topic is created")
+	f.Int16Var(&t.ReplicationFactor, "replication-factor", -1, "replication factor, if the topic is created; -1: the broker's default")
+	f.StringArrayVar(&t.configs, "config", nil, "topic property as key=value, if the topic is created; repeatable")
 }
 
 // addCluster has the flags of add that are not about a topic.
 func (t *benchTarget) addCluster(a *app, c *cobra.Command) {
 	f := c.Flags()
-	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
-	f.IntSliceVar(&t.PIDs, "pid", nil, "process ids of the broker or brokers, to measure their CPU time and memory together")
-	f.BoolVarP(&t.quiet, "quiet", "q", false, "print no progress on standard error")
+	f.StringSliceVarP(&t.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
+	f.IntSliceVar(&t.PIDs, "pid", nil, "broker process ids, to measure their total CPU time and memory")
+	f.BoolVarP(&t.quiet, "quiet", "q", false, "do not print progress on standard error")
 	a.credentials(c)
 }
 
@@ -130,7 +130,7 @@ func newBenchProduce(a *app) *cobra.Command {
 	var acks string
 	c := &cobra.Command{
 		Use:   "produce",
-		Short: "Write as fast as the broker accepts records, or at a fixed rate",
+		Short: "Produce at maximum throughput or at a fixed rate",
 		Example: `  streambus bench produce
   streambus bench produce --batch 10 --connections 4 --in-flight 16 --duration 30s
   streambus bench produce --records 10000000 --partitions 12 --compression lz4 -o json`,
@@ -139,17 +139,17 @@ func newBenchProduce(a *app) *cobra.Command {
 	}
 	t.add(a, c)
 	f := c.Flags()
-	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of a record's value")
-	f.IntVar(&o.BatchRecords, "batch", 1000, "records of a batch; a request carries one")
+	f.IntVar(&o.RecordSize, "record-size", 100, "record value size in bytes")
+	f.IntVar(&o.BatchRecords, "batch", 1000, "records per batch; each request carries one batch")
 	f.IntVar(&o.Connections, "connections", 1, "connections to each broker")
-	f.IntVar(&o.InFlight, "in-flight", 5, "requests without an answer on each connection")
-	choice(c, &acks, "acks", "", "all", "which replicas must have a record before it is acknowledged", cli.AcksValues)
-	choice(c, &o.Compression, "compression", "z", "none", "how batches are compressed", bench.Compressions)
-	f.DurationVar(&o.Duration, "duration", 0, "how long; 10s if neither --records nor --bytes is given")
-	f.Int64Var(&o.Records, "records", 0, "how many records; rounded up to whole batches")
-	f.Int64Var(&o.Bytes, "bytes", 0, "how many bytes of values; rounded up to whole batches")
+	f.IntVar(&o.InFlight, "in-flight", 5, "maximum in-flight requests per connection")
+	choice(c, &acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	choice(c, &o.Compression, "compression", "z", "none", "compression codec", bench.Compressions)
+	f.DurationVar(&o.Duration, "duration", 0, "run time; 10s if neither --records nor --bytes is given")
+	f.Int64Var(&o.Records, "records", 0, "number of records; rounded up to whole batches")
+	f.Int64Var(&o.Bytes, "bytes", 0, "total value bytes; rounded up to whole batches")
 	f.DurationVar(&o.WarmUp, "warm-up", 0, "how long to run before measuring")
-	f.Float64Var(&o.Rate, "rate", 0, "records a second; latency then counts from when a request was due; 0: as fast as it goes")
+	f.Float64Var(&o.Rate, "rate", 0, "records per second, with latency measured from the scheduled send time; 0: unlimited")
 	return a.bench(c, &t, func(ctx context.Context, target bench.Target) (*bench.Result, error) {
 		var err error
 		if o.Acks, err = acksNumber(c, acks); err != nil {
@@ -165,9 +165,9 @@ func newBenchConsume(a *app) *cobra.Command {
 	var o bench.ConsumeOptions
 	c := &cobra.Command{
 		Use:   "consume",
-		Short: "Read a topic as fast as the broker sends it",
-		Long: `Reads every partition from its start to what is its end when the command starts; with --duration again and again
-until the time is over.`,
+		Short: "Consume a topic at maximum throughput",
+		Long: `Reads every partition from the beginning to its end offset at the time the command starts. With --duration, repeats
+until the time is up.`,
 		Example: `  streambus bench consume
   streambus bench consume --topic bench --connections 4 --duration 30s --partition-max 8388608`,
 		Args:              takes(0, 0),
@@ -175,11 +175,11 @@ until the time is over.`,
 	}
 	t.add(a, c)
 	f := c.Flags()
-	f.IntVar(&o.Connections, "connections", 1, "connections to each broker, which share its partitions")
-	f.Int32Var(&o.MaxBytes, "max-bytes", 50<<20, "bytes of one fetch at most")
-	f.Int32Var(&o.PartitionMax, "partition-max", 1<<20, "bytes of one partition in one fetch at most")
-	f.DurationVar(&o.Duration, "duration", 0, "how long; 0: until everything has been read once")
-	f.Int64Var(&o.Records, "records", 0, "stop after so many")
+	f.IntVar(&o.Connections, "connections", 1, "connections per broker; its partitions are divided among them")
+	f.Int32Var(&o.MaxBytes, "max-bytes", 50<<20, "maximum bytes per fetch")
+	f.Int32Var(&o.PartitionMax, "partition-max", 1<<20, "maximum bytes per partition per fetch")
+	f.DurationVar(&o.Duration, "duration", 0, "run time; 0: read the topic once")
+	f.Int64Var(&o.Records, "records", 0, "stop after this many records")
 	return a.bench(c, &t, func(ctx context.Context, target bench.Target) (*bench.Result, error) {
 		o.Target, o.Progress = target, t.progress(a.err)
 		return bench.Consume(ctx, o)
@@ -192,9 +192,9 @@ func newBenchEndToEnd(a *app) *cobra.Command {
 	var acks string
 	c := &cobra.Command{
 		Use:   "e2e",
-		Short: "Measure how long records take to reach a consumer, at a fixed rate",
-		Long: `Sends records at a fixed rate through a real client and measures how long each takes until a second client has it.
-A record counts from the moment it was due, so a stall shows in all records it held up.`,
+		Short: "Measure end-to-end latency at a fixed rate",
+		Long: `Produces at a fixed rate through a real client and measures the time until a consumer receives each record. Latency is
+measured from the scheduled send time, so a stall counts against every record it delays.`,
 		Example: `  streambus bench e2e --rate 1000 --duration 30s --warm-up 5s
   streambus bench e2e --rate 50000 --partitions 12 --linger 5ms`,
 		Args:              takes(0, 0),
@@ -202,12 +202,12 @@ A record counts from the moment it was due, so a stall shows in all records it h
 	}
 	t.add(a, c)
 	f := c.Flags()
-	f.Float64Var(&o.Rate, "rate", 1000, "records a second")
-	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of a record's value")
-	choice(c, &acks, "acks", "", "all", "which replicas must have a record before it is acknowledged", cli.AcksValues)
-	f.DurationVar(&o.Linger, "linger", 0, "how long a record waits for others of its batch")
-	f.BoolVar(&o.Plain, "plain", false, "use plain connections instead of franz-go's clients, which take longer than a broker does")
-	f.DurationVar(&o.Duration, "duration", 10*time.Second, "how long")
+	f.Float64Var(&o.Rate, "rate", 1000, "records per second")
+	f.IntVar(&o.RecordSize, "record-size", 100, "record value size in bytes")
+	choice(c, &acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	f.DurationVar(&o.Linger, "linger", 0, "how long to wait for a batch to fill (linger.ms)")
+	f.BoolVar(&o.Plain, "plain", false, "use raw connections, to exclude the latency of the franz-go client")
+	f.DurationVar(&o.Duration, "duration", 10*time.Second, "run time")
 	f.DurationVar(&o.WarmUp, "warm-up", 2*time.Second, "how long to run before measuring")
 	return a.bench(c, &t, func(ctx context.Context, target bench.Target) (*bench.Result, error) {
 		var err error
@@ -250,5 +250,5 @@ func acksNumber(c *cobra.Command, s string) (int16, error) {
 	case "0":
 		return 0, nil
 	}
-	return 0, usage(c, fmt.Errorf("--acks %q is none of %s", s, strings.Join(cli.AcksValues, ", ")))
+	return 0, usage(c, fmt.Errorf("--acks %q must be one of %s", s, strings.Join(cli.AcksValues, ", ")))
 }

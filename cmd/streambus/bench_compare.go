@@ -29,14 +29,13 @@ func newBenchCompare(a *app) *cobra.Command {
 	var o benchCompare
 	c := &cobra.Command{
 		Use:   "compare",
-		Short: "Put the same load on two brokers in turn and compare them",
-		Long: `Runs one workload on A and on B, then on B and on A, and so on: both have their share of whatever else the machine
-does. Prints median and quartiles of each side, and the median of the pairs' ratios with its quartiles and extremes: a
-spread that contains 1 says that there is no difference to be seen. With the process ids of brokers on this machine,
-their CPU time and memory are compared too. Topics are made for each round and removed after it.
+		Short: "Compare two brokers under the same workload",
+		Long: `Runs one workload on A and B in alternating order, so that background load affects both equally. Prints the median and
+quartiles for each side, and the median, quartiles and extremes of the ratio within each pair of rounds. A range that
+includes 1 means no measurable difference. With the process ids of local brokers, CPU time and memory are also compared.
+Topics are created and deleted for each round.
 
-consume reads what produce has written into one topic of each side before the first round; how much that is say
---records or --fill-duration.`,
+The consume workload fills one topic per side before the first round. Set its size with --records or --fill-duration.`,
 		Example: `  streambus bench compare --a 127.0.0.1:9092 --b 127.0.0.1:19092 --pid-a 101 --pid-b 102
   streambus bench compare --a 127.0.0.1:9092 --b 127.0.0.1:19092 --workload e2e --rate 1000
   streambus bench compare --a 127.0.0.1:9092 --b 127.0.0.1:19092 --workload consume --records 5000000 --pairs 8 -o json`,
@@ -70,37 +69,37 @@ consume reads what produce has written into one topic of each side before the fi
 
 func (o *benchCompare) flags(c *cobra.Command) {
 	f, p := c.Flags(), &o.Produce
-	f.StringSliceVar(&o.A.Bootstrap, "a", nil, "addresses of the one side, host:port")
-	f.StringSliceVar(&o.B.Bootstrap, "b", nil, "addresses of the other side, host:port")
-	f.IntSliceVar(&o.A.PIDs, "pid-a", nil, "process ids of A's brokers, to measure their CPU time and memory together")
+	f.StringSliceVar(&o.A.Bootstrap, "a", nil, "bootstrap servers of A, host:port")
+	f.StringSliceVar(&o.B.Bootstrap, "b", nil, "bootstrap servers of B, host:port")
+	f.IntSliceVar(&o.A.PIDs, "pid-a", nil, "process ids of A's brokers, to measure their total CPU time and memory")
 	f.IntSliceVar(&o.B.PIDs, "pid-b", nil, "process ids of B's brokers")
-	choice(c, &o.Workload, "workload", "w", bench.Workloads[0], "what is compared", bench.Workloads)
-	f.IntVar(&o.Pairs, "pairs", 4, "rounds of each side that count")
-	f.IntVar(&o.WarmUpPairs, "warm-up-pairs", 1, "rounds of each side that come first and don't count; -1: none")
-	f.DurationVar(&o.length, "duration", 5*time.Second, "of each round")
-	f.DurationVar(&o.warmUp, "warm-up", time.Second, "before each round is measured")
-	f.DurationVar(&o.Pause, "pause", 500*time.Millisecond, "between two rounds")
-	f.BoolVar(&o.KeepTopics, "keep-topics", false, "delete the topics of all rounds at the end: the page cache fills, as on a broker that has been running for long")
-	f.Int32Var(&o.target.Partitions, "partitions", 4, "partitions of the topics")
-	f.Int16Var(&o.target.ReplicationFactor, "replication-factor", -1, "replicas of the topics; -1: each broker's default")
-	f.StringArrayVar(&o.target.configs, "config", nil, "a property of the topics, key=value; may be repeated")
-	f.IntVar(&o.recordSize, "record-size", 100, "bytes of a record's value")
-	f.IntVar(&p.BatchRecords, "batch", 1000, "produce: records of a batch; a request carries one")
+	choice(c, &o.Workload, "workload", "w", bench.Workloads[0], "workload to run", bench.Workloads)
+	f.IntVar(&o.Pairs, "pairs", 4, "measured rounds per side")
+	f.IntVar(&o.WarmUpPairs, "warm-up-pairs", 1, "unmeasured warm-up rounds per side; -1: none")
+	f.DurationVar(&o.length, "duration", 5*time.Second, "duration of each round")
+	f.DurationVar(&o.warmUp, "warm-up", time.Second, "warm-up time before each round")
+	f.DurationVar(&o.Pause, "pause", 500*time.Millisecond, "pause between rounds")
+	f.BoolVar(&o.KeepTopics, "keep-topics", false, "keep all topics until the end, so that the page cache fills as on a long-running broker")
+	f.Int32Var(&o.target.Partitions, "partitions", 4, "partitions per topic")
+	f.Int16Var(&o.target.ReplicationFactor, "replication-factor", -1, "replication factor; -1: each broker's default")
+	f.StringArrayVar(&o.target.configs, "config", nil, "topic property as key=value; repeatable")
+	f.IntVar(&o.recordSize, "record-size", 100, "record value size in bytes")
+	f.IntVar(&p.BatchRecords, "batch", 1000, "produce: records per batch; each request carries one batch")
 	f.IntVar(&o.connections, "connections", 2, "produce, consume: connections to each broker")
-	f.IntVar(&p.InFlight, "in-flight", 5, "produce: requests without an answer on each connection")
-	choice(c, &o.acks, "acks", "", "all", "which replicas must have a record before it is acknowledged", cli.AcksValues)
-	choice(c, &p.Compression, "compression", "z", "none", "produce: how batches are compressed", bench.Compressions)
-	f.Int64Var(&p.Records, "records", 0, "produce: records of a round, instead of --duration; consume: records of the topic")
-	f.DurationVar(&p.Duration, "fill-duration", 5*time.Second, "consume: how long the topic is written to, without --records")
-	f.Float64Var(&o.rate, "rate", 0, "records a second; 0: produce as fast as it goes, e2e 1000")
-	f.DurationVar(&o.EndToEnd.Linger, "linger", 0, "e2e: how long a record waits for others of its batch")
-	f.BoolVarP(&o.target.quiet, "quiet", "q", false, "print no progress on standard error")
+	f.IntVar(&p.InFlight, "in-flight", 5, "produce: maximum in-flight requests per connection")
+	choice(c, &o.acks, "acks", "", "all", "required acknowledgements", cli.AcksValues)
+	choice(c, &p.Compression, "compression", "z", "none", "produce: compression codec", bench.Compressions)
+	f.Int64Var(&p.Records, "records", 0, "produce: records per round, instead of --duration; consume: records in the topic")
+	f.DurationVar(&p.Duration, "fill-duration", 5*time.Second, "consume: how long to fill the topic if --records is not given")
+	f.Float64Var(&o.rate, "rate", 0, "records per second; 0: unlimited for produce, 1000 for e2e")
+	f.DurationVar(&o.EndToEnd.Linger, "linger", 0, "e2e: how long to wait for a batch to fill")
+	f.BoolVarP(&o.target.quiet, "quiet", "q", false, "do not print progress on standard error")
 }
 
 // read copies the flags to the options of the workloads.
 func (o *benchCompare) read(a *app, c *cobra.Command) error {
 	if len(o.A.Bootstrap) == 0 || len(o.B.Bootstrap) == 0 {
-		return usage(c, errors.New("--a and --b are needed"))
+		return usage(c, errors.New("--a and --b are required"))
 	}
 	if !slices.Contains(bench.Workloads, o.Workload) {
 		return usage(c, fmt.Errorf("unknown workload %q (allowed: %s)", o.Workload, strings.Join(bench.Workloads, ", ")))
@@ -138,7 +137,7 @@ func tellPairs(w io.Writer) func(bench.PairsProgress) {
 			line += fmt.Sprintf("  p50 %s  p99 %s", millis(l.P50), millis(l.P99))
 		}
 		if b := p.Result.Broker; b != nil {
-			line += fmt.Sprintf("  %.3f s CPU a million records", b.MicrosPerRecord)
+			line += fmt.Sprintf("  %.3f s CPU per million records", b.MicrosPerRecord)
 		}
 		if p.WarmUp {
 			line += "  (warm-up)"
@@ -189,7 +188,7 @@ func better(m bench.MetricPair) string {
 	case m.Ratio.Max < 1:
 		return less
 	}
-	return "not clear"
+	return "inconclusive"
 }
 
 // figure writes a number with three digits, or with all digits before the point.

@@ -25,15 +25,13 @@ func newBenchGroups(a *app) *cobra.Command {
 	var o benchGroups
 	c := &cobra.Command{
 		Use:   "groups",
-		Short: "Keep many consumer groups alive, commit and fetch their offsets",
-		Long: `Lets the members of many groups join, each over a connection of its own, and keeps them alive by heartbeats; beside
-them, --committers commit one offset after the other, each waiting for its answer before the next (bench sync-loop says
-what the disk alone would make of that). With --groups -1 there are only committers. At the end members leave and the
-groups are deleted.
+		Short: "Benchmark consumer group heartbeats, offset commits and offset fetches",
+		Long: `Joins members to many groups, each on its own connection, and sends heartbeats. Meanwhile, --committers commit offsets
+synchronously ("bench sync-loop" gives the disk's baseline). With --groups -1, only the committers run. At the end, the
+members leave and the groups are deleted.
 
-With --commit-only every group gets one committed offset instead, and no members; --fetch-all fetches those offsets
-and compares. It waits for a broker that is not there yet, so started with a broker it says how long its users wait.
---delete deletes those groups.`,
+--commit-only commits one offset per group, without members. --fetch-all fetches and verifies those offsets. It waits
+for the broker to come up, so it can measure recovery time after a restart. --delete deletes those groups.`,
 		Example: `  streambus bench groups --groups 1000 --members 3 --pid $(pgrep -x streambus)
   streambus bench groups --groups -1 --committers 1
   streambus bench groups --commit-only --groups 10000
@@ -44,20 +42,20 @@ and compares. It waits for a broker that is not there yet, so started with a bro
 	}
 	o.add(a, c)
 	f := c.Flags()
-	f.IntVar(&o.load.Groups, "groups", 1000, "how many groups; -1: none")
-	f.IntVar(&o.load.Members, "members", 3, "members of each group")
-	f.DurationVar(&o.load.SessionTimeout, "session-timeout", 45*time.Second, "of each member")
-	f.DurationVar(&o.load.Heartbeat, "heartbeat", 3*time.Second, "how often each member sends one")
-	f.IntVar(&o.load.Connections, "connections", 0, "connections that all members share for heartbeats (0: each has its own); with --commit-only and --fetch-all those to each coordinator (0: 16)")
-	f.IntVar(&o.load.Committers, "committers", 0, "loops that commit one offset after the other")
-	f.StringVar(&o.load.Prefix, "group-prefix", "bench-group", "prefix of the names of groups")
-	f.DurationVar(&o.load.Duration, "duration", 30*time.Second, "how long")
+	f.IntVar(&o.load.Groups, "groups", 1000, "number of groups; -1: none")
+	f.IntVar(&o.load.Members, "members", 3, "members per group")
+	f.DurationVar(&o.load.SessionTimeout, "session-timeout", 45*time.Second, "session timeout of each member")
+	f.DurationVar(&o.load.Heartbeat, "heartbeat", 3*time.Second, "heartbeat interval")
+	f.IntVar(&o.load.Connections, "connections", 0, "shared heartbeat connections (0: one per member); with --commit-only and --fetch-all, connections per coordinator (0: 16)")
+	f.IntVar(&o.load.Committers, "committers", 0, "number of synchronous offset committers")
+	f.StringVar(&o.load.Prefix, "group-prefix", "bench-group", "group id prefix")
+	f.DurationVar(&o.load.Duration, "duration", 30*time.Second, "run time")
 	f.DurationVar(&o.load.WarmUp, "warm-up", 5*time.Second, "how long to wait after all members have joined")
 	f.BoolVar(&o.commitOnly, "commit-only", false, "commit one offset for each group, no members")
 	f.BoolVar(&o.fetchAll, "fetch-all", false, "fetch and compare the offsets of all groups")
 	f.BoolVar(&o.deleteThem, "delete", false, "delete the groups")
-	f.IntVar(&o.offsets.Batch, "batch", 100, "groups in one request of --fetch-all")
-	f.DurationVar(&o.offsets.Timeout, "timeout", time.Minute, "how long --commit-only, --fetch-all and --delete may take")
+	f.IntVar(&o.offsets.Batch, "batch", 100, "groups per request for --fetch-all")
+	f.DurationVar(&o.offsets.Timeout, "timeout", time.Minute, "timeout for --commit-only, --fetch-all and --delete")
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		f, err := format()
@@ -138,7 +136,7 @@ func latencyRow(t *cli.TableWriter, name string, rate float64, l *bench.Latency)
 
 func processRows(t *cli.TableWriter, broker, driver *bench.Process) {
 	if p := broker; p != nil {
-		t.Row("broker", fmt.Sprintf("%.1f%% of a core, %.1f us CPU a request, %s resident (%s anonymous, peak %s)", p.CPUPercent,
+		t.Row("broker", fmt.Sprintf("%.1f%% of a core, %.1f us CPU per request, %s resident (%s anonymous, peak %s)", p.CPUPercent,
 			p.MicrosPerRecord, cli.FormatBytes(p.RSS), cli.FormatBytes(p.Anonymous), cli.FormatBytes(p.Peak)))
 	}
 	if p := driver; p != nil {
@@ -154,7 +152,7 @@ func (r *offsetsResult) WriteTable(w io.Writer) error {
 	t := cli.NewTableWriter(w)
 	t.Row("load", fmt.Sprintf("%s, %d groups, %d connections", r.Kind, r.Groups, r.Connections))
 	t.Row("took", fmt.Sprintf("%.3f s, %.3f s of it to find the coordinators", r.Seconds, r.FindSeconds))
-	t.Row("groups", fmt.Sprintf("%d done, %d without an offset, %d with another", r.Done, r.Missing, r.Wrong))
+	t.Row("groups", fmt.Sprintf("%d done, %d without an offset, %d with a wrong offset", r.Done, r.Missing, r.Wrong))
 	latencyRow(t, "requests", float64(r.Requests)/r.Seconds, r.Latency)
 	t.Row("retries", r.Retries)
 	processRows(t, r.Broker, r.Driver)
@@ -165,9 +163,9 @@ func newBenchSyncLoop(a *app) *cobra.Command {
 	var o bench.SyncLoopOptions
 	c := &cobra.Command{
 		Use:   "sync-loop",
-		Short: "Measure how long a disk takes to store a few bytes durably",
-		Long: `Writes a few bytes to a file, waits until the disk has them (fdatasync), and begins again: what a broker can't be
-faster than if it answers each request by itself when it is durable. The file is removed at the end.`,
+		Short: "Measure the fsync latency of a disk",
+		Long: `Repeatedly writes a few bytes to a file and calls fdatasync. This is the lower bound on the latency of a durable write.
+The file is removed at the end.`,
 		Example: `  streambus bench sync-loop --dir ./data
   streambus bench sync-loop --dir ./data --size 1000 --preallocate -o json`,
 		Args:              takes(0, 0),
@@ -176,11 +174,11 @@ faster than if it answers each request by itself when it is durable. The file is
 	f := c.Flags()
 	f.StringVar(&o.Dir, "dir", ".", "where to create the file")
 	_ = c.MarkFlagDirname("dir")
-	f.IntVar(&o.Size, "size", 200, "bytes of each write; 200 is about a committed offset")
-	f.DurationVar(&o.Duration, "duration", 5*time.Second, "how long")
-	f.Int64Var(&o.Count, "count", 0, "stop after so many writes")
-	f.Float64Var(&o.Rate, "rate", 0, "writes a second; latency then counts from when a write was due; 0: one after the other")
-	f.BoolVar(&o.Preallocate, "preallocate", false, "allocate the blocks of the file first")
+	f.IntVar(&o.Size, "size", 200, "bytes per write; an offset commit is about 200")
+	f.DurationVar(&o.Duration, "duration", 5*time.Second, "run time")
+	f.Int64Var(&o.Count, "count", 0, "stop after this many writes")
+	f.Float64Var(&o.Rate, "rate", 0, "writes per second, with latency measured from the scheduled time; 0: unlimited")
+	f.BoolVar(&o.Preallocate, "preallocate", false, "preallocate the file")
 	format := a.read(c)
 	c.RunE = func(*cobra.Command, []string) error {
 		f, err := format()

@@ -16,25 +16,25 @@ func newBenchReady(a *app) *cobra.Command {
 	var o bench.ReadyOptions
 	c := &cobra.Command{
 		Use:   "ready",
-		Short: "Measure how soon every partition of a topic can be used",
-		Long: `Asks every partition of a topic for its end, then for its last batch, and gives it a record with acks=all, and prints
-when the last one had answered. It waits for brokers that are not there yet and counts from its own start: begun in the
-moment before a broker is, it says how long users of that broker wait after a crash.
+		Short: "Measure the time until all partitions of a topic are available",
+		Long: `For every partition of a topic, lists the end offset, fetches the last batch and produces a record with acks=all. Prints
+the time until the last response, measured from the start of the command. It waits for brokers to come up.
 
-Make a topic with many partitions and load, end the broker with kill -9, and begin both again.`,
+To measure crash recovery, fill a topic with many partitions, stop the broker with kill -9, then start this command and
+the broker together.`,
 		Example: `  streambus bench produce --topic many --partitions 10000 --bytes 2000000000
   kill -9 $(pgrep -x streambus); streambus bench ready --topic many & streambus serve`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := c.Flags()
-	f.StringSliceVarP(&o.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
+	f.StringSliceVarP(&o.Bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	f.StringVar(&o.Topic, "topic", "bench", "the topic, which must exist")
-	f.IntVar(&o.Connections, "connections", 4, "connections to each broker, each with one request at a time")
-	f.IntVar(&o.Batch, "batch", 250, "partitions in one request")
-	f.IntVar(&o.RecordSize, "record-size", 100, "bytes of the value that each partition gets")
+	f.IntVar(&o.Connections, "connections", 4, "connections per broker, each with one request in flight")
+	f.IntVar(&o.Batch, "batch", 250, "partitions per request")
+	f.IntVar(&o.RecordSize, "record-size", 100, "record value size in bytes")
 	f.DurationVar(&o.Timeout, "timeout", time.Minute, "how long to wait")
-	f.IntSliceVar(&o.PIDs, "pid", nil, "process ids of brokers that run already, to measure their CPU time and memory together")
+	f.IntSliceVar(&o.PIDs, "pid", nil, "process ids of running brokers, to measure their total CPU time and memory")
 	a.credentials(c)
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -68,10 +68,10 @@ func (r *readyResult) WriteTable(w io.Writer) error {
 		}
 	}
 	t.Row("load", fmt.Sprintf("topic %s, %d partitions, %d of them empty", r.Topic, r.Partitions, r.Empty))
-	after("a broker answered", r.Answered)
+	after("first response", r.Answered)
 	after("leaders known", r.Located)
 	after("first acknowledgement", r.FirstAck)
-	after("all ends told", r.Listed)
+	after("all end offsets listed", r.Listed)
 	after("all last batches read", r.Fetched)
 	after("all acknowledged", r.Produced)
 	t.Row("last batches", cli.FormatBytes(r.FetchBytes))

@@ -61,13 +61,13 @@ func (r *benchResult) load() string {
 		s += fmt.Sprintf(", acks %d", *r.Acks)
 	}
 	if r.Rate > 0 {
-		s += fmt.Sprintf(", %.0f records/s asked for", r.Rate)
+		s += fmt.Sprintf(", %.0f records/s requested", r.Rate)
 	}
 	return s
 }
 
 func (r *benchResult) process(p *bench.Process) string {
-	return fmt.Sprintf("%.3f us CPU a %s, %.0f%% of a core", p.MicrosPerRecord, r.unit(), p.CPUPercent)
+	return fmt.Sprintf("%.3f us CPU per %s, %.0f%% of a core", p.MicrosPerRecord, r.unit(), p.CPUPercent)
 }
 
 func millis(us int64) string { return fmt.Sprintf("%.2f ms", float64(us)/1000) }

@@ -26,7 +26,7 @@ func exclusive(c *cobra.Command, flags ...string) error {
 		}
 	}
 	if len(given) > 1 {
-		return usage(c, fmt.Errorf("%s exclude each other", strings.Join(given, " and ")))
+		return usage(c, fmt.Errorf("%s are mutually exclusive", strings.Join(given, " and ")))
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 func newCluster(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Show the cluster as a whole, change which nodes it has, and move replicas between them",
+		Short: "Describe the cluster, add and remove nodes, and balance replicas",
 		Example: `  streambus cluster describe
   streambus cluster describe --partitions -o json
   streambus cluster remove 4`,
@@ -28,21 +28,26 @@ func newClusterDescribe(a *app) *cobra.Command {
 	var o cli.DescribeClusterOptions
 	c := &cobra.Command{
 		Use:   "describe",
-		Short: "Show nodes, the metadata quorum and how many partitions are in trouble",
-		Long: `Shows the cluster's id, its active controller, the members of the metadata quorum (who votes, what each lacks of the leader's
-log, when it last had all of it), the nodes with what they lead and hold, and how many partitions have no leader, fewer
-replicas in sync than min.insync.replicas demands, replicas that are not in sync, or another leader than their first replica.
+		Short: "Show nodes, the metadata quorum and partition health",
+		Long: `Shows the cluster id, the active controller, the metadata quorum (voters, lag, last caught-up time), and the leader and
+replica counts of each node. Also counts partitions that are offline, below min.insync.replicas, under-replicated or not
+on their preferred leader.
 
-States of a node: up; fenced (registered, and given to no client, because it stopped or is not heard); silent (the cluster
-counts on it, and it does not answer from here); missing (it has replicas and is not known to the cluster); unknown (a
-controller that is no broker). The exit code is 1 if something could not be asked for; what could be is printed.`,
+Node states:
+  up        serving clients
+  fenced    registered, but stopped or missing heartbeats; not advertised to clients
+  silent    active in the cluster, but unreachable from this machine
+  missing   has replicas, but is not registered
+  unknown   a controller without the broker role
+
+If a request fails, the partial result is printed and the exit code is 1.`,
 		Example: `  streambus cluster describe
   streambus cluster describe --partitions
   streambus cluster describe -b 127.0.0.1:9092,127.0.0.1:9192 -o yaml`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().BoolVar(&o.Partitions, "partitions", false, "also list the partitions that are in trouble")
+	c.Flags().BoolVar(&o.Partitions, "partitions", false, "also list unhealthy partitions")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		described, err := cli.DescribeCluster(ctx, a.target(), o)
 		if described == nil {

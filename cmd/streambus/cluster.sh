@@ -55,14 +55,14 @@ await_ready() {
     for ((tries = within * 10; tries > 0; tries--)); do
       if ready "$n"; then break; fi
       if ! alive "$n"; then
-        echo "node $n ended while it started; the end of $data/$n.log:" >&2
+        echo "node $n exited during startup; last lines of $data/$n.log:" >&2
         tail -n 5 "$data/$n.log" >&2
         return 1
       fi
       sleep 0.1
     done
     if [ "$tries" -eq 0 ]; then
-      echo "node $n does not serve after $within s; see $data/$n.log" >&2
+      echo "node $n is not ready after $within s; see $data/$n.log" >&2
       return 1
     fi
   done
@@ -79,12 +79,12 @@ stop_all() {
       sleep 0.1
     done
     if alive "$n"; then
-      echo "node $n does not stop; it is ended at once"
+      echo "node $n did not stop in time; killing it"
       kill -KILL "${pids[$n]}" 2>/dev/null || true
     fi
     wait "${pids[$n]}" || code=1
   done
-  if [ "$code" -eq 0 ]; then echo "stopped"; else echo "a node did not end cleanly; see $data/*.log"; fi
+  if [ "$code" -eq 0 ]; then echo "stopped"; else echo "a node did not exit cleanly; see $data/*.log"; fi
   exit "${1:-$code}"
 }
 
@@ -115,10 +115,10 @@ while [ "${pids[1]}" -ne 0 ] || [ "${pids[2]}" -ne 0 ] || [ "${pids[3]}" -ne 0 ]
       wait "${pids[$n]}" || code=$?
       pids[$n]=0
       command_of "$n"
-      echo "node $n ended (exit code $code); the others go on. To start it again: $(printf '%q ' "${words[@]}")"
+      echo "node $n exited (exit code $code); the others keep running. To restart it: $(printf '%q ' "${words[@]}")"
     fi
   done
   sleep 1
 done 2>/dev/null # bash has lines of its own for who was killed
-echo "all nodes have ended" >&2
+echo "all nodes have exited" >&2
 exit 1

@@ -11,11 +11,12 @@ import (
 func newClusterAddVoter(a *app) *cobra.Command {
 	return a.changeNode(&cobra.Command{
 		Use:   "add-voter NODE",
-		Short: "Give a node a vote in the metadata quorum",
-		Long: `Gives a node a vote in the metadata quorum. The node must run and have joined the cluster. Three or five voters are best: an
-even number survives no more failures than one less.
+		Short: "Add a voter to the metadata quorum",
+		Long: `Makes a node a voter in the metadata quorum. The node must be running and have joined the cluster. Use three or five
+voters: an even number adds no fault tolerance.
 
-Only one change goes on at a time; another gets REQUEST_TIMED_OUT, as does a node that lacks too much of the metadata.`,
+The request fails with REQUEST_TIMED_OUT if another voter change is in progress or the node's metadata lags too far
+behind.`,
 		Example: `  streambus cluster add-voter 4`,
 	}, cli.AddVoter)
 }
@@ -23,11 +24,11 @@ Only one change goes on at a time; another gets REQUEST_TIMED_OUT, as does a nod
 func newClusterRemoveVoter(a *app) *cobra.Command {
 	return a.changeNode(&cobra.Command{
 		Use:   "remove-voter NODE",
-		Short: "Take a node's vote in the metadata quorum; it goes on as a broker",
-		Long: `Takes a node's vote in the metadata quorum. The node goes on as a broker and follows the metadata. It may have ended: then it no
-longer counts for the majority.
+		Short: "Remove a voter from the metadata quorum; it remains a broker",
+		Long: `Makes a voter an observer of the metadata quorum. The node remains a broker. A stopped voter can also be removed, and
+then no longer counts toward the majority.
 
-A voter stays if fewer than a majority of the others answer, because the cluster could then change nothing any more.`,
+The request is rejected unless a majority of the remaining voters is reachable.`,
 		Example: `  streambus cluster remove-voter 2`,
 	}, cli.RemoveVoter)
 }
@@ -35,9 +36,9 @@ A voter stays if fewer than a majority of the others answer, because the cluster
 func newClusterRemove(a *app) *cobra.Command {
 	return a.changeNode(&cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a node that has ended for good",
-		Long: `Removes a node from the cluster: its vote, if it has one, and its registration. A node that is alive, or still has replicas, is
-not removed. If the node is started again, it joins again.`,
+		Short: "Unregister a decommissioned node",
+		Long: `Removes a node from the metadata quorum and unregisters it. The node must be stopped and have no replicas. If it is
+restarted, it rejoins the cluster.`,
 		Example: `  streambus cluster remove 4`,
 	}, cli.RemoveNode)
 }

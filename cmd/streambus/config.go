@@ -15,7 +15,7 @@ import (
 func newConfig(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",
-		Short: "Look at configurations and change them",
+		Short: "View and change configuration",
 		Example: `  streambus config print --config server.properties
   streambus config describe topic orders
   streambus config set topic orders retention.ms=86400000
@@ -31,9 +31,9 @@ func newConfigPrint(a *app) *cobra.Command {
 	var changed bool
 	c := &cobra.Command{
 		Use:   "print [KEY]...",
-		Short: "Show every value of the configuration and where it comes from",
-		Long: `Reads the same flags, environment and file as serve and shows what serve would start with: every property with its
-value and its origin. A KEY may end in * to stand for all that begin so.`,
+		Short: "Show the effective configuration and the source of each value",
+		Long: `Reads the same flags, environment and file as serve, and prints every property with its value and source. A KEY ending
+in * matches a prefix.`,
 		Example: `  streambus config print
   streambus config print --config server.properties --changed
   streambus config print 'log.*' listeners -o json`,
@@ -41,7 +41,7 @@ value and its origin. A KEY may end in * to stand for all that begin so.`,
 		ValidArgsFunction: completeKeys,
 	}
 	src.add(c)
-	c.Flags().BoolVar(&changed, "changed", false, "only what is not a default")
+	c.Flags().BoolVar(&changed, "changed", false, "only non-default values")
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, keys []string) error {
 		f, err := format()
@@ -122,7 +122,7 @@ func configList(entries []config.Entry, keys []string, changed bool) (configEntr
 	}
 	for _, key := range keys {
 		if !found[key] {
-			return nil, fmt.Errorf("there is no property %q", key)
+			return nil, fmt.Errorf("unknown property %q", key)
 		}
 	}
 	return list, nil

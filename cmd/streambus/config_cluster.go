@@ -13,9 +13,9 @@ func newConfigDescribe(a *app) *cobra.Command {
 	var o cli.DescribeConfigsOptions
 	c := &cobra.Command{
 		Use:   "describe KIND [NAME]...",
-		Short: "Show what is configured of topics, brokers, groups and client metrics",
-		Long: `Shows the properties that differ from their defaults, and where each value comes from. KIND is topic, broker, broker-logger,
-client-metrics or group; without a NAME all of the kind are shown. --default stands for all brokers together.`,
+		Short: "Show the configuration of topics, brokers, groups and client metrics",
+		Long: `Shows non-default properties and the source of each value. KIND is topic, broker, broker-logger, client-metrics or
+group. Without a NAME, all resources of that kind are shown. --default selects the cluster-wide broker defaults.`,
 		Example: `  streambus config describe topic orders
   streambus config describe topic orders --all -v
   streambus config describe broker 1 -o json
@@ -24,9 +24,9 @@ client-metrics or group; without a NAME all of the kind are shown. --default sta
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.configResources(true),
 	}
-	c.Flags().BoolVar(&o.All, "all", false, "also properties that are as by default")
-	c.Flags().BoolVarP(&o.Verbose, "verbose", "v", false, "with types, where values are looked for, and (as JSON and YAML) documentation")
-	c.Flags().BoolVar(&o.Default, "default", false, "what is set for all brokers")
+	c.Flags().BoolVar(&o.All, "all", false, "include properties with default values")
+	c.Flags().BoolVarP(&o.Verbose, "verbose", "v", false, "include types, synonyms and, in JSON and YAML, documentation")
+	c.Flags().BoolVar(&o.Default, "default", false, "show the cluster-wide broker defaults")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Kind, o.Names = args[0], args[1:]
 		if len(o.Names) == 1 && o.Names[0] == "" {
@@ -44,7 +44,7 @@ client-metrics or group; without a NAME all of the kind are shown. --default sta
 type resourceFlag struct{ all bool }
 
 func (f *resourceFlag) add(c *cobra.Command) {
-	c.Flags().BoolVar(&f.all, "default", false, "of all brokers: leave out NAME")
+	c.Flags().BoolVar(&f.all, "default", false, "change the cluster-wide broker defaults; omit NAME")
 }
 
 // split takes KIND and NAME off the arguments.
@@ -52,7 +52,7 @@ func (f *resourceFlag) split(c *cobra.Command, args []string) (cli.ConfigResourc
 	name, rest := "", args[1:]
 	if !f.all {
 		if len(rest) == 0 {
-			return cli.ConfigResource{}, nil, usage(c, errors.New("argument missing: "+c.UseLine()))
+			return cli.ConfigResource{}, nil, usage(c, errors.New("missing argument: "+c.UseLine()))
 		}
 		name, rest = rest[0], rest[1:]
 	}
@@ -65,13 +65,13 @@ func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
 	var f resourceFlag
 	var dryRun bool
 	f.add(c)
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "let the broker check everything and change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate the request without applying it")
 	c.Args = takes(1, -1)
 	c.ValidArgsFunction = a.configResources(false)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		r, rest, err := f.split(c, args)
 		if err == nil && len(rest) == 0 {
-			err = usage(c, errors.New("argument missing: "+c.UseLine()))
+			err = usage(c, errors.New("missing argument: "+c.UseLine()))
 		}
 		if err != nil {
 			return nil, err
@@ -91,7 +91,7 @@ func configChange(a *app, c *cobra.Command, op cli.ConfigOp) *cobra.Command {
 func newConfigSet(a *app) *cobra.Command {
 	return configChange(a, &cobra.Command{
 		Use:   "set KIND NAME KEY=VALUE...",
-		Short: "Set properties of a topic, broker, group or of client metrics",
+		Short: "Set properties of a topic, broker, group or client metrics subscription",
 		Example: `  streambus config set topic orders retention.ms=86400000 cleanup.policy=compact
   streambus config set broker --default log.retention.ms=3600000 --dry-run
   streambus config set group billing consumer.session.timeout.ms=60000
@@ -102,7 +102,7 @@ func newConfigSet(a *app) *cobra.Command {
 func newConfigUnset(a *app) *cobra.Command {
 	return configChange(a, &cobra.Command{
 		Use:   "unset KIND NAME KEY...",
-		Short: "Give properties their default back",
+		Short: "Reset properties to their defaults",
 		Example: `  streambus config unset topic orders retention.ms
   streambus config unset broker --default log.retention.ms`,
 	}, cli.ConfigUnset)
@@ -111,7 +111,7 @@ func newConfigUnset(a *app) *cobra.Command {
 func newConfigAppend(a *app) *cobra.Command {
 	return configChange(a, &cobra.Command{
 		Use:     "append KIND NAME KEY=VALUE...",
-		Short:   "Add values to properties that are lists",
+		Short:   "Add values to list properties",
 		Example: "  streambus config append topic orders cleanup.policy=compact",
 	}, cli.ConfigAppend)
 }
@@ -119,7 +119,7 @@ func newConfigAppend(a *app) *cobra.Command {
 func newConfigSubtract(a *app) *cobra.Command {
 	return configChange(a, &cobra.Command{
 		Use:     "subtract KIND NAME KEY=VALUE...",
-		Short:   "Take values out of properties that are lists",
+		Short:   "Remove values from list properties",
 		Example: "  streambus config subtract topic orders cleanup.policy=delete",
 	}, cli.ConfigSubtract)
 }
@@ -128,7 +128,7 @@ func newConfigDiff(a *app) *cobra.Command {
 	var f resourceFlag
 	c := &cobra.Command{
 		Use:   "diff KIND NAME [OTHER]",
-		Short: "Compare a configuration with the defaults, or with another's",
+		Short: "Compare a configuration with the defaults or with another resource",
 		Example: `  streambus config diff topic orders
   streambus config diff topic orders payments
   streambus config diff broker 1 2 -o json`,
@@ -148,7 +148,7 @@ func newConfigDiff(a *app) *cobra.Command {
 			}
 		}
 		if len(rest) > 1 {
-			return nil, usage(c, errors.New("only two can be compared"))
+			return nil, usage(c, errors.New("only two resources can be compared"))
 		}
 		diff, err := cli.DiffConfigs(ctx, a.target(), r, other)
 		if err != nil {

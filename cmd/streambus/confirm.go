@@ -9,7 +9,7 @@ import (
 )
 
 // errUnconfirmed ends a command whose question was not answered with yes.
-var errUnconfirmed = errors.New("nothing was changed: answer y, or give --yes")
+var errUnconfirmed = errors.New("nothing was changed: answer y, or pass --yes")
 
 // confirm asks on standard error and reads the answer from standard input.
 func (a *app) confirm(ctx context.Context, question string) error {

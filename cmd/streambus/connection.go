@@ -22,43 +22,43 @@ type connection struct {
 // cluster adds the flags for the addresses and credentials of a cluster.
 func (a *app) cluster(c *cobra.Command) {
 	a.brokers(c)
-	c.Flags().DurationVar(&a.timeout, "timeout", 30*time.Second, "how long to wait for an answer")
+	c.Flags().DurationVar(&a.timeout, "timeout", 30*time.Second, "request timeout")
 	a.security(c)
 }
 
 // brokers adds -b, without completion, and the flags of profiles.
 func (a *app) brokers(c *cobra.Command) {
-	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
+	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	_ = c.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 	a.profiles(c)
-	c.Flags().StringVar(&a.connection.profile, "profile", "", "take address and credentials from this profile (STREAMBUS_PROFILE)")
+	c.Flags().StringVar(&a.connection.profile, "profile", "", "connection profile to use (STREAMBUS_PROFILE)")
 	_ = c.RegisterFlagCompletionFunc("profile", a.profileNames)
 }
 
 // profiles adds the flag for the path of the profiles.
 func (a *app) profiles(c *cobra.Command) {
-	c.Flags().StringVar(&a.connection.file, "config-file", "", "where profiles are (STREAMBUS_CONFIG; default ~/.config/streambus/config.yaml)")
+	c.Flags().StringVar(&a.connection.file, "config-file", "", "profile file (STREAMBUS_CONFIG; default ~/.config/streambus/config.yaml)")
 }
 
 // security adds the flags for the client's name, TLS and SASL.
 func (a *app) security(c *cobra.Command) {
-	c.Flags().StringVar(&a.connection.clientID, "client-id", "", "what the broker logs of this client; streambus if empty")
+	c.Flags().StringVar(&a.connection.clientID, "client-id", "", "client id sent to the broker; streambus if empty")
 	a.credentials(c)
 }
 
 // credentials adds the flags for TLS and SASL.
 func (a *app) credentials(c *cobra.Command) {
 	f, n := c.Flags(), &a.connection
-	f.BoolVar(&n.tls.Enabled, "tls", false, "encrypt connections")
-	f.StringVar(&n.tls.CA, "tls-ca", "", "file with certificates to trust, PEM; the system's if empty")
-	f.StringVar(&n.tls.Cert, "tls-cert", "", "file with this client's certificate, PEM")
-	f.StringVar(&n.tls.Key, "tls-key", "", "file with its key, PEM")
-	f.StringVar(&n.tls.ServerName, "tls-server-name", "", "name to look for in the broker's certificate; the address's host if empty")
+	f.BoolVar(&n.tls.Enabled, "tls", false, "connect with TLS")
+	f.StringVar(&n.tls.CA, "tls-ca", "", "PEM file with trusted CA certificates; the system trust store if empty")
+	f.StringVar(&n.tls.Cert, "tls-cert", "", "PEM file with the client certificate, for mutual TLS")
+	f.StringVar(&n.tls.Key, "tls-key", "", "PEM file with the client's private key")
+	f.StringVar(&n.tls.ServerName, "tls-server-name", "", "host name to verify in the broker's certificate; the broker's host if empty")
 	f.BoolVar(&n.tls.Insecure, "tls-insecure", false, "don't verify the broker's certificate")
-	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "how to log in", cli.Mechanisms)
-	f.StringVar(&n.sasl.User, "sasl-user", "", "who logs in")
-	f.BoolVar(&n.sasl.Token, "sasl-token", false, "user and password are the id and the HMAC of a delegation token")
-	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password, or the token of OAUTHBEARER (or set STREAMBUS_SASL_PASSWORD)")
+	choice(c, &n.sasl.Mechanism, "sasl-mechanism", "", "", "SASL mechanism", cli.Mechanisms)
+	f.StringVar(&n.sasl.User, "sasl-user", "", "SASL user name")
+	f.BoolVar(&n.sasl.Token, "sasl-token", false, "authenticate with a delegation token: the user is its id, the password its HMAC")
+	f.StringVar(&n.sasl.PasswordFile, "sasl-password-file", "", "file with the password or OAUTHBEARER token (or set STREAMBUS_SASL_PASSWORD)")
 	f.StringVar(&n.sasl.Kerberos.Keytab, "sasl-keytab", "", "keytab of --sasl-user for GSSAPI; the ticket cache of kinit if empty")
 	f.StringVar(&n.sasl.Kerberos.Service, "sasl-service", "", "Kerberos service name of the brokers; kafka if empty")
 }

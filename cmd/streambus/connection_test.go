@@ -58,7 +58,7 @@ func TestAProfileSaysWhereTheClusterIs(t *testing.T) {
 		t.Errorf("completion of profiles: %q", out)
 	}
 	must(t, "", "profile", "remove", "first")
-	if code, _, stderr := call(t, "", "topic", "list"); code != exitUsage || !strings.Contains(stderr, `no profile "first"`) {
+	if code, _, stderr := call(t, "", "topic", "list"); code != exitUsage || !strings.Contains(stderr, `profile "first" not found`) {
 		t.Errorf("%d %s", code, stderr)
 	}
 	path := filepath.Join(home, ".config", "streambus", "config.yaml")

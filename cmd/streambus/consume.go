@@ -25,20 +25,20 @@ func newConsume(a *app) *cobra.Command {
 	var flags consumeFlags
 	c := &cobra.Command{
 		Use:   "consume TOPIC...",
-		Short: "Read records of a topic, or of several as a member of a group",
-		Long: `Reads a topic from its start, or from where a flag says, and prints each record; without --until-end or --count it
-waits for more until it is interrupted.
+		Short: "Consume records from topics",
+		Long: `Prints the records of a topic, from the beginning by default. Without --until-end or --count, it waits for new records
+until interrupted.
 
-With --group it joins a consumer group, goes on where the group has committed, and begins at --offset (earliest, latest) or
---timestamp elsewhere. What was printed is committed as it goes and at the end, when it also leaves the group.
+With --group, it joins a consumer group and resumes from the committed offsets. Partitions without one start at --offset
+(earliest, latest) or --timestamp. Offsets of printed records are committed periodically and on exit.
 
-With --group and --share it joins a share group, whose members are given each record once, and accepts what was printed. Where
-such a group begins is its property share.auto.offset.reset.
+With --group and --share, it joins a share group and acknowledges each printed record. The group property
+share.auto.offset.reset sets the starting position.
 
-Text (-o text, --format) has keys and values byte for byte. JSON and YAML write what is not UTF-8 as base64 and say so in
-keyEncoding and valueEncoding; produce --format json reads it back. A table shows control characters as \n, \x1b.
+Text output (-o text, --format) prints keys and values unchanged. JSON and YAML encode non-UTF-8 data as base64 and set
+keyEncoding or valueEncoding; "produce --format json" reads this format. Tables escape control characters as \n, \x1b.
 
-What --format prints for a record:
+Placeholders for --format:
   %s value      %S its length (-1: null)   %R its length as 4 bytes
   %k key        %K its length (-1: null)   %h headers, name=value,...
   %t topic      %p partition               %o offset
@@ -57,16 +57,16 @@ What --format prints for a record:
 	}
 	flags.add(c)
 	f := c.Flags()
-	f.StringSliceVarP(&flags.partitions, "partition", "p", nil, "partitions to read, as 0,3-5; all if left out")
-	f.StringVarP(&flags.offset, "offset", "O", "earliest", "where to begin: earliest, latest, an offset, or -N for N before the end")
-	f.StringVar(&flags.since, "timestamp", "", "begin with records of this time: RFC 3339, milliseconds, or a duration ago as 15m")
-	f.StringVar(&flags.since, "since", "", "the same as --timestamp")
-	f.BoolVarP(&o.UntilEnd, "until-end", "e", false, "stop at what is the end when the command starts")
-	f.Int64VarP(&o.Count, "count", "n", 0, "stop after so many records; 0: never")
-	f.StringVarP(&o.Template, "format", "f", o.Template, "what to print for a record, see above")
-	choice(c, &flags.keyEncoding, "key-encoding", "", string(cli.String), "how keys are printed", cli.Encodings)
-	choice(c, &flags.valEncoding, "value-encoding", "", string(cli.String), "how values are printed", cli.Encodings)
-	choice(c, &flags.isolation, "isolation-level", "", isolations[0], "whether records of open and aborted transactions are read", isolations)
+	f.StringSliceVarP(&flags.partitions, "partition", "p", nil, "partitions to read, such as 0,3-5; all by default")
+	f.StringVarP(&flags.offset, "offset", "O", "earliest", "start position: earliest, latest, an offset, or -N for N before the end")
+	f.StringVar(&flags.since, "timestamp", "", "start at this time: RFC 3339, epoch milliseconds, or a duration ago such as 15m")
+	f.StringVar(&flags.since, "since", "", "alias for --timestamp")
+	f.BoolVarP(&o.UntilEnd, "until-end", "e", false, "stop at the current end offsets")
+	f.Int64VarP(&o.Count, "count", "n", 0, "stop after this many records; 0: unlimited")
+	f.StringVarP(&o.Template, "format", "f", o.Template, "output format for each record; see the placeholders above")
+	choice(c, &flags.keyEncoding, "key-encoding", "", string(cli.String), "output encoding of keys", cli.Encodings)
+	choice(c, &flags.valEncoding, "value-encoding", "", string(cli.String), "output encoding of values", cli.Encodings)
+	choice(c, &flags.isolation, "isolation-level", "", isolations[0], "transaction isolation level", isolations)
 	a.cluster(c)
 	format := a.output(c, cli.Text, cli.Text, cli.Table, cli.JSON, cli.YAML)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -105,10 +105,10 @@ What --format prints for a record:
 func (flags *consumeFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVarP(&flags.member.Group, "group", "g", "", "read as a member of this consumer group")
-	f.StringVar(&flags.member.InstanceID, "instance-id", "", "be this static member of the group (group.instance.id)")
-	choice(c, &flags.member.Assignor, "assignor", "", cli.Assignors[0], "how the group shares partitions out", cli.Assignors)
-	f.BoolVar(&flags.member.NoCommit, "no-commit", false, "commit nothing")
-	f.BoolVar(&flags.share, "share", false, "the group is a share group")
+	f.StringVar(&flags.member.InstanceID, "instance-id", "", "static member id (group.instance.id)")
+	choice(c, &flags.member.Assignor, "assignor", "", cli.Assignors[0], "partition assignment strategy", cli.Assignors)
+	f.BoolVar(&flags.member.NoCommit, "no-commit", false, "do not commit offsets")
+	f.BoolVar(&flags.share, "share", false, "join --group as a share group")
 }
 
 // checkGroup refuses flags that need --group, and flags that exclude it.
@@ -119,18 +119,18 @@ func (flags *consumeFlags) checkGroup(c *cobra.Command, topics []string) error {
 		}
 		for _, name := range []string{"offset", "timestamp", "since", "until-end", "isolation-level", "instance-id", "assignor", "no-commit"} {
 			if flags.share && c.Flags().Changed(name) {
-				return usage(c, fmt.Errorf("--%s is not for members of a share group", name))
+				return usage(c, fmt.Errorf("--%s cannot be used with a share group", name))
 			}
 		}
 		return exclusive(c, "group", "partition")
 	}
 	for _, name := range []string{"instance-id", "assignor", "no-commit", "share"} {
 		if c.Flags().Changed(name) {
-			return usage(c, fmt.Errorf("--%s is for members of a --group", name))
+			return usage(c, fmt.Errorf("--%s requires --group", name))
 		}
 	}
 	if len(topics) > 1 {
-		return usage(c, errors.New("several topics are for members of a --group"))
+		return usage(c, errors.New("consuming several topics requires --group"))
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (flags *consumeFlags) read(c *cobra.Command, o *cli.ConsumeOptions) (err er
 	}
 	if flags.since != "" {
 		if c.Flags().Changed("offset") {
-			return usage(c, errors.New("--offset and --timestamp exclude each other"))
+			return usage(c, errors.New("--offset and --timestamp are mutually exclusive"))
 		}
 		if o.Start, err = cli.StartAtTime(flags.since, time.Now()); err != nil {
 			return err
@@ -161,10 +161,10 @@ func (flags *consumeFlags) read(c *cobra.Command, o *cli.ConsumeOptions) (err er
 		o.ReadCommitted = true
 	case "read_uncommitted":
 	default:
-		return usage(c, errors.New("--isolation-level is read_uncommitted or read_committed"))
+		return usage(c, errors.New("--isolation-level must be read_uncommitted or read_committed"))
 	}
 	if c.Flags().Changed("format") && o.Output != cli.Text {
-		return usage(c, errors.New("--format is for -o text alone"))
+		return usage(c, errors.New("--format requires -o text"))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 func newDebug(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "debug",
-		Short: "Send any request, show versions, error codes and the content of files, collect a bundle for support",
+		Short: "Send raw requests, inspect data files and collect support bundles",
 		Example: `  streambus debug request Metadata
   streambus debug versions
   streambus debug errors 27
@@ -37,16 +37,15 @@ func newDebugRequest(a *app) *cobra.Command {
 	var o debugRequest
 	c := &cobra.Command{
 		Use:   "request NAME|KEY [JSON|@FILE|-]",
-		Short: "Send a request written as JSON, print the answer",
-		Long: `Sends one request and prints its answer as it came. What the JSON does not name keeps the protocol's default; without
-JSON all does. Fields are called as in --template: the names of kmsg with a small first letter, in whatever case, with
-Ms for Millis. Bytes are base64, hex:... or text:...; uuids are base64 or hex. Numbers of enumerations may be names,
-as "resourceType":"topic". "unknownTags":{"7":"..."} adds tagged fields.
+		Short: "Send a Kafka request written as JSON and print the response",
+		Long: `Sends one request and prints the response. Omitted fields have their protocol defaults. --template shows the field
+names: they are those of kmsg, case-insensitive, with Ms for Millis. Bytes are base64, hex:... or text:...; UUIDs are
+base64 or hex. Enums can be given by name, as in "resourceType":"topic". "unknownTags":{"7":"..."} adds tagged fields.
 
-The request goes where a client would send it: to the coordinator of its first group or transactional id, to the leader
-of its first partition, to the broker whose configuration it is about, to the controller, else to the first bootstrap
-address; --broker sends it elsewhere. It is sent in the newest version that both sides know, or in --api-version, also
-if the broker doesn't serve that. What was sent where is said on standard error. Nothing is sent twice.`,
+The request is routed as a client would route it: to the coordinator of its first group or transactional id, the leader
+of its first partition, the broker being configured, the controller, or else the first bootstrap server. --broker
+overrides this. It uses the highest version that both sides support; --api-version forces a version, even an unsupported
+one. The version and destination are printed on standard error. The request is never retried.`,
 		Example: `  streambus debug request Metadata '{"topics":[{"topic":"orders"}]}'
   streambus debug request DescribeConfigs '{"resources":[{"resourceType":"topic","resourceName":"orders"}]}' -o table
   streambus debug request 3 --api-version 1 --broker 2
@@ -58,9 +57,9 @@ if the broker doesn't serve that. What was sent where is said on standard error.
 		ValidArgsFunction: completeAPIs,
 	}
 	f := c.Flags()
-	f.Int16Var(&o.version, "api-version", -1, "version of the request; -1: the newest that both sides know")
-	f.Int32Var(&o.broker, "broker", -1, "id of the broker to send it to; -1: the right one")
-	f.BoolVar(&o.list, "list", false, "list all requests, with the versions of both sides")
+	f.Int16Var(&o.version, "api-version", -1, "request version; -1: the highest that both sides support")
+	f.Int32Var(&o.broker, "broker", -1, "destination broker id; -1: route automatically")
+	f.BoolVar(&o.list, "list", false, "list all requests with client and broker versions")
 	f.BoolVar(&o.template, "template", false, "print an empty request and send nothing; -o table lists fields, types and versions")
 	a.cluster(c)
 	format := a.output(c, cli.JSON, cli.Table, cli.JSON, cli.YAML)
@@ -93,11 +92,11 @@ func (a *app) debug(ctx context.Context, c *cobra.Command, o debugRequest, args 
 	}
 	switch {
 	case o.list && len(args) > 0, o.list && o.template:
-		return nil, usage(c, errors.New("--list is for all requests"))
+		return nil, usage(c, errors.New("--list takes no request name"))
 	case o.list:
 		return debug.Versions(ctx, a.target(), broker, true)
 	case len(args) == 0:
-		return nil, usage(c, fmt.Errorf("argument missing: %s", c.UseLine()))
+		return nil, usage(c, fmt.Errorf("missing argument: %s", c.UseLine()))
 	case o.template:
 		return debug.NewTemplate(args[0], version)
 	}
@@ -142,7 +141,7 @@ func newDebugVersions(a *app) *cobra.Command {
 	var broker int32
 	c := &cobra.Command{
 		Use:   "versions",
-		Short: "Show the requests and features a broker serves",
+		Short: "Show the API versions and features a broker supports",
 		Example: `  streambus debug versions
   streambus debug versions --broker 2 -o json`,
 		Args:              takes(0, 0),

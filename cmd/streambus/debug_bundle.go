@@ -14,13 +14,13 @@ func newDebugBundle(a *app) *cobra.Command {
 	o := debug.BundleOptions{}
 	c := &cobra.Command{
 		Use:   "bundle [FILE]",
-		Short: "Collect what somebody needs who looks for a problem",
-		Long: `Writes a tar.gz with files about a running cluster: configurations without secrets, metadata, metrics, figures of the
-last day, slow requests, the last lines of each node's log, profiles. There is no record in it, but there are names of
-topics, groups, clients and hosts.
+		Short: "Collect a support bundle",
+		Long: `Writes a tar.gz with diagnostics from a running cluster: configuration without secrets, metadata, current metrics and
+their last day of history, slow requests, recent log lines and profiles. It contains no records, but does contain the
+names of topics, groups, clients and hosts.
 
-It is asked of the admin listener of one node, which asks the others. That needs the right to ALTER the cluster and,
-from other machines, always a login.`,
+The command calls the admin listener of one node, which collects from the others. It requires ALTER on the cluster.
+Remote callers must always authenticate.`,
 		Example: `  streambus debug bundle
   streambus debug bundle /tmp/problem.tar.gz --profile-time 30s
   streambus debug bundle --admin https://broker1.example.com:8080 --tls-ca ca.pem --sasl-user admin --sasl-password-file FILE`,
@@ -28,7 +28,7 @@ from other machines, always a login.`,
 	}
 	f := c.Flags()
 	f.StringVar(&o.URL, "admin", "http://127.0.0.1:8080", "address of a node's admin listener")
-	f.DurationVar(&o.Profile, "profile-time", 5*time.Second, "for how long the nodes profile their processors, 30s at most; 0: not at all")
+	f.DurationVar(&o.Profile, "profile-time", 5*time.Second, "CPU profile duration, at most 30s; 0: no CPU profile")
 	a.cluster(c)
 	c.RunE = func(_ *cobra.Command, args []string) (err error) {
 		name := debug.BundleName(time.Now())

@@ -17,16 +17,16 @@ import (
 func newDebugWAL(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wal FILE",
-		Short: "Print the content of a file of the log",
-		Long: `Prints the frames of a WAL file: record batches, by the ids of their topics, and control records. It changes nothing, and a
-broker may be using the file. What is no intact frame is told as damage; at the end of the newest file that is what a
-write or a crash has left unfinished. log/docs/format of the sources shows every byte.`,
+		Short: "Dump a write-ahead log file",
+		Long: `Prints the frames of a WAL file: record batches with their topic ids, and control records. It is read-only and safe to
+run beside a broker. Invalid frames are reported as corrupt; at the end of the newest file, they indicate a write in
+progress or interrupted by a crash. The format is documented in log/docs/format in the source tree.`,
 		Example: `  streambus debug wal ./data/wal/0000000001.wal
   streambus debug wal ./data/wal/0000000001.wal --from 1048576 --limit 20 -o json`,
 		Args: takes(1, 1),
 	}
-	from := c.Flags().Int64("from", 0, "position in the file to begin at: a frame's")
-	limit := c.Flags().Int("limit", 0, "print so many frames at most; 0: all")
+	from := c.Flags().Int64("from", 0, "file position of the first frame to print")
+	limit := c.Flags().Int("limit", 0, "maximum number of frames; 0: all")
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := format()
@@ -53,7 +53,7 @@ type walDump struct{ *log.WALDump }
 // WriteTable prints a line for each batch and control record, and for each stretch of damage in its place.
 func (d walDump) WriteTable(w io.Writer) error {
 	if d.Header != "" {
-		fmt.Fprintf(w, "the file does not begin as one: %s\n", d.Header)
+		fmt.Fprintf(w, "invalid file header: %s\n", d.Header)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "POSITION\tSEQUENCE\tWHAT\tPARTITION\tOFFSETS\tEPOCH\tBYTES\tDETAIL")
@@ -87,21 +87,21 @@ func (d walDump) WriteTable(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s: %d frames up to %d of %d bytes, %d damaged places\n", d.File, len(d.Frames), d.End, d.Size, len(d.Damage))
+	_, err := fmt.Fprintf(w, "%s: %d frames up to %d of %d bytes, %d corrupt regions\n", d.File, len(d.Frames), d.End, d.Size, len(d.Damage))
 	return err
 }
 
 func newDebugIndex(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "index DIR",
-		Short: "Print the index of a data directory that no broker uses",
-		Long: `Prints every key of a data directory's index, with what it holds. It changes nothing. log/docs/format/index.md of the
-sources says what the kinds mean.`,
+		Short: "Dump the index of a data directory (offline)",
+		Long: `Prints every key and value in the index of a data directory, without modifying it. The key kinds are documented in
+log/docs/format/index.md in the source tree.`,
 		Example: `  streambus debug index ./data
   streambus debug index /var/lib/streambus --limit 100 -o json`,
 		Args: takes(1, 1),
 	}
-	limit := c.Flags().Int("limit", 0, "print so many keys at most; 0: all")
+	limit := c.Flags().Int("limit", 0, "maximum number of keys; 0: all")
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := format()

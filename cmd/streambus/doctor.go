@@ -10,15 +10,13 @@ import (
 func newDoctor(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Say why a client can't connect, and what to do about it",
-		Long: `Goes the way of a client from this machine, step by step: the name of each bootstrap address, the connection, what
-answers on the port (a Kafka broker and its versions, or HTTP, or nothing), TLS and its certificate, the login, the cluster, its
-controller and the metadata quorum, partitions without a leader or with replicas that are not in sync, and then every address that the
-brokers advertise: those are where clients really go, and where most of them fail. Run it where the client runs, with the client's
-bootstrap addresses and its settings for TLS and SASL.
+		Short: "Diagnose connection and cluster problems",
+		Long: `Checks each step that a client takes from this machine: DNS, TCP, protocol and API versions, TLS, authentication, the
+controller and metadata quorum, offline and under-replicated partitions, and every advertised listener (the most common
+cause of failures). Run it on the client's machine, with the client's bootstrap servers and TLS and SASL settings.
 
-Each finding says how bad it is (ok, warning, problem), why it matters and what to do. The exit code is 1 if there is
-a problem. Nothing is changed.`,
+Each finding has a severity (ok, warning, problem), an explanation and a suggested fix. The exit code is 1 if there is a
+problem. The command is read-only.`,
 		Example: `  streambus doctor
   streambus doctor -b kafka.example.com:9092
   streambus doctor -b broker1:9092,broker2:9092 --timeout 2s
@@ -29,7 +27,7 @@ a problem. Nothing is changed.`,
 	}
 	a.brokers(c)
 	a.security(c)
-	c.Flags().DurationVar(&a.timeout, "timeout", doctor.DefaultTimeout, "how long to wait in each step")
+	c.Flags().DurationVar(&a.timeout, "timeout", doctor.DefaultTimeout, "timeout for each check")
 	format := a.read(c)
 	c.RunE = func(*cobra.Command, []string) error {
 		f, err := format()

@@ -11,9 +11,9 @@ import (
 func newFeature(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "feature",
-		Short: "Show and set the levels that the nodes of a cluster agree on",
-		Long: `A feature has a level that all nodes must support, so that nodes of two releases can work together. After an upgrade of
-all nodes, raise streambus.version to have what the new release brings; until then they can go back to the release before.`,
+		Short: "Describe, upgrade and downgrade feature levels",
+		Long: `Feature levels let nodes of different releases run together during a rolling upgrade. After upgrading all nodes, upgrade
+streambus.version to enable the new release's features. Until then, nodes can be rolled back.`,
 		Example: `  streambus feature describe
   streambus feature upgrade streambus.version --dry-run
   streambus feature upgrade streambus.version=1 metadata.version=4.4-IV2
@@ -27,7 +27,7 @@ all nodes, raise streambus.version to have what the new release brings; until th
 func newFeatureDescribe(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe",
-		Short: "Show each feature's level, and which levels all brokers support",
+		Short: "Show finalized and supported feature levels",
 		Example: `  streambus feature describe
   streambus feature describe -o yaml`,
 		Args:              takes(0, 0),
@@ -46,11 +46,11 @@ func newFeatureUpgrade(a *app) *cobra.Command {
 	var o cli.UpdateFeaturesOptions
 	c := &cobra.Command{
 		Use:   "upgrade NAME[=LEVEL]...",
-		Short: "Raise the levels of features",
-		Long: `Raises features to a level, or to the highest level that all brokers support. Either all of them change or none. The controller
-refuses a level that a registered broker or a controller does not support.
+		Short: "Upgrade feature levels",
+		Long: `Upgrades features to the given level, or to the highest level that all brokers support. The update is atomic. The
+controller rejects a level that any registered broker or controller does not support.
 
-streambus.version can't be lowered again: from then on, no node can go back to the release before.`,
+streambus.version cannot be downgraded: after upgrading it, nodes cannot be rolled back to the previous release.`,
 		Example: `  streambus feature upgrade streambus.version --dry-run
   streambus feature upgrade streambus.version
   streambus feature upgrade metadata.version=4.4-IV2 transaction.version=2`,
@@ -64,18 +64,18 @@ func newFeatureDowngrade(a *app) *cobra.Command {
 	o := cli.UpdateFeaturesOptions{Downgrade: true}
 	c := &cobra.Command{
 		Use:   "downgrade NAME=LEVEL...",
-		Short: "Lower the levels of features; 0 is off",
+		Short: "Downgrade feature levels; 0 disables a feature",
 		Example: `  streambus feature downgrade eligible.leader.replicas.version=0 --dry-run
   streambus feature downgrade eligible.leader.replicas.version=0`,
 		Args:              takes(1, -1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().BoolVar(&o.Unsafe, "unsafe", false, "even if metadata is lost by it")
+	c.Flags().BoolVar(&o.Unsafe, "unsafe", false, "allow a downgrade that loses metadata")
 	return a.updateFeatures(c, &o)
 }
 
 func (a *app) updateFeatures(c *cobra.Command, o *cli.UpdateFeaturesOptions) *cobra.Command {
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "have the levels checked, and change nothing")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "validate the levels without applying them")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Levels = args
 		changes, err := cli.UpdateFeatures(ctx, a.target(), *o)

@@ -12,7 +12,7 @@ import (
 func newGroup(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "group",
-		Short: "List, describe, reset and delete groups of consumers",
+		Short: "Manage consumer groups and their offsets",
 		Example: `  streambus group list --state stable,empty
   streambus group describe billing
   streambus group reset-offsets billing --topic orders --to-earliest --execute
@@ -27,7 +27,7 @@ func newGroupList(a *app) *cobra.Command {
 	var o cli.ListGroupsOptions
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the groups",
+		Short: "List groups",
 		Example: `  streambus group list
   streambus group list --state stable,preparingrebalance
   streambus group list --type consumer -o json`,
@@ -50,9 +50,9 @@ func newGroupDescribe(a *app) *cobra.Command {
 	var offsets, members, state bool
 	c := &cobra.Command{
 		Use:   "describe GROUP...",
-		Short: "Show offsets and lag, members or states of groups",
-		Long: `Shows of each partition that a group has committed an offset of, or has assigned to a member, what is committed, where the
-log ends and how many records lie between. The end is the high watermark. A - means that there is none.`,
+		Short: "Show offsets, consumer lag, members or state of groups",
+		Long: `Shows the committed offset, end offset (high watermark) and lag of each partition that is assigned or has a committed
+offset. A dash means no value.`,
 		Example: `  streambus group describe billing
   streambus group describe --all --state
   streambus group describe billing --members -o json`,
@@ -61,9 +61,9 @@ log ends and how many records lie between. The end is the high watermark. A - me
 	}
 	f := c.Flags()
 	f.BoolVar(&o.All, "all", false, "every group")
-	f.BoolVar(&o.All, "all-groups", false, "the same as --all")
+	f.BoolVar(&o.All, "all-groups", false, "alias for --all")
 	f.BoolVar(&offsets, "offsets", false, "offsets and lag of each partition (the default)")
-	f.BoolVar(&members, "members", false, "the members and what they are assigned")
+	f.BoolVar(&members, "members", false, "members and their assignments")
 	f.BoolVar(&state, "state", false, "state, assignor and coordinator, one line for each group")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		if err := exclusive(c, "offsets", "members", "state"); err != nil {
@@ -88,13 +88,13 @@ func newGroupDelete(a *app) *cobra.Command {
 	var o cli.DeleteGroupsOptions
 	c := &cobra.Command{
 		Use:   "delete GROUP...",
-		Short: "Delete groups without members, and their offsets",
+		Short: "Delete empty groups and their offsets",
 		Example: `  streambus group delete billing
   streambus group delete billing audit --if-exists`,
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.groups(true),
 	}
-	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "a group that does not exist is no error")
+	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "ignore groups that do not exist")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Groups = args
 		deleted, err := cli.DeleteGroups(ctx, a.target(), o)
@@ -109,7 +109,7 @@ func newGroupDeleteOffsets(a *app) *cobra.Command {
 	var topics []string
 	c := &cobra.Command{
 		Use:   "delete-offsets GROUP",
-		Short: "Delete a group's offsets of topics that it doesn't read",
+		Short: "Delete a group's offsets for topics it is not subscribed to",
 		Example: `  streambus group delete-offsets billing --topic orders
   streambus group delete-offsets billing --topic orders:0,2 --topic payments`,
 		Args:              takes(1, 1),
@@ -119,7 +119,7 @@ func newGroupDeleteOffsets(a *app) *cobra.Command {
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		selections, err := cli.ParseSelections(topics)
 		if err == nil && len(selections) == 0 {
-			err = usage(c, errors.New("say which offsets by --topic"))
+			err = usage(c, errors.New("--topic is required"))
 		}
 		if err != nil {
 			return nil, err
@@ -138,14 +138,14 @@ func newGroupResetOffsets(a *app) *cobra.Command {
 	var dryRun, export bool
 	c := &cobra.Command{
 		Use:   "reset-offsets GROUP...",
-		Short: "Change the committed offsets of groups without members",
-		Long: `Plans new offsets and, with --execute, commits them; without it nothing is changed. Flags and meaning are those of
-kafka-consumer-groups --reset-offsets: an offset that the partition doesn't have becomes its nearest end, with a warning; no
-record at or after a point in time means the end of the partition; a time without a zone is UTC.
+		Short: "Reset the committed offsets of inactive groups",
+		Long: `Shows the new offsets, and commits them only with --execute. The flags match kafka-consumer-groups --reset-offsets. An
+out-of-range offset is clamped, with a warning. A time after the last record selects the end offset. Times without a
+zone are UTC.
 
-A file has a line for each partition, TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, as --export and Kafka's tool write
-it. Semicolons, tabs or blanks may separate the fields, and a first line may name the columns. --export writes a group id with control
-characters as $'a\x1b', which --from-file reads back.`,
+--from-file reads one line per partition, TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, as written by --export
+and by Kafka's tool. Fields can also be separated by semicolons, tabs or spaces, and a header line is optional. --export
+quotes group ids that contain control characters as $'a\x1b', which --from-file accepts.`,
 		Example: `  streambus group reset-offsets billing --topic orders --to-earliest
   streambus group reset-offsets billing --topic orders:0,3 --to-offset 1500 --execute
   streambus group reset-offsets billing --all-topics --to-datetime 2026-01-31T12:00:00.000 --execute
@@ -157,8 +157,8 @@ characters as $'a\x1b', which --from-file reads back.`,
 	}
 	a.topicFlag(c, &topics)
 	f := c.Flags()
-	f.BoolVar(&o.AllTopics, "all-topics", false, "every partition that the group has committed an offset of")
-	f.BoolVar(&o.AllGroups, "all-groups", false, "every group that has offsets of topics (all but share groups)")
+	f.BoolVar(&o.AllTopics, "all-topics", false, "all partitions with a committed offset")
+	f.BoolVar(&o.AllGroups, "all-groups", false, "all groups except share groups")
 	resetFlags(c, &o.To)
 	f.BoolVar(&o.Execute, "execute", false, "commit the new offsets")
 	f.BoolVar(&dryRun, "dry-run", false, "only show the new offsets (the default)")
@@ -192,20 +192,20 @@ characters as $'a\x1b', which --from-file reads back.`,
 // resetFlags adds the flags that say where to move offsets. A reset needs exactly one of them.
 func resetFlags(c *cobra.Command, to *cli.ResetTo) {
 	f := c.Flags()
-	f.BoolVar(&to.Earliest, "to-earliest", false, "to the start of each partition")
-	f.BoolVar(&to.Latest, "to-latest", false, "to the end of each partition")
-	f.BoolVar(&to.Current, "to-current", false, "to the committed offsets, or to the end of partitions that have none")
-	f.StringVar(&to.Offset, "to-offset", "", "to this offset")
-	f.StringVar(&to.ShiftBy, "shift-by", "", "forwards by so many records, or backwards by -N")
-	f.StringVar(&to.Datetime, "to-datetime", "", "to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, RFC 3339 or milliseconds")
-	f.StringVar(&to.Duration, "by-duration", "", "to the first record of the last PnDTnHnMnS, or of the last 15m")
-	f.StringVar(&to.File, "from-file", "", "to the offsets in this CSV file")
+	f.BoolVar(&to.Earliest, "to-earliest", false, "reset to the earliest offset")
+	f.BoolVar(&to.Latest, "to-latest", false, "reset to the latest offset")
+	f.BoolVar(&to.Current, "to-current", false, "reset to the committed offset, or the latest if there is none")
+	f.StringVar(&to.Offset, "to-offset", "", "reset to this offset")
+	f.StringVar(&to.ShiftBy, "shift-by", "", "shift offsets by N; negative values move backward")
+	f.StringVar(&to.Datetime, "to-datetime", "", "reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, RFC 3339 or milliseconds")
+	f.StringVar(&to.Duration, "by-duration", "", "reset to this long ago: PnDTnHnMnS, or a duration such as 15m")
+	f.StringVar(&to.File, "from-file", "", "reset to the offsets in this CSV file")
 	_ = c.MarkFlagFilename("from-file", "csv")
 }
 
 // topicFlag adds --topic, which also takes partitions and may be repeated.
 func (a *app) topicFlag(c *cobra.Command, topics *[]string) {
-	c.Flags().StringArrayVar(topics, "topic", nil, "a topic, or some of its partitions as orders:0,3-5; may be repeated")
+	c.Flags().StringArrayVar(topics, "topic", nil, "topic, optionally with partitions, such as orders:0,3-5; repeatable")
 	_ = c.RegisterFlagCompletionFunc("topic", a.topicNames(true))
 }
 

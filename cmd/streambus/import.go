@@ -17,18 +17,20 @@ import (
 func newImport(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import [SERVER.PROPERTIES]",
-		Short: "Take over the data of a stopped Apache Kafka in place, with a way back",
-		Long: `Makes this node's data directories of those of a stopped Kafka: topics, records, groups, transactions, configs, ACLs and users.
-Segments are linked, not copied, and nothing of Kafka's is changed. Stop all nodes of Kafka, run this on each as Kafka's user, then
-start streambus serve on all with the same configuration. Without a file the environment says where the data is, as for serve.`,
+		Short: "Import the data of a stopped Apache Kafka cluster in place",
+		Long: `Creates this node's data directories from those of a stopped Kafka node: topics, records, groups, transactions, configs,
+ACLs and users. Segments are hard-linked, and Kafka's files are not modified.
+
+Stop all Kafka nodes, run this command on each as Kafka's user, then start "streambus serve" on all of them with the
+same configuration. Without a file, the configuration is read from the environment, as for serve.`,
 		Example: `  streambus import server.properties --dry-run
   streambus import server.properties && streambus serve --config server.properties
   streambus import server.properties --topics topics.txt   # Kafka with ZooKeeper`,
 	}
 	var o disk.ImportOptions
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only say what would be taken, left out or refused")
-	c.Flags().BoolVar(&o.Copy, "copy", false, "copy the segments, where they can't be linked")
-	c.Flags().StringVar(&o.Topics, "topics", "", "for a Kafka with ZooKeeper: a file with the output of kafka-topics --describe")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be imported, skipped or rejected")
+	c.Flags().BoolVar(&o.Copy, "copy", false, "copy segments that cannot be hard-linked")
+	c.Flags().StringVar(&o.Topics, "topics", "", "for Kafka with ZooKeeper: a file with the output of kafka-topics --describe")
 	c.AddCommand(newImportBack(a), newImportFinish(a))
 	return a.onKafkaDirs(c, func(l *disk.Layout) (cli.Printable, error) {
 		bar, began := a.progress("steps", 0), time.Now()
@@ -78,12 +80,14 @@ func (r *imported) WriteTable(w io.Writer) error {
 		fmt.Fprintln(w, cli.EscapeControl(note))
 	}
 	took := r.took.Round(10 * time.Millisecond)
-	verb, next := "is", fmt.Sprintf("That took %s. Import the other nodes, then start streambus serve on all", took)
+	verb, next := "is", fmt.Sprintf("Finished in %s. Import the other nodes, then start streambus serve on all of them", took)
 	if r.DryRun {
 		verb, next = "would be", fmt.Sprintf("Reading took %s, and nothing was changed", took)
 	}
-	_, err := fmt.Fprintf(w, "node %d of cluster %s %s imported into %s\n%d topics, %d ACLs, %d credentials; here %d partitions with %s in %d segments\n"+
-		"Kafka's files keep their room, whatever retention deletes, until: streambus import finish\n%s\n",
+	_, err := fmt.Fprintf(w, "node %d of cluster %s %s imported into %s\n"+
+		"%d topics, %d ACLs, %d credentials; on this node %d partitions with %s in %d segments\n"+
+		"Kafka's files use disk space, regardless of retention, until you run: streambus import finish\n"+
+		"%s\n",
 		r.Node, cli.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Partitions, cli.FormatBytes(r.Bytes), r.Segments, next)
 	return err
 }
@@ -91,26 +95,26 @@ func (r *imported) WriteTable(w io.Writer) error {
 func newImportBack(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "back",
-		Short: "Give Kafka what was written since the import, and stop the cluster",
-		Long: `Run it once, while all nodes run. The cluster takes no more writes, each broker adds the new records and committed offsets to
-Kafka's directories, and all nodes stop. Then start Kafka, and restart the clients. Changes of topics, configs, ACLs, users and
-quotas are printed as Kafka's commands. After a failure it can be repeated.`,
+		Short: "Roll back to Kafka, keeping the records written since the import",
+		Long: `Run this once, with all nodes running. The cluster stops accepting writes, each broker appends new records and committed
+offsets to Kafka's directories, and all nodes shut down. Then start Kafka and restart the clients. Changes to topics,
+configs, ACLs, users and quotas are printed as Kafka commands. The command can be retried after a failure.`,
 		Example: `  streambus import back --dry-run
   streambus import back -b broker1:9092`,
 		Args: takes(0, 0),
 	}
 	var o cli.ImportBackOptions
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only say what Kafka would get, and what not")
-	c.Flags().BoolVar(&o.Cancel, "cancel", false, "let the cluster take writes again, after an import back that did not end")
-	c.Flags().BoolVar(&o.LeaveNewPartitions, "leave-new-partitions", false, "go back without the records of partitions that were made after the import")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would and would not be written back")
+	c.Flags().BoolVar(&o.Cancel, "cancel", false, "accept writes again after an incomplete rollback")
+	c.Flags().BoolVar(&o.LeaveNewPartitions, "leave-new-partitions", false, "roll back without the records of partitions created after the import")
 	c.MarkFlagsMutuallyExclusive("dry-run", "cancel")
-	yes := c.Flags().BoolP("yes", "y", false, "don't ask")
+	yes := c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		o.Confirm = func() error {
 			if *yes {
 				return nil
 			}
-			return a.confirm(ctx, "Stop the whole cluster, and give its records to Kafka?")
+			return a.confirm(ctx, "Stop the whole cluster and write its records back to Kafka?")
 		}
 		o.Progress = a.progress("B", 0)
 		defer o.Progress.Done()
@@ -125,22 +129,23 @@ quotas are printed as Kafka's commands. After a failure it can be repeated.`,
 func newImportFinish(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "finish [SERVER.PROPERTIES]",
-		Short: "Remove Kafka's files on this node, and with them the way back",
-		Long: `Until then Kafka's names hold the room of all imported records, also of those that retention has deleted. Run it on each node.
-Every linked file must have been checked: a running node does that in the background, and on a stopped one this command does.`,
+		Short: "Delete Kafka's files on this node; rollback is then impossible",
+		Long: `Kafka's hard links keep all imported records on disk, including those deleted by retention. Run this command on each
+node to remove them. Every linked file must be verified first: a running node does this in the background, and this
+command does it for a stopped node.`,
 		Example: `  streambus import finish server.properties --dry-run
   streambus import finish server.properties --yes`,
 	}
 	var o disk.FinishOptions
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only say what would be removed")
-	yes := c.Flags().BoolP("yes", "y", false, "don't ask")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be removed")
+	yes := c.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	return a.onKafkaDirs(c, func(l *disk.Layout) (cli.Printable, error) {
 		bar := a.progress("B", 0)
 		defer func() { bar.Done() }()
 		o.Progress = func(done, total int64) { bar.Set(done, total) }
 		o.Confirm = func(f *disk.Finished) (err error) {
 			if bar.Done(); !*yes {
-				err = a.confirm(context.Background(), fmt.Sprintf("Remove Kafka's files in %s? It can't be started there again.", strings.Join(f.Dirs, ", ")))
+				err = a.confirm(context.Background(), fmt.Sprintf("Remove Kafka's files in %s? Kafka cannot be restarted on them afterwards.", strings.Join(f.Dirs, ", ")))
 			}
 			bar = a.progress("logs", 0)
 			return err
@@ -157,9 +162,9 @@ type finished struct {
 
 // WriteTable prints one line.
 func (r *finished) WriteTable(w io.Writer) error {
-	outcome := "are removed: retention frees room from now on"
+	outcome := "were removed: retention now frees disk space"
 	if r.DryRun {
-		outcome = fmt.Sprintf("would be removed, after a check of %s", cli.FormatBytes(r.Unchecked))
+		outcome = fmt.Sprintf("would be removed, after verifying %s", cli.FormatBytes(r.Unchecked))
 	}
 	_, err := fmt.Fprintf(w, "Kafka's %d logs in %s %s\n", r.Logs, strings.Join(r.Dirs, ", "), outcome)
 	return err

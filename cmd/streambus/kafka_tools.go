@@ -14,11 +14,10 @@ func newKafkaTools(a *app) []*cobra.Command {
 	for _, tool := range kafkatools.Tools() {
 		list = append(list, &cobra.Command{
 			Use:                tool.Name,
-			Short:              "As " + tool.Name + ".sh: " + tool.Short,
+			Short:              "Like " + tool.Name + ".sh: " + tool.Short,
 			Example:            tool.Example,
 			Args:               cobra.ArbitraryArgs,
 			DisableFlagParsing: true,
-			GroupID:            kafkaGroup.ID,
 			RunE: func(_ *cobra.Command, args []string) error {
 				if runKafkaTool(tool.Name, args, a.stdio) != exitClean {
 					return errSilent
@@ -29,8 +28,6 @@ func newKafkaTools(a *app) []*cobra.Command {
 	}
 	return list
 }
-
-var kafkaGroup = cobra.Group{ID: "kafka", Title: "Apache Kafka's own tools, with their flags and output, so that scripts go on to work:"}
 
 // runKafkaTool runs one of Kafka's tools and returns its exit code.
 func runKafkaTool(name string, args []string, io stdio) int {

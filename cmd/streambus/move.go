@@ -18,8 +18,8 @@ func (a *app) moves(c *cobra.Command, o *cli.MoveOptions) {
 
 // movePace adds the flags that limit how fast replicas are copied.
 func (a *app) movePace(c *cobra.Command, o *cli.MoveOptions) {
-	c.Flags().IntVar(&o.Concurrent, "concurrent", cli.DefaultMoves, "how many partitions are copied at a time")
-	c.Flags().Int64Var(&o.Rate, "bytes-per-second", 0, "how much is copied on average; the next partition waits for it (0: no limit)")
+	c.Flags().IntVar(&o.Concurrent, "concurrent", cli.DefaultMoves, "maximum concurrent partition reassignments")
+	c.Flags().Int64Var(&o.Rate, "bytes-per-second", 0, "average copy rate, enforced by delaying the next partition (0: no limit)")
 	o.Progress, o.Say = a.progress, a.say
 }
 
@@ -27,19 +27,20 @@ func newPartitionMove(a *app) *cobra.Command {
 	var o cli.MovePartitionsOptions
 	c := &cobra.Command{
 		Use:   "move TOPIC[:PARTITIONS]...",
-		Short: "Move partitions to other nodes",
-		Long: `Gives each partition the replicas that --to names, and waits until they have all records. Clients go on meanwhile. The first node
-leads the first partition, the second one the next, and so on. Another number of nodes than before changes the replication factor.
+		Short: "Reassign partitions to other nodes",
+		Long: `Reassigns each partition to the nodes in --to and waits until the new replicas are in sync. Clients keep running.
+Leaders are assigned round-robin. A different number of nodes changes the replication factor.
 
-If the command is interrupted, moves that have begun go on. --cancel ends them: the partitions keep the replicas that they had.`,
+Reassignments in progress continue if the command is interrupted. --cancel cancels them and restores the original
+replicas.`,
 		Example: `  streambus partition move orders:0 --to 1,2,4 --dry-run
   streambus partition move orders --to 1,2,4
   streambus partition move orders --cancel`,
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.topicNames(true),
 	}
-	c.Flags().Int32SliceVar(&o.To, "to", nil, "nodes that are to have the replicas, divided by commas")
-	c.Flags().BoolVar(&o.Cancel, "cancel", false, "end the moves of these partitions that go on")
+	c.Flags().Int32SliceVar(&o.To, "to", nil, "target node ids, comma-separated")
+	c.Flags().BoolVar(&o.Cancel, "cancel", false, "cancel ongoing reassignments of these partitions")
 	a.moves(c, &o.MoveOptions)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
@@ -58,19 +59,19 @@ func newClusterDrain(a *app) *cobra.Command {
 	var o cli.DrainOptions
 	c := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Move everything away from a node",
-		Long: `Moves all replicas of a node to others and waits until they are there. From then on it gets no replicas of new topics, until
-"streambus cluster undrain". With --for-restart only leaderships go, which takes a moment: clients don't notice that the node stops.
+		Short: "Move all replicas off a node, to decommission it",
+		Long: `Reassigns all replicas of a node and waits for completion. The node gets no new replicas until "streambus cluster
+undrain". With --for-restart, only leadership moves, so that the node can be restarted without disrupting clients.
 
-If some replica has no other place, because too few nodes or racks are left, nothing moves and the command names the topics. Give it
-again to go on after it was interrupted.`,
+If too few nodes or racks would remain, nothing moves and the affected topics are listed. If the command is interrupted,
+run it again to resume.`,
 		Example: `  streambus cluster drain 3 --dry-run
   streambus cluster drain 3 --bytes-per-second 50000000
   streambus cluster drain 3 --for-restart`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().BoolVar(&o.ForRestart, "for-restart", false, "move only the leaderships")
+	c.Flags().BoolVar(&o.ForRestart, "for-restart", false, "move only partition leadership")
 	a.moves(c, &o.MoveOptions)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
@@ -91,7 +92,7 @@ again to go on after it was interrupted.`,
 func newClusterUndrain(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "undrain NODE",
-		Short:             "Let a drained node have replicas and leaderships again",
+		Short:             "Allow a drained node to host and lead partitions again",
 		Example:           `  streambus cluster undrain 3`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -113,10 +114,15 @@ func newClusterBalance(a *app) *cobra.Command {
 	var o cli.MoveOptions
 	c := &cobra.Command{
 		Use:   "balance",
-		Short: "Spread replicas and leaderships evenly over the nodes",
-		Long: `Makes a plan and carries it out. Its goals, in this order: no two replicas of a partition on one rack, as far as there are racks; nothing
-on drained nodes; no disk more than 80% full while another has room; about as many replicas, bytes and leaderships on each node.
-It then elects the preferred leaders. --dry-run shows the moves with their reasons.`,
+		Short: "Balance replicas and leaders across nodes",
+		Long: `Plans and runs reassignments, then elects the preferred leaders. The goals, in order of priority:
+
+  1. Replicas of a partition are on different racks, where possible.
+  2. Drained nodes are empty.
+  3. No disk is more than 80% full while another has free space.
+  4. Replicas, bytes and leaders are spread evenly.
+
+--dry-run shows each move and its reason.`,
 		Example: `  streambus cluster balance --dry-run
   streambus cluster balance --concurrent 2 --bytes-per-second 50000000`,
 		Args:              takes(0, 0),
@@ -136,7 +142,7 @@ It then elects the preferred leaders. --dry-run shows the moves with their reaso
 func nodeID(text string) (int32, error) {
 	id, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || id < 0 {
-		return 0, &cli.UsageError{Err: fmt.Errorf("%q is not the id of a node", text)}
+		return 0, &cli.UsageError{Err: fmt.Errorf("%q is not a node id", text)}
 	}
 	return int32(id), nil
 }

@@ -52,7 +52,7 @@ func TestPartitionsMoveAndNodesAreDrained(t *testing.T) {
 	soon("partition list u", func(got string) bool {
 		return strings.Contains(got, "1,3") && !strings.Contains(got, "2,") && !strings.Contains(got, ",2")
 	})
-	if code, _, text := call(t, "", "cluster", "drain", "3", "-b", addresses); code != exitFailed || !strings.Contains(text, "nothing was moved, because replicas of topics t") {
+	if code, _, text := call(t, "", "cluster", "drain", "3", "-b", addresses); code != exitFailed || !strings.Contains(text, "nothing was moved: no eligible broker for replicas of topics t") {
 		t.Errorf("draining another one leaves too few: %d %s", code, text)
 	}
 	if code, _, text := call(t, "", "cluster", "drain", "9", "-b", addresses); code != exitFailed || !strings.Contains(text, "no broker 9") {

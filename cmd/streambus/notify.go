@@ -40,7 +40,7 @@ func (m manager) tell(lines string) {
 		_, err = c.Write([]byte(lines))
 	}
 	if err != nil {
-		m.log.Warn("the service manager can't be told how the broker is", "tell", lines, "error", err)
+		m.log.Warn("cannot notify the service manager", "tell", lines, "error", err)
 	}
 }
 
@@ -56,7 +56,7 @@ func (m manager) feed(responds func() error, ended <-chan struct{}) {
 		if err := responds(); err == nil {
 			m.tell("WATCHDOG=1")
 		} else {
-			m.log.Warn("the broker does not respond to itself", "error", err)
+			m.log.Warn("watchdog health check failed", "error", err)
 		}
 		select {
 		case <-ticker.C:

@@ -11,7 +11,7 @@ import (
 func newPartition(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "partition",
-		Short: "Show partitions in detail, move them and elect their leaders",
+		Short: "Describe and reassign partitions, and elect leaders",
 		Example: `  streambus partition list orders
   streambus partition describe orders:0
   streambus partition elect orders --type preferred
@@ -48,10 +48,12 @@ func newPartitionDescribe(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe TOPIC[:PARTITIONS]...",
 		Short: "Show all details of partitions",
-		Long: `Shows leader, replicas, in-sync and eligible leader replicas, offsets (start, last stable offset, high watermark) and of each
-replica whether it is in sync, what it lacks (lag, in records), where its log ends in memory or on disk (written) and where
-it would end after a power cut (flushed), its size and its directory. - is what nobody told: Apache Kafka doesn't say where
-a replica's log ends, so that its lag is only what it lacks of the high watermark that it knows of.`,
+		Long: `Shows the leader, replicas, ISR, eligible leader replicas, log start offset, last stable offset and high watermark. For
+each replica, shows whether it is in sync, its lag in records, log end offset (written), durable offset (flushed), size
+and directory.
+
+A dash means the value was not reported. Apache Kafka does not report a replica's log end offset, so lag there is
+relative to the replica's own high watermark.`,
 		Example: `  streambus partition describe orders:0
   streambus partition describe orders -o yaml`,
 		Args:              takes(1, -1),
@@ -74,13 +76,14 @@ func newPartitionElect(a *app) *cobra.Command {
 	var o cli.ElectLeadersOptions
 	c := &cobra.Command{
 		Use:   "elect TOPIC[:PARTITIONS]...",
-		Short: "Elect the leaders of partitions",
-		Long: `preferred makes the first replica the leader if it is in sync. unclean chooses any replica that lives where there is no
-leader, and loses the records which that replica lacks: for good, and also for consumers that have read them. Start the
-replicas that are missing if you can, and elect only when their data is gone. A replica whose disk was replaced is the
-last choice, which --dry-run cannot see.
+		Short: "Elect partition leaders",
+		Long: `A preferred election makes the first replica the leader if it is in sync.
 
---dry-run shows for each partition who would lead (NEXT) and why an election would fail, and changes nothing.`,
+An unclean election picks any live replica for a partition without a leader. Records missing from that replica are lost
+permanently, even if they were already consumed. Restart the missing replicas if possible, and use it only if their data
+is gone. A replica whose disk was replaced is chosen last; --dry-run cannot detect this.
+
+--dry-run shows the new leader (NEXT) of each partition, or why the election would fail.`,
 		Example: `  streambus partition elect orders --dry-run
   streambus partition elect --all
   streambus partition elect orders:0 --type unclean --dry-run
@@ -88,8 +91,8 @@ last choice, which --dry-run cannot see.
 		Args:              takes(0, -1),
 		ValidArgsFunction: a.topicNames(true),
 	}
-	choice(c, &o.Type, "type", "", cli.ElectionTypes[0], "how to elect", cli.ElectionTypes)
-	c.Flags().BoolVar(&o.All, "all", false, "of every partition of the cluster")
+	choice(c, &o.Type, "type", "", cli.ElectionTypes[0], "election type", cli.ElectionTypes)
+	c.Flags().BoolVar(&o.All, "all", false, "all partitions in the cluster")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would change")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
@@ -97,7 +100,7 @@ last choice, which --dry-run cannot see.
 			return nil, err
 		}
 		if o.Type == "unclean" {
-			a.say("warning: " + cli.UncleanWarning)
+			a.say("warning: if no in-sync replica is online, an unclean election permanently loses the records that the new leader lacks")
 		}
 		list, err := cli.ElectLeaders(ctx, a.target(), o)
 		if len(list) == 0 && err != nil {
@@ -110,7 +113,7 @@ last choice, which --dry-run cannot see.
 func newPartitionProducers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "producers TOPIC[:PARTITIONS]...",
-		Short: "List the producers whose state partitions keep",
+		Short: "List the active producers of partitions",
 		Example: `  streambus partition producers orders:0
   streambus partition producers orders -o json`,
 		Args:              takes(1, -1),

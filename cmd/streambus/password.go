@@ -19,7 +19,7 @@ import (
 // which asks twice and shows nothing, else from standard input. No flag takes a password itself: other users of the machine could read it.
 func (a *app) passwordSource(c *cobra.Command) func(ctx context.Context) (string, error) {
 	var file string
-	c.Flags().StringVar(&file, "password-file", "", "file with the password; - is standard input, which is also read if it is no terminal")
+	c.Flags().StringVar(&file, "password-file", "", "password file, or - for standard input (the default if it is not a terminal)")
 	return func(ctx context.Context) (string, error) { return a.readPassword(ctx, file) }
 }
 
@@ -38,7 +38,7 @@ func (a *app) readPassword(ctx context.Context, file string) (string, error) {
 	default:
 		limited := &io.LimitedReader{R: a.in, N: maxPasswordBytes + 1}
 		if text, err = cli.ReadText(limited); limited.N == 0 {
-			err = fmt.Errorf("standard input has more than %s", cli.FormatBytes(maxPasswordBytes))
+			err = fmt.Errorf("standard input exceeds %s", cli.FormatBytes(maxPasswordBytes))
 		}
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func (a *app) askPassword(ctx context.Context, terminal *os.File) (string, error
 	}
 	second, err := a.readHidden(ctx, terminal, "Again: ")
 	if err == nil && first != second {
-		err = errors.New("the two passwords differ")
+		err = errors.New("the passwords do not match")
 	}
 	return first, err
 }

@@ -68,7 +68,7 @@ func (p *prompts) Write(text []byte) (int, error) {
 
 func TestATerminalIsAskedTwiceAndShowsNoPassword(t *testing.T) {
 	t.Setenv("TERM", "dumb")
-	for want, answers := range map[string][]string{"secret": {"secret", "secret"}, "the two passwords differ": {"secret", "secrte"}} {
+	for want, answers := range map[string][]string{"secret": {"secret", "secret"}, "the passwords do not match": {"secret", "secrte"}} {
 		user, program := openTerminal(t)
 		a := &app{stdio: stdio{in: program, out: &bytes.Buffer{}, err: &prompts{t, user, program, answers}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

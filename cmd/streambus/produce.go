@@ -17,17 +17,17 @@ func newProduce(a *app) *cobra.Command {
 	var report bool
 	c := &cobra.Command{
 		Use:   "produce [TOPIC]",
-		Short: "Write records to a topic, a line each",
-		Long: `Reads records from standard input, or from a file, and writes them to a topic. At the end it prints on standard error how many
-were written and why others failed (on standard output with -o json or yaml). If any record failed, the exit code is 1.
+		Short: "Produce records to a topic, one per line",
+		Long: `Reads records from standard input or a file and produces them to a topic. A summary of successes and failures is printed
+on standard error (on standard output with -o json or yaml). The exit code is 1 if any record failed.
 
-A line ends with \n or \r\n, which is not part of the value. All other bytes are sent as they are, whether they are UTF-8 or
-not. Only a byte order mark at the start is dropped, and a text that begins with one of UTF-16 is sent as UTF-8.
+Lines end with \n or \r\n, which is not part of the value. All other bytes are sent unchanged, except that a leading
+byte order mark is dropped and UTF-16 input with one is converted to UTF-8.
 
-With --format json each record is an object, as consume -o json prints it:
+With --format json, each record is an object as printed by "consume -o json":
   {"partition":0, "key":"k", "value":"v", "headers":[{"key":"h","value":"x"}], "timestamp":1700000000000}
-All fields may be left out; a record's own topic counts if none is named here; "valueEncoding":"base64" (keyEncoding, a header's encoding) marks
-bytes that are no text.`,
+All fields are optional. A record's topic field is used if TOPIC is omitted. For binary data, set
+"valueEncoding":"base64" (or keyEncoding, or a header's encoding).`,
 		Example: `  echo 'hello' | streambus produce orders
   streambus produce orders --file orders.txt --key-separator : --compression zstd
   streambus consume orders --until-end -o json | streambus produce copy --format json --acks all
@@ -36,20 +36,20 @@ bytes that are no text.`,
 		ValidArgsFunction: a.topicNames(false),
 	}
 	f := c.Flags()
-	f.StringVarP(&file, "file", "f", "-", "what to read; -: standard input")
-	choice(c, &input, "format", "", string(cli.InputLine), "how the input is read", cli.InputFormats)
+	f.StringVarP(&file, "file", "f", "-", "input file; -: standard input")
+	choice(c, &input, "format", "", string(cli.InputLine), "input format", cli.InputFormats)
 	f.StringVarP(&o.KeySeparator, "key-separator", "K", "", "separates key and value of a line; a line without it has no key")
-	f.StringVarP(&o.Key, "key", "k", "", "key of records that have none")
-	f.StringArrayVarP(&o.Headers, "header", "H", nil, "a header of every record, name=value; may be repeated")
-	f.BoolVarP(&o.EmptyAsNull, "null", "Z", false, "an empty key or value is a null (a null value deletes its key in a compacted topic)")
-	f.Int32VarP(&o.Partition, "partition", "p", -1, "write to this partition; -1: as the partitioner says")
-	choice(c, &o.Partitioner, "partitioner", "", o.Partitioner, "which partition a record goes to", cli.Partitioners)
-	choice(c, &o.Compression, "compression", "z", o.Compression, "how batches are compressed", cli.Compressions)
-	choice(c, &o.Acks, "acks", "", o.Acks, "which replicas must have a record before it is acknowledged", cli.AcksValues)
-	f.BoolVar(&o.Idempotence, "idempotence", true, "let the broker drop duplicates that retries cause; off unless --acks is all")
-	f.DurationVar(&o.Linger, "linger", o.Linger, "how long a record waits for others of its batch")
-	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "size of a batch at most")
-	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "when a record that is not acknowledged counts as failed")
+	f.StringVarP(&o.Key, "key", "k", "", "default key for records without one")
+	f.StringArrayVarP(&o.Headers, "header", "H", nil, "header to add to every record, name=value; repeatable")
+	f.BoolVarP(&o.EmptyAsNull, "null", "Z", false, "send empty keys and values as null (a null value is a tombstone in a compacted topic)")
+	f.Int32VarP(&o.Partition, "partition", "p", -1, "target partition; -1: use the partitioner")
+	choice(c, &o.Partitioner, "partitioner", "", o.Partitioner, "partitioning strategy", cli.Partitioners)
+	choice(c, &o.Compression, "compression", "z", o.Compression, "compression codec", cli.Compressions)
+	choice(c, &o.Acks, "acks", "", o.Acks, "required acknowledgements", cli.AcksValues)
+	f.BoolVar(&o.Idempotence, "idempotence", true, "enable the idempotent producer; off unless --acks is all")
+	f.DurationVar(&o.Linger, "linger", o.Linger, "how long to wait for a batch to fill (linger.ms)")
+	f.Int32Var(&o.BatchBytes, "batch-bytes", o.BatchBytes, "maximum batch size in bytes")
+	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")
 	a.cluster(c)
 	format := a.read(c)

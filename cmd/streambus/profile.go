@@ -14,12 +14,12 @@ import (
 func newProfile(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "profile",
-		Short: "Store addresses and credentials of clusters under names",
-		Long: `A profile is a name for a cluster: its bootstrap addresses, and how to encrypt and log in. Commands take the one
-that --profile or STREAMBUS_PROFILE names, else the one that profile use has set; flags count before it.
+		Short: "Manage connection profiles",
+		Long: `A profile stores a cluster's bootstrap servers and TLS and SASL settings. Commands use the profile named by --profile or
+STREAMBUS_PROFILE, or else the one selected with "profile use". Flags override the profile.
 
-Profiles lie in ~/.config/streambus/config.yaml (below $XDG_CONFIG_HOME if it is set), or where --config-file or
-STREAMBUS_CONFIG says. The file is made readable for its owner alone; passwords are never printed.`,
+Profiles are stored in ~/.config/streambus/config.yaml (under $XDG_CONFIG_HOME if set), or in the file named by
+--config-file or STREAMBUS_CONFIG. The file is readable only by its owner. Passwords are never printed.`,
 		Example: `  streambus profile add local -b 127.0.0.1:9092
   streambus profile add prod -b kafka1:9093,kafka2:9093 --tls-ca ca.pem --sasl-mechanism SCRAM-SHA-512 --sasl-user me --sasl-password-file -
   streambus profile use prod
@@ -55,7 +55,7 @@ func (a *app) readProfiles(c *cobra.Command, show func(p *cli.Profiles, args []s
 func newProfileList(a *app) *cobra.Command {
 	return a.readProfiles(&cobra.Command{
 		Use:               "list",
-		Short:             "List the profiles",
+		Short:             "List profiles",
 		Example:           "  streambus profile list\n  streambus profile list -o json",
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -65,7 +65,7 @@ func newProfileList(a *app) *cobra.Command {
 func newProfileShow(a *app) *cobra.Command {
 	return a.readProfiles(&cobra.Command{
 		Use:               "show [NAME]",
-		Short:             "Show a profile, or the one in use, without its secrets",
+		Short:             "Show a profile (by default the current one) without its secrets",
 		Example:           "  streambus profile show\n  streambus profile show prod -o yaml",
 		Args:              takes(0, 1),
 		ValidArgsFunction: a.firstProfile,
@@ -103,18 +103,19 @@ func newProfileAdd(a *app) *cobra.Command {
 	var replace bool
 	c := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Store an address and credentials under a name",
-		Long: `Keeps the addresses of -b and what the flags of TLS and SASL say. The first profile is in use at once. A password is
-read from standard input with --sasl-password-file - and kept in the file; with the name of a file only that name is kept.`,
+		Short: "Add a profile",
+		Long: `Saves the -b, --tls-* and --sasl-* flags as a profile. The first profile becomes the current one. With
+--sasl-password-file -, the password is read from standard input and stored in the profile. With a file name, only the
+path is stored.`,
 		Example: `  streambus profile add local -b 127.0.0.1:9092
   streambus profile add prod -b kafka1:9093 --tls --sasl-user me --sasl-password-file ~/.kafka-password
   streambus profile add local -b 127.0.0.1:19092 --replace`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "addresses of one or more brokers, host:port")
+	c.Flags().StringSliceVarP(&a.bootstrap, "bootstrap", "b", []string{cli.DefaultBootstrap}, "bootstrap servers, host:port,...")
 	_ = c.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
-	c.Flags().BoolVar(&replace, "replace", false, "change the profile if there is one of that name")
+	c.Flags().BoolVar(&replace, "replace", false, "replace an existing profile")
 	a.security(c)
 	return a.changeProfiles(c, func(p *cli.Profiles, name string) error {
 		n := &a.connection
@@ -154,11 +155,11 @@ func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
 		s.PasswordFile = ""
 		s.Password = password
 		if s.Password == "" {
-			return usage(c, errors.New("no password came from standard input"))
+			return usage(c, errors.New("no password on standard input"))
 		}
 	}
 	if s.User == "" && *s != (cli.SASL{}) && !s.UsesKerberos() && !strings.EqualFold(s.Mechanism, "OAUTHBEARER") {
-		return usage(c, errors.New("a login needs --sasl-user"))
+		return usage(c, errors.New("SASL authentication requires --sasl-user"))
 	}
 	return nil
 }
@@ -166,7 +167,7 @@ func (a *app) keepPassword(c *cobra.Command, s *cli.SASL) error {
 func newProfileUse(a *app) *cobra.Command {
 	return a.changeProfiles(&cobra.Command{
 		Use:               "use NAME",
-		Short:             "Choose the profile that commands use",
+		Short:             "Set the current profile",
 		Example:           "  streambus profile use prod",
 		Args:              takes(1, 1),
 		ValidArgsFunction: a.firstProfile,

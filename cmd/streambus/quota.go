@@ -11,14 +11,14 @@ import (
 func newQuota(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "quota",
-		Short: "List, set and remove quotas: how much clients may do",
-		Long: `A quota is for a user, a client id, both, or an address. The quota of a default is for each one who has none of his own. The most exact one
-counts. Quotas are:
+		Short: "List, set and remove client quotas",
+		Long: `A quota applies to a user, a client id, both, or an IP address. A default quota applies to each entity without its own.
+The most specific quota takes precedence. The quota types are:
 
-  producer_byte_rate, consumer_byte_rate   bytes per second and broker
-  request_percentage                       time of the broker's threads: 100 is one of them
-  controller_mutation_rate                 partitions per second that are created and deleted
-  connection_creation_rate                 connections per second, only for addresses`,
+  producer_byte_rate, consumer_byte_rate   bytes per second, per broker
+  request_percentage                       broker thread time; 100 is one thread
+  controller_mutation_rate                 partitions created or deleted per second
+  connection_creation_rate                 connections per second (IP addresses only)`,
 		Example: `  streambus quota set --user alice producer_byte_rate=1048576
   streambus quota set --user-defaults --client-defaults request_percentage=50
   streambus quota list
@@ -32,12 +32,12 @@ counts. Quotas are:
 // quotaEntity adds the flags that say whom a quota is for.
 func (a *app) quotaEntity(c *cobra.Command, e *cli.QuotaEntity) {
 	f := c.Flags()
-	f.StringVar(&e.User, "user", "", "for this user")
-	f.BoolVar(&e.DefaultUser, "user-defaults", false, "for each user who has no quota of his own")
-	f.StringVar(&e.ClientID, "client", "", "for this client id")
-	f.BoolVar(&e.DefaultClientID, "client-defaults", false, "for each client id that has no quota of its own")
-	f.StringVar(&e.IP, "ip", "", "for this address")
-	f.BoolVar(&e.DefaultIP, "ip-defaults", false, "for each address that has no quota of its own")
+	f.StringVar(&e.User, "user", "", "user name")
+	f.BoolVar(&e.DefaultUser, "user-defaults", false, "the default quota for users")
+	f.StringVar(&e.ClientID, "client", "", "client id")
+	f.BoolVar(&e.DefaultClientID, "client-defaults", false, "the default quota for client ids")
+	f.StringVar(&e.IP, "ip", "", "IP address")
+	f.BoolVar(&e.DefaultIP, "ip-defaults", false, "the default quota for IP addresses")
 	_ = c.RegisterFlagCompletionFunc("user", a.users(true))
 }
 
@@ -45,7 +45,7 @@ func newQuotaList(a *app) *cobra.Command {
 	var e cli.QuotaEntity
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the quotas, all or some",
+		Short: "List quotas",
 		Example: `  streambus quota list
   streambus quota list --user alice -o json`,
 		Args:              takes(0, 0),
@@ -66,7 +66,7 @@ func (a *app) alterQuotas(c *cobra.Command, options func(args []string) cli.Alte
 	var e cli.QuotaEntity
 	var dryRun bool
 	a.quotaEntity(c, &e)
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "let the broker check everything and change nothing")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate the request without applying it")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o := options(args)
 		o.Entity, o.DryRun = e, dryRun
@@ -81,7 +81,7 @@ func (a *app) alterQuotas(c *cobra.Command, options func(args []string) cli.Alte
 func newQuotaSet(a *app) *cobra.Command {
 	return a.alterQuotas(&cobra.Command{
 		Use:   "set QUOTA=VALUE...",
-		Short: "Set quotas of a user, a client id, both, or an address",
+		Short: "Set quotas for a user, client id or IP address",
 		Example: `  streambus quota set --user alice producer_byte_rate=1048576 consumer_byte_rate=2097152
   streambus quota set --user alice --client etl request_percentage=200
   streambus quota set --ip 10.1.2.3 connection_creation_rate=10`,
@@ -99,7 +99,7 @@ func newQuotaSet(a *app) *cobra.Command {
 func newQuotaRemove(a *app) *cobra.Command {
 	return a.alterQuotas(&cobra.Command{
 		Use:   "remove [QUOTA]...",
-		Short: "Remove quotas: some, or all of a user, a client id, both, or an address",
+		Short: "Remove some or all quotas of a user, client id or IP address",
 		Example: `  streambus quota remove --user alice producer_byte_rate
   streambus quota remove --client etl`,
 		Args: takes(0, -1),

@@ -86,13 +86,12 @@ func unjoin(err error) []error {
 func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "streambus",
-		Short: "A Kafka-compatible broker and its command line",
-		Long: `StreamBus is a broker that speaks Kafka's protocol, and the commands to work with it.
-The commands speak nothing but that protocol, so they work on Apache Kafka as well.
+		Short: "A Kafka-compatible broker and CLI",
+		Long: `StreamBus is a Kafka-compatible broker and CLI. Start a broker with "streambus serve". The client commands use the Kafka
+protocol, so they also work with Apache Kafka.
 
-Where the cluster is and how to log in say -b and the flags of TLS and SASL, or a profile (streambus profile --help).
-The shell completes commands, flags and the names of topics, groups, properties and profiles once it has been told to:
-streambus completion bash --help (or zsh, fish, powershell) says how.`,
+Connect with -b, --tls-* and --sasl-*, or save these in a profile (streambus profile --help).
+To set up shell completion, see "streambus completion bash --help" (or zsh, fish, powershell).`,
 		Example: `  streambus serve
   streambus topic create orders --partitions 12
   echo 'hello' | streambus produce orders
@@ -105,17 +104,27 @@ streambus completion bash --help (or zsh, fish, powershell) says how.`,
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, err) })
-	root.AddCommand(
-		newServe(a), newConfig(a), newCluster(a), newFeature(a),
-		newTopic(a), newPartition(a), newGroup(a), newTxn(a),
-		newACL(a), newUser(a), newToken(a), newQuota(a),
-		newProduce(a), newConsume(a),
-		newBench(a), newDoctor(a), newVerify(a), newBackup(a), newImport(a), newLink(a), newCert(a), newProfile(a), newTelemetry(a), newDebug(a), newVersion(a),
-	)
-	root.AddGroup(&kafkaGroup)
-	root.AddCommand(newKafkaTools(a)...)
+	addSection(root, "server", "Server:", newServe(a))
+	addSection(root, "data", "Topics, records and consumers:", newTopic(a), newPartition(a), newProduce(a), newConsume(a), newGroup(a), newTxn(a))
+	addSection(root, "cluster", "Cluster administration:", newCluster(a), newConfig(a), newFeature(a), newQuota(a))
+	addSection(root, "security", "Security:", newACL(a), newUser(a), newToken(a), newCert(a))
+	addSection(root, "migration", "Backup and migration:", newBackup(a), newImport(a), newLink(a))
+	addSection(root, "diagnostics", "Monitoring and troubleshooting:", newDoctor(a), newVerify(a), newDebug(a), newTelemetry(a), newBench(a))
+	addSection(root, "cli", "CLI setup:", newProfile(a), newVersion(a))
+	addSection(root, "kafka", "Apache Kafka tools (same flags and output):", newKafkaTools(a)...)
+	root.SetHelpCommandGroupID("cli")
+	root.SetCompletionCommandGroupID("cli")
 	group(root)
 	return root
+}
+
+// addSection adds commands under a heading of the help output. Sections are printed in the order in which they are added.
+func addSection(root *cobra.Command, id, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: id, Title: title})
+	for _, c := range commands {
+		c.GroupID = id
+	}
+	root.AddCommand(commands...)
 }
 
 // usage makes err a usage error that names the command for help.
@@ -143,7 +152,7 @@ func takes(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) < least:
-			return usage(c, fmt.Errorf("argument missing: %s", c.UseLine()))
+			return usage(c, fmt.Errorf("missing argument: %s", c.UseLine()))
 		case most >= 0 && len(args) > most:
 			return usage(c, fmt.Errorf("unexpected argument %q", args[most]))
 		}
@@ -158,7 +167,7 @@ func (a *app) output(c *cobra.Command, def cli.Format, allowed ...cli.Format) fu
 		names[i] = string(f)
 	}
 	var value string
-	choice(c, &value, "output", "o", string(def), "how to print", names)
+	choice(c, &value, "output", "o", string(def), "output format", names)
 	return func() (cli.Format, error) {
 		f, err := cli.ParseFormat(value, allowed...)
 		a.forPrograms = f == cli.JSON || f == cli.YAML

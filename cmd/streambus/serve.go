@@ -25,11 +25,13 @@ func newServe(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
-		Long: `Runs a broker until it is told to stop. Without any flag it serves 127.0.0.1:9092 and keeps its data in ./data, which
-it makes and formats if it is not there.
+		Long: `Runs a broker. By default it listens on 127.0.0.1:9092 and stores its data in ./data, which is created and formatted if
+necessary.
 
-Values come from flags, --set, the environment (KAFKA_NODE_ID sets node.id), the file and the defaults, in this order;
-streambus config print shows what came of it. SIGTERM and SIGINT stop the broker cleanly, a second one at once.`,
+Configuration sources, highest precedence first: flags, --set, the environment (KAFKA_NODE_ID sets node.id), the
+--config file, defaults. "streambus config print" shows the result.
+
+SIGTERM or SIGINT starts a graceful shutdown. A second signal exits immediately.`,
 		Example: `  streambus serve
   streambus serve --data-dir /var/lib/streambus --listen 0.0.0.0:9092 --advertise broker1.example.com:9092
   streambus serve --node-id 1 --quorum 1@a.example.com:9093,2@b.example.com:9093,3@c.example.com:9093 --listen a.example.com:9092 --cluster-listen a.example.com:9093
@@ -71,13 +73,13 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	systemd := findManager(logger)
-	systemd.tell("STATUS=Starting: waits for the metadata quorum, and opens its data")
+	systemd.tell("STATUS=Starting: waiting for the metadata quorum and loading logs")
 	n, first, err := startUnlessStopped(cancel, func() (server, error) { return start(ctx, cfg, logger) }, signals)
 	if err != nil {
 		return fmt.Errorf("start: %w", err)
 	}
 	if n == nil {
-		logger.Info("stopped before the start had ended")
+		logger.Info("stopped during startup")
 		return nil
 	}
 	ended := make(chan error, 1)
@@ -92,7 +94,7 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 		}
 	}
 	logger.Info("stopping", "signal", first.String())
-	systemd.tell("STOPPING=1\nSTATUS=Stopping: hands its leaderships over, and answers what it was asked")
+	systemd.tell("STOPPING=1\nSTATUS=Stopping: transferring leadership and completing pending requests")
 	drain, cancelDrain := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 	defer cancelDrain()
 	stopped := make(chan error, 1)
@@ -105,7 +107,7 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 		logger.Info("stopped")
 		return nil
 	case s := <-signals:
-		return errors.New("stopped at once by a second " + s.String())
+		return errors.New("stopped immediately by a second " + s.String())
 	}
 }
 
@@ -133,7 +135,7 @@ func startUnlessStopped(cancel func(), start func() (server, error), signals <-c
 			}
 			return r.n, first, nil
 		case second := <-signals:
-			return nil, first, errors.New("stopped at once by a second " + second.String())
+			return nil, first, errors.New("stopped immediately by a second " + second.String())
 		}
 	}
 }

@@ -21,23 +21,23 @@ type sourceFlags struct {
 
 // flagKeys names the property that each flag sets.
 var flagKeys = []struct{ flag, key, text string }{
-	{"data-dir", "log.dirs", "where everything is kept"},
-	{"node-id", "node.id", "this node's number in the cluster"},
+	{"data-dir", "log.dirs", "data directory"},
+	{"node-id", "node.id", "unique node id"},
 	{"listen", "listeners", "address for Kafka clients, host:port, or NAME://host:port,..."},
-	{"advertise", "advertised.listeners", "address that clients are told to use, host:port, or NAME://host:port,..."},
-	{"cluster-listen", "cluster.listener", "address for the other nodes, host:port"},
-	{"quorum", "controller.quorum.voters", "the first voters, ID@host:port,... of their cluster listeners, this node's own among them"},
-	{"join", "controller.quorum.bootstrap.servers", "cluster listeners of members of a cluster to join, host:port,..."},
-	{"admin-listen", "admin.listener", "address for health and metrics, host:port"},
+	{"advertise", "advertised.listeners", "address advertised to clients, host:port, or NAME://host:port,..."},
+	{"cluster-listen", "cluster.listener", "listen address for traffic between nodes, host:port"},
+	{"quorum", "controller.quorum.voters", "cluster listeners of the initial voters, including this node, ID@host:port,..."},
+	{"join", "controller.quorum.bootstrap.servers", "cluster listeners of existing nodes to join, host:port,..."},
+	{"admin-listen", "admin.listener", "address for health checks, metrics, the admin API and the console, host:port"},
 	{"log-level", "log.level", "debug, info, warn or error"},
 	{"log-format", "log.format", "text or json"},
 }
 
 func (s *sourceFlags) add(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&s.file, "config", "", "a server.properties as Kafka has it")
-	f.StringArrayVar(&s.set, "set", nil, "a property, key=value; may be repeated")
-	f.StringArrayVar(&s.users, "add-scram", nil, "a user that a new cluster begins with, SCRAM-SHA-512=[name=NAME,password=PASSWORD], or @FILE with a line for each; may be repeated")
+	f.StringVar(&s.file, "config", "", "Kafka server.properties file")
+	f.StringArrayVar(&s.set, "set", nil, "set a property, key=value; repeatable")
+	f.StringArrayVar(&s.users, "add-scram", nil, "initial user of a new cluster, SCRAM-SHA-512=[name=NAME,password=PASSWORD], or @FILE with one per line; repeatable")
 	defaults, _, err := config.Load(config.Sources{})
 	for _, k := range flagKeys {
 		text := k.text + " (" + k.key
@@ -127,7 +127,7 @@ func advertise(s *config.Sources) error {
 		return err
 	}
 	if len(listeners) != 1 {
-		return fmt.Errorf("there are %d listeners: write --advertise NAME://host:port for each", len(listeners))
+		return fmt.Errorf("there are %d listeners: specify --advertise NAME://host:port for each", len(listeners))
 	}
 	s.Flags["advertised.listeners"] = listeners[0].Name + "://" + address
 	return nil

@@ -16,7 +16,7 @@ func startNode(ctx context.Context, cfg *config.Config, logger *slog.Logger) (se
 		return nil, err
 	}
 	if err := env.ReleaseCode(); err != nil {
-		logger.Debug("the memory of the start's code is not given back", "error", err)
+		logger.Debug("cannot release memory used by startup code", "error", err)
 	}
 	go env.UseHugePages(ctx)
 	return n, nil

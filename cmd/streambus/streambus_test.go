@@ -45,6 +45,21 @@ func commands(c *cobra.Command) []*cobra.Command {
 	return all
 }
 
+func TestHelpListsServeFirstAndKafkaToolsLast(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	if code := run([]string{"--help"}, stdio{out: &out, err: &out}); code != exitClean {
+		t.Fatalf("exit code %d: %s", code, &out)
+	}
+	_, help, _ := strings.Cut(out.String(), "\nExamples:\n")
+	help, _, _ = strings.Cut(help, "\n\nFlags:\n")
+	sections := strings.Split(help, "\n\n")[1:]
+	// cobra lists a command without a section after all sections.
+	if len(sections) < 3 || !strings.HasPrefix(sections[0], "Server:\n  serve ") || !strings.HasPrefix(sections[len(sections)-1], "Apache Kafka tools") {
+		t.Errorf("unexpected section order:\n%s", &out)
+	}
+}
+
 func TestEveryCommandHasItsHelp(t *testing.T) {
 	for _, c := range commands(newRoot(&app{})) {
 		if c.Short == "" || c.Example == "" || strings.HasSuffix(c.Short, ".") {

@@ -9,14 +9,14 @@ import (
 func newTelemetry(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "telemetry",
-		Short: "Print a dashboard for Grafana and alerts for Prometheus",
+		Short: "Print a Grafana dashboard or Prometheus alerting rules",
 		Example: `  streambus telemetry dashboard > dashboard.json
   streambus telemetry alerts > /etc/prometheus/rules/streambus.yml`,
 	}
 	c.AddCommand(
-		a.printed("dashboard", "Print a dashboard for Grafana", "Prints a dashboard as JSON: in Grafana, choose Dashboards, New, Import.", catalog.Dashboard),
-		a.printed("alerts", "Print alerts for Prometheus",
-			"Prints a file of rules: name it under rule_files in prometheus.yml. The job that scrapes the nodes must be called streambus.",
+		a.printed("dashboard", "Print a Grafana dashboard", "Prints a dashboard as JSON: in Grafana, choose Dashboards, New, Import.", catalog.Dashboard),
+		a.printed("alerts", "Print Prometheus alerting rules",
+			"Prints a rule file to list under rule_files in prometheus.yml. The scrape job must be named streambus.",
 			func() ([]byte, error) { return catalog.Rules(), nil }),
 	)
 	group(c)

@@ -12,10 +12,10 @@ import (
 func newToken(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Create, renew and end delegation tokens",
-		Long: `A delegation token stands for its owner for a while, so that programs can log in without his password. A client gives the token's id as
-user name and its HMAC as password, with SCRAM and the extension tokenauth=true: Java clients with tokenauth="true" in sasl.jaas.config,
-the commands here with --sasl-token.`,
+		Short: "Create, renew and expire delegation tokens",
+		Long: `A delegation token lets a client authenticate as the token's owner for a limited time, without the owner's password. The
+client uses SCRAM with the token id as user name, the HMAC as password, and the extension tokenauth=true. Set
+tokenauth="true" in sasl.jaas.config for Java clients, or pass --sasl-token to streambus.`,
 		Example: `  streambus token create --max-lifetime 24h
   streambus token list
   streambus token renew ID
@@ -41,16 +41,16 @@ func newTokenCreate(a *app) *cobra.Command {
 	var o cli.CreateTokenOptions
 	c := &cobra.Command{
 		Use:   "create",
-		Short: "Create a delegation token, and print it with its secret",
+		Short: "Create a delegation token and print it with its HMAC",
 		Example: `  streambus token create
   streambus token create --owner alice --renewer scheduler --max-lifetime 24h -o json`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := c.Flags()
-	f.StringVar(&o.Owner, "owner", "", "whom the token stands for, if not for who creates it (Kafka 3.3 and later)")
-	f.StringSliceVar(&o.Renewers, "renewer", nil, "who may renew it and end it, beside the owner")
-	f.DurationVar(&o.MaxLifetime, "max-lifetime", 0, "how long it can be renewed; 0: as the brokers have it (delegation.token.max.lifetime.ms)")
+	f.StringVar(&o.Owner, "owner", "", "token owner; the caller by default (Kafka 3.3 and later)")
+	f.StringSliceVar(&o.Renewers, "renewer", nil, "principals that may renew or expire the token, besides the owner")
+	f.DurationVar(&o.MaxLifetime, "max-lifetime", 0, "maximum lifetime; 0: the broker's delegation.token.max.lifetime.ms")
 	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (cli.DelegationTokens, error) {
 		return cli.CreateToken(ctx, a.target(), o)
 	})
@@ -66,8 +66,8 @@ func newTokenList(a *app) *cobra.Command {
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().StringSliceVar(&o.Owners, "owner", nil, "only tokens that these own or may renew")
-	c.Flags().BoolVar(&o.Secret, "hmac", false, "with their secrets")
+	c.Flags().StringSliceVar(&o.Owners, "owner", nil, "only tokens that these principals own or may renew")
+	c.Flags().BoolVar(&o.Secret, "hmac", false, "include the HMACs")
 	return a.tokenAnswer(c, func(ctx context.Context, _ []string) (cli.DelegationTokens, error) {
 		return cli.ListTokens(ctx, a.target(), o)
 	})
@@ -77,13 +77,13 @@ func newTokenRenew(a *app) *cobra.Command {
 	var period time.Duration
 	c := &cobra.Command{
 		Use:   "renew ID",
-		Short: "Let a delegation token expire later",
+		Short: "Renew a delegation token",
 		Example: `  streambus token renew ID
   streambus token renew ID --for 1h`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: a.tokens(),
 	}
-	c.Flags().DurationVar(&period, "for", 0, "how long from now on; 0: as the brokers have it (delegation.token.expiry.time.ms)")
+	c.Flags().DurationVar(&period, "for", 0, "renewal period from now; 0: the broker's delegation.token.expiry.time.ms")
 	return a.tokenAnswer(c, func(ctx context.Context, args []string) (cli.DelegationTokens, error) {
 		return cli.RenewToken(ctx, a.target(), args[0], period)
 	})
@@ -93,13 +93,13 @@ func newTokenExpire(a *app) *cobra.Command {
 	var period time.Duration
 	c := &cobra.Command{
 		Use:   "expire ID",
-		Short: "End a delegation token",
+		Short: "Expire a delegation token",
 		Example: `  streambus token expire ID
   streambus token expire ID --in 10m`,
 		Args:              takes(1, 1),
 		ValidArgsFunction: a.tokens(),
 	}
-	c.Flags().DurationVar(&period, "in", 0, "how long it may still be used")
+	c.Flags().DurationVar(&period, "in", 0, "time until the token expires")
 	return a.tokenAnswer(c, func(ctx context.Context, args []string) (cli.DelegationTokens, error) {
 		return cli.ExpireToken(ctx, a.target(), args[0], period)
 	})

@@ -37,10 +37,10 @@ func newTopicCreate(a *app) *cobra.Command {
 	f := c.Flags()
 	f.Int32Var(&o.Partitions, "partitions", -1, "number of partitions; -1: the broker's num.partitions")
 	f.Int16Var(&o.ReplicationFactor, "replication-factor", -1, "replicas of each partition; -1: the broker's default.replication.factor")
-	f.StringArrayVar(&o.Configs, "config", nil, "a property of the topic, key=value; may be repeated")
+	f.StringArrayVar(&o.Configs, "config", nil, "topic property as key=value; repeatable")
 	f.StringVar(&o.Assignment, "replica-assignment", "", "broker ids of each partition's replicas: 1:2,2:3")
-	f.BoolVar(&o.IfNotExists, "if-not-exists", false, "a topic that exists is no error")
-	f.BoolVar(&o.DryRun, "dry-run", false, "let the broker check everything and create nothing")
+	f.BoolVar(&o.IfNotExists, "if-not-exists", false, "succeed if the topic already exists")
+	f.BoolVar(&o.DryRun, "dry-run", false, "validate the request without creating the topic")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Name = args[0]
 		created, err := cli.CreateTopic(ctx, a.target(), o)
@@ -55,14 +55,14 @@ func newTopicList(a *app) *cobra.Command {
 	var o cli.ListTopicsOptions
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the topics",
+		Short: "List topics",
 		Example: `  streambus topic list
   streambus topic list --topic 'orders.*'
   streambus topic list --internal -o json`,
 		Args:              takes(0, 0),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	c.Flags().BoolVar(&o.Internal, "internal", false, "also the cluster's own topics")
+	c.Flags().BoolVar(&o.Internal, "internal", false, "include internal topics")
 	c.Flags().StringVar(&o.Pattern, "topic", "", "only topics whose whole name matches this regular expression")
 	_ = c.RegisterFlagCompletionFunc("topic", a.topicNames(true))
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
@@ -87,7 +87,7 @@ func newTopicDescribe(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&f.UnderReplicated, "under-replicated-partitions", false, "only partitions with replicas that are not in sync")
 	c.Flags().BoolVar(&f.Unavailable, "unavailable-partitions", false, "only partitions without a leader")
-	c.Flags().BoolVar(&f.WithOverrides, "topics-with-overrides", false, "only topics with properties of their own")
+	c.Flags().BoolVar(&f.WithOverrides, "topics-with-overrides", false, "only topics with configuration overrides")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		list, err := cli.DescribeTopics(ctx, a.target(), args)
 		if len(list) == 0 && err != nil {
@@ -107,7 +107,7 @@ func newTopicDelete(a *app) *cobra.Command {
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.topicNames(true),
 	}
-	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "a topic that does not exist is no error")
+	c.Flags().BoolVar(&o.IfExists, "if-exists", false, "ignore topics that do not exist")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Names = args
 		deleted, err := cli.DeleteTopics(ctx, a.target(), o)

@@ -24,20 +24,20 @@ If the command is interrupted, run it again. Properties and partitions change af
 		ValidArgsFunction: a.topicNames(false),
 	}
 	f := c.Flags()
-	f.Int32Var(&o.Partitions, "partitions", 0, "the new number of partitions, more than it has")
-	f.IntVar(&o.ReplicationFactor, "replication-factor", 0, "the new number of replicas of each partition")
+	f.Int32Var(&o.Partitions, "partitions", 0, "new partition count; can only be increased")
+	f.IntVar(&o.ReplicationFactor, "replication-factor", 0, "new replication factor")
 	a.movePace(c, &o.Moves)
-	f.StringArrayVar(&o.Configs, "config", nil, "a property to set, key=value; may be repeated")
-	f.StringArrayVar(&o.DeleteConfigs, "delete-config", nil, "a property to reset to its default; may be repeated")
-	f.BoolVar(&o.DryRun, "dry-run", false, "let the broker check everything and change nothing")
+	f.StringArrayVar(&o.Configs, "config", nil, "property to set, key=value; repeatable")
+	f.StringArrayVar(&o.DeleteConfigs, "delete-config", nil, "property to reset to its default; repeatable")
+	f.BoolVar(&o.DryRun, "dry-run", false, "validate the request without applying it")
 	_ = c.RegisterFlagCompletionFunc("config", a.topicConfigs)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.Name = args[0]
 		if f.Changed("partitions") && o.Partitions < 1 {
-			return nil, usage(c, errors.New("--partitions is at least 1"))
+			return nil, usage(c, errors.New("--partitions must be at least 1"))
 		}
 		if f.Changed("replication-factor") && o.ReplicationFactor < 1 {
-			return nil, usage(c, errors.New("--replication-factor is at least 1"))
+			return nil, usage(c, errors.New("--replication-factor must be at least 1"))
 		}
 		altered, err := cli.AlterTopicAndReplicas(ctx, a.target(), o)
 		if err != nil {
@@ -61,8 +61,8 @@ func newTopicDeleteRecords(a *app) *cobra.Command {
 		ValidArgsFunction: a.topicNames(false),
 	}
 	f := c.Flags()
-	f.StringSliceVar(&offsets, "offset", nil, "PARTITION:OFFSET: up to, not including, this offset; -1 or end is all there is; may be repeated")
-	f.StringVar(&before, "before", "", "up to the first record of this time or later, in all partitions: RFC 3339, milliseconds, or a duration ago as 15m")
+	f.StringSliceVar(&offsets, "offset", nil, "delete records before PARTITION:OFFSET; an offset of -1 or end deletes all; repeatable")
+	f.StringVar(&before, "before", "", "delete up to the first record at or after this time in all partitions: RFC 3339, epoch milliseconds, or a duration ago such as 15m")
 	f.BoolVar(&o.DryRun, "dry-run", false, "only show what would be deleted")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error

@@ -12,7 +12,7 @@ import (
 func newTxn(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "txn",
-		Short: "List and describe transactions, and abort those that hang",
+		Short: "List, describe and abort transactions",
 		Example: `  streambus txn list --state ongoing
   streambus txn describe billing-1
   streambus txn find-hanging
@@ -28,7 +28,7 @@ func newTxnList(a *app) *cobra.Command {
 	var o cli.ListTransactionsOptions
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the transactional ids that the coordinators know",
+		Short: "List transactional ids",
 		Example: `  streambus txn list
   streambus txn list --state ongoing,preparecommit --longer-than 5m
   streambus txn list --transactional-id 'billing-.*' -o json`,
@@ -37,9 +37,9 @@ func newTxnList(a *app) *cobra.Command {
 	}
 	choices(c, &o.States, "state", "only transactional ids in these states", cli.TransactionStates)
 	f := c.Flags()
-	f.Int64SliceVar(&o.ProducerIDs, "producer-id", nil, "only those of these producer ids")
-	f.DurationVar(&o.LongerThan, "longer-than", 0, "only those whose transaction began longer ago than this (Kafka 3.8 and later)")
-	f.StringVar(&o.Pattern, "transactional-id", "", "only those that match this regular expression as a whole (Kafka 4.1 and later)")
+	f.Int64SliceVar(&o.ProducerIDs, "producer-id", nil, "only transactions of these producer ids")
+	f.DurationVar(&o.LongerThan, "longer-than", 0, "only transactions running longer than this (Kafka 3.8 and later)")
+	f.StringVar(&o.Pattern, "transactional-id", "", "only ids that fully match this regular expression (Kafka 4.1 and later)")
 	_ = c.RegisterFlagCompletionFunc("transactional-id", a.transactionalIDs(true))
 	return a.answer(c, func(ctx context.Context, _ []string) (cli.Printable, error) {
 		list, err := cli.ListTransactions(ctx, a.target(), o)
@@ -72,12 +72,13 @@ func newTxnFindHanging(a *app) *cobra.Command {
 	var o cli.FindHangingOptions
 	c := &cobra.Command{
 		Use:   "find-hanging [TOPIC[:PARTITIONS]]...",
-		Short: "Find transactions that no coordinator will end",
-		Long: `A transaction hangs if it is open in a partition, and no coordinator knows its producer, or the coordinator's transaction does not
-have the partition. Consumers that read only committed records stop at its first offset until it is aborted: streambus txn abort.
+		Short: "Find hanging transactions",
+		Long: `A transaction is hanging if it is open in a partition, but no coordinator knows its producer or the coordinator's
+transaction does not include the partition. It blocks read_committed consumers until it is aborted with "streambus txn
+abort".
 
-Without arguments all partitions are searched. A transaction whose last record is younger than --max-transaction-timeout is left out;
-that should be at least the brokers' transaction.max.timeout.ms.`,
+By default, all partitions are searched. Transactions with a record newer than --max-transaction-timeout are skipped.
+Set that flag to at least the brokers' transaction.max.timeout.ms.`,
 		Example: `  streambus txn find-hanging
   streambus txn find-hanging orders:0,3-5 payments -o json
   streambus txn find-hanging --broker 2 --max-transaction-timeout 1h`,
@@ -85,7 +86,7 @@ that should be at least the brokers' transaction.max.timeout.ms.`,
 		ValidArgsFunction: a.topicNames(true),
 	}
 	c.Flags().Int32Var(&o.Broker, "broker", -1, "only partitions that have a replica on this broker; -1: all")
-	c.Flags().DurationVar(&o.MaxTimeout, "max-transaction-timeout", 15*time.Minute, "how long a transaction may be open without hanging")
+	c.Flags().DurationVar(&o.MaxTimeout, "max-transaction-timeout", 15*time.Minute, "idle time after which an open transaction may be hanging")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		var err error
 		if o.Partitions, err = cli.ParseSelections(args); err != nil {
@@ -104,10 +105,11 @@ func newTxnAbort(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "abort TOPIC:PARTITION",
 		Short: "Abort a hanging transaction in one partition",
-		Long: `Writes an abort marker to the partition, so that consumers skip the records of the transaction and read on. Do this only for
-transactions that streambus txn find-hanging has found: the coordinator of any other is not told, and may still commit it elsewhere.
+		Long: `Writes an abort marker to the partition, which unblocks read_committed consumers. Use this only for transactions
+reported by "streambus txn find-hanging": the coordinator is not notified, and could still commit a live transaction in
+other partitions.
 
-The start offset is that of find-hanging. Brokers before Kafka 3.0 don't tell it; there the producer has to be named.`,
+Take the start offset from find-hanging. Brokers before Kafka 3.0 do not report it; specify the producer instead.`,
 		Example: `  streambus txn abort orders:0 --start-offset 1500
   streambus txn abort orders:0 --producer-id 4001 --producer-epoch 0 --coordinator-epoch 3`,
 		Args:              takes(1, 1),
@@ -115,9 +117,9 @@ The start offset is that of find-hanging. Brokers before Kafka 3.0 don't tell it
 	}
 	f := c.Flags()
 	f.Int64Var(&o.StartOffset, "start-offset", -1, "first offset of the transaction in this partition")
-	f.Int64Var(&o.ProducerID, "producer-id", -1, "id of its producer")
-	f.Int16Var(&o.ProducerEpoch, "producer-epoch", -1, "epoch of its producer")
-	f.Int32Var(&o.CoordinatorEpoch, "coordinator-epoch", -1, "last coordinator epoch that the partition knows of the producer; -1: none")
+	f.Int64Var(&o.ProducerID, "producer-id", -1, "producer id")
+	f.Int16Var(&o.ProducerEpoch, "producer-epoch", -1, "producer epoch")
+	f.Int32Var(&o.CoordinatorEpoch, "coordinator-epoch", -1, "the producer's last coordinator epoch in this partition; -1: none")
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		selections, err := cli.ParseSelections(args)
 		if err != nil {
@@ -135,9 +137,9 @@ The start offset is that of find-hanging. Brokers before Kafka 3.0 don't tell it
 func newTxnTerminate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "terminate TRANSACTIONAL-ID...",
-		Short: "Abort the transactions of producers that are dead",
-		Long: `The coordinator aborts what is open under a transactional id, in all partitions, and refuses its producer from then on. This is for
-producers that have died: without it, their transactions end after transaction.timeout.ms.`,
+		Short: "Abort a producer's open transaction and fence the producer",
+		Long: `The coordinator aborts the open transaction in all partitions and fences its producer. Use this for crashed producers,
+whose transactions otherwise stay open until transaction.timeout.ms.`,
 		Example:           `  streambus txn terminate billing-1`,
 		Args:              takes(1, -1),
 		ValidArgsFunction: a.transactionalIDs(true),

@@ -11,9 +11,9 @@ import (
 func newUser(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "user",
-		Short: "List, add and remove users, and change their passwords",
-		Long: `Users are those who log in with SCRAM and whose passwords the cluster stores. Others, such as those of PLAIN in the brokers' configuration
-or of certificates, are not shown. What a user may do say ACLs: streambus acl.`,
+		Short: "Manage SCRAM users and passwords",
+		Long: `Manages the SCRAM credentials stored in the cluster. Other users, such as those authenticated by PLAIN or client
+certificates, are not shown. Grant permissions with "streambus acl".`,
 		Example: `  streambus user add alice
   streambus user list
   streambus user password alice
@@ -27,7 +27,7 @@ or of certificates, are not shown. What a user may do say ACLs: streambus acl.`,
 func newUserList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "list [USER]...",
-		Short:             "List users and the mechanisms that they can log in with",
+		Short:             "List users and their SCRAM mechanisms",
 		Example:           "  streambus user list\n  streambus user list alice bob -o json",
 		Args:              takes(0, -1),
 		ValidArgsFunction: a.users(true),
@@ -49,7 +49,7 @@ func printCredentials(list cli.CredentialList, err error) (cli.Printable, error)
 func (a *app) setPassword(c *cobra.Command, set func(context.Context, cli.Target, cli.PasswordOptions) (cli.CredentialList, error)) *cobra.Command {
 	var o cli.PasswordOptions
 	choices(c, &o.Mechanisms, "mechanism", "only for these mechanisms", cli.SCRAMMechanisms)
-	c.Flags().Int32Var(&o.Iterations, "iterations", 0, "how expensive it is to guess the password, and to log in: 4096 to 16384; 0: as it was, or 4096")
+	c.Flags().Int32Var(&o.Iterations, "iterations", 0, "SCRAM iteration count, 4096 to 16384; 0: keep the current count, or 4096")
 	password := a.passwordSource(c)
 	return a.answer(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		o.User, o.Password = args[0], func() (string, error) { return password(ctx) }
@@ -73,8 +73,8 @@ func newUserPassword(a *app) *cobra.Command {
 	return a.setPassword(&cobra.Command{
 		Use:   "password USER",
 		Short: "Change the password of a user",
-		Long: `Changes the password for all mechanisms that the user has one for, or for some of them. Connections that are logged in stay so until they
-have to log in again (connections.max.reauth.ms).`,
+		Long: `Changes the password for all of the user's mechanisms, or for the selected ones. Existing connections stay authenticated
+until they must re-authenticate (connections.max.reauth.ms).`,
 		Example: `  streambus user password alice
   streambus user password alice --password-file alice.txt`,
 		Args:              takes(1, 1),
@@ -87,8 +87,8 @@ func newUserRemove(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove USER...",
 		Short: "Remove users",
-		Long: `Takes away the passwords of users, so that they can't log in any more. Connections that are logged in stay so until they have to log in
-again (connections.max.reauth.ms). ACLs and quotas of the users stay, too.`,
+		Long: `Deletes the users' SCRAM credentials. Existing connections stay authenticated until they must re-authenticate
+(connections.max.reauth.ms). The users' ACLs and quotas are kept.`,
 		Example: `  streambus user remove alice
   streambus user remove alice bob --mechanism SCRAM-SHA-256`,
 		Args:              takes(1, -1),

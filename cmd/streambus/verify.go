@@ -16,23 +16,22 @@ import (
 func newVerify(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify DIR|URL",
-		Short: "Check a data directory that no broker uses, or the object store of tiered topics and backups",
-		Long: `Reads all that is in a data directory and checks it: checksums, order, and whether the index and the log agree. It
-changes nothing. The exit code is 1 if anything was found; what a crash left unfinished at the end of the log is no
-damage, the next start cuts it off.
+		Short: "Check an offline data directory or an object store for corruption",
+		Long: `Verifies the checksums, record order and index of a data directory, without modifying it. The exit code is 1 if there
+are problems. An incomplete write at the end of the log is not corruption; it is truncated at the next startup.
 
-Of a store (remote.log.storage.url) it looks whether all objects of tiered topics and of backups are there, and as long as they
-should be. With --deep it reads and checks them, too. The cluster may go on meanwhile.`,
+For an object store (remote.log.storage.url), checks that all tiered and backup objects exist and have the expected
+size. --deep also reads and verifies their contents. The cluster can keep running.`,
 		Example: `  streambus verify ./data
   streambus verify 's3://bucket/prefix?region=eu-west-1'
   streambus verify /var/lib/streambus -o json`,
 		Args: takes(1, 1),
 	}
 	format := a.read(c)
-	digests := c.Flags().Bool("digests", false, "print a checksum of each partition's records: replicas that hold the same have the same, after a clean stop")
-	deep := c.Flags().Bool("deep", false, "of a store: read all objects")
+	digests := c.Flags().Bool("digests", false, "print a checksum of each partition's records, to compare replicas after a clean shutdown")
+	deep := c.Flags().Bool("deep", false, "object store only: read and verify all objects")
 	var keyFlags backupKey
-	keyFlags.add(c, "of a store: ")
+	keyFlags.add(c, "object store only: ")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		f, err := format()
 		if err != nil {
@@ -117,7 +116,7 @@ func (v *verified) WriteTable(w io.Writer) error {
 		fmt.Fprintln(w, p)
 	}
 	if v.Torn != "" {
-		fmt.Fprintf(w, "the log ends at %s; what a crash left behind it is cut off at the next start\n", v.Torn)
+		fmt.Fprintf(w, "the log ends at %s; the incomplete write after it will be truncated at the next startup\n", v.Torn)
 	}
 	for _, id := range v.Quarantined {
 		fmt.Fprintf(w, "in quarantine: %s\n", id)

@@ -62,7 +62,7 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	if n := len(v.Problems); n > 0 {
 		found = fmt.Sprintf("%d problems", n)
 	}
-	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions, and in %d (%s) of backups; %d more belong to no partition any more, and will be deleted\n",
+	_, err := fmt.Fprintf(w, "%s: %s in %d objects (%s) of %d partitions, and in %d (%s) of backups; %d more are unreferenced and will be deleted\n",
 		v.Store, found, v.Objects, cli.FormatBytes(v.Bytes), v.Logs, v.BackupChunks, cli.FormatBytes(v.BackupBytes), v.Unnamed)
 	return err
 }

@@ -70,10 +70,10 @@ func (d deadProcesses) fenceIfDead(s suspect) {
 	defer cancel()
 	err := q.decideHere(ctx, newCall(controller.FenceBroker{ID: s.id, Epoch: s.epoch})).err
 	if err != nil {
-		q.options.Logger.Warn("a broker that is dead was not fenced", "node", s.id, "error", err)
+		q.options.Logger.Warn("cannot fence dead broker", "node", s.id, "error", err)
 		return
 	}
-	q.options.Logger.Warn("broker fenced: its connection broke and nobody listens at its address", "node", s.id, "epoch", s.epoch, "address", s.address)
+	q.options.Logger.Warn("broker fenced: connection lost and reconnect refused", "node", s.id, "epoch", s.epoch, "address", s.address)
 }
 
 // checkVoters probes the brokers of all voters. A new leader calls it, because the last leader may have died together with its own broker,
@@ -141,7 +141,7 @@ func (d deadProcesses) replaceLeaderIfDead(server, address string) {
 	if _, leader := r.LeaderWithID(); r.CurrentTerm() != term || r.State() != raft.Follower || leader != "" && string(leader) != server {
 		return
 	}
-	q.options.Logger.Info("the active controller is dead: standing for election", "dead", server)
+	q.options.Logger.Info("active controller is down, starting an election", "dead", server)
 	q.transport.campaign(q.id)
 }
 

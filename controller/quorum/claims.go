@@ -92,7 +92,7 @@ func (c *claims) check(caller hello, authenticated bool) {
 	if q.member() {
 		remedy = "It has bootstrapped a separate cluster: move its data directories away. " + remedy
 	}
-	err := fmt.Errorf("node %d is a member of an existing cluster, but its data directory is new or not mounted: node %d of cluster %q calls it as %q. %s",
+	err := fmt.Errorf("node %d is a member of an existing cluster, but its data directory is new or not mounted: node %d of cluster %q addresses it as %q. %s",
 		q.options.NodeID, caller.NodeID, caller.ClusterID, caller.Wanted, remedy)
 	if waiting || bootstrapped || authenticated {
 		q.stream.fence.stop(claimedFile, err)

@@ -29,7 +29,7 @@ func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (n
 	}
 	c, _, err := q.stream.call(string(server.Address), string(server.ID), purposeClient, timeout)
 	if err != nil {
-		return nil, fmt.Errorf("node %d does not answer: %w", node, err)
+		return nil, fmt.Errorf("node %d is unreachable: %w", node, err)
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(timeout))
 	if _, err := c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(client))), client...)); err != nil {

@@ -283,7 +283,7 @@ func (d *driver) addCall(r *round, c *call) {
 	result := d.step(controller.Input{Ticket: machine.Ticket(len(r.calls)), Command: c.command, Timer: c.timer})
 	if err := d.machine.Replay(result.Records); err != nil {
 		c.finish(nil, err) // a decision that can't be applied to its own image is a bug; it is dropped
-		d.q.options.Logger.Error("controller: impossible decision", "error", err)
+		d.q.options.Logger.Error("controller: cannot apply its own events", "error", err)
 		return
 	}
 	r.calls = append(r.calls, c)
@@ -423,5 +423,5 @@ func (d *driver) answerCalls(r *round, index uint64) {
 
 // errTimeout returns the error for a caller whose time has run out. Its command may still be carried out.
 func errTimeout(cause error) error {
-	return kafkaproto.ErrRequestTimedOut.With("the controller did not answer in time: %w", cause)
+	return kafkaproto.ErrRequestTimedOut.With("timed out waiting for the controller: %w", cause)
 }

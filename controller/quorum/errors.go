@@ -10,9 +10,9 @@ var (
 	errClosed   = kafkaproto.ErrNotController.With("the metadata quorum is closed on this node")
 	errFailed   = kafkaproto.ErrKafkaStorageError.With("the metadata store of this node has failed")
 	errFull     = kafkaproto.ErrKafkaStorageError.With("the disk that holds the metadata is full")
-	errTooLarge = kafkaproto.ErrPolicyViolation.With("the request is too large to be passed on to the active controller")
+	errTooLarge = kafkaproto.ErrPolicyViolation.With("the request is too large to forward to the active controller")
 	// errUnknown answers commands whose batch may or may not become part of the log.
-	errUnknown = kafkaproto.ErrNotController.With("the controller was deposed while it worked on the request")
+	errUnknown = kafkaproto.ErrNotController.With("the controller lost leadership while processing the request")
 
 	errNoRoom = errors.New("quorum: enough members")
 

@@ -40,7 +40,7 @@ func TestAFeatureIsRaisedOnlyIfEveryMemberSupportsIt(t *testing.T) {
 	if err := follower.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := update(leader, newest); !errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) || !strings.Contains(err.Error(), "does not answer") {
+	if err := update(leader, newest); !errors.Is(err, kafkaproto.ErrInvalidUpdateVersion) || !strings.Contains(err.Error(), "is unreachable") {
 		t.Errorf("without a member: %v", err)
 	}
 }

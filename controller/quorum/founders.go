@@ -165,11 +165,11 @@ func (f *founding) firstMembers(ctx context.Context) ([]raft.Server, error) {
 		}
 		if now := q.options.Env.Clock.Now(); !now.Before(next) {
 			next = now.Add(foundingLogInterval)
-			q.options.Logger.Warn("a new cluster is founded when all nodes that the configuration names are ready: "+missing,
+			q.options.Logger.Warn("waiting for all initial voters to bootstrap the cluster: "+missing,
 				"named", addresses(named), "help", f.help())
 		}
 		if err := q.sleep(ctx, probeInterval); err != nil {
-			return nil, fmt.Errorf("%w while founding a cluster with %s: %s", err, addresses(named), missing)
+			return nil, fmt.Errorf("%w while bootstrapping a cluster with %s: %s", err, addresses(named), missing)
 		}
 	}
 }
@@ -178,8 +178,8 @@ func (f *founding) help() string {
 	if len(f.q.options.Voters) > 0 {
 		return "start the others with an empty data directory and the same controller.quorum.voters (--quorum)"
 	}
-	return "start the others with an empty data directory and the same controller.quorum.bootstrap.servers, or name id@host:port of all in controller.quorum.voters (--quorum); " +
-		"to join a cluster that exists, name its members only (--join)"
+	return "start the others with an empty data directory and the same controller.quorum.bootstrap.servers, or list them all as" +
+		" id@host:port in controller.quorum.voters (--quorum); to join an existing cluster, list only its members (--join)"
 }
 
 func addresses(named []founder) string {
@@ -247,20 +247,20 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 		who := fmt.Sprintf("node %d at %s", a.NodeID, n.address)
 		switch {
 		case errors.Is(a.err, errRefused):
-			return nil, "", fmt.Errorf("the configuration names %s as a founder of the cluster: %w", n.address, a.err)
+			return nil, "", fmt.Errorf("initial voter %s: %w", n.address, a.err)
 		case a.err != nil:
-			missing = fmt.Sprintf("no answer from %s (%v)", n.address, a.err)
+			missing = fmt.Sprintf("no response from %s (%v)", n.address, a.err)
 			continue
 		case n.id >= 0 && a.NodeID != n.id:
 			return nil, "", fmt.Errorf("%s is node %d, not %d", n.address, a.NodeID, n.id)
 		case id != self && (other.member || a.ClusterID != ""):
 			return nil, "", nil
 		case seen[id] != "":
-			return nil, "", fmt.Errorf("%s and %s both lead to node %d: name each node once", seen[id], n.address, a.NodeID)
+			return nil, "", fmt.Errorf("%s and %s both resolve to node %d: list each node once", seen[id], n.address, a.NodeID)
 		case told && other.clusterID != mine.clusterID:
-			missing = fmt.Sprintf("%s was given %s, and this node %s: all need the same CLUSTER_ID, or none", who, orNone(other.clusterID), orNone(mine.clusterID))
+			missing = fmt.Sprintf("%s has %s, but this node has %s: all need the same CLUSTER_ID, or none", who, orNone(other.clusterID), orNone(mine.clusterID))
 		case told && other.list != mine.list:
-			missing = who + " was given another list of nodes, or was not restored from the same backup, or only one of the two was imported from Kafka"
+			missing = who + " has a different node list, was restored from a different backup, or only one of the two nodes was imported from Kafka"
 		case !told && n.id < 0:
 			missing = who + " runs a version that needs controller.quorum.voters"
 		}
@@ -273,7 +273,7 @@ func (f *founding) agree(named []founder, answers []probed) (servers []raft.Serv
 		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: id, Address: raft.ServerAddress(address)})
 	}
 	if missing == "" && !found {
-		missing = "none of the addresses leads to this node any more"
+		missing = "none of the addresses resolves to this node any more"
 	}
 	if missing != "" {
 		return nil, missing, nil
@@ -338,7 +338,7 @@ func (f *founding) checkAddresses() error {
 				claimed = a.serverID()
 				continue
 			}
-			errs = append(errs, err, fmt.Errorf("%w: this node is of cluster %s (by CLUSTER_ID or its data directory), and %s is of cluster %s",
+			errs = append(errs, err, fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: this node belongs to cluster %s (from CLUSTER_ID or its data directory), but %s belongs to cluster %s",
 				errRefused, mine, list[i], a.ClusterID))
 		}
 	}

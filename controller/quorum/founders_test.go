@@ -113,7 +113,7 @@ func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
 		n.start(t.Context(), list...)
 	}
 	_ = nodes[2].l.Close()
-	awaitLine(t, nodes[0].log, "no answer from "+list[2], 1)
+	awaitLine(t, nodes[0].log, "no response from "+list[2], 1)
 	awaitLine(t, nodes[1].log, "controller.quorum.voters", 1)
 	time.Sleep(3 * probeInterval) // nothing that could be waited for may happen
 	for _, n := range nodes[:2] {
@@ -136,9 +136,9 @@ func TestAFounderStopsWaitingWhenItIsToldTo(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	_, _ = nodes[1].l.Close(), nodes[2].l.Close()
 	nodes[0].start(ctx, list...)
-	awaitLine(t, nodes[0].log, "is founded when", 1)
+	awaitLine(t, nodes[0].log, "waiting for all initial voters", 1)
 	cancel(os.ErrProcessDone)
-	if err := <-nodes[0].opened; !errors.Is(err, os.ErrProcessDone) || !strings.Contains(err.Error(), "no answer from") {
+	if err := <-nodes[0].opened; !errors.Is(err, os.ErrProcessDone) || !strings.Contains(err.Error(), "no response from") {
 		t.Error(err)
 	}
 }
@@ -149,8 +149,8 @@ func TestNodesWithDifferentListsFoundNothing(t *testing.T) {
 	nodes[0].start(ctx, list...)
 	nodes[1].start(ctx, list...)
 	nodes[2].start(ctx, list[1:]...)
-	awaitLine(t, nodes[0].log, "node 3 at "+list[2]+" was given another list", 1)
-	awaitLine(t, nodes[2].log, "node 2 at "+list[1]+" was given another list", 1)
+	awaitLine(t, nodes[0].log, "node 3 at "+list[2]+" has a different node list", 1)
+	awaitLine(t, nodes[2].log, "node 2 at "+list[1]+" has a different node list", 1)
 	cancel()
 	for _, n := range nodes {
 		if err := <-n.opened; err == nil {
@@ -163,7 +163,7 @@ func TestTwoNamesOfOneNodeAreNotTwoFounders(t *testing.T) {
 	n := newListed(t, 1)
 	_, port, _ := net.SplitHostPort(n.address())
 	n.start(t.Context(), n.address(), "localhost:"+port)
-	if err := <-n.opened; err == nil || !strings.Contains(err.Error(), "name each node once") {
+	if err := <-n.opened; err == nil || !strings.Contains(err.Error(), "list each node once") {
 		t.Error(err)
 	}
 }
@@ -309,7 +309,7 @@ func TestFoundersWithDifferentClusterIDsAreToldSo(t *testing.T) {
 	for _, n := range nodes {
 		awaitLine(t, n.log, "CLUSTER_ID", 1)
 	}
-	awaitLine(t, nodes[2].log, "was given cluster id one id, and this node cluster id another", 1)
+	awaitLine(t, nodes[2].log, "has cluster id one id, but this node has cluster id another", 1)
 	cancel()
 	for _, n := range nodes {
 		if err := <-n.opened; err == nil {

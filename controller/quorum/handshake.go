@@ -82,20 +82,20 @@ func (h hello) write(w io.Writer) error {
 }
 
 // errNotCluster is what a caller that speaks something else gets.
-var errNotCluster = errors.New("not a StreamBus node, or one of another version")
+var errNotCluster = errors.New("not a StreamBus node, or an incompatible version")
 
 // stranger says what a caller that is no node seems to be, by the first bytes that it sent.
 func stranger(head [len(helloMagic)]byte) error {
 	text := string(head[:])
 	switch {
 	case text[:len(text)-1] == helloMagic[:len(helloMagic)-1]:
-		return fmt.Errorf("%w: version %d of the cluster's protocol, this is %d", errNotCluster, text[len(text)-1], helloMagic[len(helloMagic)-1])
+		return fmt.Errorf("%w: cluster protocol version %d, expected %d", errNotCluster, text[len(text)-1], helloMagic[len(helloMagic)-1])
 	case head[0] == 0 && head[1] == 0 && head[4] == 0: // a frame below 64 KiB, a request below 256
-		return fmt.Errorf("%w: a Kafka client, it seems, which must call a listener for clients (listeners, --listen)", errNotCluster)
+		return fmt.Errorf("%w: this looks like a Kafka client, which must use a client listener (listeners, --listen)", errNotCluster)
 	case head[0] == 0x16 && head[1] == 3:
 		return fmt.Errorf("%w: a TLS handshake", errNotCluster)
 	case strings.HasPrefix(text, "GET ") || strings.HasPrefix(text, "POST") || strings.HasPrefix(text, "HEAD") || strings.HasPrefix(text, "PUT "):
-		return fmt.Errorf("%w: HTTP, which the admin listener speaks", errNotCluster)
+		return fmt.Errorf("%w: HTTP, which belongs on the admin listener", errNotCluster)
 	}
 	return errNotCluster
 }
@@ -141,7 +141,7 @@ func readHello(r io.Reader) (hello, error) {
 func (h hello) refusal(caller hello) string {
 	switch {
 	case caller.ClusterID != "" && h.ClusterID != "" && caller.ClusterID != h.ClusterID:
-		return fmt.Sprintf("this is cluster %s, not %s", h.ClusterID, caller.ClusterID)
+		return fmt.Sprintf("INCONSISTENT_CLUSTER_ID: this is cluster %s, not %s", h.ClusterID, caller.ClusterID)
 	case caller.Wanted != "" && caller.Wanted != h.serverID():
 		return fmt.Sprintf("this is %s, not %s", h.serverID(), caller.Wanted)
 	case caller.NodeID == h.NodeID && caller.DirectoryID != h.DirectoryID:

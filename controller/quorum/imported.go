@@ -35,10 +35,10 @@ func (f *founding) mayLead(term uint64) bool {
 			return true
 		}
 		if err == nil {
-			q.options.Logger.Info("another node has newer metadata of Kafka, and founds the cluster", "node", newest.ID)
+			q.options.Logger.Info("another node has newer Kafka metadata and will bootstrap the cluster", "node", newest.ID)
 			err = r.LeadershipTransferToServer(newest.ID, newest.Address).Error()
 		}
-		q.stream.retrying("quorum_bootstrap", err, "help", "the cluster is founded when all voters have said where their metadata of Kafka ends")
+		q.stream.retrying("quorum_bootstrap", err, "help", "waiting for all voters to report their Kafka metadata offsets before bootstrapping")
 		if q.sleep(context.Background(), probeInterval) != nil {
 			break
 		}
@@ -60,7 +60,7 @@ func (f *founding) newestVoter() (raft.Server, error) {
 		}
 		c, answer, err := q.stream.call(string(s.Address), string(s.ID), purposeProbe, foundingProbeTimeout)
 		if err != nil {
-			return newest, fmt.Errorf("no answer from %s: %w", s.Address, err)
+			return newest, fmt.Errorf("no response from %s: %w", s.Address, err)
 		}
 		_ = c.Close()
 		if other, _ := answer.founding(); other.kafkaEnd.after(end) {

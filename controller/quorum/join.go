@@ -46,7 +46,7 @@ func (q *Quorum) join(configured []string) bool {
 			return true
 		}
 		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) && slices.Contains(configured, address) {
-			q.options.Logger.Error("this node may not join the cluster", "member", address, "error", err)
+			q.options.Logger.Error("cannot join the cluster: request rejected", "member", address, "error", err)
 			q.refuseJoin(err)
 			return false
 		}
@@ -216,7 +216,7 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	if err := q.awaitCaughtUp(ctx, id); err != nil {
 		return err
 	}
-	q.options.Logger.Info("a node votes in the metadata quorum now", "node", id, "address", address)
+	q.options.Logger.Info("voter added to the metadata quorum", "node", id, "address", address)
 	return notController(r.AddVoter(id, address, 0, joinTimeout).Error())
 }
 
@@ -232,7 +232,7 @@ func (q *Quorum) removeLostMember(old raft.Server) error {
 		id, _ := nodeOf(old.ID)
 		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", id, old.ID, old.Address)
 	}
-	q.options.Logger.Warn("a member whose directory was lost is removed from the metadata quorum", "node", old.ID, "address", old.Address)
+	q.options.Logger.Warn("removing quorum member that lost its data directory", "node", old.ID, "address", old.Address)
 	return notController(q.raft.Load().RemoveServer(old.ID, 0, joinTimeout).Error())
 }
 

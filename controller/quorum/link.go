@@ -190,7 +190,7 @@ func (l *links) dial(leader leadership, done chan struct{}) {
 		l.current = nil
 	}
 	if err != nil {
-		l.q.options.Logger.Debug("the active controller can't be reached", "node", leader.id, "address", leader.address, "error", err)
+		l.q.options.Logger.Debug("active controller is unreachable", "node", leader.id, "address", leader.address, "error", err)
 		return
 	}
 	next := newLink(conn)

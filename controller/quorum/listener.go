@@ -126,7 +126,7 @@ func (s *stream) handshake(c net.Conn) {
 	if serve := s.serveTool.Load(); serve != nil {
 		var tool bool
 		if c, tool = isTool(c); tool {
-			s.warn(c, "a Kafka client, it seems: only tools with --bootstrap-controller are served here")
+			s.warn(c, "this looks like a Kafka client: this listener accepts only tools with --bootstrap-controller")
 			_ = c.SetDeadline(time.Time{})
 			(*serve)(c)
 			return
@@ -150,7 +150,7 @@ func (s *stream) handshake(c net.Conn) {
 	}
 	err := answer.write(c)
 	if answer.Refusal != "" {
-		s.warn(c, "caller refused", "node", caller.NodeID, "reason", answer.Refusal)
+		s.warn(c, "connection rejected", "node", caller.NodeID, "reason", answer.Refusal)
 	}
 	if err != nil || answer.Refusal != "" || caller.Purpose == purposeProbe {
 		_ = c.Close()
@@ -162,7 +162,7 @@ func (s *stream) handshake(c net.Conn) {
 	}
 	if challenge != "" {
 		if err := s.callbacks.confirm(s, caller, challenge); err != nil {
-			s.closeWithLog(c, "caller refused", err)
+			s.closeWithLog(c, "connection rejected", err)
 			return
 		}
 	}
@@ -202,7 +202,7 @@ func (s *stream) authenticate(raw net.Conn) (net.Conn, hello, nodes.Peer, nodes.
 	if access&nodes.CallbackAccess == 0 || caller.Purpose != purposeAsk {
 		_ = hello{Purpose: caller.Purpose, Refusal: reason}.write(c) // the connection is closed either way
 	}
-	s.warn(c, "caller refused", "reason", reason)
+	s.warn(c, "connection rejected", "reason", reason)
 	_ = c.Close()
 	return nil, caller, peer, nodes.NoAccess
 }
@@ -216,7 +216,7 @@ func (s *stream) closeWithLog(c net.Conn, what string, err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET):
 		return
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		err = fmt.Errorf("no hello within %v", helloTimeout)
+		err = fmt.Errorf("handshake timed out after %v", helloTimeout)
 	case errors.As(err, &failed):
 		err = failed.Err // without the address, whose port differs each time
 	}
@@ -290,9 +290,9 @@ func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Durat
 		if s.fence != nil {
 			s.fence.checkResponse(address, answer)
 		}
-		err = fmt.Errorf("%w: %s said: %s", errRefused, address, answer.Refusal)
+		err = fmt.Errorf("%w: %s responded: %s", errRefused, address, answer.Refusal)
 	case me.ClusterID != "" && answer.ClusterID != "" && me.ClusterID != answer.ClusterID:
-		err = fmt.Errorf("%w: %s is of cluster %s, this node of %s", errRefused, address, answer.ClusterID, me.ClusterID)
+		err = fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: %s belongs to cluster %s, this node to %s", errRefused, address, answer.ClusterID, me.ClusterID)
 	case wanted != "" && answer.serverID() != wanted:
 		err = fmt.Errorf("%w: %s is %s, not %s", errRefused, address, answer.serverID(), wanted)
 	}

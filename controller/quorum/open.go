@@ -102,7 +102,7 @@ func (q *Quorum) openDirectory() (err error) {
 		return err
 	}
 	if err := env.MakePrivate(o.Env.FS, o.Dir); err != nil {
-		o.Logger.Warn("the metadata holds credentials, and could not be restricted to its owner", "dir", o.Dir, "error", err)
+		o.Logger.Warn("cannot restrict permissions of the metadata directory, which contains credentials", "dir", o.Dir, "error", err)
 	}
 	q.snapshots, err = openSnapshots(fs, fs.PathJoin(o.Dir, "snapshots"), q.fatal, o.Events.SnapshotTaken)
 	if err != nil {
@@ -238,7 +238,7 @@ func (q *Quorum) hello(caller string) hello {
 
 func (q *Quorum) diskFull(full bool) {
 	if full {
-		q.options.Logger.Warn("the disk that holds the metadata is full: its last write waits for room")
+		q.options.Logger.Warn("metadata disk is full, the last write is waiting for free space")
 	}
 	if f := q.options.Events.DiskFull; f != nil {
 		f(full)
@@ -285,7 +285,7 @@ func (q *Quorum) StepDown() {
 		return
 	}
 	if err := r.LeadershipTransfer().Error(); err != nil {
-		q.options.Logger.Info("the leadership of the metadata quorum was not handed over", "error", err)
+		q.options.Logger.Info("cannot transfer leadership of the metadata quorum", "error", err)
 	}
 }
 

@@ -280,7 +280,7 @@ func (q *Quorum) notReady(err error) error {
 		return err
 	}
 	if q.follower.view.Load() != nil {
-		return fmt.Errorf("%w. This node has joined, but has not got the metadata from any of %v", err, q.follower.remembered())
+		return fmt.Errorf("%w. This node has joined, but has not received the metadata from any of %v", err, q.follower.remembered())
 	}
 	var voters []founder
 	for _, s := range members.Configuration().Servers {
@@ -290,18 +290,18 @@ func (q *Quorum) notReady(err error) error {
 		}
 	}
 	if len(voters) > 0 {
-		err = fmt.Errorf("%w. A majority of the voters must run and reach one another: %s. %s", err, q.whoAnswers(voters), recoveryHint)
+		err = fmt.Errorf("%w. A majority of the voters must be running and connected: %s. %s", err, q.whoAnswers(voters), recoveryHint)
 	} else {
 		var others []founder
 		for _, address := range q.others() {
 			others = append(others, founder{-1, address})
 		}
-		err = fmt.Errorf("%w. This node is in no cluster yet, and nobody has taken it into one: %s. Members that answer have no leader as "+
-			"long as a majority of their voters does not run: start those. To found a new cluster, name all its first nodes, this one too, "+
-			"in controller.quorum.voters (--quorum). %s", err, q.whoAnswers(others), recoveryHint)
+		err = fmt.Errorf("%w. This node has not joined a cluster: %s. The quorum has no leader until a majority of its voters is running: "+
+			"start them. To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters "+
+			"(--quorum). %s", err, q.whoAnswers(others), recoveryHint)
 	}
 	if last := q.stream.refused.Load(); last != nil {
-		err = fmt.Errorf("%w; last refusal: %w", err, *last)
+		err = fmt.Errorf("%w; last rejection: %w", err, *last)
 	}
 	return err
 }
@@ -316,11 +316,11 @@ func (q *Quorum) whoAnswers(nodes []founder) string {
 		}
 		switch {
 		case a.err != nil:
-			list = append(list, fmt.Sprintf("%s does not answer (%v)", name, a.err))
+			list = append(list, fmt.Sprintf("%s is unreachable (%v)", name, a.err))
 		case a.serverID() == string(q.id):
 			list = append(list, name+" is this node")
 		default:
-			list = append(list, name+" answers")
+			list = append(list, name+" is reachable")
 		}
 	}
 	return strings.Join(list, ", ")

@@ -32,7 +32,7 @@ func (m membership) rejoin() {
 			continue
 		}
 		if address := m.whoRemovedThis(); address != "" {
-			q.options.Logger.Warn("this node was removed from the cluster, and asks to join again", "member", address)
+			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
 			q.stream.retrying("quorum_join", q.askToJoin(address), "member", address)
 		}
 	}

@@ -73,7 +73,7 @@ func (s *served) read() {
 	for {
 		f, err := readFrame(in)
 		if err != nil {
-			s.q.stream.closeWithLog(s.conn, "connection of a member closed", err)
+			s.q.stream.closeWithLog(s.conn, "quorum member connection closed", err)
 			return
 		}
 		if f.kind == tellAddress {
@@ -120,7 +120,7 @@ func (s *served) handle(ctx context.Context, f frame) frame {
 	case askJoin, askPlace:
 		return s.q.serveJoin(ctx, f, s.caller)
 	}
-	return answerFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not know request %d", s.q.options.NodeID, f.kind))
+	return answerFrame(f, 0, nil, kafkaproto.ErrUnsupportedVersion.With("node %d does not support request type %d", s.q.options.NodeID, f.kind))
 }
 
 // command lets this node's machine decide a command. If this node does not lead, the caller has to find the leader.

@@ -268,7 +268,7 @@ func (s *snapshots) open(id string) (f vfs.File, meta *raft.SnapshotMeta, body i
 	n := int64(binary.BigEndian.Uint32(head[32:]))
 	body = int64(len(head)) + n
 	if string(head[:8]) != snapshotMagic || n > maxSnapshotTop || body+4 > info.Size() {
-		return nil, nil, 0, errors.New("not a snapshot of this version")
+		return nil, nil, 0, errors.New("unsupported snapshot format")
 	}
 	config := make([]byte, n)
 	if _, err := f.ReadAt(config, int64(len(head))); err != nil {

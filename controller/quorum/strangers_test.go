@@ -97,7 +97,7 @@ func TestWhoeverCallsAtTheWrongDoorIsNamedOnceInAWhile(t *testing.T) {
 	sent(t, q, []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 a hello of TLS"))
 	sent(t, q, []byte("SBCL\x07 of a later version, with more behind it"))
 	sent(t, q, bytes.Repeat([]byte{0xfe}, 100))
-	for _, text := range []string{"a Kafka client, it seems", "HTTP, which the admin", "a TLS handshake", "version 7 of the cluster's protocol"} {
+	for _, text := range []string{"looks like a Kafka client", "HTTP, which belongs on the admin", "a TLS handshake", "cluster protocol version 7"} {
 		awaitLine(t, log, text, 1)
 		if n := log.count(text); n != 1 {
 			t.Errorf("%q was said %d times", text, n)
@@ -137,7 +137,7 @@ func TestAFrameThatIsTooLargeEndsTheConnection(t *testing.T) {
 	for _, size := range []uint32{maxFrame + 1, 1<<32 - 1, 0, 8} {
 		sent(t, q, append(binary.BigEndian.AppendUint32(bytes.Clone(caller.Bytes()), size), make([]byte, 9)...))
 	}
-	awaitLine(t, log, "connection of a member closed", 4)
+	awaitLine(t, log, "quorum member connection closed", 4)
 	mustCreateNothing(t, q)
 }
 
@@ -189,12 +189,12 @@ func TestAMemberThatIsToldToJoinAnotherClusterDoesNotStart(t *testing.T) {
 	n.change = func(o *Options) { o.ClusterID, o.Join = own, []string{first.options.Advertise} }
 	l := listen(t)
 	_, err := Open(context.Background(), n.options(l))
-	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "this node is of cluster "+own) {
+	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "this node belongs to cluster "+own) {
 		t.Errorf("%v", err)
 	}
 	n.change = nil
 	if back := ready(t, n.open()); back.Image().ClusterID() != own {
-		t.Errorf("it is of cluster %s now", back.Image().ClusterID())
+		t.Errorf("it belongs to cluster %s now", back.Image().ClusterID())
 	}
 }
 
@@ -228,7 +228,7 @@ func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	err = back.WaitReady(ctx)
-	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "said: this is 2") {
+	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "responded: this is 2") {
 		t.Errorf("%v", err)
 	}
 }

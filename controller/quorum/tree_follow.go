@@ -30,7 +30,7 @@ const (
 // whatever its configuration names, and never founds another one.
 const followedKey = "FollowedMembers"
 
-var errUselessSource = errors.New("the source knows no leader, or is behind")
+var errUselessSource = errors.New("the metadata source has no leader or is lagging")
 
 // follower gets the metadata of a node that is no member (tree.go).
 type follower struct {
@@ -83,7 +83,7 @@ func (f *follower) sources() []raft.Server {
 // run follows one source after the other, until this node is a member or the quorum closes.
 func (f *follower) run() {
 	q := f.q
-	q.options.Logger.Info("the metadata quorum has enough members: this node follows its events")
+	q.options.Logger.Info("metadata quorum has enough members, following it as an observer")
 	var failed []raft.Server // since a source worked last
 	for !q.joined() {
 		if q.stream.isClosing() || q.fatal.failed() {
@@ -101,7 +101,7 @@ func (f *follower) run() {
 			failed = nil
 		}
 		failed = append(failed, left[0])
-		q.options.Logger.Debug("this node leaves its source of metadata", "source", left[0].ID, "reason", err)
+		q.options.Logger.Debug("switching metadata source", "source", left[0].ID, "reason", err)
 	}
 	f.setView(nil)
 }
@@ -109,7 +109,7 @@ func (f *follower) run() {
 // askForMembers asks the configured addresses for the members when none of the known ones works. All may have been replaced.
 func (f *follower) askForMembers() {
 	q := f.q
-	q.stream.retrying("metadata_fetch", errors.New("no member of the metadata quorum sends this node the metadata"), "members", f.remembered())
+	q.stream.retrying("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.remembered())
 	for _, address := range q.others() {
 		if q.stream.isClosing() || q.askToJoin(address) == nil {
 			break
@@ -201,7 +201,7 @@ func (f *follower) apply(next frame, in io.Reader) (err error) {
 			return parts.err
 		}
 	default:
-		return fmt.Errorf("a frame of kind %d with %d bytes", next.kind, len(next.body))
+		return fmt.Errorf("unexpected frame of kind %d with %d bytes", next.kind, len(next.body))
 	}
 	if err != nil && !errors.Is(err, controller.ErrStale) {
 		f.q.fatal.report(err)
@@ -235,7 +235,7 @@ func (s *snapshotParts) Read(b []byte) (int, error) {
 	for len(s.part) == 0 {
 		next, err := readFrame(s.in)
 		if err == nil && next.kind != sendSnapshot {
-			err = fmt.Errorf("a frame of kind %d within a snapshot", next.kind)
+			err = fmt.Errorf("unexpected frame of kind %d within a snapshot", next.kind)
 		}
 		if err != nil {
 			s.err = err

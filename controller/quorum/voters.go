@@ -59,7 +59,7 @@ func (m membership) alter(ctx context.Context, c controller.AlterQuorum) error {
 	case controller.RemoveController:
 		return m.removeController(servers, c.ID)
 	}
-	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not know change %d of the quorum", c.Change)
+	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not support quorum change type %d", c.Change)
 }
 
 // addVoter gives a vote to a member, once it has caught up. The member keeps the address that it gave itself when it joined: the leader
@@ -88,9 +88,9 @@ func (m membership) addVoter(ctx context.Context, servers []raft.Server, c contr
 		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
 		if q.awaitCaughtUp(ctx, id) != nil {
-			return lags("it does not have all that is committed")
+			return lags("it has not replicated all committed metadata")
 		}
-		q.options.Logger.Info("a node gets a vote in the metadata quorum by request", "node", id, "address", s.Address)
+		q.options.Logger.Info("adding voter to the metadata quorum on request", "node", id, "address", s.Address)
 		return notController(q.raft.Load().AddVoter(id, s.Address, 0, joinTimeout).Error())
 	}
 	return lags("it has not joined the cluster. Start it first")
@@ -110,10 +110,10 @@ func (m membership) removeVoter(servers []raft.Server, c controller.AlterQuorum)
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
 	}
 	if living, silent := m.livingOf(rest); living <= len(rest)/2 {
-		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d answer. Not heard: %s",
+		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d are reachable. Unreachable: %s",
 			replicaKey(id), living, len(rest), replicaKeys(silent))
 	}
-	q.options.Logger.Info("a node loses its vote in the metadata quorum by request", "node", id)
+	q.options.Logger.Info("removing voter from the metadata quorum on request", "node", id)
 	if err := q.raft.Load().DemoteVoter(id, 0, joinTimeout).Error(); err != nil {
 		return notController(err)
 	}
@@ -132,7 +132,7 @@ func (m membership) handOver(voters []raft.Server) {
 	}
 	next := slices.MaxFunc(voters, func(a, b raft.Server) int { return cmp.Compare(q.progress.last(a.ID), q.progress.last(b.ID)) })
 	if err := q.transport.TimeoutNow(next.ID, next.Address, q.transport.timeoutNow(q.id), &raft.TimeoutNowResponse{}); err != nil {
-		q.options.Logger.Info("the leadership of the metadata quorum was not handed over", "to", next.ID, "error", err)
+		q.options.Logger.Info("cannot transfer leadership of the metadata quorum", "to", next.ID, "error", err)
 	}
 }
 
@@ -150,7 +150,7 @@ func (m membership) removeController(servers []raft.Server, id int32) error {
 	case i < 0:
 		return kafkaproto.ErrControllerIDNotRegistered.With("Controller ID %d is not currently registered.", id)
 	case servers[i].Suffrage == raft.Voter:
-		return kafkaproto.ErrInvalidRequest.With("Controller %d votes in the metadata quorum: remove the voter %s first.", id, replicaKey(servers[i].ID))
+		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(servers[i].ID))
 	case broker:
 		return nil
 	case !m.hasEnded(servers[i]):
@@ -178,7 +178,7 @@ func (m membership) forgetBroker(id int32) {
 
 func (m membership) removeMember(s raft.Server) error {
 	q := m.q
-	q.options.Logger.Info("a node is no longer a member of the metadata quorum", "node", s.ID, "address", s.Address)
+	q.options.Logger.Info("node removed from the metadata quorum", "node", s.ID, "address", s.Address)
 	return notController(q.raft.Load().RemoveServer(s.ID, 0, joinTimeout).Error())
 }
 

@@ -84,7 +84,7 @@ func TestAVoterStaysWhereTheOthersWouldHaveNoMajority(t *testing.T) {
 	}
 	living := quorums[slices.IndexFunc(quorums, func(q *Quorum) bool { return q != leader && q != dead })]
 	for _, voter := range []*Quorum{living, leader} {
-		mustRefuse(t, living, alter(controller.RemoveVoter, voter), kafkaproto.ErrInvalidRequest, "only 1 of 2 answer. Not heard: ["+replicaKey(dead.id))
+		mustRefuse(t, living, alter(controller.RemoveVoter, voter), kafkaproto.ErrInvalidRequest, "only 1 of 2 are reachable. Unreachable: ["+replicaKey(dead.id))
 	}
 	awaitMembers(t, living, 3, 0)
 	mustAlter(t, living, alter(controller.RemoveVoter, dead))

@@ -157,7 +157,7 @@ func (g *Group) addMember(s *machine.Step, t machine.Ticket, in *JoinGroup, id s
 	g.add(mb)
 	g.parkJoin(s, mb, t)
 	g.extendSession(s, mb, newMemberJoinTimeout)
-	g.rebalanceOrCompleteJoin(s, cause{member: id, text: "a new member joins", client: in.Reason})
+	g.rebalanceOrCompleteJoin(s, cause{member: id, text: "new member joined", client: in.Reason})
 }
 
 // rejoin handles a request of a present member.
@@ -183,9 +183,9 @@ func (g *Group) rejoin(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 		refuseJoin(s, t, in.MemberID, kafkaproto.ErrUnknownMemberID)
 		return
 	}
-	why := cause{member: mb.id, text: "a member joins again with another subscription", client: in.Reason}
+	why := cause{member: mb.id, text: "member rejoined with a different subscription", client: in.Reason}
 	if mb.hasSent(in.Protocols) {
-		why.text = "the leader joins again"
+		why.text = "leader rejoined"
 	}
 	g.updateMember(s, t, mb, in)
 	g.rebalanceOrCompleteJoin(s, why)

@@ -21,7 +21,7 @@ func (g *Group) replaceStatic(s *machine.Step, t machine.Ticket, in *JoinGroup) 
 	g.replace(old, mb)
 	g.updateMember(s, t, mb, in)
 	g.newSession(s, mb)
-	why := cause{member: mb.id, text: "a static member joins again under a new id", client: in.Reason}
+	why := cause{member: mb.id, text: "static member rejoined with a new member id", client: in.Reason}
 	switch {
 	case g.state == completingRebalance:
 		g.prepareRebalance(s, why) // the leader may be making an assignment for the old id

@@ -16,7 +16,7 @@ func (g *Group) Leave(s *machine.Step, in *LeaveGroup) []LeaveAnswer {
 			err = g.leave(s, who)
 		}
 		if err == nil {
-			left = append(left, cause{member: who.name(), text: "a member leaves", client: who.Reason})
+			left = append(left, cause{member: who.name(), text: "member left", client: who.Reason})
 		}
 		out[i] = LeaveAnswer{MemberID: who.MemberID, InstanceID: who.InstanceID, Err: err}
 	}

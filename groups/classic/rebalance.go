@@ -158,7 +158,7 @@ func (g *Group) sessionTimeout(s *machine.Step, memberID string) {
 		g.completeIfAllJoined(s)
 		return
 	}
-	g.rebalanceWithout(s, cause{member: memberID, text: "a member's session has ended"})
+	g.rebalanceWithout(s, cause{member: memberID, text: "member session timed out"})
 }
 
 // completeIfAllJoined ends any join phase if nobody is missing, the initial one included.
@@ -173,7 +173,7 @@ func (g *Group) syncTimeout(s *machine.Step) {
 	if g.state != completingRebalance && g.state != stable || g.pendingSyncs == 0 {
 		return
 	}
-	why := cause{text: "a member has not asked for its assignment in time"}
+	why := cause{text: "member did not send SyncGroup in time"}
 	for _, mb := range append([]*member(nil), g.order...) {
 		if mb.pendingSync {
 			why.member = mb.id

@@ -54,14 +54,14 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	if mb == nil {
 		return
 	}
-	x, why := &mb.session, "its session has ended"
+	x, why := &mb.session, "session timed out"
 	switch kind {
 	case rebalanceTimer:
-		x, why = &mb.rebalance, "it has not given up its partitions in time"
+		x, why = &mb.rebalance, "partition revocation timed out"
 	case joinTimer:
-		x, why = &mb.join, "it has not joined again in time"
+		x, why = &mb.join, "member did not rejoin in time"
 	case syncTimer:
-		x, why = &mb.sync, "it has not asked for its assignment in time"
+		x, why = &mb.sync, "member did not send SyncGroup in time"
 	}
 	if x.HasEnded(s) {
 		s.Note("removing a member from a consumer group", "group", g.id, "member", mb.id, "reason", why)

@@ -50,7 +50,7 @@ func (in *Heartbeat) checkLengths() error {
 		longest = max(longest, len(s))
 	}
 	if longest > epochs.LongestString {
-		return kafkaproto.ErrInvalidRequest.With("a text is longer than %d bytes", epochs.LongestString)
+		return kafkaproto.ErrInvalidRequest.With("a string is longer than %d bytes", epochs.LongestString)
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func Value(fields func(*Coder)) []byte {
 // ReadValue decodes the value of a record. What it fills in is copied.
 func ReadValue(value []byte, fields func(*Coder)) error {
 	if len(value) < 2 {
-		return fmt.Errorf("a value of %d bytes", len(value))
+		return fmt.Errorf("value too short: %d bytes", len(value))
 	}
 	if version := int16(binary.BigEndian.Uint16(value)); version != 0 {
-		return fmt.Errorf("a value of version %d, later than 0", version)
+		return fmt.Errorf("unsupported value version %d, expected 0", version)
 	}
 	c := Coder{in: kbin.Reader{Src: value[2:]}, reads: true}
 	fields(&c)

@@ -219,7 +219,7 @@ func (in *Heartbeat) Check() error {
 		longest = max(longest, len(name))
 	}
 	if longest > epochs.LongestString {
-		return invalid("a text is longer than %d bytes", epochs.LongestString)
+		return invalid("a string is longer than %d bytes", epochs.LongestString)
 	}
 	return nil
 }
@@ -279,7 +279,7 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 		g.wakeWaiting(s, false)
 	default:
 		if mb := g.members[id]; mb != nil && mb.session.HasEnded(s) {
-			s.Note("removing a member from a share group", "group", g.id, "member", mb.id, "reason", "its session has ended")
+			s.Note("removing a member from a share group", "group", g.id, "member", mb.id, "reason", "session timed out")
 			g.remove(s, mb)
 		}
 	}

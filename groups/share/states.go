@@ -199,7 +199,7 @@ func (g *Group) retryLater(s *machine.Step, outcomes []changed) {
 	pause := max(min(firstRetry<<min(g.retries, 20), g.cluster.InitializeRetry), firstRetry)
 	if g.retries++; pause >= time.Second {
 		i := slices.IndexFunc(outcomes, func(o changed) bool { return o.err != nil })
-		s.Note("partitions are not ready for a share group", "group", g.id, "reason", outcomes[i].err.Error(), "next try in", pause)
+		s.Note("cannot initialize share group partitions, retrying", "group", g.id, "reason", outcomes[i].err.Error(), "backoff", pause)
 	}
 	g.retryAt = s.Now.Add(pause)
 	s.Timer(retryTimer+g.id, g.retryAt)

@@ -51,9 +51,9 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 	if mb == nil {
 		return
 	}
-	x, why := &mb.session, "its session has ended"
+	x, why := &mb.session, "session timed out"
 	if kind == rebalanceTimer {
-		x, why = &mb.rebalance, "it has not given up its tasks in time"
+		x, why = &mb.rebalance, "task revocation timed out"
 	}
 	if x.HasEnded(s) {
 		s.Note("removing a member from a streams group", "group", g.id, "member", mb.id, "reason", why)

@@ -38,7 +38,7 @@ func (in *Heartbeat) Check() error {
 	case in.Epoch != 0 && in.Topology != nil:
 		return invalid("Topology can only be provided when (re-)joining.")
 	case in.longest() > epochs.LongestString:
-		return invalid("a text is longer than %d bytes", epochs.LongestString)
+		return invalid("a string is longer than %d bytes", epochs.LongestString)
 	}
 	return nil
 }

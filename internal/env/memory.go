@@ -34,7 +34,7 @@ func (m *Memory) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-var errOutside = errors.New("outside of the memory")
+var errOutside = errors.New("address out of range")
 
 // Fd returns false: there is no descriptor.
 func (m *Memory) Fd() (uintptr, bool) { return 0, false }

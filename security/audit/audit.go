@@ -207,7 +207,7 @@ func (l *Log) write() {
 		if err := l.append(text); err == nil {
 			unwritten = 0
 		} else if !failing {
-			l.log.Error("the audit log can't be written", "file", l.name, "error", err)
+			l.log.Error("cannot write the audit log", "file", l.name, "error", err)
 		}
 	}
 }

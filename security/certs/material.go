@@ -61,13 +61,13 @@ func gatherKeys(v config.View, files env.FS) (*source, error) {
 	s := &source{location: location, password: password}
 	switch {
 	case v.IsSet(key) && v.IsSet(location):
-		return nil, v.Error(key, "there is a key in "+v.Name(location)+", too: set only one of them")
+		return nil, v.Error(key, "a key is also configured in "+v.Name(location)+": set only one of them")
 	case v.IsSet(key) != v.IsSet(chain):
 		set, missing := key, chain
 		if v.IsSet(chain) {
 			set, missing = chain, key
 		}
-		return nil, v.Error(set, "it needs "+missing+", too")
+		return nil, v.Error(set, missing+" is also required")
 	case v.IsSet(key):
 		s.location, s.password, s.inline = key, keyPassword, true
 		s.data = []byte(v.Secret(chain).Reveal() + "\n" + v.Secret(key).Reveal())
@@ -94,7 +94,7 @@ func gatherTrust(v config.View, files env.FS) (*source, error) {
 	s := &source{location: location, password: password, access: access{store: v.Secret(password).Reveal(), certificates: true}}
 	switch {
 	case v.IsSet(certificates) && v.IsSet(location):
-		return nil, v.Error(certificates, "there are certificates in "+v.Name(location)+", too: set only one of them")
+		return nil, v.Error(certificates, "certificates are also configured in "+v.Name(location)+": set only one of them")
 	case v.IsSet(certificates):
 		s.location, s.inline = certificates, true
 		s.data = []byte(v.Secret(certificates).Reveal())
@@ -136,15 +136,15 @@ func (s *source) read(v config.View) (*store, error) {
 	}
 	switch {
 	case errors.Is(err, errPassword) && v.IsSet(s.password):
-		property, reason = s.password, "it does not open "+file
+		property, reason = s.password, "wrong password for "+file
 	case errors.Is(err, errPassword):
 		reason = "it can't be opened without " + s.password
 	case errors.Is(err, errNoKeyPassword):
 		reason = "its key is encrypted: set ssl.key.password"
 	case errors.Is(err, errKeyPassword) && v.IsSet("ssl.key.password"):
-		property, reason = "ssl.key.password", "it does not open the key in "+file
+		property, reason = "ssl.key.password", "wrong password for the key in "+file
 	case errors.Is(err, errKeyPassword):
-		reason = "its key has another password: set ssl.key.password"
+		reason = "its key has a different password: set ssl.key.password"
 	}
 	return nil, v.Error(property, reason)
 }

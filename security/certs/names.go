@@ -19,7 +19,7 @@ import (
 // server if the certificate has no other names.
 func verifyServer(c *tls.Config, s tls.ConnectionState, host string, v config.View) error {
 	if len(s.PeerCertificates) == 0 {
-		return errors.New("the broker has shown no certificate")
+		return errors.New("the broker presented no certificate")
 	}
 	leaf := s.PeerCertificates[0]
 	if err := verifyChain(c, s.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil {
@@ -73,14 +73,14 @@ func trustsItself(l *loaded) error {
 func mayReplace(old, next []*x509.Certificate, v config.View) error {
 	const names, others = "ssl.allow.dn.changes", "ssl.allow.san.changes"
 	if len(old) != len(next) && !(v.Bool(names) && v.Bool(others)) {
-		return fmt.Errorf("the store had %d keys and has %d now; %s and %s allow that", len(old), len(next), names, others)
+		return fmt.Errorf("the number of keys in the store changed from %d to %d; set %s and %s to allow this", len(old), len(next), names, others)
 	}
 	for i, c := range next[:min(len(old), len(next))] {
 		if !v.Bool(names) && !sameSubject(old[i].RawSubject, c.RawSubject) {
-			return fmt.Errorf("the new certificate is for %v, and the one before for %v; %s=true allows that", c.Subject, old[i].Subject, names)
+			return fmt.Errorf("the new certificate is for %v, but the previous one was for %v; set %s=true to allow this", c.Subject, old[i].Subject, names)
 		}
 		if missing := missingNames(old[i], c); len(missing) > 0 && !v.Bool(others) {
-			return fmt.Errorf("the new certificate lacks names that the one before has: %s; %s=true allows that", strings.Join(missing, ", "), others)
+			return fmt.Errorf("the new certificate lacks names of the previous one: %s; set %s=true to allow this", strings.Join(missing, ", "), others)
 		}
 	}
 	return nil
@@ -130,7 +130,7 @@ func (t *TLS) tellExpiry(l *loaded) {
 	end, now := t.Expires(), t.o.Env.Clock.Now()
 	switch {
 	case !end.After(now) && l.told.Swap(expired) != expired:
-		t.o.Logger.Warn("the listener's certificate has expired, and clients refuse it", "listener", t.o.Listener, "expired", end)
+		t.o.Logger.Warn("the listener's certificate has expired; clients will reject it", "listener", t.o.Listener, "expired", end)
 	case end.After(now) && end.Before(now.Add(soon)) && l.told.Swap(expiresSoon) != expiresSoon:
 		t.o.Logger.Warn("the listener's certificate expires soon", "listener", t.o.Listener, "expires", end)
 	}

@@ -47,13 +47,13 @@ func readPEM(text []byte, a access) (*store, error) {
 	}
 	own := slices.IndexFunc(s.trusted, func(c *x509.Certificate) bool { return fits(keys[0], c) })
 	if own < 0 {
-		return nil, fmt.Errorf("the key does not fit the certificate of %v", s.trusted[0].Subject)
+		return nil, fmt.Errorf("the key does not match the certificate of %v", s.trusted[0].Subject)
 	}
 	s.keys = []keyEntry{{keys[0], chainOf(s.trusted[own], s.trusted)}}
 	return s, nil
 }
 
-var errOldEncryption = errors.New("its key is encrypted in openssl's old way: write it anew with openssl pkcs8 -topk8")
+var errOldEncryption = errors.New("its key uses legacy OpenSSL encryption: convert it with openssl pkcs8 -topk8")
 
 func decodeBlock(body string) ([]byte, error) {
 	var text strings.Builder

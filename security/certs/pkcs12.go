@@ -66,7 +66,7 @@ func (b *bag12) has(c *bag12) bool {
 // trusted.
 func readPKCS12(data []byte, a access) (*store, error) {
 	if bytes.HasPrefix(data, []byte{0x30, 0x80}) {
-		return nil, errors.New("it is written in BER, not in DER: write it anew with keytool -importkeystore")
+		return nil, errors.New("it is encoded in BER, not DER: convert it with keytool -importkeystore")
 	}
 	var pfx struct {
 		Version int
@@ -112,7 +112,7 @@ func checkMAC(c checksum, salt []byte, iterations int, content []byte, password 
 			return errDamaged
 		}
 		if newHash = hashes[parameters.MAC.Algorithm.String()]; newHash == nil {
-			return fmt.Errorf("its checksum is made by algorithm %v, which is not supported", parameters.MAC.Algorithm)
+			return fmt.Errorf("unsupported MAC algorithm %v", parameters.MAC.Algorithm)
 		}
 		key, err := derivePBKDF2(parameters.Derivation, password, newHash().Size())
 		if err != nil {
@@ -120,7 +120,7 @@ func checkMAC(c checksum, salt []byte, iterations int, content []byte, password 
 		}
 		keys = [][]byte{key}
 	case newHash == nil:
-		return fmt.Errorf("its checksum is made by algorithm %v, which is not supported", c.Algorithm.Algorithm)
+		return fmt.Errorf("unsupported MAC algorithm %v", c.Algorithm.Algorithm)
 	default:
 		keys = [][]byte{derive12(newHash, 3, password12(password), salt, iterations, newHash().Size())}
 		if password == "" { // some write no password as nothing, others as an empty text with its end

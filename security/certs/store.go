@@ -16,7 +16,7 @@ var (
 	errNoKeyPassword = errors.New("its key is encrypted, and there is no password for it")
 )
 
-var errDamaged = errors.New("it is damaged")
+var errDamaged = errors.New("it is corrupt")
 
 // store is what a key store or a trust store has in it.
 type store struct {

@@ -142,9 +142,9 @@ func TestWrongPasswordsAndFilesAreTold(t *testing.T) {
 		"text":                 {[]byte("hello"), access{}, "it is neither JKS nor PKCS12 nor PEM"},
 		"empty":                {[]byte("\n"), access{}, "it is empty"},
 		"cut":                  {short[:len(short)-9], access{store: "storepass"}, "it is neither"},
-		"jks cut":              {file(t, "keytool.jks")[:99], access{store: "storepass"}, "it is damaged"},
-		"ber":                  {[]byte{0x30, 0x80, 2, 1, 3}, access{}, "it is written in BER"},
-		"other key":            {append(file(t, "ca.pem"), file(t, "key.pem")...), access{}, "the key does not fit the certificate of CN=Test CA"},
+		"jks cut":              {file(t, "keytool.jks")[:99], access{store: "storepass"}, "it is corrupt"},
+		"ber":                  {[]byte{0x30, 0x80, 2, 1, 3}, access{}, "it is encoded in BER"},
+		"other key":            {append(file(t, "ca.pem"), file(t, "key.pem")...), access{}, "the key does not match the certificate of CN=Test CA"},
 		"key alone":            {file(t, "key.pem"), access{}, "it has no certificate"},
 		"two keys":             {append(pem("key.pem"), file(t, "key.pem")...), access{}, "more than one private key"},
 	} {

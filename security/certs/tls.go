@@ -137,11 +137,11 @@ func (t *TLS) reload(asked bool) error {
 	}
 	if err != nil {
 		t.failed = sum
-		t.o.Logger.Error("the listener keeps its certificate, because the new one can't be used", "listener", t.o.Listener, "error", err)
+		t.o.Logger.Error("cannot reload the listener's certificate, keeping the previous one", "listener", t.o.Listener, "error", err)
 		return err
 	}
 	t.current.Store(next)
-	t.o.Logger.Info("the listener has a new certificate", "listener", t.o.Listener, "subject", next.own[0].Subject.String(),
+	t.o.Logger.Info("listener certificate reloaded", "listener", t.o.Listener, "subject", next.own[0].Subject.String(),
 		"expires", next.own[0].NotAfter)
 	return nil
 }
@@ -172,7 +172,7 @@ func (t *TLS) load(v config.View, m material) (*loaded, error) {
 	}
 	if m.keys == nil {
 		const location = "ssl.keystore.location"
-		return nil, &config.Error{Key: location, Text: fmt.Sprintf("listener %s has TLS, and needs a key with a certificate: set %s or %s",
+		return nil, &config.Error{Key: location, Text: fmt.Sprintf("listener %s uses TLS and needs a key and certificate: set %s or %s",
 			t.o.Listener, location, "ssl.keystore.key")}
 	}
 	offered, err := readOffer(v)
@@ -198,7 +198,7 @@ func (t *TLS) load(v config.View, m material) (*loaded, error) {
 	l.server.ClientCAs, l.server.RootCAs, l.server.ClientAuth = c.RootCAs, nil, t.clientAuth(v)
 	if t.o.BetweenBrokers {
 		if err := trustsItself(l); err != nil {
-			return nil, v.Error(trustProperty, "brokers could not connect to each other, because it does not trust this broker's own certificate: "+err.Error())
+			return nil, v.Error(trustProperty, "inter-broker connections would fail, because the trust store does not trust this broker's own certificate: "+err.Error())
 		}
 	}
 	for _, note := range offered.notes {
@@ -233,7 +233,7 @@ func readKeys(v config.View, from *source) ([]tls.Certificate, []*x509.Certifica
 	var own []*x509.Certificate
 	for _, k := range s.keys {
 		if !fits(k.key, k.chain[0]) {
-			return nil, nil, v.Error(from.location, fmt.Sprintf("the key does not fit the certificate of %v", k.chain[0].Subject))
+			return nil, nil, v.Error(from.location, fmt.Sprintf("the key does not match the certificate of %v", k.chain[0].Subject))
 		}
 		c := tls.Certificate{PrivateKey: patient(k.key.(crypto.Signer)), Leaf: k.chain[0]}
 		for _, link := range k.chain {

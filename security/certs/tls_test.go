@@ -259,8 +259,8 @@ func TestAChangedStoreIsUsedWithoutARestart(t *testing.T) {
 		store made
 		want  string
 	}{
-		{names("other", "a.example", "b.example"), "ssl.allow.dn.changes=true allows that"},
-		{names("a", "a.example"), "lacks names that the one before has: b.example; ssl.allow.san.changes=true allows that"},
+		{names("other", "a.example", "b.example"), "ssl.allow.dn.changes=true to allow this"},
+		{names("a", "a.example"), "lacks names of the previous one: b.example; set ssl.allow.san.changes=true to allow this"},
 		{made{pem: "nonsense"}, "neither JKS nor PKCS12 nor PEM"},
 	} {
 		write(t, path, row.store)
@@ -298,7 +298,7 @@ func TestExpiredCertificatesWarn(t *testing.T) {
 	if l.log.Len() > 0 || l.Expires().Sub(l.clock.Now()) < soon {
 		t.Error(l.log, l.Expires())
 	}
-	for _, want := range []string{"expires soon", "has expired, and clients refuse it"} {
+	for _, want := range []string{"expires soon", "has expired; clients will reject it"} {
 		l.clock.Advance(2 * time.Hour)
 		l.look()
 		l.look()
@@ -311,26 +311,26 @@ func TestExpiredCertificatesWarn(t *testing.T) {
 
 func TestBadSettingsNameTheirKey(t *testing.T) {
 	for _, row := range []struct{ settings, want string }{
-		{"", "listener SSL has TLS, and needs a key with a certificate: set ssl.keystore.location or ssl.keystore.key"},
+		{"", "listener SSL uses TLS and needs a key and certificate: set ssl.keystore.location or ssl.keystore.key"},
 		{"ssl.keystore.location=testdata/none", "Invalid value testdata/none for configuration ssl.keystore.location: the file can't be read: no such file or directory"},
 		{keytool, "ssl.keystore.location: it can't be opened without ssl.keystore.password"},
-		{keytool + " ssl.keystore.password=x", "Invalid value [hidden] for configuration ssl.keystore.password: it does not open testdata/keytool.p12"},
-		{"ssl.keystore.location=testdata/keytool.jks " + pass, "ssl.keystore.location: its key has another password: set ssl.key.password"},
-		{"ssl.keystore.location=testdata/keytool.jks " + pass + " ssl.key.password=x", "configuration ssl.key.password: it does not open the key in testdata/keytool.jks"},
+		{keytool + " ssl.keystore.password=x", "Invalid value [hidden] for configuration ssl.keystore.password: wrong password for testdata/keytool.p12"},
+		{"ssl.keystore.location=testdata/keytool.jks " + pass, "ssl.keystore.location: its key has a different password: set ssl.key.password"},
+		{"ssl.keystore.location=testdata/keytool.jks " + pass + " ssl.key.password=x", "configuration ssl.key.password: wrong password for the key in testdata/keytool.jks"},
 		{"listener.name.ssl.ssl.keystore.location=testdata/ca.pem", "configuration listener.name.ssl.ssl.keystore.location: it has no private key"},
 		{"ssl.keystore.location=testdata/keytool-trust.p12 " + pass, "ssl.keystore.location: it has no private key"},
 		{pass, "ssl.keystore.password: ssl.keystore.location is not set"},
-		{"ssl.keystore.key=x", "ssl.keystore.key: it needs ssl.keystore.certificate.chain, too"},
-		{"ssl.keystore.certificate.chain=x", "ssl.keystore.certificate.chain: it needs ssl.keystore.key, too"},
-		{keytool + " ssl.keystore.key=x", "ssl.keystore.key: there is a key in ssl.keystore.location, too"},
+		{"ssl.keystore.key=x", "ssl.keystore.key: ssl.keystore.certificate.chain is also required"},
+		{"ssl.keystore.certificate.chain=x", "ssl.keystore.certificate.chain: ssl.keystore.key is also required"},
+		{keytool + " ssl.keystore.key=x", "ssl.keystore.key: a key is also configured in ssl.keystore.location"},
 		{keytool + " " + pass + " ssl.truststore.location=testdata/key.pem", "ssl.truststore.location: it has no certificate"},
 		{keytool + " " + pass + " ssl.truststore.location=testdata/none", "ssl.truststore.location: the file can't be read"},
 		{keytool + " " + pass + " ssl.truststore.password=x", "ssl.truststore.password: ssl.truststore.location is not set"},
-		{keytool + " " + pass + " " + trust + " ssl.truststore.password=x", "ssl.truststore.password: it does not open"},
-		{keytool + " " + pass + " " + trust + " ssl.truststore.certificates=x", "ssl.truststore.certificates: there are certificates in"},
+		{keytool + " " + pass + " " + trust + " ssl.truststore.password=x", "ssl.truststore.password: wrong password for"},
+		{keytool + " " + pass + " " + trust + " ssl.truststore.certificates=x", "ssl.truststore.certificates: certificates are also configured in"},
 		{keytool + " " + pass + " ssl.protocol=TLSv9", "ssl.protocol: it must be TLSv1.3 or TLSv1.2"},
-		{keytool + " " + pass + " ssl.enabled.protocols=TLSv9", "ssl.enabled.protocols: TLSv9 is no version of TLS"},
-		{keytool + " " + pass + " ssl.enabled.protocols=TLSv1.1", "ssl.enabled.protocols: it must have TLSv1.2 or TLSv1.3"},
+		{keytool + " " + pass + " ssl.enabled.protocols=TLSv9", "ssl.enabled.protocols: TLSv9 is not a TLS version"},
+		{keytool + " " + pass + " ssl.enabled.protocols=TLSv1.1", "ssl.enabled.protocols: it must include TLSv1.2 or TLSv1.3"},
 		{keytool + " " + pass + " ssl.cipher.suites=TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", "ssl.cipher.suites: none of them can be used"},
 		{keytool + " " + pass + " ssl.engine.factory.class=com.example.Mine", "ssl.engine.factory.class: Java classes can't be loaded"},
 	} {
@@ -354,7 +354,7 @@ func TestVersionsAndCiphersAreThoseOfJavasNames(t *testing.T) {
 		{"ssl.enabled.protocols=TLSv1.2,TLSv1.1", tls.VersionTLS12, tls.VersionTLS12, nil, "TLSv1.1 is too old"},
 		{"ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_DHE_RSA_WITH_AES_256_GCM_SHA384", tls.VersionTLS12, tls.VersionTLS12,
 			[]uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}, "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"},
-		{"ssl.cipher.suites=TLS_AES_256_GCM_SHA384", tls.VersionTLS13, tls.VersionTLS13, nil, "all of its 3 cipher suites"},
+		{"ssl.cipher.suites=TLS_AES_256_GCM_SHA384", tls.VersionTLS13, tls.VersionTLS13, nil, "all 3 TLS 1.3 cipher suites"},
 	} {
 		l := mustOpen(t, append(strings.Fields(row.settings), keytool, pass)...)
 		c := l.Server()
@@ -386,7 +386,7 @@ func TestBrokersMustTrustTheirOwnCertificate(t *testing.T) {
 		t.Error(err)
 	}
 	m.trust.data = []byte(selfSigned(t, &x509.Certificate{Subject: pkix.Name{CommonName: "another"}}).pem)
-	if _, err := l.load(l.o.View, m); err == nil || !strings.Contains(err.Error(), "ssl.truststore.location: brokers could not connect to each other") {
+	if _, err := l.load(l.o.View, m); err == nil || !strings.Contains(err.Error(), "ssl.truststore.location: inter-broker connections would fail") {
 		t.Error(err)
 	}
 }

@@ -34,7 +34,7 @@ func readOffer(v config.View) (offer, error) {
 		version, ok := protocols[name]
 		switch {
 		case !ok:
-			return o, v.Error(enabled, name+" is no version of TLS")
+			return o, v.Error(enabled, name+" is not a TLS version")
 		case version == 0:
 			o.notes = append(o.notes, name+" is too old and is not offered")
 			continue
@@ -45,7 +45,7 @@ func readOffer(v config.View) (offer, error) {
 	}
 	if o.min == 0 {
 		if len(v.List(enabled)) > 0 {
-			return o, v.Error(enabled, "it must have TLSv1.2 or TLSv1.3")
+			return o, v.Error(enabled, "it must include TLSv1.2 or TLSv1.3")
 		}
 		o.min, o.max = tls.VersionTLS12, tls.VersionTLS13
 	}
@@ -73,7 +73,7 @@ func (o *offer) choose(names []string) bool {
 		}
 	}
 	if len(unknown) > 0 {
-		o.notes = append(o.notes, "not offered, because Go's TLS does not have them: "+strings.Join(unknown, ", "))
+		o.notes = append(o.notes, "not offered, because Go's TLS does not support them: "+strings.Join(unknown, ", "))
 	}
 	if chosen13 == 0 {
 		o.max = min(o.max, tls.VersionTLS12)
@@ -82,7 +82,7 @@ func (o *offer) choose(names []string) bool {
 		o.min = max(o.min, tls.VersionTLS13)
 	}
 	if all := 3; o.max == tls.VersionTLS13 && chosen13 < all {
-		o.notes = append(o.notes, fmt.Sprintf("TLS 1.3 is offered with all of its %d cipher suites, because Go lets nobody choose among them", all))
+		o.notes = append(o.notes, fmt.Sprintf("all %d TLS 1.3 cipher suites are enabled, because Go does not allow selecting them", all))
 	}
 	return o.min <= o.max
 }

@@ -99,11 +99,11 @@ func (i *Issuer) fetch() {
 	if err != nil {
 		wait = min(i.o.RetryMin<<min(i.failures, 20), i.o.RetryMax)
 		if i.failures++; i.failures == 1 {
-			i.o.Logger.Error("the keys of the issuer of tokens can't be read; it is tried again", "url", i.url.Redacted(), "error", err)
+			i.o.Logger.Error("cannot fetch the JWKS, retrying", "url", i.url.Redacted(), "error", err)
 		}
 	} else {
 		if i.failures > 0 {
-			i.o.Logger.Info("the keys of the issuer of tokens could be read again", "url", i.url.Redacted())
+			i.o.Logger.Info("JWKS fetch recovered", "url", i.url.Redacted())
 		}
 		i.keys.Store(&keys)
 		i.failures = 0
@@ -124,7 +124,7 @@ func (i *Issuer) read() ([]jose.JSONWebKey, error) {
 	}
 	var set struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(data, &set); err != nil {
-		return nil, fmt.Errorf("it is no set of keys: %w", err)
+		return nil, fmt.Errorf("invalid JWKS: %w", err)
 	}
 	var keys []jose.JSONWebKey
 	for _, text := range set.Keys {
@@ -134,7 +134,7 @@ func (i *Issuer) read() ([]jose.JSONWebKey, error) {
 		}
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("it has no key for signatures")
+		return nil, errors.New("the JWKS has no signing key")
 	}
 	return keys, nil
 }
@@ -146,7 +146,7 @@ func (i *Issuer) download() ([]byte, error) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the issuer answers %s", answer.Status)
+		return nil, fmt.Errorf("the issuer returned %s", answer.Status)
 	}
 	return io.ReadAll(io.LimitReader(answer.Body, maxKeys))
 }

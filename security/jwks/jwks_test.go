@@ -173,11 +173,11 @@ func TestTokensOfEveryAlgorithmWithAPublicKeyAreGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, token := range []string{"", "a.b.c", sign(t, jose.HS256, "r", public, good()), unsigned(good())} {
-		if _, _, err := i.CheckToken(start, token); err == nil || !strings.Contains(err.Error(), "not a token with a signature that can be checked") {
+		if _, _, err := i.CheckToken(start, token); err == nil || !strings.Contains(err.Error(), "not a JWT with a supported signature") {
 			t.Errorf("%s: %v", token, err)
 		}
 	}
-	if _, _, err := i.CheckToken(start, sign(t, jose.ES256, "e", newKey(t), good())); err == nil || !strings.Contains(err.Error(), "not the issuer's") {
+	if _, _, err := i.CheckToken(start, sign(t, jose.ES256, "e", newKey(t), good())); err == nil || !strings.Contains(err.Error(), "invalid token signature") {
 		t.Errorf("signed by somebody else: %v", err)
 	}
 }
@@ -194,21 +194,21 @@ func TestClaimsDecide(t *testing.T) {
 	}{
 		{i, good("aud", "kafka"), ""},
 		{i, good("exp", float64(start.Unix())-29.5), ""},
-		{i, good("exp", start.Unix()-30), "has expired"},
-		{i, good("exp", nil), "does not say when it expires"},
-		{i, good("exp", "soon"), "does not say when it expires"},
-		{i, good("iat", nil), "does not say when it was issued"},
+		{i, good("exp", start.Unix()-30), "token expired"},
+		{i, good("exp", nil), "no expiration claim"},
+		{i, good("exp", "soon"), "no expiration claim"},
+		{i, good("iat", nil), "no issued-at claim"},
 		{i, good("nbf", start.Unix()+30), ""},
-		{i, good("nbf", start.Unix()+31), "is valid only from"},
-		{i, good("iss", "https://other"), "comes from the issuer https://other"},
-		{i, good("iss", nil), "comes from the issuer"},
-		{i, good("aud", "other"), "is meant for other, and sasl.oauthbearer.expected.audience is kafka"},
-		{i, good("aud", nil), "is meant for"},
-		{i, good("sub", " "), "names nobody in its claim sub"},
-		{i, good("sub", 7), "names nobody"},
+		{i, good("nbf", start.Unix()+31), "is not valid before"},
+		{i, good("iss", "https://other"), "token's issuer is https://other"},
+		{i, good("iss", nil), "token's issuer is"},
+		{i, good("aud", "other"), "token's audience is other, but sasl.oauthbearer.expected.audience is kafka"},
+		{i, good("aud", nil), "token's audience is"},
+		{i, good("sub", " "), "no subject in claim sub"},
+		{i, good("sub", 7), "no subject"},
 		{lax, good("email", "alice", "iss", nil, "aud", nil), ""},
-		{lax, good(), "names nobody in its claim email"},
-		{lax, good("email", "alice", "exp", start.Unix()), "has expired"},
+		{lax, good(), "no subject in claim email"},
+		{lax, good("email", "alice", "exp", start.Unix()), "token expired"},
 	} {
 		user, _, err := row.i.CheckToken(start, sign(t, jose.ES256, "k", is.keys["k"], row.claims))
 		if row.want == "" && (err != nil || user != "alice") || row.want != "" && (err == nil || !strings.Contains(err.Error(), row.want)) {
@@ -260,7 +260,7 @@ func TestKeysAreFetchedAgainWhenTheyAreOldAndAfterFailures(t *testing.T) {
 	is.publish(map[string]crypto.Signer{"k": newKey(t)})
 	i.clock.Advance(100 * time.Millisecond)
 	fetched(3)
-	if log := i.log.String(); strings.Count(log, "can't be read") != 1 || !strings.Contains(log, "502 Bad Gateway") || !strings.Contains(log, "could be read again") {
+	if log := i.log.String(); strings.Count(log, "cannot fetch the JWKS") != 1 || !strings.Contains(log, "502 Bad Gateway") || !strings.Contains(log, "JWKS fetch recovered") {
 		t.Error(log)
 	}
 	if _, _, err := i.CheckToken(start, sign(t, jose.ES256, "k", is.keys["k"], good())); err != nil {

@@ -40,7 +40,7 @@ func (i *Issuer) CheckToken(now time.Time, token string) (user string, expires t
 func (i *Issuer) Authenticate(now time.Time, token string) (*security.Login, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return nil, errors.New("it is not a token with a signature that can be checked")
+		return nil, errors.New("not a JWT with a supported signature")
 	}
 	keys := i.keysFor(signed.Signatures[0].Header.KeyID)
 	if len(keys) == 0 {
@@ -55,7 +55,7 @@ func (i *Issuer) Authenticate(now time.Time, token string) (*security.Login, err
 			return &security.Login{Principal: security.User(user), Expires: expires, Credential: &signingKey{i, k.Key}}, nil
 		}
 	}
-	return nil, errors.New("the signature of the token is not the issuer's")
+	return nil, errors.New("invalid token signature")
 }
 
 // check looks at the claims of a token whose signature is good.
@@ -65,30 +65,30 @@ func (c *Claims) check(now time.Time, payload []byte) (user string, expires time
 	}
 	claims := map[string]any{}
 	if err := json.Unmarshal(payload, &claims); err != nil {
-		return fail("the claims of the token are no JSON object")
+		return fail("the token's claims are not a JSON object")
 	}
 	expires, ok := timeOf(claims["exp"])
 	switch {
 	case !ok:
-		return fail("the token does not say when it expires (exp)")
+		return fail("the token has no expiration claim (exp)")
 	case !now.Before(expires.Add(c.Skew)):
-		return fail("the token has expired at %v", expires)
+		return fail("the token expired at %v", expires)
 	}
 	if _, ok := timeOf(claims["iat"]); !ok {
-		return fail("the token does not say when it was issued (iat)")
+		return fail("the token has no issued-at claim (iat)")
 	}
 	if from, ok := timeOf(claims["nbf"]); ok && now.Add(c.Skew).Before(from) {
-		return fail("the token is valid only from %v on", from)
+		return fail("the token is not valid before %v", from)
 	}
 	if c.Issuer != "" && claims["iss"] != c.Issuer {
-		return fail("the token comes from the issuer %.200v, and sasl.oauthbearer.expected.issuer is %s", claims["iss"], c.Issuer)
+		return fail("the token's issuer is %.200v, but sasl.oauthbearer.expected.issuer is %s", claims["iss"], c.Issuer)
 	}
 	if len(c.Audiences) > 0 && !slices.ContainsFunc(texts(claims["aud"]), func(a string) bool { return slices.Contains(c.Audiences, a) }) {
-		return fail("the token is meant for %.200v, and sasl.oauthbearer.expected.audience is %s", claims["aud"], strings.Join(c.Audiences, ","))
+		return fail("the token's audience is %.200v, but sasl.oauthbearer.expected.audience is %s", claims["aud"], strings.Join(c.Audiences, ","))
 	}
 	user, _ = claims[c.Subject].(string)
 	if user = strings.TrimSpace(user); user == "" {
-		return fail("the token names nobody in its claim %s", c.Subject)
+		return fail("the token has no subject in claim %s", c.Subject)
 	}
 	return user, expires, nil
 }

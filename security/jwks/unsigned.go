@@ -23,7 +23,7 @@ type Unsigned struct {
 func (u *Unsigned) CheckToken(now time.Time, token string) (user string, expires time.Time, err error) {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 || parts[2] != "" {
-		return "", time.Time{}, errors.New("it is not a token without a signature")
+		return "", time.Time{}, errors.New("not an unsigned JWT")
 	}
 	header, err := base64.RawURLEncoding.DecodeString(parts[0])
 	var algorithm struct{ Alg string }
@@ -32,7 +32,7 @@ func (u *Unsigned) CheckToken(now time.Time, token string) (user string, expires
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil {
-		return "", time.Time{}, errors.New("the token's claims are no base64")
+		return "", time.Time{}, errors.New("the token's claims are not base64")
 	}
 	claims := map[string]any{}
 	if json.Unmarshal(payload, &claims) == nil && claims["iat"] == nil {

@@ -52,7 +52,7 @@ const (
 )
 
 // ErrPlain: the caller has not begun a TLS handshake, so it is no node of this cluster, or one without a secret.
-var ErrPlain = errors.New("the caller has no cluster.secret.file, and this node has one")
+var ErrPlain = errors.New("the peer has no cluster.secret.file, but this node requires one")
 
 // Accept makes a connection that a listener has accepted secret. Deadlines are the caller's. What the other end has sent first decides: without
 // a TLS handshake it is let in only while the secret is optional.

@@ -24,9 +24,9 @@ const (
 )
 
 // ErrSecret: the other node does not know the secret.
-var ErrSecret = errors.New("the other node has another cluster.secret.file, or none")
+var ErrSecret = errors.New("the other node has a different cluster.secret.file, or none")
 
-var errMalformed = errors.New("malformed proof of a node")
+var errMalformed = errors.New("malformed node authentication proof")
 
 // exchange is what both ends know before they prove anything.
 type exchange struct {

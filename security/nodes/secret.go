@@ -27,16 +27,16 @@ func ParseSecret(file []byte) (*Secret, error) {
 			continue
 		}
 		if len(line) < leastSecret {
-			return nil, fmt.Errorf("a secret has %d characters, it needs %d: make one with `openssl rand -hex 32`", len(line), leastSecret)
+			return nil, fmt.Errorf("a secret has %d characters, but needs at least %d: generate one with `openssl rand -hex 32`", len(line), leastSecret)
 		}
 		key := sha256.Sum256(line)
 		s.keys = append(s.keys, key[:])
 	}
 	switch {
 	case len(s.keys) == 0:
-		return nil, errors.New("there is no secret in it: make one with `openssl rand -hex 32`")
+		return nil, errors.New("the file contains no secret: generate one with `openssl rand -hex 32`")
 	case len(s.keys) > mostSecrets:
-		return nil, fmt.Errorf("there are %d secrets in it, at most %d are possible", len(s.keys), mostSecrets)
+		return nil, fmt.Errorf("the file contains %d secrets, at most %d are allowed", len(s.keys), mostSecrets)
 	}
 	return s, nil
 }

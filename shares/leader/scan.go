@@ -63,12 +63,12 @@ func (f *found) scan(enough enough) error {
 				}
 			}
 			if from+have-pos < kafkaproto.BatchHeaderLen {
-				return kafkaproto.ErrCorruptMessage.With("a batch is cut short")
+				return kafkaproto.ErrCorruptMessage.With("truncated batch")
 			}
 			b := kafkaproto.Batch(buf[pos-from : pos-from+kafkaproto.BatchHeaderLen])
 			size := int(binary.BigEndian.Uint32(b[8:])) + 12
 			if size < kafkaproto.BatchHeaderLen || size > span.Len-pos {
-				return kafkaproto.ErrCorruptMessage.With("a batch of %d bytes", size)
+				return kafkaproto.ErrCorruptMessage.With("invalid batch size of %d bytes", size)
 			}
 			f.batches = append(f.batches, batchAt{
 				LogBatch: delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || f.isAborted(b)}, begin: at + pos, end: at + pos + size,

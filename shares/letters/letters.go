@@ -62,7 +62,7 @@ func (s *Sender) Send(k shares.Key, from *partition.Partition, l delivery.Letter
 				return
 			}
 			if err != nil {
-				s.Logger.Warn("dead letters are given up", "group", k.Group, "topic", from.TopicName(), "partition", k.Partition, "first", int64(next), "records", b.builder.Count(), "error", err)
+				s.Logger.Warn("cannot write dead-letter records, dropping them", "group", k.Group, "topic", from.TopicName(), "partition", k.Partition, "first", int64(next), "records", b.builder.Count(), "error", err)
 			}
 			if s.Written != nil {
 				s.Written(b.builder.Count(), err)

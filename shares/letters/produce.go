@@ -20,7 +20,7 @@ import (
 const topicKey = "errors.deadletterqueue.topic.name"
 
 // errNotAllowed is the error of a topic that must not have letters. Trying again does not help.
-var errNotAllowed = errors.New("the topic may not have dead letters")
+var errNotAllowed = errors.New("the topic cannot be used as a dead-letter queue")
 
 // write tries to write a bundle until that works, or was tried often enough.
 func (s *Sender) write(b *bundle) (err error) {
@@ -124,7 +124,7 @@ func (s *Sender) produce(node int32, topic *controller.Topic, id kafkaproto.Part
 	}
 	resp := answer.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("node %d has not answered for the letters", node)
+		return fmt.Errorf("node %d returned no result for the dead-letter records", node)
 	}
 	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
 		return kafkaproto.ErrorForCode(code)

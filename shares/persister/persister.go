@@ -114,7 +114,7 @@ func (p *Persister) askNode(node int32, k shares.Key, input any) (any, error) {
 	defer p.Clock.AfterFunc(answerTime, cancel).Stop()
 	resp, err := p.Peers.Do(ctx, node, peer.SharesLane, request(k, input))
 	if err != nil {
-		return nil, kafkaproto.ErrCoordinatorNotAvailable.With("the node that keeps the state does not answer: %w", err)
+		return nil, kafkaproto.ErrCoordinatorNotAvailable.With("the share coordinator is unreachable: %w", err)
 	}
 	return answerIn(resp)
 }

@@ -79,7 +79,7 @@ func answerIn(resp kmsg.Response) (any, error) {
 			}, errorIn(p.ErrorCode, p.ErrorMessage)
 		}
 	}
-	return nil, fmt.Errorf("a share coordinator has answered for other partitions than it was asked about")
+	return nil, fmt.Errorf("the share coordinator's response does not match the requested partitions")
 }
 
 func errorIn(code int16, text *string) error {

@@ -95,7 +95,7 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 		code, ok := codes[m.key()]
 		switch {
 		case !ok:
-			m.done(fmt.Errorf("node %d has not answered for the marker in %s-%d", node, m.at.Topic, m.at.Partition))
+			m.done(fmt.Errorf("node %d returned no result for the marker in %s-%d", node, m.at.Topic, m.at.Partition))
 		case code != 0:
 			m.done(kafkaproto.ErrorForCode(code))
 		default:

@@ -174,13 +174,13 @@ func (c *Courier) sendQuestions(node int32, questions []*question) {
 // codesOf returns the codes of a coordinator's answer by transactional id, or the error that is for all questions.
 func codesOf(answer kmsg.Response, err error) (map[string]map[machine.Place]int16, error) {
 	if err != nil {
-		return nil, kafkaproto.ErrNetworkException.With("the node that coordinates the transaction does not answer: %w", err)
+		return nil, kafkaproto.ErrNetworkException.With("the transaction coordinator is unreachable: %w", err)
 	}
 	resp := answer.(*kmsg.AddPartitionsToTxnResponse)
 	switch resp.ErrorCode {
 	case 0:
 	case kafkaproto.ErrClusterAuthorizationFailed.Num: // which is about this node, not about the client
-		return nil, kafkaproto.ErrInvalidTxnState.With("the node that coordinates the transaction does not let this one ask")
+		return nil, kafkaproto.ErrInvalidTxnState.With("this node is not authorized by the transaction coordinator")
 	default:
 		return nil, kafkaproto.ErrorForCode(resp.ErrorCode)
 	}
@@ -204,7 +204,7 @@ func (q *question) errors(codes map[machine.Place]int16) []error {
 		code, ok := codes[p.at]
 		switch {
 		case !ok:
-			each[i] = kafkaproto.ErrNetworkException.With("the coordinator has not answered for partition %s-%d", p.at.Topic, p.at.Partition)
+			each[i] = kafkaproto.ErrNetworkException.With("the coordinator returned no result for partition %s-%d", p.at.Topic, p.at.Partition)
 		case code != 0:
 			each[i] = kafkaproto.ErrorForCode(code)
 		}

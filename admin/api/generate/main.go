@@ -58,7 +58,7 @@ func run(dir string, check bool) error {
 			continue
 		}
 		if check {
-			return fmt.Errorf("%s is not what its .proto file says: run make proto", path)
+			return fmt.Errorf("%s is out of date: run make proto", path)
 		}
 		if err := os.WriteFile(path, content, 0o644); err != nil {
 			return err
@@ -193,7 +193,7 @@ func onlyGrown(before, now string) error {
 	}
 	for line := range strings.Lines(before) {
 		if !stays[kept(line)] {
-			return fmt.Errorf("clients use %q, and it is gone or has changed: v1 only grows (before its first release, take the line out of %s)", kept(line), fields)
+			return fmt.Errorf("%q was removed or changed, but v1 allows only additions (if it was never released, remove its line from %s)", kept(line), fields)
 		}
 	}
 	return nil

@@ -85,7 +85,7 @@ func (a *Authenticator) LogIn(r *http.Request, user, password string) (*http.Coo
 
 func (a *Authenticator) checkTransport(r *http.Request) error {
 	if r.TLS == nil && !remoteAddress(r).IsLoopback() {
-		return admin.ErrRefused("passwords are taken from other machines over https only: set listener.name." + a.o.Listener + ".ssl.keystore.location")
+		return admin.ErrRefused("remote password authentication requires https: set listener.name." + a.o.Listener + ".ssl.keystore.location")
 	}
 	return nil
 }

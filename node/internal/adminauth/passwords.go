@@ -110,7 +110,7 @@ func (p *passwords) check(now time.Time, from netip.Addr, user, password string)
 	p.mu.Unlock()
 	if failed.countAt(now) >= MaxFailures {
 		wait := lockoutTime - now.Sub(failed.last)
-		return passwordLogin{}, admin.ErrRefused(fmt.Sprintf("%d logins of this user from %v have failed: wait for %d s", failed.count, from, int(wait.Seconds())+1))
+		return passwordLogin{}, admin.ErrRefused(fmt.Sprintf("%d failed logins for this user from %v: wait for %d s", failed.count, from, int(wait.Seconds())+1))
 	}
 	if ok && cached.login.Check(now) == nil {
 		return cached, nil

@@ -33,9 +33,7 @@ func (b *Builder) lacksKeytab(listener string, v config.View) bool {
 
 func noKeytabError(listener string) error {
 	prefix := "listener.name." + strings.ToLower(listener)
-	return &config.Error{Key: "sasl.enabled.mechanisms", Text: fmt.Sprintf("listener %s has no usable SASL mechanism: "+
-		"set %s.sasl.enabled.mechanisms to some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER; "+
-		`or, for GSSAPI (Kerberos), set %s.gssapi.sasl.jaas.config to %s required keyTab="FILE" principal="kafka/HOST@REALM";`,
+	return &config.Error{Key: "sasl.enabled.mechanisms", Text: fmt.Sprintf(`listener %s has no usable SASL mechanism: set %s.sasl.enabled.mechanisms to one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER; or, for GSSAPI (Kerberos), set %s.gssapi.sasl.jaas.config to %s required keyTab="FILE" principal="kafka/HOST@REALM";`,
 		listener, prefix, prefix, kerberos.LoginModule)}
 }
 

@@ -129,7 +129,7 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 		tokens, err := b.tokens(v, listener)
 		return func() security.Mechanism { return &security.OAuth{Tokens: tokens} }, err
 	}
-	return nil, v.Error("sasl.enabled.mechanisms", name+" is not served: it must be some of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI")
+	return nil, v.Error("sasl.enabled.mechanisms", name+" is not supported: use one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI")
 }
 
 // LoginModules returns the JAAS entries of a listener's mechanism in the current configuration.
@@ -158,7 +158,7 @@ func checkPlain(v config.View, file security.JAASFile, listener string) error {
 		return err
 	}
 	property := "listener.name." + strings.ToLower(listener) + ".plain.sasl.jaas.config"
-	return &config.Error{Key: property, Text: fmt.Sprintf("nobody can log in by PLAIN to listener %s: set %s to %s required user_NAME=\"PASSWORD\";",
+	return &config.Error{Key: property, Text: fmt.Sprintf("no PLAIN users are configured for listener %s: set %s to %s required user_NAME=\"PASSWORD\";",
 		listener, property, security.PlainLoginModule)}
 }
 
@@ -209,20 +209,20 @@ func (b *Builder) tokens(v config.View, listener string) (security.TokenChecker,
 	case "", tokensByKeys, tokensByKeysOld:
 		return b.issuer(v, listener)
 	case tokensUnsigned:
-		b.o.Logger.Warn("clients log in with tokens that anybody can make: "+v.Name(property)+" is for tests only", "listener", listener)
+		b.o.Logger.Warn("unsigned OAUTHBEARER tokens are accepted: "+v.Name(property)+" is for tests only", "listener", listener)
 		return b.unsigned(v, listener)
 	}
-	return nil, v.Error(property, "Java classes can't be loaded, but for Kafka's "+classesForTokens+tokensByKeys)
+	return nil, v.Error(property, "Java classes can't be loaded, except for Kafka's "+classesForTokens+tokensByKeys)
 }
 
 func (b *Builder) issuer(v config.View, listener string) (security.TokenChecker, error) {
 	const url, audience, issuer = "sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.expected.issuer"
 	if v.String(url) == "" {
-		return nil, &config.Error{Key: url, Text: fmt.Sprintf("nobody can log in by OAUTHBEARER to listener %s: set %s to where the keys of the issuer of tokens are", listener, url)}
+		return nil, &config.Error{Key: url, Text: fmt.Sprintf("OAUTHBEARER on listener %s cannot validate tokens: set %s to the issuer's JWKS URL", listener, url)}
 	}
 	for _, needed := range [][2]string{{audience, "sasl.oauthbearer.allow.unverified.audience"}, {issuer, "sasl.oauthbearer.allow.unverified.issuer"}} {
 		if v.String(needed[0]) == "" && !v.Bool(needed[1]) {
-			return nil, &config.Error{Key: needed[0], Text: fmt.Sprintf("tokens for others would be good here, too: set %s, or %s=true", needed[0], needed[1])}
+			return nil, &config.Error{Key: needed[0], Text: fmt.Sprintf("tokens intended for other services would be accepted: set %s, or %s=true", needed[0], needed[1])}
 		}
 	}
 	trust, err := b.trust(v, listener)
