@@ -30,7 +30,6 @@ const (
 	claimedFile  = "claimed"
 
 	redialsPerWindow = 4
-	redialTime       = time.Second // longer than raft's pauses between two heartbeats or elections
 )
 
 // claimWindow is short on the loopback interface, where calls take no time and a quick first start matters.
@@ -125,7 +124,7 @@ func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 
 // redial calls a member whose address has refused a connection, until a process listens there or raft stops trying.
 func (c *claims) redial(server, address string) {
-	if _, running := c.redialUntil.Swap(server, time.Now().Add(redialTime)); running {
+	if _, running := c.redialUntil.Swap(server, time.Now().Add(c.q.options.Timeouts.withDefaults().redial())); running {
 		return
 	}
 	c.q.spawn(func() {

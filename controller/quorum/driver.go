@@ -57,6 +57,7 @@ type round struct {
 	future  raft.ApplyFuture
 	started time.Time
 	bytes   int
+	slow    <-chan time.Time // fires after slowRound; nil from then on
 }
 
 // driver runs the machine while this node leads. All its fields but confirmations belong to the goroutine of run.
@@ -76,10 +77,14 @@ type driver struct {
 	finished   chan *round           // a round that is committed or has failed
 	timerKeys  chan string           // keys of timers that fired
 	calls      chan *call            // commands
+	heartbeats chan *call            // broker heartbeats, which overtake other commands
 	observed   chan raft.Observation // the leader may have changed
 
 	confirmations confirmations
 }
+
+// slowRound is how long heartbeats wait for the round in flight. Waiting lets their senders catch up with that round.
+const slowRound = 200 * time.Millisecond
 
 // readyPoll is how often a node that has just started checks whether it has caught up.
 const readyPoll = 5 * time.Millisecond
@@ -93,6 +98,7 @@ func newDriver(q *Quorum) *driver {
 		finished:   make(chan *round, 1),
 		timerKeys:  make(chan string, 16),
 		calls:      make(chan *call, maxWaiting),
+		heartbeats: make(chan *call, maxWaiting),
 		observed:   make(chan raft.Observation, 16),
 	}
 }
@@ -107,8 +113,13 @@ func (d *driver) run() {
 			poll.Stop()
 		}
 		calls := d.calls
+		heartbeats := d.heartbeats
+		var slow <-chan time.Time
 		if d.inFlight != nil {
 			calls = nil
+			if slow = d.inFlight.slow; slow != nil {
+				heartbeats = nil
+			}
 		}
 		select {
 		case leads := <-d.leadership:
@@ -121,6 +132,10 @@ func (d *driver) run() {
 			d.firedTimers = append(d.firedTimers, key)
 		case c := <-calls:
 			d.decide(c)
+		case c := <-heartbeats:
+			d.decideHeartbeat(c)
+		case <-slow:
+			d.inFlight.slow = nil
 		case <-d.observed:
 		case <-poll.C:
 		case <-d.q.closing:
@@ -149,6 +164,8 @@ func (d *driver) stop() {
 	for {
 		select {
 		case c := <-d.calls:
+			c.finish(nil, errClosed)
+		case c := <-d.heartbeats:
 			c.finish(nil, errClosed)
 		default:
 			return
@@ -216,21 +233,38 @@ func (d *driver) decide(first *call) {
 		return
 	}
 	room := d.q.hasDiskSpace()
-	if !room && !d.changesNothing(first.command) {
+	if !room && !changesNothing(first.command, d.machine.Image()) {
 		first.finish(nil, errFull)
 		return
 	}
 	d.startRound([]*call{first}, room)
 }
 
+// decideHeartbeat also renews sessions while a round waits for a slow disk. That is safe if the heartbeat produces no event whether or
+// not the round commits. Other heartbeats are retried.
+func (d *driver) decideHeartbeat(c *call) {
+	if d.inFlight == nil {
+		d.decide(c)
+		return
+	}
+	committed := d.q.fsm.image.Load()
+	if !d.leading || !changesNothing(c.command, committed) || !changesNothing(c.command, d.machine.Image()) {
+		c.finish(nil, errRetry)
+		return
+	}
+	r := &round{}
+	d.addCall(r, c)
+	d.answerCalls(r, committed.LastIndex())
+}
+
 // changesNothing returns true for the heartbeat of an unfenced broker. The driver also accepts it on a full disk: otherwise brokers would
 // lose their leaderships, although clients can still read from them.
-func (d *driver) changesNothing(c controller.Command) bool {
+func changesNothing(c controller.Command, image *controller.Image) bool {
 	h, ok := c.(controller.BrokerHeartbeat)
 	if !ok || h.WantFenced || h.WantShutdown {
 		return false
 	}
-	b, known := d.machine.Image().Broker(h.ID)
+	b, known := image.Broker(h.ID)
 	return known && !b.Fenced
 }
 
@@ -249,6 +283,9 @@ func (d *driver) decideTimer() {
 func (d *driver) startRound(calls []*call, more bool) {
 	r := &round{started: d.q.options.Env.Clock.Now()}
 	base := d.machine.Image()
+	for more && len(d.heartbeats) > 0 && len(r.calls) < maxWaiting { // before a session timer can fence their senders
+		d.addCall(r, <-d.heartbeats)
+	}
 	for _, c := range calls {
 		d.addCall(r, c)
 	}
@@ -269,6 +306,7 @@ func (d *driver) startRound(calls []*call, more bool) {
 	data := base.Batch(d.term, r.events).Encode(nil)
 	r.bytes = len(data)
 	r.future = d.q.raft.Load().Apply(data, 0)
+	r.slow = time.After(slowRound)
 	d.inFlight = r
 	go func() {
 		_ = awaitFuture(r.future, d.q.closing) // finishRound looks at the error

@@ -19,12 +19,6 @@ import (
 
 // Sizes and times, the same for a quorum of one and of five.
 const (
-	// A broken connection shows that a leader is dead, so these times matter only for a leader that is silent. On a busy machine every
-	// process sometimes waits for a processor: with a lease of 125 ms and one of three voters dead, leaders stepped down every few seconds
-	// under a load of 12 for each core.
-	heartbeatTimeout = 400 * time.Millisecond
-	electionTimeout  = 400 * time.Millisecond
-	leaseTimeout     = 300 * time.Millisecond
 	// commitTimeout is also how often an idle leader writes to each follower: 5 ms would take a tenth of a core for two of them.
 	// driver.announceCommit tells them of commits sooner.
 	commitTimeout = 50 * time.Millisecond
@@ -117,9 +111,10 @@ func (q *Quorum) config() *raft.Config {
 	c := raft.DefaultConfig()
 	c.ProtocolVersion = raftProtocol
 	c.LocalID = q.id
-	c.HeartbeatTimeout = heartbeatTimeout
-	c.ElectionTimeout = electionTimeout
-	c.LeaderLeaseTimeout = leaseTimeout
+	timeouts := q.options.Timeouts.withDefaults()
+	c.HeartbeatTimeout = timeouts.Fetch
+	c.ElectionTimeout = timeouts.Election
+	c.LeaderLeaseTimeout = timeouts.Fetch * 3 / 4
 	c.CommitTimeout = commitTimeout
 	c.SnapshotInterval = snapshotInterval
 	c.SnapshotThreshold = snapshotThreshold
@@ -151,7 +146,8 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		last, _ := q.store.LastIndex() // it has no error
 		return last
 	}
-	q.transport = newTransport(q.stream, &q.progress, config.Logger)
+	q.transport = newTransport(q.stream, &q.progress, config.Logger, q.options.Timeouts.withDefaults().Request)
+	q.store.synced = q.transport.election.observeSync
 	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
 	}
@@ -163,6 +159,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
 	q.raft.Store(r)
+	q.transport.election.start(r)
 	r.RegisterObserver(raft.NewObserver(q.driver.observed, false, nil))
 	q.running.Add(1)
 	go q.driver.run()

@@ -59,6 +59,7 @@ type Options struct {
 	// MustExist makes Open fail with ErrNoState if the directory is empty, because there must have been metadata.
 	MustExist bool
 	Defaults  controller.Defaults
+	Timeouts  Timeouts
 	// ServeClient gets the connections that other nodes make by CallBroker, and closes them. It doesn't block. nil: there is no broker.
 	ServeClient func(c net.Conn, client string)
 	Events      Events
@@ -211,8 +212,12 @@ func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 
 // askMachine lets this node's own machine decide a command.
 func (q *Quorum) askMachine(ctx context.Context, c *call) outcome {
+	queue := q.driver.calls
+	if _, ok := c.command.(controller.BrokerHeartbeat); ok {
+		queue = q.driver.heartbeats
+	}
 	select {
-	case q.driver.calls <- c:
+	case queue <- c:
 	case <-ctx.Done():
 		return outcome{err: errTimeout(ctx.Err())}
 	case <-q.closing:

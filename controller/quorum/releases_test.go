@@ -78,7 +78,7 @@ func (s oneWire) Accept() (net.Conn, error) {
 
 func newOneWire(t *testing.T, given []byte) (oneWire, *raft.NetworkTransport) {
 	s := oneWire{&wire{given: bytes.NewReader(given), idle: make(chan struct{})}, make(chan net.Conn, 1)}
-	tr := networkTransport(s, hclog.NewNullLogger())
+	tr := networkTransport(s, hclog.NewNullLogger(), defaultRequestTimeout)
 	t.Cleanup(func() {
 		close(s.idle)
 		_ = tr.Close()

@@ -18,6 +18,8 @@ type store struct {
 	db    *pebble.DB
 	cache *pebble.Cache
 	fatal *fatal
+	// synced receives the duration of each durable write. It may be nil.
+	synced func(time.Duration)
 
 	mu          sync.Mutex
 	first, last uint64 // of the log; 0 if it is empty
@@ -122,7 +124,11 @@ func (s *store) bootstrap(c raft.Configuration) {
 }
 
 func (s *store) commit(b *pebble.Batch) {
+	start := time.Now()
 	s.must(b.Commit(pebble.Sync))
+	if s.synced != nil {
+		s.synced(time.Since(start))
+	}
 	s.must(b.Close())
 }
 
@@ -213,7 +219,9 @@ func (s *store) DeleteRange(low, high uint64) error {
 
 // Set is as raft.StableStore says.
 func (s *store) Set(key, value []byte) error {
-	s.must(s.db.Set(stableKey(key), value, pebble.Sync))
+	b := s.db.NewBatch()
+	s.must(b.Set(stableKey(key), value, nil))
+	s.commit(b)
 	return nil
 }
 

@@ -17,6 +17,7 @@ type transport struct {
 	*raft.NetworkTransport
 	stream   *stream
 	progress *progress
+	election electionTimeout
 	messages chan raft.RPC
 	closing  chan struct{}
 	once     sync.Once
@@ -26,14 +27,11 @@ type transport struct {
 	drained    bool
 }
 
-const (
-	rpcTimeout      = 10 * time.Second
-	connectionsPeer = 3
-)
+const connectionsPeer = 3
 
-func newTransport(s *stream, p *progress, log hclog.Logger) *transport {
+func newTransport(s *stream, p *progress, log hclog.Logger, timeout time.Duration) *transport {
 	t := &transport{
-		NetworkTransport: networkTransport(s, log),
+		NetworkTransport: networkTransport(s, log, timeout),
 		stream:           s,
 		progress:         p,
 		messages:         make(chan raft.RPC),
@@ -44,9 +42,9 @@ func newTransport(s *stream, p *progress, log hclog.Logger) *transport {
 	return t
 }
 
-func networkTransport(s raft.StreamLayer, log hclog.Logger) *raft.NetworkTransport {
+func networkTransport(s raft.StreamLayer, log hclog.Logger, timeout time.Duration) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s, MaxPool: connectionsPeer, Timeout: rpcTimeout, Logger: log, MsgpackUseNewTimeFormat: true,
+		Stream: s, MaxPool: connectionsPeer, Timeout: timeout, Logger: log, MsgpackUseNewTimeFormat: true,
 	})
 }
 
@@ -104,6 +102,7 @@ func (t *transport) timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
 // Close is as raft.WithClose says.
 func (t *transport) Close() error {
 	t.once.Do(func() { close(t.closing) })
+	t.election.stop()
 	err := t.NetworkTransport.Close()
 	<-t.done
 	return err
@@ -137,7 +136,12 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 
 // RequestVote is as raft.Transport says.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp)
+	sent := time.Now()
+	err := t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp)
+	if err == nil {
+		t.election.observeVote(time.Since(sent))
+	}
+	return err
 }
 
 // RequestPreVote is as raft.WithPreVote says.

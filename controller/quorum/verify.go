@@ -51,6 +51,10 @@ func (c *confirmations) await(q *Quorum) bool {
 	return own.leads
 }
 
+// confirmPoll is how often a confirmation checks the responses to raft's periodic heartbeats. VerifyLeader is usually faster, but it
+// waits while the leader syncs its log.
+const confirmPoll = 100 * time.Millisecond
+
 // verifyTries limits how often a majority is asked. After that, the callers try again.
 const verifyTries = 5
 
@@ -59,36 +63,48 @@ const verifyTries = 5
 // confirmLeadership also requires that the answered requests were sent after the call.
 func (q *Quorum) confirmLeadership() bool {
 	began := q.options.Env.Clock.Now()
-	for range verifyTries {
-		answer := make(chan error, 1)
-		go func() { answer <- awaitFuture(q.raft.Load().VerifyLeader(), q.closing) }()
+	r := q.raft.Load()
+	term := r.CurrentTerm()
+	answer := make(chan error, 1)
+	verify := func() { answer <- awaitFuture(r.VerifyLeader(), q.closing) }
+	go verify()
+	poll := time.NewTicker(confirmPoll)
+	defer poll.Stop()
+	for tries := 1; ; {
 		select {
 		case err := <-answer:
 			if err != nil {
 				return false
 			}
+			if confirmed := confirmedSince(q, term, began); confirmed || tries == verifyTries {
+				return confirmed
+			}
+			tries++
+			go verify()
+		case <-poll.C:
+			if confirmedSince(q, term, began) {
+				return true
+			}
 		case <-q.closing:
 			return false
 		}
-		members := q.raft.Load().GetConfiguration()
-		if members.Error() != nil {
-			return false
-		}
-		term := q.raft.Load().CurrentTerm()
-		voters, confirmed := 0, 0
-		for _, s := range members.Configuration().Servers {
-			if s.Suffrage != raft.Voter {
-				continue
-			}
-			voters++
-			p, ok := q.progress.of(s.ID, term)
-			if s.ID == q.id || ok && !p.asked.Before(began) {
-				confirmed++
-			}
-		}
-		if confirmed > voters/2 {
-			return true
+	}
+}
+
+// confirmedSince reports whether this node leads in term, and a majority of the voters has accepted a request sent at or after began.
+func confirmedSince(q *Quorum, term uint64, began time.Time) bool {
+	r := q.raft.Load()
+	members := r.GetConfiguration()
+	if members.Error() != nil || r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {
+		return false
+	}
+	voters := votersOf(members.Configuration().Servers)
+	confirmed := 0
+	for _, s := range voters {
+		p, ok := q.progress.of(s.ID, term)
+		if s.ID == q.id || ok && !p.asked.Before(began) {
+			confirmed++
 		}
 	}
-	return false
+	return confirmed > len(voters)/2
 }

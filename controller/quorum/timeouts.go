@@ -1,0 +1,104 @@
+package quorum
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Timeouts are the quorum's timeouts. A zero field selects its default. A broken connection reveals a dead leader at once, so they
+// matter only when a node is silent or slow.
+type Timeouts struct {
+	// Fetch is how long a voter waits for the leader before it starts an election. A leader without a majority resigns after three
+	// quarters of it.
+	Fetch time.Duration
+	// Election is how long a candidate waits for votes. Raft requires at least Fetch, so a lower value is raised.
+	Election time.Duration
+	// Request limits one raft RPC.
+	Request time.Duration
+}
+
+const (
+	// defaultFetchTimeout allows for scheduling delays: with a third of it, leaders resigned every few seconds at a load of 12 per core.
+	defaultFetchTimeout   = 400 * time.Millisecond
+	defaultRequestTimeout = 10 * time.Second
+)
+
+func (t Timeouts) withDefaults() Timeouts {
+	t.Fetch = cmp.Or(t.Fetch, defaultFetchTimeout)
+	t.Election = max(t.Election, t.Fetch)
+	t.Request = cmp.Or(t.Request, defaultRequestTimeout)
+	return t
+}
+
+// redial is longer than raft's pauses between two heartbeats or elections.
+func (t Timeouts) redial() time.Duration { return max(t.Election*5/2, time.Second) }
+
+const (
+	// An election takes six consecutive syncs: the candidate and then the voter each store the term, the vote's term and the vote.
+	syncsPerVote     = 3
+	syncsPerElection = 2*syncsPerVote + 2 // with a margin
+
+	maxElectionTimeout = 15 * time.Second
+	// latencyLifetime is how long a measurement counts. An idle quorum makes no new ones.
+	latencyLifetime = 30 * time.Second
+)
+
+// electionTimeout extends raft's election timeout while disks are slow. With a fixed timeout, each candidate would start a new term
+// before the votes for the last one are durable, and no election would finish.
+type electionTimeout struct {
+	mu         sync.Mutex
+	raft       *raft.Raft // nil before start and after stop
+	configured time.Duration
+	local      time.Duration // the last sync of this node
+	remote     time.Duration // that of the last voter, estimated from its response time
+	expiry     *time.Timer
+}
+
+func (e *electionTimeout) start(r *raft.Raft) {
+	e.update(func() {
+		e.raft = r
+		e.configured = r.ReloadableConfig().ElectionTimeout
+	})
+}
+
+func (e *electionTimeout) stop() { e.update(func() { e.raft = nil }) }
+
+func (e *electionTimeout) observeSync(took time.Duration) { e.update(func() { e.local = took }) }
+
+// observeVote ignores a vote that the election did not need.
+func (e *electionTimeout) observeVote(took time.Duration) {
+	e.update(func() {
+		if e.raft != nil && e.raft.State() == raft.Candidate {
+			e.remote = took / syncsPerVote
+		}
+	})
+}
+
+func (e *electionTimeout) expire() {
+	e.update(func() {
+		e.local = 0
+		e.remote = 0
+	})
+}
+
+// update runs change under the lock and passes the resulting timeout to raft.
+func (e *electionTimeout) update(change func()) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	change()
+	if e.expiry != nil {
+		e.expiry.Stop()
+	}
+	if e.raft == nil {
+		return
+	}
+	c := e.raft.ReloadableConfig()
+	c.ElectionTimeout = max(e.configured, min(syncsPerElection*max(e.local, e.remote), maxElectionTimeout))
+	_ = e.raft.ReloadConfig(c) // raft has accepted the configured timeout, and has no upper limit
+	if c.ElectionTimeout > e.configured {
+		e.expiry = time.AfterFunc(latencyLifetime, e.expire)
+	}
+}
