@@ -9,9 +9,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// maxSpans is the largest number of spans in one read. The reader gets the rest with its next read.
-const maxSpans = 1024
-
 // largeRead is the size from which a read hardly notices one more look into the file, and so tries whether a header alone will do.
 const largeRead = 256 << 10
 
@@ -95,7 +92,7 @@ func (r *Read) Append(dst []byte) ([]byte, error) {
 // Release releases the files of the spans.
 func (r *Read) Release() {
 	for _, f := range r.files {
-		f.table.release(f)
+		f.unpin()
 	}
 	if r.release != nil {
 		r.release()
@@ -308,14 +305,11 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 	if reached, err := c.checkHolesBefore(e); !reached {
 		return err
 	}
-	f, err := c.l.e.files.acquire(e.file)
-	if err != nil {
-		return storage(err)
-	}
-	if n := len(c.out.files); n > 0 && c.out.files[n-1] == f {
-		f.table.release(f)
-	} else {
-		c.out.files = append(c.out.files, f)
+	f, err := c.pin(e.file)
+	if f == nil {
+		c.full = true
+		c.out.Limited = true
+		return err
 	}
 	n := int(end - begin)
 	c.out.Spans = append(c.out.Spans, env.Span{File: f.handle, Pos: begin, Len: n})
@@ -323,7 +317,8 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 	c.out.Next = next
 	c.room -= n
 	c.last, c.lastEnd = *e, end
-	c.full = c.full || c.room <= 0 || len(c.out.Spans) >= maxSpans
+	c.out.Limited = len(c.out.Spans) >= c.r.spanLimit() && next < c.upTo
+	c.full = c.full || c.room <= 0 || c.out.Limited
 	return nil
 }
 

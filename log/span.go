@@ -39,6 +39,7 @@ type file struct {
 	// returned, given is set if there was one that will not.
 	lent  atomic.Int32
 	given atomic.Bool
+	reads atomic.Int32 // pins by unreleased Reads
 	// Used by the writer and the syncer.
 	dirSynced bool
 	stale     int64 // a reused file still has bytes of its earlier use, up to here
@@ -56,6 +57,8 @@ type fileTable struct {
 	open      map[uint32]*file // those with a descriptor
 	tick      uint64           // counts calls of acquire, for file.lastUsed
 	spares    spares
+
+	pinned atomic.Int32 // files that unreleased Reads keep open
 }
 
 // errUnlinked says that a file was unlinked after an entry was looked up. Its records are dead, or compaction has copied them to

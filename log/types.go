@@ -75,6 +75,8 @@ type Options struct {
 	// AcceptCorruption opens a directory though frames that were synced are damaged. Their logs get a hole, where reads fail with ErrCorrupt. If
 	// it is unknown to which log a damaged frame belongs, a log with missing offsets is truncated where they begin.
 	AcceptCorruption bool
+	// MaxReadFiles limits the files that unreleased Reads keep open; reads get shorter near it. Zero means no limit.
+	MaxReadFiles int
 
 	Events Events
 	// OnFailed is called once, on any goroutine, when a write or a sync has returned another error than that of a full disk. From then on reads
@@ -203,6 +205,10 @@ type ReadRequest struct {
 	MinOneBatch bool // the first batch is returned even if it is larger than MaxBytes
 	// Cursor makes successive reads cheaper. Each reader has its own. It may be nil.
 	Cursor *Cursor
+	// MaxSpans lowers the limit of 1,024 spans. Zero keeps it.
+	MaxSpans int
+	// Deferrable allows an empty, Limited result when Options.MaxReadFiles is reached. The caller retries later.
+	Deferrable bool
 }
 
 // Read is a part of a log, as spans of files. Their bytes do not change until Release.
@@ -210,6 +216,9 @@ type Read struct {
 	Spans []env.Span
 	Bytes int
 	Next  kafkaproto.Offset // where the next read continues; From if nothing was read
+	// Limited reports that the limit on spans or open files ended the read before UpTo.
+	Limited bool
+
 	files []*file
 	// release is set if the spans are of other files, see ReadOf.
 	release func()

@@ -1,0 +1,52 @@
+package log
+
+// Limits on what a read holds until it is released: memory for its spans, and descriptors for its files. A fetch response keeps its
+// reads until the client has received it, which can take minutes.
+
+// maxSpans is the maximum number of spans in one read.
+const maxSpans = 1024
+
+func (r *ReadRequest) spanLimit() int {
+	if r.MaxSpans > 0 {
+		return min(r.MaxSpans, maxSpans)
+	}
+	return maxSpans
+}
+
+// pin returns a file that stays open until the read is released. It returns nil if the read must end instead.
+func (c *collector) pin(id uint32) (*file, error) {
+	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == id {
+		return c.out.files[n-1], nil
+	}
+	table := c.l.e.files
+	f, err := table.acquire(id)
+	if err != nil {
+		return nil, storage(err)
+	}
+	if f.reads.Add(1) == 1 && !c.mayPin(int(table.pinned.Add(1))) {
+		f.unpin()
+		return nil, nil
+	}
+	c.out.files = append(c.out.files, f)
+	return f, nil
+}
+
+// mayPin reports whether the read may raise the number of pinned files to n. The upper half of Options.MaxReadFiles is kept for the
+// first file of each response, so that consumers make progress while others are stalled.
+func (c *collector) mayPin(n int) bool {
+	limit := c.l.e.opts.MaxReadFiles
+	switch {
+	case limit <= 0 || n <= limit/2:
+		return true
+	case len(c.out.Spans) > 0:
+		return false
+	}
+	return !c.r.Deferrable || c.r.MinOneBatch && n <= limit
+}
+
+func (f *file) unpin() {
+	if f.reads.Add(-1) == 0 {
+		f.table.pinned.Add(-1)
+	}
+	f.table.release(f)
+}
