@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security"
@@ -233,7 +234,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	}
 	converted := false
 	if err == nil && p.req.Version < 3 && len(records) > magicPosition && records[magicPosition] < 2 {
-		records, err = kafkaproto.ConvertMessageSet(records, kafkaproto.ConvertOptions{})
+		resources.Compute(func() { records, err = kafkaproto.ConvertMessageSet(records, kafkaproto.ConvertOptions{}) })
 		converted = true
 	}
 	if err != nil || p.req.Version < 3 && len(records) == 0 {
@@ -293,6 +294,9 @@ func (row *producePartition) fail(result *partition.AppendResult) {
 		err = verificationError(err, p.protocol())
 	} else if errors.Is(err, partition.ErrMirror) && p.req.Acks != 0 { // told before Append returns
 		p.caught = append(p.caught, caughtBatch{row, p.appending})
+	}
+	if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
+		p.s.memory.responses.filesNeeded.Store(true)
 	}
 	out.ErrorCode = p.errorCode(err)
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 { // in Kafka other errors have no message

@@ -9,6 +9,8 @@ package broker
 //   - A fetch waits until min.bytes are there or max.wait.ms have passed. It needs no goroutine while it waits (fetch_wait.go).
 //   - No answer is larger than fetch.max.bytes, whatever the client asks for. Only the first batch of an answer may be larger, in every
 //     version, so that a consumer always makes progress.
+//   - The memory budget limits the number of spans in a response (response_memory.go). A response that reaches the limit is sent at once,
+//     even if it has less than min.bytes.
 //   - Versions 0-3 get message sets (fetch_convert.go). Those can't hold zstd: the answer ends before the first such batch, and is
 //     UNSUPPORTED_COMPRESSION_TYPE if that batch would come first.
 //   - From version 4 on, batches are sent as they are, in any codec, as Kafka 4 does: many clients that ask in an old version can read zstd.
@@ -67,7 +69,7 @@ func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 		}
 	}
 	if req.Version < 4 {
-		f.maxBytes = min(f.maxBytes, maxConvertedBytes)
+		f.maxBytes = min(f.maxBytes, maxConvertedBytes, r.responsePool().recordAllowance())
 	}
 	f.minBytes = min(int(req.MinBytes), f.maxBytes)
 	return f

@@ -221,6 +221,9 @@ func (c *conn) runInline() {
 // called.
 func (c *conn) completed(r *request) bool {
 	r.releaseFrame()
+	if r.chunks != nil {
+		r.chargeResponse(chunksCost(r.chunks))
+	}
 	now := c.s.env.Clock.Now()
 	c.mu.Lock()
 	if r.done {
@@ -266,7 +269,8 @@ func (c *conn) awaitRoom() bool {
 	defer c.mu.Unlock()
 	for !c.closed && !c.draining {
 		serial := c.tail != nil && !c.tail.done && !c.tail.api.pipelined
-		if !serial && c.queued < maxQueuedRequests && c.pending < maxPendingBytes {
+		overBudget := c.pending > 0 && c.s.memory.responses.clients.exhausted()
+		if !serial && !overBudget && c.queued < maxQueuedRequests && c.pending < maxPendingBytes {
 			return true
 		}
 		c.startWriterLocked()
@@ -405,9 +409,9 @@ func (c *conn) finish() {
 		c.close(fmt.Errorf("internal broker error: %v", p))
 	}
 	c.close(errPeerClosed)
-	c.s.memory.endOverdraft(c)
+	c.s.memory.requests.endOverdraft(c)
 	c.s.strangersMemory.endOverdraft(c)
-	c.s.gatewayMemory.endOverdraft(c)
+	c.s.memory.gateway.endOverdraft(c)
 	if c.gateway != nil {
 		c.gateway.Close()
 	}

@@ -37,6 +37,8 @@ func (s *Server) admitLocked(c *conn) (refused string, leaves *conn) {
 		return "max.connections.per.ip", nil
 	case s.perListener[c.listener] >= s.listenerLimit(c.listener):
 		return s.config.Listener(c.listener).Name("max.connections"), nil
+	case len(s.conns) >= s.limits.connections && (!s.onlyBetweenBrokers(c.listener) || s.perListener[c.listener] >= s.limits.connections):
+		return "node.memory.bytes", nil
 	case len(s.conns)-s.perListener[ForwardedListener] < limit:
 		return "", nil
 	case s.onlyBetweenBrokers(c.listener):

@@ -58,6 +58,10 @@ func (f *fetch) answer(mayBlock bool) {
 	for _, p := range b.withData {
 		f.session.moveToEnd(p)
 	}
+	f.r.chargeResponse(len(b.reads) * partitionCost)
+	if !f.r.responsePool().halfFull() {
+		f.r.chargeResponse(f.session.backlogged * cursorCost)
+	}
 	if f.cacheSession {
 		f.s.sessions.add(f.session, f.s.env.Clock.Now())
 	}

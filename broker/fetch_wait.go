@@ -121,13 +121,13 @@ func (f *fetch) readAll() bool {
 		f.session.image = image
 		f.session.images++
 	}
-	left, bytes, urgent, anyKnown := f.maxBytes, 0, false, false
+	room := newFetchRoom(f.r.responsePool(), f.maxBytes, f.session.backlogged)
+	defer room.release()
+	var urgent, anyKnown bool
 	for next := f.session.first; next != nil; {
 		p := next
 		next = p.next
-		n := f.read(p, left, bytes == 0)
-		bytes += n
-		left = max(left-n, 0)
+		f.read(p, &room)
 		if !f.hasRead {
 			p.unknownAtFirst = f.replica < 0 && isUnknown(p.result.Err)
 		}
@@ -140,7 +140,8 @@ func (f *fetch) readAll() bool {
 		f.wantsHigh = f.wantsHigh || p.knownHigh != kafkaproto.AnyHighWatermark
 	}
 	f.hasRead = true
-	return urgent || !anyKnown && f.session.rests.resting == 0 || bytes >= f.minBytes
+	f.session.backlogged = room.limited
+	return urgent || !anyKnown && f.session.rests.resting == 0 || room.satisfies(f.minBytes)
 }
 
 // asker lets nothing rest for a consumer that followers may serve: where it should read changes without a word to waiters.
@@ -169,17 +170,17 @@ func isUnknown(err error) bool {
 	return errors.Is(err, kafkaproto.ErrUnknownTopicOrPartition) || errors.Is(err, kafkaproto.ErrUnknownTopicID)
 }
 
-// read reads one partition into p.result and returns the bytes.
-func (f *fetch) read(p *sessionPartition, left int, first bool) int {
+// read reads one partition into p.result.
+func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 	if err := f.authorize(p.key); err != nil {
 		p.result = failedRead(err)
-		return 0
+		return
 	}
 	if p.part == nil || p.foundIn != f.session.images { // there may be a new topic of that name
 		var err error
 		if p.part, err = f.s.findPartition(f.session.image, p.key); err != nil {
 			p.result = failedRead(err)
-			return 0
+			return
 		}
 		p.foundIn = f.session.images
 	}
@@ -192,11 +193,15 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 	if f.replica < 0 && sentOn(f.r, f.session.image) != nil && standbyClient(f.r).PollsMetadata { // it knows no epoch of a mirror, and must not learn one
 		currentEpoch, lastEpoch = kafkaproto.NoLeaderEpoch, kafkaproto.NoLeaderEpoch
 	}
+	if room.scarce {
+		p.cursor = log.Cursor{} // frees the index entries that it has read ahead
+	}
+	maxBytes := min(max(p.maxBytes, 0), room.bytesLeft())
 	p.result = p.part.Read(partition.ReadRequest{
-		Offset: p.offset, MaxBytes: min(max(p.maxBytes, 0), left), MinOneBatch: first, ReadCommitted: f.readCommitted,
+		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
 		ReplicaID: f.replica, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
-		Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near,
+		Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,
 	})
 	p.gotCorrupt = false
 	if p.result.Err != nil {
@@ -204,9 +209,12 @@ func (f *fetch) read(p *sessionPartition, left int, first bool) int {
 		p.part = nil // look it up again next time
 	}
 	if p.result.Read == nil {
-		return 0
+		return
 	}
-	return p.result.Read.Bytes
+	if p.result.Read.Limited && p.result.Read.Bytes == 0 {
+		f.s.memory.responses.filesNeeded.Store(true)
+	}
+	room.add(&p.result, maxBytes)
 }
 
 // authorize checks the right to read a topic. Followers need the right of brokers instead; the error is the same.

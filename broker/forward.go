@@ -54,17 +54,43 @@ func forward(r *request) {
 	if kmsg.Key(r.header.Key) != kmsg.Produce { // records count towards the limit of memory until they are answered
 		r.releaseFrame()
 	}
+	reserved := reserveForwardedFetch(r)
 	c.gateway.Forward(gateway.Request{Header: r.header, Body: r.req, Done: func(a gateway.Answer) {
+		r.responsePool().release(reserved)
 		switch {
 		case a.Body != nil:
 			r.replyAppended(a.Body)
 		case a.Chunks != nil:
+			c.caughtUp.Store(a.Size < minBufferBytes/2)
 			r.replyChunks(a.Chunks, a.Size, a.Release)
 		default:
 			r.noReply()
 		}
 	}})
 	r.handlerReturned()
+}
+
+// reserveForwardedFetch lowers the size limit of a fetch, whose records the gateway holds in memory, and reserves that much until the
+// leaders have responded. A consumer that has caught up reserves nothing, or idle consumers would fill the pool.
+func reserveForwardedFetch(r *request) (reserved int) {
+	var maxBytes *int32
+	switch req := r.req.(type) {
+	case *kmsg.FetchRequest:
+		maxBytes = &req.MaxBytes
+	case *kmsg.ShareFetchRequest:
+		maxBytes = &req.MaxBytes
+	default:
+		return 0
+	}
+	pool := r.responsePool()
+	if allowed := pool.recordAllowance(); allowed < int(*maxBytes) {
+		*maxBytes = int32(allowed)
+	}
+	if !r.conn.caughtUp.Load() {
+		reserved = int(max(*maxBytes, 0))
+		pool.charge(reserved)
+	}
+	return reserved
 }
 
 // newGatewayClient is called after the login. A client that logs in again keeps its principal.

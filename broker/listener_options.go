@@ -32,6 +32,7 @@ type entrance struct {
 	gate        int64     // see login.go
 	login       login
 	gateway     *gateway.Client // nil until a request is forwarded
+	caughtUp    atomic.Bool     // the last forwarded fetch returned few records
 	loginUntil  atomic.Int64    // when the client must be ready to send requests, 0 if it is
 	credentials credentials
 }
@@ -45,7 +46,6 @@ type entrances struct {
 	checkListeners  func(next *config.Config) error
 	strangers       strangers
 	strangersMemory memory // of long requests before a login: they must not hold up clients that have logged in
-	gatewayMemory   memory // of requests to gateway listeners: they wait for other requests, which need memory, too
 
 	links Links // where a standby sends its clients
 }

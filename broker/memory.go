@@ -6,6 +6,13 @@ import (
 	"sync/atomic"
 )
 
+// memoryPools are a server's shares of the node's memory budget.
+type memoryPools struct {
+	requests  memory
+	gateway   memory // requests to gateway listeners wait for forwarded requests, so sharing a pool could deadlock
+	responses responseMemory
+}
+
 // memory limits the bytes of all requests that are being read or handled (queued.max.request.bytes). A new frame waits until there is
 // room. If frames that have been read in part all needed more room, they would wait for each other for ever. So one connection at a
 // time may exceed the limit to finish its frame (the overdraft), and the excess is one frame at most.
@@ -13,6 +20,9 @@ type memory struct {
 	limit   int64
 	used    atomic.Int64
 	waiters atomic.Int32 // len(growing) + len(fresh)
+	// priority is a reserve for small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers.
+	// It may be nil.
+	priority *memory
 
 	mu        sync.Mutex
 	overdraft *conn // may exceed the limit
@@ -51,6 +61,15 @@ func (m *memory) acquire(c *conn, n int64, growing bool) bool {
 		m.abandon(w)
 		return false
 	}
+}
+
+// tryAcquire counts n more bytes as used if they fit at once.
+func (m *memory) tryAcquire(n int64) bool {
+	if m.used.Add(n) <= m.limit {
+		return true
+	}
+	m.release(n)
+	return false
 }
 
 // abandon removes a waiter whose connection was closed. If its bytes were granted in the meantime, it returns them.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -117,9 +119,9 @@ func (fr *frameReader) next() (*frame, error) {
 // body reads a frame of size bytes. Its memory grows as the bytes arrive, and counts towards the server's limit; see largest.
 func (fr *frameReader) body(size int) (*frame, error) {
 	c := fr.c
-	m := &c.s.memory
+	m := &c.s.memory.requests
 	if c.options.Gateway != nil {
-		m = &c.s.gatewayMemory
+		m = &c.s.memory.gateway
 	}
 	step := min(size, max(frameStep, fr.largest))
 	counted := int64(step)
@@ -128,7 +130,9 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	}
 	f := &frame{memory: m}
 	f.refs.Store(1)
-	if counted > 0 && !m.acquire(c, counted, false) {
+	if m.priority != nil && fr.hasPriority(size) && m.priority.tryAcquire(counted) {
+		f.memory = m.priority
+	} else if counted > 0 && !m.acquire(c, counted, false) {
 		return nil, errServerClosed
 	}
 	f.buf, f.acquired = getBuffer(step), counted
@@ -155,6 +159,22 @@ func (fr *frameReader) body(size int) (*frame, error) {
 		m.endOverdraft(c)
 	}
 	return f, nil
+}
+
+// hasPriority reports whether the frame at the start of the buffer may use memory.priority.
+func (fr *frameReader) hasPriority(size int) bool {
+	const keyBytes = 2
+	if size < keyBytes || size > frameStep {
+		return false
+	}
+	if fr.w-fr.r < keyBytes { // some clients write the size separately
+		fr.noteProgress()
+		defer fr.c.reading.Store(0)
+		if fr.fill(keyBytes) != nil {
+			return false // reading the body fails in the same way
+		}
+	}
+	return kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
 }
 
 func (fr *frameReader) grow(f *frame, size int) bool {

@@ -40,6 +40,7 @@ type request struct {
 	err        error  // the connection is closed in place of an answer
 	wake       func() // set while the request waits; called if it must be answered now, because the connection ends
 	sent       int
+	charged    int   // to the response pool
 	headerFor  int16 // version in which the response header is written
 }
 

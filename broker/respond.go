@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/gather"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/certs"
@@ -19,7 +20,7 @@ import (
 const (
 	// writeBatchBytes is the size from which a batch of answers is written, although more answers are ready.
 	writeBatchBytes = 64 << 10
-	// maxBufferBytes limits the buffer into which answers and small pieces of files are copied before they are written.
+	// maxBufferBytes is the usual limit of the buffer that collects responses and small spans; see responsePool.bufferAllowance.
 	maxBufferBytes = 256 << 10
 )
 
@@ -203,6 +204,10 @@ func (r *request) discard() {
 		r.onReleased()
 		r.onReleased = nil
 	}
+	if r.charged > 0 {
+		r.responsePool().release(r.charged)
+		r.charged = 0
+	}
 	r.chunks, r.resp = nil, nil
 }
 
@@ -212,6 +217,24 @@ type responseWriter struct {
 	buf    []byte
 	unsent []kafkaproto.Chunk // the pieces of the current answer that were not sent; nil once the disk was asked for all of them
 	untold env.File           // the last file of which the system could not tell what the page cache has
+
+	limit   int           // of buf, for the current response
+	plan    *gather.Plan  // spans that have a place in buf but are not read yet; may be nil
+	filled  int           // length of buf before the first of them
+	pool    *responsePool // that buf is charged to
+	charged int
+}
+
+// chargeBuffer counts the buffer towards the pool of r until it is freed.
+func (w *responseWriter) chargeBuffer(r *request, bytes int) {
+	if bytes <= max(w.charged, 1<<minBufferBits) {
+		return
+	}
+	if w.pool == nil {
+		w.pool = r.responsePool()
+	}
+	w.pool.charge(bytes - w.charged)
+	w.charged = bytes
 }
 
 // cachedAheadBytes is the distance after a cached piece of a file in which other pieces are taken for cached, too, without asking the
@@ -239,6 +262,9 @@ func (w *responseWriter) prefetchRest() {
 }
 
 func (w *responseWriter) free() {
+	if w.pool != nil {
+		w.pool.release(w.charged)
+	}
 	if w.buf != nil {
 		putBuffer(w.buf)
 		w.buf = nil
@@ -269,6 +295,11 @@ func (w *responseWriter) add(r *request) error {
 		return r.err
 	case r.chunks != nil:
 		r.sent = r.size
+		w.limit = r.responsePool().bufferAllowance(r.size, len(r.chunks))
+		w.chargeBuffer(r, min(r.size, w.limit))
+		if w.limit == gatherBufferBytes {
+			w.grow(min(r.size, w.limit)) // in one step
+		}
 		return w.addChunks(r.chunks)
 	case r.resp != nil:
 		return w.addResponse(r)
@@ -286,6 +317,7 @@ func (w *responseWriter) addResponse(r *request) error {
 	b = r.resp.AppendTo(b)
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	w.buf = b
+	w.chargeBuffer(r, cap(b))
 	r.sent = len(b) - start
 	if len(b) >= writeBatchBytes {
 		return w.flush()
@@ -299,7 +331,7 @@ func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 	w.unsent = chunks
 	defer func() { w.unsent = nil }()
 	for i, chunk := range chunks {
-		if w.unsent != nil {
+		if w.unsent != nil && w.plan == nil {
 			w.unsent = chunks[i:]
 		}
 		var err error
@@ -330,7 +362,7 @@ func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 			return err
 		}
 	}
-	return nil
+	return w.readPlanned() // before the response releases its files
 }
 
 // buffer appends b to the buffer.
@@ -342,7 +374,7 @@ func (w *responseWriter) buffer(b []byte) error {
 	return nil
 }
 
-// bufferSpan reads a piece of a file into the buffer. A large one that is in memory is written from there.
+// bufferSpan reserves a place in the buffer for a span, which readPlanned fills. A large one that is in memory is written from there.
 func (w *responseWriter) bufferSpan(span env.Span) error {
 	if m, ok := span.File.(*env.Memory); ok && span.Len >= writeBatchBytes {
 		if err := w.flush(); err != nil {
@@ -351,20 +383,33 @@ func (w *responseWriter) bufferSpan(span env.Span) error {
 		return w.write(m.Bytes(span.Pos, span.Len))
 	}
 	for span.Len > 0 {
-		n := min(span.Len, maxBufferBytes)
+		n := min(span.Len, w.limit)
 		if err := w.makeRoom(n); err != nil {
 			return err
 		}
-		at := len(w.buf)
-		w.buf = w.buf[:at+n]
-		if err := w.read(w.buf[at:], span); err != nil {
-			w.buf = w.buf[:at]
-			return err
+		if w.plan == nil {
+			w.plan = gather.NewPlan()
+			w.filled = len(w.buf)
 		}
+		w.plan.Add(env.Span{File: span.File, Pos: span.Pos, Len: n}, len(w.buf))
+		w.buf = w.buf[:len(w.buf)+n]
 		span.Pos += int64(n)
 		span.Len -= n
 	}
 	return nil
+}
+
+// readPlanned reads the spans that have a place in the buffer.
+func (w *responseWriter) readPlanned() error {
+	if w.plan == nil {
+		return nil
+	}
+	err := w.plan.Execute(w.buf, w.read)
+	w.plan = nil
+	if err != nil {
+		w.buf = w.buf[:w.filled] // the remainder may hold another client's data
+	}
+	return err
 }
 
 // read fills p from the start of a span.
@@ -387,25 +432,27 @@ func (w *responseWriter) read(p []byte, span env.Span) error {
 
 // makeRoom makes sure that n more bytes fit into the buffer. It writes the buffer, or takes a larger one.
 func (w *responseWriter) makeRoom(n int) error {
-	if len(w.buf)+n > maxBufferBytes {
+	if len(w.buf)+n > w.limit {
 		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	if cap(w.buf)-len(w.buf) < n {
-		bigger := getBuffer(len(w.buf) + n)
-		w.buf, bigger = bigger[:copy(bigger, w.buf)], w.buf
-		if bigger != nil {
-			putBuffer(bigger)
-		}
-	}
+	w.grow(len(w.buf) + n)
 	return nil
+}
+
+// grow gives the buffer a capacity of at least size.
+func (w *responseWriter) grow(size int) {
+	if old := w.buf; cap(old) < size {
+		w.buf = append(getBuffer(size)[:0], old...)
+		putBuffer(old)
+	}
 }
 
 // flush writes the buffer.
 func (w *responseWriter) flush() error {
-	if len(w.buf) == 0 {
-		return nil
+	if err := w.readPlanned(); err != nil || len(w.buf) == 0 {
+		return err
 	}
 	err := w.write(w.buf)
 	w.buf = w.buf[:0]

@@ -7,6 +7,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -20,6 +21,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/shares/leader"
@@ -96,6 +98,8 @@ type Options struct {
 	Audit *audit.Log
 	// CheckListeners returns an error if the listeners of this broker could not work with another configuration. nil: they can with any.
 	CheckListeners func(next *config.Config) error
+	// MemoryBytes is the node's memory budget, of which requests, responses and connections get shares. Zero selects 2 GiB.
+	MemoryBytes int64
 	// authorizer is for tests. nil: what the configuration says.
 	authorizer authorizer
 }
@@ -120,7 +124,7 @@ type Server struct {
 	quotas        *quotaUse
 	limits        limits
 	table         [maxAPIKey + 1]*api
-	memory        memory
+	memory        memoryPools
 	sessions      sessionCache
 	sharing       sharing
 	producerIDs   producerIDs
@@ -163,6 +167,7 @@ type connections struct {
 
 // limits are the bounds that the configuration sets, read once. Those on connections can change and are read for each.
 type limits struct {
+	connections    int           // that fit into the memory budget
 	frameBytes     int32         // socket.request.max.bytes
 	heldBytes      int64         // queued.max.request.bytes, over all connections
 	idle           time.Duration // connections.max.idle.ms
@@ -174,15 +179,12 @@ type limits struct {
 	traced         uint64        // trace.sample.ratio, as chosen needs it
 }
 
-// defaultHeldBytes bounds the memory of requests being read or handled where queued.max.request.bytes says "unlimited",
-// as Kafka's default does: nothing here is without a limit.
-const defaultHeldBytes = 256 << 20
-
-// strangersBytes is the same for requests before a login.
+// strangersBytes limits the memory of requests before authentication.
 const strangersBytes = 32 << 20
 
-func readLimits(c *config.Config) limits {
+func readLimits(c *config.Config, budget resources.Memory) limits {
 	l := limits{
+		connections:    budget.Connections(),
 		frameBytes:     int32(c.Int64("socket.request.max.bytes")),
 		heldBytes:      c.Int64("queued.max.request.bytes"),
 		idle:           time.Duration(c.Int64("connections.max.idle.ms")) * time.Millisecond,
@@ -194,19 +196,20 @@ func readLimits(c *config.Config) limits {
 		traced:         tracedShare(c.Float("trace.sample.ratio")),
 	}
 	if l.heldBytes <= 0 {
-		l.heldBytes = defaultHeldBytes
+		l.heldBytes = budget.Requests()
 	}
 	return l
 }
 
 // NewServer makes a server that listens nowhere yet.
 func NewServer(o Options) *Server {
+	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
 		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
-		limits:        readLimits(o.Config),
+		limits:        readLimits(o.Config, budget),
 		crowd:         taskpool.Pool{Background: true},
 		producerIDs:   newProducerIDs(),
 		clientMetrics: clientmetrics.NewManager(),
@@ -227,8 +230,12 @@ func NewServer(o Options) *Server {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.memory.limit, s.strangersMemory.limit = s.limits.heldBytes, strangersBytes
-	s.gatewayMemory.limit = s.limits.heldBytes
+	s.memory.requests.limit = s.limits.heldBytes
+	s.memory.requests.priority = &memory{limit: s.limits.heldBytes / 8}
+	s.strangersMemory.limit = min(strangersBytes, budget.Requests()/8)
+	s.memory.responses.clients = responsePool{limit: budget.ClientResponses(), maxSpans: maxClientSpans}
+	s.memory.responses.replicas = responsePool{limit: budget.ReplicaResponses(), maxSpans: maxReplicaSpans}
+	s.memory.gateway.limit = s.limits.heldBytes
 	s.sessions.init(s.limits.fetchSessions, s.env.Rand)
 	for i := range apis {
 		s.table[apis[i].key] = &apis[i]
@@ -324,6 +331,7 @@ var errServerClosed = errors.New("the broker is shutting down")
 type Stats struct {
 	Connections     int
 	HeldBytes       int64 // request frames being read or handled
+	ResponseBytes   int64 // estimated memory of unsent responses
 	FetchSessions   int
 	EvictedSessions uint64 // since the start
 	Requests        int64
@@ -337,7 +345,9 @@ func (s *Server) Stats() Stats {
 	n := len(s.conns)
 	s.mu.Unlock()
 	return Stats{
-		Connections: n, HeldBytes: s.memory.used.Load() + s.gatewayMemory.used.Load(), FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
+		Connections: n, HeldBytes: s.memory.requests.used.Load() + s.memory.requests.priority.used.Load() + s.memory.gateway.used.Load(),
+		ResponseBytes: s.memory.responses.clients.used.Load() + s.memory.responses.replicas.used.Load(),
+		FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),
 	}
 }

@@ -90,6 +90,7 @@ type fetchSession struct {
 	fullFetches uint32            // counts the requests that named all partitions
 	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
 	waits       uint32            // counts the fetches that have waited
+	backlogged  int               // partitions whose last read reached its limit of spans
 	rests       rests
 
 	// Guarded by sessionCache.mu.

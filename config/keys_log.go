@@ -5,7 +5,7 @@ var logKeys = []Key{
 	{Name: "log.cleaner.backoff.ms", Type: Long, Default: "15000", Valid: atLeast(0), Update: ClusterWide, Meaning: Served,
 		Doc: "Log cleaner backoff when there is nothing to compact."},
 	{Name: "log.cleaner.dedupe.buffer.size", Type: Long, Default: "134217728", Update: ClusterWide, Meaning: Served,
-		Doc: "Memory for key deduplication in one compaction."},
+		Doc: "Memory for the cleaner's key maps in each log directory. Unless set, all directories together take at most an eighth of node.memory.bytes."},
 	{Name: "log.cleaner.delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Update: ClusterWide, Meaning: Served,
 		Doc: "How long tombstones stay readable in compacted topics."},
 	{Name: "log.cleaner.enable", Type: Boolean, Default: "true", Meaning: Accepted,

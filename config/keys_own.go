@@ -68,6 +68,8 @@ var ownKeys = []Key{
 		Doc: "Maximum bytes of obsolete write-ahead log files kept for reuse (at most 16 files) while the disk has free space. 0: none."},
 	{Name: "metrics.series.max", Type: Int, Default: "50000", Valid: atLeast(2000), Meaning: Own,
 		Doc: "Maximum number of series in /metrics. Above it, the topics with the least traffic are aggregated."},
+	{Name: "node.memory.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
+		Doc: "Memory budget of the node, at least 64 MiB. -1: GOMEMLIMIT if set, else 75% of the cgroup limit, else half of the machine's memory."},
 	{Name: "remote.log.delete.delay.ms", Type: Long, Default: "3600000", Valid: atLeast(0), Meaning: Own,
 		Doc: "Delay before an unreferenced object is deleted from the object store, so that reads in progress can finish."},
 	{Name: "remote.log.storage.cache.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,

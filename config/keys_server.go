@@ -73,7 +73,7 @@ var serverKeys = []Key{
 	{Name: "producer.purgatory.purge.interval.requests", Type: Int, Default: "1000", Meaning: Accepted,
 		Doc: "Purge interval of the Produce purgatory, in requests."},
 	{Name: "queued.max.request.bytes", Type: Long, Default: "-1", Meaning: Served,
-		Doc: "Maximum bytes of requests held in memory; -1: no separate limit."},
+		Doc: "Maximum bytes of requests in memory. -1: an eighth of node.memory.bytes, at most 256 MiB."},
 	{Name: "queued.max.requests", Type: Int, Default: "500", Valid: atLeast(1), Meaning: Accepted,
 		Doc: "Maximum queued requests before the broker stops reading from connections."},
 	{Name: "request.timeout.ms", Type: Int, Default: "30000", Meaning: Served,

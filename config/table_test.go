@@ -17,6 +17,10 @@ var ownDefaults = map[string]string{
 	"controller.listener.names":    "the usual name, so that a listener of that name is the cluster listener",
 	"broker.heartbeat.interval.ms": "failover is faster",
 	"broker.session.timeout.ms":    "failover is faster",
+
+	"controller.quorum.election.timeout.ms": "failover is faster",
+	"controller.quorum.fetch.timeout.ms":    "failover is faster",
+	"controller.quorum.request.timeout.ms":  "a request includes up to three syncs of the receiver",
 }
 
 // ownRefusals are values that Kafka takes and StreamBus does not.

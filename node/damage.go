@@ -62,7 +62,7 @@ func (n *Node) findOnlyReplica(logs []kafkaproto.TopicPartition, all bool) (name
 
 // openEngine recovers the engine in a directory. With accept, it drops damaged records.
 func (n *Node) openEngine(d *directory, accept bool) error {
-	o := engineOptions(n.o.Config, n.o.Env, d.dir)
+	o := engineOptions(n.o.Config, &n.settings.budget, n.o.Env, d.dir)
 	o.AcceptCorruption = o.AcceptCorruption || accept
 	o.Events = n.metrics.LogEvents()
 	recovered, corrupt, full := o.Events.Recovered, o.Events.Corruption, o.Events.Full
@@ -99,7 +99,7 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 	case err != nil:
 		return n.takeOffline(d, err)
 	}
-	e.SetCleaning(cleaning(n.o.Config))
+	e.SetCleaning(cleaning(n.o.Config, &n.settings.budget))
 	return nil
 }
 

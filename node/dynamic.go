@@ -28,7 +28,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	for e := range n.engines {
 		e.SetProducerExpiration(n.o.Config.Duration("producer.id.expiration.ms"))
 		e.SetFlushInterval(flushInterval(n.o.Config))
-		e.SetCleaning(cleaning(n.o.Config))
+		e.SetCleaning(cleaning(n.o.Config, &n.settings.budget))
 	}
 }
 

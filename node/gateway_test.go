@@ -151,7 +151,8 @@ func TestRecordsWithoutAcksPassAGatewayInOrder(t *testing.T) {
 		}
 	}
 	g.await("nothing is left of the client", func() bool {
-		return g.nodes[2].server.Stats().Connections <= before && g.nodes[1].server.Stats().HeldBytes == 0
+		return g.nodes[2].server.Stats().Connections <= before && g.nodes[1].server.Stats().HeldBytes == 0 &&
+			g.nodes[1].server.Stats().ResponseBytes == 0
 	})
 	c, bad := g.dial(1), oneRecordEach(0, "x", 2)
 	bad.Topics[0].Partitions[0].Records[30]++

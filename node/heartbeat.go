@@ -30,6 +30,7 @@ func (n *Node) sendHeartbeats() {
 			return
 		case <-t.C():
 		}
+		t.Reset(n.settings.heartbeatInterval) // from now, because the lease counts from when a heartbeat is sent
 		ctx, cancel := context.WithTimeout(n.ending, n.settings.defaults.SessionTimeout)
 		_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: n.epoch})
 		cancel()
@@ -41,7 +42,6 @@ func (n *Node) sendHeartbeats() {
 		default:
 			n.metrics.Retrying("broker_heartbeat", err)
 		}
-		t.Reset(n.settings.heartbeatInterval)
 	}
 }
 

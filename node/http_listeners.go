@@ -26,7 +26,7 @@ type httpListeners struct {
 // open binds the listeners, and doesn't accept connections yet.
 func (h *httpListeners) open(n *Node) (err error) {
 	if n.settings.admin != "" {
-		if h.admin, err = n.o.Env.Net.Listen("tcp", n.settings.admin); err != nil {
+		if h.admin, err = listenBelow(n, n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
 			return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
 		}
 	}
@@ -36,7 +36,7 @@ func (h *httpListeners) open(n *Node) (err error) {
 	if h.admin == nil {
 		return errors.New("rest.listener needs an admin listener: set admin.listener")
 	}
-	if h.restProxy, err = n.o.Env.Net.Listen("tcp", n.settings.restProxy); err != nil {
+	if h.restProxy, err = listenBelow(n, n.settings.budget.descriptors.Clients, "rest", n.settings.restProxy); err != nil {
 		return listenError("the REST Proxy listener", "rest.listener (empty: none)", err)
 	}
 	return nil

@@ -33,13 +33,15 @@ import (
 // them without a limit.
 const startTimeout = 30 * time.Second
 
-// Options configure a Node. All fields but Variables are required.
+// Options configure a Node. Config, Env and Logger are required.
 type Options struct {
 	Config *config.Config
 	Env    env.Env
 	Logger *slog.Logger
 	// Variables supplies OpenTelemetry's environment variables. Nil selects those of the process.
 	Variables interface{ Getenv(name string) string }
+	// SetMemoryLimit lets the node set the Go runtime's memory limit from its budget. Leave it false if the process does other work.
+	SetMemoryLimit bool
 }
 
 // Node is one StreamBus process: a broker, a controller or both.
@@ -94,6 +96,11 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	}
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
+	o.Env.Net = set.budget.descriptors.Cluster.Dialer(o.Env.Net)
+	set.budget.report(o.Logger, o.Config)
+	if o.SetMemoryLimit {
+		set.budget.limitRuntime()
+	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.catchUps = rounds.Group{Work: n.sendCatchUpHeartbeat, Go: n.running.Go}
 	n.ending, n.end = context.WithCancelCause(context.Background())
@@ -124,7 +131,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l, err := n.o.Env.Net.Listen("tcp", n.settings.cluster.Addr())
+	l, err := listenBelow(n, n.settings.budget.descriptors.Cluster, "cluster", n.settings.cluster.Addr())
 	if err != nil {
 		return listenError("the cluster listener", "cluster.listener (--cluster-listen), or the controller's listener in listeners", err)
 	}
@@ -134,7 +141,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve, Policy: n.secret.policy,
-		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail,
+		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
@@ -171,7 +178,8 @@ func (n *Node) openQuorum(ctx context.Context) error {
 // and so that a port that is in use ends the start before anything has changed.
 func (n *Node) bind(context.Context) error {
 	for i := range n.settings.listeners {
-		l, err := n.o.Env.Net.Listen("tcp", n.settings.listeners[i].Addr())
+		name := n.settings.listeners[i].Name
+		l, err := listenBelow(n, n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
 		if err != nil {
 			return listenError("listener "+n.settings.listeners[i].Name, "listeners (--listen)", err)
 		}
@@ -289,7 +297,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
-		Events: events, Logger: n.log, Links: links,
+		Events: events, Logger: n.log, Links: links, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
@@ -303,7 +311,8 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		Replicas: n.manager, Groups: n.countGroups, Certificates: n.entrances.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
+		MemoryBudget: int64(n.settings.budget.memory),
+		Replicas:     n.manager, Groups: n.countGroups, Certificates: n.entrances.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.http.serve(n); err != nil {
 		return err
@@ -325,7 +334,8 @@ func (n *Node) serveController(ctx context.Context) error {
 	watchWayBack(n)
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		Groups: func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
+		MemoryBudget: int64(n.settings.budget.memory),
+		Groups:       func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
 	})
 	if err := n.http.serve(n); err != nil {
 		return err

@@ -27,6 +27,7 @@ type settings struct {
 	restProxy          string // empty if the calls of the REST Proxy are not served
 	rack               *string
 	heartbeatInterval  time.Duration
+	budget             budget
 	defaults           controller.Defaults
 	voters             []quorum.Voter
 	join               []string // cluster listeners of members to join
@@ -74,6 +75,9 @@ func readSettings(c *config.Config) (settings, error) {
 	if err != nil {
 		return s, err
 	}
+	if s.budget, err = readBudget(c); err != nil {
+		return s, err
+	}
 	if err = s.members(c); err != nil {
 		return s, err
 	}
@@ -90,6 +94,16 @@ func readSettings(c *config.Config) (settings, error) {
 // heartbeatInterval is the time between two heartbeats: broker.heartbeat.interval.ms, or a third of the session timeout if that is shorter.
 func heartbeatInterval(c *config.Config) time.Duration {
 	return min(c.Duration("broker.heartbeat.interval.ms"), max(c.Duration("broker.session.timeout.ms")/3, time.Millisecond))
+}
+
+// quorumTimeouts reads controller.quorum.*.timeout.ms. Kafka accepts values down to 0, with which raft cannot work.
+func quorumTimeouts(c *config.Config) quorum.Timeouts {
+	const minTimeout = 50 * time.Millisecond
+	return quorum.Timeouts{
+		Fetch:    max(c.Duration("controller.quorum.fetch.timeout.ms"), minTimeout),
+		Election: c.Duration("controller.quorum.election.timeout.ms"),
+		Request:  max(c.Duration("controller.quorum.request.timeout.ms"), minTimeout),
+	}
 }
 
 // offsetsCodec refuses a codec that does not exist. Kafka does so when it starts, too.
@@ -154,10 +168,11 @@ func (s *settings) founders(list []string) {
 }
 
 // engineOptions maps the configuration to the storage engine's options.
-func engineOptions(c *config.Config, e env.Env, d *log.Directory) log.Options {
+func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log.Options {
 	o := log.Options{
 		Directory:          d,
 		Env:                e,
+		MaxReadFiles:       b.descriptors.ReadFiles,
 		FlushPolicy:        partition.FlushPolicy(c),
 		FileBytes:          c.Int64("log.wal.file.bytes"),
 		RecycleBytes:       c.Int64("log.wal.recycle.bytes"),
@@ -187,11 +202,11 @@ func maintenanceInterval(c *config.Config) time.Duration {
 }
 
 // cleaning returns the engine's settings for compaction from log.cleaner.*. A rate of 0 stands for the engine's default.
-func cleaning(c *config.Config) (interval time.Duration, mapBytes, bytesPerSecond int64) {
+func cleaning(c *config.Config, b *budget) (interval time.Duration, mapBytes, bytesPerSecond int64) {
 	if rate := c.Float("log.cleaner.io.max.bytes.per.second"); rate < 1<<62 {
 		bytesPerSecond = max(int64(rate), 1)
 	}
-	return max(c.Duration("log.cleaner.backoff.ms"), time.Millisecond), c.Int64("log.cleaner.dedupe.buffer.size"), bytesPerSecond
+	return max(c.Duration("log.cleaner.backoff.ms"), time.Millisecond), b.cleanerBytes(c), bytesPerSecond
 }
 
 // flushInterval returns the interval of log.flush.policy=interval. 0 stands for the engine's default, because Kafka's default is no

@@ -85,7 +85,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 	}
 	var err error
 	n.objects.carrier, err = carrier.New(carrier.Options{
-		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache,
+		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),

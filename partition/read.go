@@ -38,6 +38,9 @@ type ReadRequest struct {
 	Near       func(broker int32) bool
 	// Cursor remembers where the last read ended, for readers that come again; may be nil.
 	Cursor *log.Cursor
+	// MaxSpans and Deferrable are as in log.ReadRequest.
+	MaxSpans   int
+	Deferrable bool
 }
 
 // ReadResult is the answer. Read is nil if Err, Diverging or Redirected is set. Else it may be empty, and the caller must release it after sending its
@@ -58,6 +61,8 @@ type ReadResult struct {
 	// AtEnd says that the leader has nothing more for the reader, and that a follower is in the ISR. Until a Waiter fires, the same read
 	// will only tell the leader that the follower is still there.
 	AtEnd bool
+	// More reports that the reader may read further records, which did not fit.
+	More bool
 }
 
 // Read reads batches from an offset on: for consumers up to the high watermark, with ReadCommitted up to the last
@@ -133,9 +138,13 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		res.Read = &log.Read{Next: r.Offset}
 		return
 	}
-	read, err := p.readLog(log.ReadRequest{From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor})
+	read, err := p.readLog(log.ReadRequest{
+		From: r.Offset, UpTo: bound, MaxBytes: r.MaxBytes, MinOneBatch: r.MinOneBatch, Cursor: r.Cursor,
+		MaxSpans: r.MaxSpans, Deferrable: r.Deferrable,
+	})
 	if r.ReplicaID < 0 && errors.Is(err, kafkaproto.ErrOffsetMovedToTieredStorage) {
 		readCold(p, r, bound, res)
+		res.More = res.Read != nil && res.Read.Bytes > 0 && res.Read.Next < bound
 		return
 	}
 	if err != nil {
@@ -146,6 +155,7 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		return
 	}
 	res.Read = read
+	res.More = read.Next < bound
 	if r.ReadCommitted && r.ReplicaID < 0 && read.Bytes > 0 {
 		if res.Aborted, err = p.log().Aborted(r.Offset, read.Next); err != nil {
 			read.Release() // without the list the reader would take aborted records for committed ones
@@ -187,6 +197,9 @@ func (p *Partition) Available(offset kafkaproto.Offset, committed bool) int {
 		return 0
 	}
 	defer read.Release()
+	if read.Limited {
+		return math.MaxInt32 // waiting would not make the read longer
+	}
 	return read.Bytes
 }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -33,7 +34,12 @@ func (t *topic) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, er
 		if err != nil {
 			return nil, err
 		}
-		checked, err := t.validateBatch(batch, &opts)
+		var checked kafkaproto.Batch
+		if r.Client && t.expensive(batch) {
+			resources.Compute(func() { checked, err = t.validateBatch(batch, &opts) })
+		} else {
+			checked, err = t.validateBatch(batch, &opts)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -52,6 +58,14 @@ func (t *topic) validate(r *AppendRequest, now kafkaproto.Timestamp) ([]byte, er
 		return nil, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", len(anew), t.config.SegmentBytes)
 	}
 	return anew, nil
+}
+
+// expensiveBytes is the size from which validating an uncompressed batch costs much more than a goroutine switch.
+const expensiveBytes = 128 << 10
+
+// expensive reports whether validating a batch must queue for a processor. The queue also bounds the memory for decompression.
+func (t *topic) expensive(b kafkaproto.Batch) bool {
+	return len(b) >= expensiveBytes || b.Codec() != kafkaproto.CodecNone || !t.keepCodec && t.codec != kafkaproto.CodecNone
 }
 
 // validateBatch returns the batch as it is to be appended. It is rebuilt if the topic has another compression than the producer, or if

@@ -133,3 +133,9 @@ func (b *brokerMetrics) observer(key int16) prometheus.Observer {
 	b.byKey.Store(key, o)
 	return o
 }
+
+// DescriptorsExhausted counts a connection that was closed to keep file descriptors free, and logs it at a limited rate.
+func (m *Metrics) DescriptorsExhausted(listener string, err error) {
+	m.broker.refused.WithLabelValues(listener, "open_files").Inc()
+	m.Retrying("accept_connection", err, "listener", listener)
+}

@@ -91,6 +91,8 @@ func (m *Metrics) errors() *stdlog.Logger { return slog.NewLogLogger(m.log.Handl
 
 // Source has the functions that each scrape calls.
 type Source struct {
+	MemoryBudget int64 // in bytes
+
 	NodeID     int32
 	Engine     func() log.Stats
 	Offline    func() int // data directories of which nothing is served
@@ -151,6 +153,11 @@ func (m *Metrics) Watch(s Source) {
 	gauge("streambus_active_controller", "1 on the active controller, 0 on all other nodes.", func() float64 { return bit(active()) })
 	gauge("streambus_controller_epoch", "Epoch of the active controller that this node knows.",
 		func() float64 { _, epoch, _ := s.Controller(); return float64(epoch) })
+	gauge("streambus_memory_budget_bytes", "Memory budget of the node.", func() float64 { return float64(s.MemoryBudget) })
+	if s.Broker != nil {
+		gauge("streambus_request_memory_bytes", "Memory of requests that are being read or handled.", func() float64 { return float64(s.Broker().HeldBytes) })
+		gauge("streambus_response_memory_bytes", "Estimated memory of unsent responses.", func() float64 { return float64(s.Broker().ResponseBytes) })
+	}
 	exists := func(topic string) bool {
 		_, ok := s.Image().Topic(topic)
 		return ok

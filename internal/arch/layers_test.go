@@ -45,6 +45,7 @@ var lines = map[string]int{
 	"kafkaproto":          1,
 	"config":              1,
 	"internal/kerberos":   1,
+	"internal/resources":  1,
 	"internal/machine":    0,
 	"internal/env":        0,
 	"internal/invariants": 0,

@@ -1,6 +1,7 @@
 package carrier
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"slices"
@@ -22,6 +23,8 @@ type Options struct {
 	Dir        string
 	CacheBytes int64
 	Limits
+	// IndexCacheBytes is the memory for cached object footers; manifest pages get another quarter of it. Zero selects 64 MiB.
+	IndexCacheBytes int64
 	// EvenRate is how many bytes a second are read for uploads at any moment, 0: no limit. Each byte is read twice. Many segments are complete at the same
 	// time, and a node that sent them as fast as it can would have no processor left for its clients for a while.
 	EvenRate int64
@@ -78,7 +81,8 @@ func New(o Options) (*Carrier, error) {
 	c.copyPace.burst, c.readPace.burst = time.Second, time.Second
 	c.SetLimits(o.Limits)
 	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
-	c.footers.most, c.pages.most = memoryBytes, memoryBytes/4
+	c.footers.most = cmp.Or(o.IndexCacheBytes, memoryBytes)
+	c.pages.most = c.footers.most / 4
 	var err error
 	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
 		return nil, err

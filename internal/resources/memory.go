@@ -1,0 +1,118 @@
+// Package resources divides a node's memory, file descriptors and processors among its components. docs/sizing.md describes the result
+// for operators. Package node derives the budget at startup and passes the shares on; each component enforces its own share. Start with
+// memory.go, then descriptors.go and cpu.go.
+package resources
+
+import (
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Memory is a node's memory budget in bytes. Its methods return the components' shares. The shares add up to about half of the budget;
+// the remainder is for metadata, coordinator state, connections and uncollected garbage.
+type Memory int64
+
+const (
+	// MinMemory is the smallest budget.
+	MinMemory Memory = 64 << 20
+	// DefaultMemory is the budget if the system reports no size.
+	DefaultMemory Memory = 2 << 30
+)
+
+// Requests is the share of requests that are being read or handled.
+func (m Memory) Requests() int64 { return min(int64(m)/8, 256<<20) }
+
+// ClientResponses is the share of unsent responses to clients.
+func (m Memory) ClientResponses() int64 { return int64(m) / 8 }
+
+// ReplicaResponses is the share of unsent responses to followers.
+func (m Memory) ReplicaResponses() int64 { return int64(m) / 32 }
+
+// Cleaner is the share of the log cleaner's key maps in all log directories.
+func (m Memory) Cleaner() int64 { return int64(m) / 8 }
+
+// TierCache is the share of cached indexes of tiered data.
+func (m Memory) TierCache() int64 { return min(int64(m)/32, 64<<20) }
+
+// Connections is the maximum number of client connections. An idle one takes 12 to 30 KiB.
+func (m Memory) Connections() int { return int(m / (64 << 10)) }
+
+// RuntimeLimit is the Go runtime's soft memory limit. The runtime does not count the program's code.
+func (m Memory) RuntimeLimit() int64 { return int64(m) - int64(m)/10 }
+
+// Limits are the memory limits of a process in bytes. Zero means none or unknown.
+type Limits struct {
+	Runtime int64 // GOMEMLIMIT
+	Cgroup  int64
+	Machine int64
+}
+
+// SystemLimits returns the limits of this process.
+func SystemLimits() Limits {
+	l := Limits{Cgroup: cgroupLimit(os.DirFS("/")), Machine: machineMemory()}
+	if l.Machine > 0 && l.Cgroup >= l.Machine { // cgroup v1 reports "unlimited" as a huge number
+		l.Cgroup = 0
+	}
+	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
+		l.Runtime = limit
+	}
+	return l
+}
+
+// Budget derives a budget and names its source. It leaves room for the page cache and socket buffers, which a cgroup also counts.
+func (l Limits) Budget() (budget Memory, source string) {
+	switch {
+	case l.Runtime > 0 && (l.Cgroup == 0 || l.Runtime <= l.Cgroup):
+		return max(Memory(l.Runtime), MinMemory), "GOMEMLIMIT"
+	case l.Cgroup > 0:
+		return max(Memory(l.Cgroup/4*3), MinMemory), "cgroup"
+	case l.Machine > 0:
+		return max(Memory(l.Machine/2), MinMemory), "machine"
+	}
+	return DefaultMemory, "default"
+}
+
+// cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors, or 0. Missing directories are skipped: a
+// container without a cgroup namespace sees the host's path in /proc, but has its own cgroup mounted at the root.
+func cgroupLimit(root fs.FS) (lowest int64) {
+	membership, err := fs.ReadFile(root, "proc/self/cgroup")
+	if err != nil {
+		return 0
+	}
+	for line := range strings.Lines(string(membership)) {
+		_, entry, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controllers, group, _ := strings.Cut(entry, ":")
+		mount := "sys/fs/cgroup"
+		files := []string{"memory.max", "memory.high"}
+		if slices.Contains(strings.Split(controllers, ","), "memory") { // v1
+			mount = "sys/fs/cgroup/memory"
+			files = []string{"memory.limit_in_bytes"}
+		} else if controllers != "" {
+			continue
+		}
+		for dir := path.Join("/", group); ; dir = path.Dir(dir) {
+			for _, name := range files {
+				if n := readLimit(root, path.Join(mount, dir, name)); n > 0 && (lowest == 0 || n < lowest) {
+					lowest = n
+				}
+			}
+			if dir == "/" {
+				break
+			}
+		}
+	}
+	return lowest
+}
+
+// readLimit returns 0 if the file is missing or contains "max".
+func readLimit(root fs.FS, name string) int64 {
+	text, _ := fs.ReadFile(root, name)
+	n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	return n
+}

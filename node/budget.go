@@ -1,0 +1,92 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net"
+	"runtime/debug"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/resources"
+)
+
+// budget is the memory and the file descriptors that a node may use.
+type budget struct {
+	memory      resources.Memory
+	source      string // of memory, for the log
+	system      resources.Limits
+	descriptors resources.Descriptors
+	dirs        int64 // log directories, which divide the storage shares evenly
+}
+
+func readBudget(c *config.Config) (budget, error) {
+	b := budget{system: resources.SystemLimits(), dirs: int64(max(len(c.List("log.dirs")), 1))}
+	b.memory, b.source = b.system.Budget()
+	if configured := resources.Memory(c.Int64("node.memory.bytes")); configured >= 0 {
+		if configured < resources.MinMemory {
+			return b, fmt.Errorf("node.memory.bytes is %d: set at least %d, or -1 to derive it from the system", configured, resources.MinMemory)
+		}
+		b.memory = configured
+		b.source = "node.memory.bytes"
+	}
+	limit, err := resources.DescriptorLimit()
+	if err != nil {
+		return b, err
+	}
+	if limit < resources.MinDescriptors {
+		return b, fmt.Errorf("the open file limit is %d, but a node needs at least %d: raise it (ulimit -n, LimitNOFILE)", limit, resources.MinDescriptors)
+	}
+	b.descriptors = resources.DivideDescriptors(limit, int(b.dirs))
+	return b, nil
+}
+
+// limitRuntime sets Go's memory limit, unless GOMEMLIMIT is lower or is the source of the budget.
+func (b *budget) limitRuntime() {
+	if b.system.Runtime == 0 || b.system.Runtime > int64(b.memory) {
+		debug.SetMemoryLimit(b.memory.RuntimeLimit())
+	}
+}
+
+// report logs the budget and the settings that conflict with it.
+func (b *budget) report(log *slog.Logger, c *config.Config) {
+	log.Info("resource budget", "memory_bytes", int64(b.memory), "memory_source", b.source, "open_files", b.descriptors.Limit,
+		"max_connections", min(int(b.descriptors.Clients), b.memory.Connections()))
+	if available := cmp.Or(b.system.Cgroup, b.system.Machine); available > 0 && int64(b.memory) > available {
+		log.Warn("memory budget exceeds the available memory", "memory_bytes", int64(b.memory), "available_bytes", available)
+	}
+	if b.descriptors.Limit < resources.LowDescriptors {
+		log.Warn("open file limit is low", "limit", b.descriptors.Limit, "fix", "raise it to 65536 (ulimit -n, LimitNOFILE)")
+	}
+	for _, key := range []string{"queued.max.request.bytes", "log.cleaner.dedupe.buffer.size"} {
+		if c.Origin(key) != config.OriginDefault && c.Int64(key) > int64(b.memory)/4 {
+			log.Warn("setting takes more than a quarter of the memory budget", "key", key, "memory_bytes", int64(b.memory))
+		}
+	}
+}
+
+// cleanerBytes is the memory for the cleaner's key maps in one log directory. An explicit setting overrides the budget's share.
+func (b *budget) cleanerBytes(c *config.Config) int64 {
+	const key = "log.cleaner.dedupe.buffer.size"
+	if c.Origin(key) != config.OriginDefault {
+		return c.Int64(key)
+	}
+	return min(c.Int64(key), b.memory.Cleaner()/b.dirs)
+}
+
+// listenerCeiling is the descriptor ceiling of a Kafka listener. A dedicated inter-broker listener outlasts those for clients.
+func (s *settings) listenerCeiling(name string) resources.Ceiling {
+	if name == s.interBroker && len(s.listeners) > 1 {
+		return s.budget.descriptors.Admin
+	}
+	return s.budget.descriptors.Clients
+}
+
+// listenBelow opens a listener whose connections stay below a descriptor ceiling.
+func listenBelow(n *Node, ceiling resources.Ceiling, name, address string) (net.Listener, error) {
+	l, err := n.o.Env.Net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return ceiling.Listener(l, func() { n.metrics.DescriptorsExhausted(name, resources.ErrReserved) }), nil
+}
