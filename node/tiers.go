@@ -56,7 +56,7 @@ func openStore(ctx context.Context, n *Node) error {
 	}
 	probe, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	if err := store.Probe(probe); errors.Is(err, objstore.ErrIgnoresConditions) {
+	if err := store.Probe(probe); errors.Is(err, objstore.ErrUnsupported) {
 		return fmt.Errorf("remote.log.storage.url: %w", err)
 	} else if err != nil {
 		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
@@ -120,7 +120,7 @@ func sweepStore(n *Node) {
 func probeAgain(n *Node, store *objstore.Store) {
 	for sleep(n.ending, n.o.Env.Clock, storeProbePause) {
 		err := store.Probe(n.ending)
-		if errors.Is(err, objstore.ErrIgnoresConditions) {
+		if errors.Is(err, objstore.ErrUnsupported) {
 			n.fail(fmt.Errorf("remote.log.storage.url: %w", err))
 			return
 		}

@@ -1,7 +1,9 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
+	"crypto/md5"
 	"errors"
 	"io"
 	"net/http"
@@ -15,6 +17,8 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // azureStore speaks to Azure Blob Storage. Objects are block blobs, each written by one Put Blob.
@@ -24,7 +28,7 @@ import (
 // the URL's, or AZURE_STORAGE_ACCOUNT.
 type azureStore struct{ c *container.Client }
 
-func openAzure(name string, options url.Values) (backend, error) {
+func openAzure(name string, options url.Values, _ env.Clock) (backend, error) {
 	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: &http.Client{Transport: newTransport()},
 		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store does that
@@ -36,11 +40,11 @@ func openAzure(name string, options url.Values) (backend, error) {
 		}
 		return &azureStore{c}, nil
 	}
-	account := firstOf(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
+	account := cmp.Or(options.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT"))
 	if account == "" {
 		return nil, errors.New("the storage account is missing: set the option account, or AZURE_STORAGE_ACCOUNT")
 	}
-	endpoint := firstOf(options.Get("endpoint"), "https://"+account+".blob.core.windows.net")
+	endpoint := cmp.Or(options.Get("endpoint"), "https://"+account+".blob.core.windows.net")
 	address := strings.TrimRight(endpoint, "/") + "/" + name
 	if key := os.Getenv("AZURE_STORAGE_KEY"); key != "" {
 		shared, err := container.NewSharedKeyCredential(account, key)
@@ -79,6 +83,10 @@ func azureError(err error) error {
 }
 
 func (a *azureStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	sum, err := checksum(md5.New(), content)
+	if err != nil {
+		return "", err
+	}
 	condition := &blob.ModifiedAccessConditions{}
 	if replaces == Absent {
 		any := azcore.ETagAny
@@ -91,7 +99,10 @@ func (a *azureStore) put(ctx context.Context, name string, content Content, repl
 		io.ReadSeeker
 		io.Closer
 	}{io.NewSectionReader(content, 0, content.Size()), io.NopCloser(nil)}
-	resp, err := a.c.NewBlockBlobClient(name).Upload(ctx, body, &blockblob.UploadOptions{AccessConditions: &blob.AccessConditions{ModifiedAccessConditions: condition}})
+	resp, err := a.c.NewBlockBlobClient(name).Upload(ctx, body, &blockblob.UploadOptions{
+		AccessConditions:        &blob.AccessConditions{ModifiedAccessConditions: condition},
+		TransactionalValidation: blob.TransferValidationTypeMD5(sum),
+	})
 	if err != nil {
 		return "", replaced(azureError(err), "BlobNotFound")
 	}
@@ -128,7 +139,7 @@ func (a *azureStore) get(ctx context.Context, name string, from, length int64, i
 
 func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
 	most := int32(longestPage)
-	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &most}
+	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &most, Include: container.ListBlobsInclude{Metadata: true}}
 	if token != "" {
 		o.Marker = &token
 	}
@@ -138,6 +149,9 @@ func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, 
 	}
 	var page []Object
 	for _, b := range resp.Segment.BlobItems {
+		if isAzureDirectory(b) {
+			continue
+		}
 		found := Object{Name: *b.Name}
 		if p := b.Properties; p != nil && p.ContentLength != nil && p.LastModified != nil {
 			found.Size, found.Modified = *p.ContentLength, *p.LastModified
@@ -149,6 +163,16 @@ func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, 
 		next = *resp.NextMarker
 	}
 	return page, next, nil
+}
+
+// isAzureDirectory recognizes the directories that an account with a hierarchical namespace lists as blobs.
+func isAzureDirectory(b *container.BlobItem) bool {
+	for key, value := range b.Metadata {
+		if strings.EqualFold(key, "hdi_isfolder") && value != nil && strings.EqualFold(*value, "true") {
+			return true
+		}
+	}
+	return false
 }
 
 func (a *azureStore) delete(ctx context.Context, name string) error {

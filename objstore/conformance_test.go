@@ -8,7 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -17,8 +16,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/johannesboyne/gofakes3"
-	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/minio/minio-go/v7"
 
 	"github.com/streambus/streambus/internal/env"
@@ -49,17 +46,6 @@ func open(t testing.TB, url string) *Store {
 	return s
 }
 
-// fakeS3 is a server with an empty bucket.
-func fakeS3(t testing.TB) string {
-	b := s3mem.New()
-	if err := b.CreateBucket("bucket"); err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(gofakes3.New(b).Server())
-	t.Cleanup(server.Close)
-	return server.URL
-}
-
 // TestConformance holds every kind of store to the same promises. OBJSTORE_URL=s3://bucket/prefix?endpoint=... runs it on a real server, with the
 // credentials of the environment, and with larger sizes; OBJSTORE_CREATE=1 creates the bucket first.
 func TestConformance(t *testing.T) {
@@ -76,7 +62,7 @@ func TestConformance(t *testing.T) {
 		"mem": func(t *testing.T) *Store {
 			return NewMem(env.System().Clock).Store("pre/fix", Options{Env: env.System()})
 		},
-		"s3": func(t *testing.T) *Store { return open(t, "s3://bucket/pre/fix?region=us-east-1&endpoint="+fakeS3(t)) },
+		"s3": func(t *testing.T) *Store { return fakeS3(t, objectLock) },
 		"gs": func(t *testing.T) *Store { return open(t, "gs://bucket/pre/fix?endpoint="+fakeGCS(t)) },
 		"azblob": func(t *testing.T) *Store {
 			return open(t, "azblob://bucket/pre/fix?account=name&endpoint="+fakeAzure(t))
@@ -90,7 +76,9 @@ func createBucket(t *testing.T, s *Store) {
 	var err error
 	switch b := s.b.(type) {
 	case *s3Store:
-		err = b.c.MakeBucket(t.Context(), b.bucket, minio.MakeBucketOptions{})
+		if err = b.credentials.await(t.Context()); err == nil {
+			err = b.c.MakeBucket(t.Context(), b.bucket, minio.MakeBucketOptions{})
+		}
 	case *gcsStore:
 		var resp *http.Response
 		if resp, err = b.send(t.Context(), http.MethodPost, "/storage/v1/b", url.Values{"project": {"test"}}, nil, strings.NewReader(`{"name":"`+b.bucket+`"}`)); err == nil {

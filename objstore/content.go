@@ -1,15 +1,24 @@
 package objstore
 
 import (
+	"hash"
 	"io"
 	"sort"
 )
 
-// Content is what a Put sends. It is read from its beginning once for each attempt, so its bytes must not change until Put returns.
+// Content is what a Put sends. It is read several times, for the checksum and for retries, so its bytes must not change until Put returns.
 // bytes.Reader, strings.Reader and io.SectionReader (a part of a file) are such.
 type Content interface {
 	io.ReaderAt
 	Size() int64
+}
+
+// checksum hashes the content. The sum goes in a request header, so this is a separate pass before the upload.
+func checksum(h hash.Hash, content Content) ([]byte, error) {
+	if _, err := io.CopyN(h, io.NewSectionReader(content, 0, content.Size()), content.Size()); err != nil {
+		return nil, final(err)
+	}
+	return h.Sum(nil), nil
 }
 
 // Join returns the parts as one, without copying them: an object's header, spans of log files, and its footer.

@@ -22,6 +22,8 @@ var (
 	ErrUncertain = errors.New("an attempt without an answer may have been carried out")
 	// ErrIgnoresConditions: the store has answered a Put with success although its condition did not hold. It must not be used.
 	ErrIgnoresConditions = errors.New("the store ignores conditions")
+	// ErrUnsupported: Probe found that the store lacks a required feature. It accompanies ErrIgnoresConditions.
+	ErrUnsupported = errors.New("unsupported object store")
 )
 
 // Error says which call of which store failed, and what the store answered. It holds no credentials.
@@ -67,7 +69,7 @@ func (e *Error) Is(target error) bool {
 func (e *Error) Unwrap() error { return e.cause }
 
 // longestText is how much of a store's answer an error repeats.
-const longestText = 300
+const longestText = 1000
 
 // answered is an error that a store answered with.
 func answered(status int, code, text string) *Error {
@@ -130,6 +132,8 @@ func (e *Error) again() bool {
 	case e.kind != nil || errors.Is(e.cause, errGiveUp):
 		return false
 	case e.busy() || e.Status >= 500 && e.Status != http.StatusNotImplemented:
+		return true
+	case e.Code == "BadDigest" || e.Code == "Md5Mismatch": // corrupted in transit
 		return true
 	case e.Status == http.StatusConflict && e.Code == "ConditionalRequestConflict": // S3: another request for the same name was under way
 		return true

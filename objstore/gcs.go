@@ -1,20 +1,23 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
-	"fmt"
+	"hash/crc32"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // gcsStore speaks the JSON API of Google Cloud Storage. A version is an object's generation.
@@ -27,13 +30,13 @@ type gcsStore struct {
 	bucket   string
 	http     *http.Client
 	// token is nil without credentials.
-	token func() (*oauth2.Token, error)
+	token *credentialCache[*oauth2.Token]
 }
 
 const gcsScope = "https://www.googleapis.com/auth/devstorage.read_write"
 
-func openGCS(bucket string, options url.Values) (backend, error) {
-	address := firstOf(options.Get("endpoint"), os.Getenv("STORAGE_EMULATOR_HOST"), "https://storage.googleapis.com")
+func openGCS(bucket string, options url.Values, clock env.Clock) (backend, error) {
+	address := cmp.Or(options.Get("endpoint"), os.Getenv("STORAGE_EMULATOR_HOST"), "https://storage.googleapis.com")
 	if !strings.Contains(address, "://") {
 		address = "http://" + address
 	}
@@ -43,28 +46,23 @@ func openGCS(bucket string, options url.Values) (backend, error) {
 	}
 	g := &gcsStore{endpoint: strings.TrimRight(endpoint.String(), "/"), bucket: bucket, http: &http.Client{Transport: newTransport()}}
 	if endpoint.Scheme == "https" {
-		g.token = googleToken()
+		g.token = newCredentialCache(clock, googleToken)
 	}
 	return g, nil
 }
 
-// googleToken looks for credentials with the first request, as that may ask the machine's metadata server.
-func googleToken() func() (*oauth2.Token, error) {
-	var mu sync.Mutex
-	var source oauth2.TokenSource
-	return func() (*oauth2.Token, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if source == nil {
-			ctx := context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: 10 * time.Second})
-			found, err := google.FindDefaultCredentials(ctx, gcsScope)
-			if err != nil {
-				return nil, err
-			}
-			source = found.TokenSource
-		}
-		return source.Token()
+// googleToken fetches an access token with the application default credentials.
+func googleToken(ctx context.Context) (*oauth2.Token, time.Time, error) {
+	ctx = context.WithValue(ctx, oauth2.HTTPClient, &http.Client{Timeout: credentialTimeout})
+	found, err := google.FindDefaultCredentials(ctx, gcsScope)
+	if err != nil {
+		return nil, time.Time{}, err
 	}
+	token, err := found.TokenSource.Token()
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	return token, token.Expiry, nil
 }
 
 // send returns the answer of a request that succeeded.
@@ -88,11 +86,10 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 		}
 	}
 	if g.token != nil {
-		token, err := g.token()
-		if err != nil {
-			return nil, unanswered(fmt.Errorf("no credentials: %w", err))
+		if err := g.token.await(ctx); err != nil {
+			return nil, err
 		}
-		token.SetAuthHeader(r)
+		g.token.current().SetAuthHeader(r)
 	}
 	resp, err := g.http.Do(r)
 	if err != nil {
@@ -133,12 +130,17 @@ func (g *gcsStore) objectPath(name string) string {
 }
 
 func (g *gcsStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
+	sum, err := checksum(crc32.New(crc32.MakeTable(crc32.Castagnoli)), content)
+	if err != nil {
+		return "", err
+	}
+	header := http.Header{"X-Goog-Hash": {"crc32c=" + base64.StdEncoding.EncodeToString(sum)}}
 	generation := "0"
 	if replaces != Absent {
 		generation = string(replaces)
 	}
 	query := url.Values{"uploadType": {"media"}, "name": {name}, "ifGenerationMatch": {generation}, "fields": {"generation"}}
-	resp, err := g.send(ctx, http.MethodPost, "/upload/storage/v1/b/"+g.bucket+"/o", query, nil, content)
+	resp, err := g.send(ctx, http.MethodPost, "/upload/storage/v1/b/"+g.bucket+"/o", query, header, content)
 	if err != nil {
 		return "", err
 	}

@@ -5,54 +5,127 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 )
 
-// Probe finds out whether the store can be written, read and deleted from, and keeps the conditions of Put: some servers answer 200 and overwrite.
-// Such a store is refused with ErrIgnoresConditions, as two leaders of a partition would overwrite each other's manifests there. Any other error
-// says nothing against the store: it may be out of reach for a moment.
+// Probe tests conditional writes, range reads, listing and deletion on temporary objects. ErrUnsupported means that the store lacks one of these
+// and must not be used. Any other error may be transient, such as an outage or a missing permission.
 func (s *Store) Probe(ctx context.Context) error {
 	var id [8]byte
 	s.o.Env.Rand.Read(id[:])
-	name := "probe-" + hex.EncodeToString(id[:])
-	put := func(text string, replaces Version) (Version, error) {
-		return s.Put(ctx, name, strings.NewReader(text+hex.EncodeToString(id[:])), replaces)
+	p := &probe{s: s, name: "probe-" + hex.EncodeToString(id[:])}
+	var err error
+	for _, step := range []func(context.Context) error{p.conditionalWrites, p.rangeRead, p.listing} {
+		if err = step(ctx); err != nil {
+			break
+		}
 	}
-	first, err := put("first ", Absent)
-	if err != nil {
-		return err
+	var e *Error
+	if errors.As(err, &e) && e.Status == http.StatusNotImplemented {
+		err = p.unsupported("%v", err)
 	}
-	err = s.probe(ctx, name, first, put)
-	if deleted := s.Delete(context.WithoutCancel(ctx), name); err == nil {
-		err = deleted
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.o.Patience)
+	defer cancel()
+	for _, name := range p.created {
+		if deleteErr := s.Delete(cleanup, name); err == nil {
+			err = deleteErr
+		}
 	}
 	return err
 }
 
-func (s *Store) probe(ctx context.Context, name string, first Version, put func(text string, replaces Version) (Version, error)) error {
-	if _, err := put("second ", Absent); !errors.Is(err, ErrConflict) {
-		return s.notRefused(err, "it has created an object that was there (If-None-Match: *)")
+type probe struct {
+	s       *Store
+	name    string // of the first object, and the prefix of the others
+	created []string
+}
+
+func (p *probe) unsupported(format string, args ...any) error {
+	return fmt.Errorf("%s can't be used: %w: %w", p.s, ErrUnsupported, fmt.Errorf(format, args...))
+}
+
+func (p *probe) put(ctx context.Context, name, text string, replaces Version) (Version, error) {
+	v, err := p.s.Put(ctx, name, strings.NewReader(text+" "+name), replaces)
+	if err == nil && !slices.Contains(p.created, name) {
+		p.created = append(p.created, name)
 	}
-	if _, err := put("third ", first); err != nil {
+	return v, err
+}
+
+func (p *probe) conditionalWrites(ctx context.Context) error {
+	first, err := p.put(ctx, p.name, "first", Absent)
+	if err != nil {
 		return err
 	}
-	if _, err := put("fourth ", first); !errors.Is(err, ErrConflict) {
-		return s.notRefused(err, "it has replaced a version that was no longer there (If-Match)")
+	if err := p.expectConflict(ctx, "second", Absent, "an existing object (If-None-Match: *)"); err != nil {
+		return err
 	}
+	_, err = p.put(ctx, p.name, "third", first)
+	if errors.Is(err, ErrConflict) && !errors.Is(err, ErrUncertain) {
+		return p.unsupported("it rejected a write with the current version (If-Match)")
+	}
+	if err != nil {
+		return err
+	}
+	return p.expectConflict(ctx, "fourth", first, "a newer version (If-Match)")
+}
+
+func (p *probe) expectConflict(ctx context.Context, text string, replaces Version, victim string) error {
+	_, err := p.put(ctx, p.name, text, replaces)
+	switch {
+	case err == nil:
+		return p.unsupported("%w: it overwrote %s, so two nodes could overwrite each other's manifests", ErrIgnoresConditions, victim)
+	case errors.Is(err, ErrConflict):
+		return nil
+	}
+	return err
+}
+
+func (p *probe) rangeRead(ctx context.Context) error {
 	var text strings.Builder
-	if _, err := s.Get(ctx, name, 1, 4, &text); err != nil {
+	if _, err := p.s.Get(ctx, p.name, 1, 4, &text); err != nil {
 		return err
 	}
 	if text.String() != "hird" {
-		return fmt.Errorf("%s: it has answered %q to a request for 4 bytes of %q", s, text.String(), "third")
+		return p.unsupported("a range read returned %q instead of %q", text.String(), "hird")
 	}
 	return nil
 }
 
-// notRefused is what it means that a store has not refused a Put: err is why there was no answer, or nil.
-func (s *Store) notRefused(err error, what string) error {
-	if err != nil {
+func (p *probe) listing(ctx context.Context) error {
+	for _, suffix := range []string{"-b", "-a"} {
+		if _, err := p.put(ctx, p.name+suffix, "listed", Absent); err != nil {
+			return err
+		}
+	}
+	want := slices.Sorted(slices.Values(p.created))
+	if err := p.expectListing(ctx, "listing by prefix", "", want); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s can't be used: %w: %s. Two nodes would overwrite each other's work there", s, ErrIgnoresConditions, what)
+	if _, ok := p.s.b.(*s3Store); !ok {
+		return nil // the other services page with opaque tokens
+	}
+	return p.expectListing(ctx, "listing with start-after", p.s.prefix+want[0], want[1:])
+}
+
+func (p *probe) expectListing(ctx context.Context, what, token string, want []string) error {
+	var got []string
+	for o, err := range p.s.listFrom(ctx, p.name, token) {
+		var e *Error
+		if errors.As(err, &e) && e.Status == http.StatusBadRequest && (e.Code == "InvalidRequest" || e.Code == "InvalidArgument") {
+			return p.unsupported("it rejected %s, as S3 directory buckets do: %v", what, err)
+		}
+		if err != nil {
+			return err
+		}
+		if got = append(got, o.Name); len(got) > len(want) {
+			break
+		}
+	}
+	if !slices.Equal(got, want) {
+		return p.unsupported("%s returned %q instead of %q; listings must be complete and sorted", what, got, want)
+	}
+	return nil
 }

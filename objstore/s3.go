@@ -1,7 +1,10 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
+	"crypto/md5"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -10,24 +13,25 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
-// s3Store speaks to Amazon S3 and to what is compatible with it.
-//
-// Credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (AWS_SESSION_TOKEN), else ~/.aws/credentials (AWS_PROFILE), else the role of the pod,
-// container or instance (not that of the instance if AWS_EC2_METADATA_DISABLED is true). The region comes from the URL, AWS_REGION or
-// AWS_DEFAULT_REGION; without one the store is asked. AWS_ENDPOINT_URL_S3 and AWS_ENDPOINT_URL stand for the option endpoint.
+// s3Store is the backend for Amazon S3 and compatible servers. docs/object-stores.md lists its options and environment variables.
 type s3Store struct {
-	c      *minio.Client
-	bucket string
+	c           *minio.Client
+	bucket      string
+	credentials *credentialCache[credentials.Value]
+	bareETags   atomic.Bool // the server needs the ETag in a PUT's If-Match without quotes
 }
 
-func openS3(bucket string, options url.Values) (backend, error) {
+func openS3(bucket string, options url.Values, clock env.Clock) (backend, error) {
 	endpoint := &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}
-	if e := firstOf(options.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")); e != "" {
+	if e := cmp.Or(options.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")); e != "" {
 		var err error
 		if endpoint, err = parseEndpoint(e); err != nil {
 			return nil, err
@@ -43,10 +47,15 @@ func openS3(bucket string, options url.Values) (backend, error) {
 			lookup = minio.BucketLookupPath
 		}
 	}
+	chain := awsChain{
+		client: &http.Client{Transport: newTransport()},
+		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), options.Get("region")),
+	}
+	cache := newCredentialCache(clock, chain.load)
 	c, err := minio.New(endpoint.Host, &minio.Options{
-		Creds:        credentials.New(&s3Credentials{credentials.Chain{Providers: s3Providers()}}),
+		Creds:        credentials.New(cachedProvider{cache}),
 		Secure:       endpoint.Scheme == "https",
-		Region:       firstOf(options.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Region:       cmp.Or(options.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 		BucketLookup: lookup,
 		Transport:    newTransport(),
 		MaxRetries:   1, // Store does that
@@ -54,39 +63,8 @@ func openS3(bucket string, options url.Values) (backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &s3Store{c, bucket}, nil
+	return &s3Store{c: c, bucket: bucket, credentials: cache}, nil
 }
-
-func firstOf(values ...string) string {
-	for _, v := range values {
-		if v != "" {
-			return v
-		}
-	}
-	return ""
-}
-
-func s3Providers() []credentials.Provider {
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	role := firstOf(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
-	if role != "" || !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		providers = append(providers, &credentials.IAM{})
-	}
-	return providers
-}
-
-// s3Credentials is a chain that says so when it finds nothing, where minio's would go on without a login.
-type s3Credentials struct{ credentials.Chain }
-
-func (c *s3Credentials) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	v, err := c.Chain.RetrieveWithCredContext(cc)
-	if err == nil && v.AccessKeyID == "" {
-		err = errors.New("no credentials: there is no AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, no profile in ~/.aws/credentials, and no role")
-	}
-	return v, err
-}
-
-func (c *s3Credentials) Retrieve() (credentials.Value, error) { return c.RetrieveWithCredContext(nil) }
 
 func s3Error(err error) error {
 	var r minio.ErrorResponse
@@ -96,14 +74,52 @@ func s3Error(err error) error {
 	return answered(r.StatusCode, r.Code, r.Message)
 }
 
+// put sends Content-MD5, which buckets with Object Lock require and which, unlike the newer checksum headers, all S3 servers understand.
+//
+// Some releases of Ceph RGW compare If-Match with the bare ETag, and so reject the standard quoted form. put switches to the bare form only after
+// the server has rejected the version that it still holds: a blind retry could overwrite a newer version on a server that ignores malformed headers.
 func (s *s3Store) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
-	o := minio.PutObjectOptions{DisableMultipart: true, ContentType: "application/octet-stream"}
+	if err := s.credentials.await(ctx); err != nil {
+		return "", err
+	}
+	sum, err := checksum(md5.New(), content)
+	if err != nil {
+		return "", err
+	}
+	bare := s.bareETags.Load()
+	v, err := s.putObject(ctx, name, content, sum, replaces, bare)
+	if bare || replaces == Absent || !errors.Is(err, ErrConflict) {
+		return v, err
+	}
+	current, body, getErr := s.get(ctx, name, 0, -1, Absent)
+	if getErr == nil {
+		body.Close()
+	} else if !errors.Is(getErr, ErrNotFound) {
+		return "", getErr
+	}
+	if current.Version != replaces {
+		return "", err
+	}
+	v, err = s.putObject(ctx, name, content, sum, replaces, true)
+	if err == nil {
+		s.bareETags.Store(true)
+	}
+	return v, err
+}
+
+func (s *s3Store) putObject(ctx context.Context, name string, content Content, md5Sum []byte, replaces Version, bareETag bool) (Version, error) {
+	o := minio.PutObjectOptions{ContentType: "application/octet-stream"}
 	if replaces == Absent {
 		o.SetMatchETagExcept("*")
 	} else {
 		o.SetMatchETag(string(replaces))
+		if bareETag {
+			// minio always adds quotes, and a transport cannot remove them because the header is signed. Header shares its values with o.
+			o.Header()["If-Match"][0] = string(replaces)
+		}
 	}
-	info, err := s.c.PutObject(ctx, s.bucket, name, io.NewSectionReader(content, 0, content.Size()), content.Size(), o)
+	body := io.NewSectionReader(content, 0, content.Size())
+	info, err := minio.Core{Client: s.c}.PutObject(ctx, s.bucket, name, body, content.Size(), base64.StdEncoding.EncodeToString(md5Sum), "", o)
 	if err != nil {
 		return "", replaced(s3Error(err), "NoSuchKey")
 	}
@@ -111,6 +127,9 @@ func (s *s3Store) put(ctx context.Context, name string, content Content, replace
 }
 
 func (s *s3Store) get(ctx context.Context, name string, from, length int64, is Version) (Object, io.ReadCloser, error) {
+	if err := s.credentials.await(ctx); err != nil {
+		return Object{}, nil, err
+	}
 	var o minio.GetObjectOptions
 	if r := rangeHeader(from, length); r != "" {
 		o.Set("Range", r)
@@ -152,6 +171,9 @@ func wholeSize(h http.Header, sent int64) int64 {
 const longestPage = 1000
 
 func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object, next string, err error) {
+	if err := s.credentials.await(ctx); err != nil {
+		return nil, "", err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for o := range s.c.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: longestPage}) {
@@ -163,10 +185,16 @@ func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object
 			return page, o.Key, nil
 		}
 	}
+	if ctx.Err() != nil { // minio ends a canceled listing as if it were complete
+		return nil, "", unanswered(context.Cause(ctx))
+	}
 	return page, "", nil
 }
 
 func (s *s3Store) delete(ctx context.Context, name string) error {
+	if err := s.credentials.await(ctx); err != nil {
+		return err
+	}
 	if err := s.c.RemoveObject(ctx, s.bucket, name, minio.RemoveObjectOptions{}); err != nil {
 		return s3Error(err)
 	}

@@ -1,12 +1,18 @@
 package objstore
 
 import (
+	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
+	"hash"
+	"hash/crc32"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,9 +56,13 @@ func sendObject(w http.ResponseWriter, r *http.Request, m *Mem, name string, is 
 	return nil
 }
 
-func body(r *http.Request) Content {
-	data, _ := io.ReadAll(r.Body)
-	return strings.NewReader(string(data))
+// checkedBody returns the body of an upload, which must have its checksum in the header.
+func checkedBody(t testing.TB, r *http.Request, h hash.Hash, header, prefix string) Content {
+	data, _ := io.ReadAll(io.TeeReader(r.Body, h))
+	if want := prefix + base64.StdEncoding.EncodeToString(h.Sum(nil)); r.Header.Get(header) != want {
+		t.Errorf("%s is %q, want %q", header, r.Header.Get(header), want)
+	}
+	return bytes.NewReader(data)
 }
 
 func fakeGCS(t testing.TB) string { return serveGCS(t, NewMem(env.System().Clock)) }
@@ -69,7 +79,7 @@ func serveGCS(t testing.TB, m *Mem) string {
 				is = Absent
 			}
 			var v Version
-			if v, err = m.put(r.Context(), q.Get("name"), body(r), is); err == nil {
+			if v, err = m.put(r.Context(), q.Get("name"), checkedBody(t, r, crc32.New(crc32.MakeTable(crc32.Castagnoli)), "X-Goog-Hash", "crc32c="), is); err == nil {
 				json.NewEncoder(w).Encode(map[string]any{"generation": v})
 			}
 		case r.Method == http.MethodGet && r.URL.Path == "/storage/v1/b/bucket/o":
@@ -101,6 +111,7 @@ func fakeAzure(t testing.TB) string {
 		Name         string `xml:"Name"`
 		LastModified string `xml:"Properties>Last-Modified"`
 		Length       int64  `xml:"Properties>Content-Length"`
+		Folder       bool   `xml:"Metadata>hdi_isfolder,omitempty"`
 	}
 	type results struct {
 		XMLName xml.Name `xml:"EnumerationResults"`
@@ -115,15 +126,18 @@ func fakeAzure(t testing.TB) string {
 		switch {
 		case r.Method == http.MethodPut && r.Header.Get("X-Ms-Blob-Type") == "BlockBlob" && (is != Absent || r.Header.Get("If-None-Match") == "*"):
 			var v Version
-			if v, err = m.put(r.Context(), name, body(r), is); err == nil {
+			if v, err = m.put(r.Context(), name, checkedBody(t, r, md5.New(), "Content-MD5", ""), is); err == nil {
 				w.Header().Set("ETag", `"`+string(v)+`"`)
 				w.WriteHeader(http.StatusCreated)
 			}
 		case r.Method == http.MethodGet && r.URL.Query().Get("comp") == "list":
 			page, next, _ := m.list(r.Context(), r.URL.Query().Get("prefix"), r.URL.Query().Get("marker"))
 			out := results{Next: next}
+			if len(page) > 0 { // a hierarchical namespace lists directories too
+				out.Blobs = []blob{{path.Dir(page[0].Name), page[0].Modified.UTC().Format(http.TimeFormat), 0, r.URL.Query().Get("include") == "metadata"}}
+			}
 			for _, o := range page {
-				out.Blobs = append(out.Blobs, blob{o.Name, o.Modified.UTC().Format(http.TimeFormat), o.Size})
+				out.Blobs = append(out.Blobs, blob{o.Name, o.Modified.UTC().Format(http.TimeFormat), o.Size, false})
 			}
 			w.Header().Set("Content-Type", "application/xml")
 			xml.NewEncoder(w).Encode(out)

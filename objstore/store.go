@@ -200,8 +200,13 @@ func (s *source) Read(p []byte) (int, error) {
 // List returns the objects whose names begin with prefix, in the order of their names' bytes. It asks for a page when the one before is used up, so
 // what is created or deleted meanwhile may or may not be there. After an error it ends.
 func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
+	return s.listFrom(ctx, prefix, "")
+}
+
+// listFrom is List from a page token on.
+func (s *Store) listFrom(ctx context.Context, prefix, start string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		for token := ""; ; {
+		for token := start; ; {
 			var page []Object
 			var next string
 			err := s.call(ctx, "list", prefix, read, 0, func(ctx context.Context, _ env.Timer) (_ int64, err error) {
@@ -289,7 +294,7 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 	took := s.o.Env.Clock.Now().Sub(began)
 	var e *Error
 	if err != nil {
-		if e = unanswered(err); e.Status == 0 && inner.Err() != nil {
+		if e = unanswered(err); e.Status == 0 && inner.Err() != nil && !errors.Is(e.cause, errNotSent) {
 			e = unanswered(context.Cause(inner))
 			if errors.Is(e.cause, errTooSlow) {
 				e.Text = fmt.Sprintf("no complete answer within %v", took.Round(time.Millisecond))

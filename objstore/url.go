@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // Open returns the store that a URL names. It makes no request, so a store that can't be reached is found by the first call; see Probe.
@@ -55,7 +57,7 @@ func Open(address string, o Options) (*Store, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	b, err := k.open(u.Host, options)
+	b, err := k.open(u.Host, options, o.Env.Clock)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -65,7 +67,7 @@ func Open(address string, o Options) (*Store, error) {
 // kinds are the schemes, with what may stand behind the question mark.
 var kinds = map[string]struct {
 	options []string
-	open    func(bucket string, options url.Values) (backend, error)
+	open    func(bucket string, options url.Values, clock env.Clock) (backend, error)
 }{
 	"s3":     {[]string{"endpoint", "path-style", "region"}, openS3},
 	"gs":     {[]string{"endpoint"}, openGCS},

@@ -42,6 +42,7 @@ var modules = map[string]struct {
 	"github.com/minio/minio-go":               {[]string{"objstore"}, "S3's signatures and credentials"},
 	"github.com/Azure/azure-sdk-for-go/sdk":   {[]string{"objstore"}, "Azure's signatures and credentials"},
 	"golang.org/x/oauth2":                     {[]string{"objstore"}, "Google's credentials; its own client would add 42 MB to the binary"},
+	"gopkg.in/ini.v1":                         {[]string{"objstore"}, "AWS profiles; minio-go links it already"},
 	"gopkg.in/yaml.v3":                        {[]string{"cli", "cmd/streambus"}, "-o yaml"},
 }
 

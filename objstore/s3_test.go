@@ -1,0 +1,127 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+)
+
+// quirk imitates a variant of S3. It may modify the request, or reject it with a status other than 0.
+type quirk func(r *http.Request) (status int, code string)
+
+// fakeS3 returns a store in an empty bucket. The server verifies Content-MD5.
+func fakeS3(t testing.TB, q quirk) *Store {
+	b := s3mem.New()
+	if err := b.CreateBucket("bucket"); err != nil {
+		t.Fatal(err)
+	}
+	s3 := gofakes3.New(b).Server()
+	return open(t, "s3://bucket/pre/fix?region=us-east-1&endpoint="+serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if status, code := q(r); status != 0 {
+			w.WriteHeader(status)
+			fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
+			return
+		}
+		s3.ServeHTTP(w, r)
+	}))
+}
+
+func rejectIf(condition bool, status int, code string) (int, string) {
+	if condition {
+		return status, code
+	}
+	return 0, ""
+}
+
+func objectLock(r *http.Request) (int, string) {
+	return rejectIf(r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "", http.StatusBadRequest, "InvalidRequest")
+}
+
+func hasQuotedETag(r *http.Request) bool { return strings.HasPrefix(r.Header.Get("If-Match"), `"`) }
+
+func TestBothETagForms(t *testing.T) {
+	t.Parallel()
+	for name, q := range map[string]quirk{
+		"rejects quoted": func(r *http.Request) (int, string) {
+			return rejectIf(r.Method == http.MethodPut && hasQuotedETag(r), http.StatusPreconditionFailed, "PreconditionFailed")
+		},
+		"ignores bare": func(r *http.Request) (int, string) {
+			if !hasQuotedETag(r) {
+				r.Header.Del("If-Match")
+			}
+			return 0, ""
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			conditions(t, fakeS3(t, q))
+			oneWinner(t, fakeS3(t, q), 2)
+			if err := fakeS3(t, q).Probe(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestProbeClassifiesFailures(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		want        string
+		unsupported bool
+		quirk       quirk
+	}{
+		{"current version", true, func(r *http.Request) (int, string) {
+			return rejectIf(r.Header.Get("If-Match") != "", http.StatusPreconditionFailed, "PreconditionFailed")
+		}},
+		{"NotImplemented", true, func(r *http.Request) (int, string) {
+			return rejectIf(r.Header.Get("If-None-Match") != "", http.StatusNotImplemented, "NotImplemented")
+		}},
+		{"directory buckets", true, func(r *http.Request) (int, string) {
+			return rejectIf(r.URL.Query().Has("start-after"), http.StatusBadRequest, "InvalidRequest")
+		}},
+		{"start-after returned", true, func(r *http.Request) (int, string) {
+			r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "start-after", "ignored", 1)
+			return 0, ""
+		}},
+		{"range read", true, func(r *http.Request) (int, string) {
+			r.Header.Del("Range")
+			return 0, ""
+		}},
+		{"AccessDenied", false, func(r *http.Request) (int, string) {
+			return rejectIf(r.URL.Query().Has("list-type"), http.StatusForbidden, "AccessDenied")
+		}},
+	} {
+		err := fakeS3(t, c.quirk).Probe(t.Context())
+		if err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, ErrUnsupported) != c.unsupported {
+			t.Errorf("got %v, want %q with unsupported=%v", err, c.want, c.unsupported)
+		}
+	}
+}
+
+func TestChecksumMismatchIsRetried(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	s := fakeS3(t, func(*http.Request) (int, string) {
+		return rejectIf(requests.Add(1) == 1, http.StatusBadRequest, "BadDigest")
+	})
+	put(t, s, "a", "text", Absent)
+}
+
+func TestCanceledListingIsNotEmpty(t *testing.T) {
+	t.Parallel()
+	s := fakeS3(t, objectLock)
+	put(t, s, "a", "text", Absent)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var last error
+	for _, err := range s.List(ctx, "") {
+		last = err
+	}
+	wantError(t, last, context.Canceled)
+}
