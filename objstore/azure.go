@@ -21,22 +21,19 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// azureStore speaks to Azure Blob Storage. Objects are block blobs, each written by one Put Blob.
-//
-// Credentials: AZURE_STORAGE_CONNECTION_STRING, else AZURE_STORAGE_KEY, else AZURE_STORAGE_SAS_TOKEN, else Azure's default chain: a service
-// principal in AZURE_CLIENT_ID and its neighbours, the workload identity of a pod, a managed identity, or who has logged in with az. The account is
-// the URL's, or AZURE_STORAGE_ACCOUNT.
+// azureStore is the backend for Azure Blob Storage. Objects are block blobs, each written by one Put Blob request.
+// docs/object-stores.md lists the credential sources.
 type azureStore struct{ c *container.Client }
 
 func openAzure(name string, options url.Values, _ env.Clock) (backend, error) {
 	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{
 		Transport: &http.Client{Transport: newTransport()},
-		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store does that
+		Retry:     policy.RetryOptions{MaxRetries: -1}, // Store retries
 	}}
 	if s := os.Getenv("AZURE_STORAGE_CONNECTION_STRING"); s != "" && len(options) == 0 {
 		c, err := container.NewClientFromConnectionString(s, name, o)
 		if err != nil {
-			return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING can't be read")
+			return nil, errors.New("AZURE_STORAGE_CONNECTION_STRING is malformed")
 		}
 		return &azureStore{c}, nil
 	}
@@ -73,9 +70,9 @@ func azureClient(c *container.Client, err error) (backend, error) {
 func azureError(err error) error {
 	var r *azcore.ResponseError
 	if !errors.As(err, &r) {
-		return unanswered(err)
+		return transportError(err)
 	}
-	e := answered(r.StatusCode, r.ErrorCode, "")
+	e := responseError(r.StatusCode, r.ErrorCode, "")
 	if r.ErrorCode == "BlobAlreadyExists" {
 		e.kind = ErrConflict
 	}
@@ -138,8 +135,8 @@ func (a *azureStore) get(ctx context.Context, name string, from, length int64, i
 }
 
 func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	most := int32(longestPage)
-	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &most, Include: container.ListBlobsInclude{Metadata: true}}
+	pageSize := int32(maxPageSize)
+	o := &container.ListBlobsFlatOptions{Prefix: &prefix, MaxResults: &pageSize, Include: container.ListBlobsInclude{Metadata: true}}
 	if token != "" {
 		o.Marker = &token
 	}

@@ -16,7 +16,7 @@ type Content interface {
 // checksum hashes the content. The sum goes in a request header, so this is a separate pass before the upload.
 func checksum(h hash.Hash, content Content) ([]byte, error) {
 	if _, err := io.CopyN(h, io.NewSectionReader(content, 0, content.Size()), content.Size()); err != nil {
-		return nil, final(err)
+		return nil, permanent(err)
 	}
 	return h.Sum(nil), nil
 }

@@ -20,21 +20,21 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// dirStore keeps objects as files below a directory, which may be shared by several machines if its file system locks files for all of them, as NFS
-// version 4 does. The directory must exist: one that is not mounted shall not be filled in its place.
+// dirStore stores objects as files. Several machines can share the directory if its file locks work across them, as with NFSv4.
+// The directory must exist, so that a missing mount is not filled by accident.
 //
-// A file is written under another name in .tmp, synced, and renamed while .lock is locked. Its version is its time and size; a file that replaces
-// another one gets a later time.
+// A file is written in .tmp, synced, and renamed while .lock is held. Its version is its modification time and size; a replacement
+// always gets a later time.
 type dirStore struct {
 	root  string
 	clock env.Clock
 	swept sync.Once
-	mu    sync.Mutex // before .lock, so that those of this process do not poll for it
+	mu    sync.Mutex // taken before .lock, so that goroutines of this process do not poll
 }
 
 func openDir(u *url.URL, o Options) (*Store, error) {
 	if u.Host != "" || !filepath.IsAbs(u.Path) {
-		return nil, fmt.Errorf("file://%s%s: a directory is file:// and an absolute path", u.Host, u.Path)
+		return nil, fmt.Errorf("file://%s%s: a file URL needs an absolute path, as in file:///mnt/archive", u.Host, u.Path)
 	}
 	root := filepath.Clean(u.Path)
 	return newStore("file://"+root, "", &dirStore{root: root, clock: o.Env.Clock}, o), nil
@@ -47,21 +47,21 @@ func dirVersion(info fs.FileInfo) Version {
 func dirError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return answered(http.StatusNotFound, "", err.Error())
+		return responseError(http.StatusNotFound, "", err.Error())
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return unanswered(err)
+		return transportError(err)
 	}
-	return final(err)
+	return permanent(err)
 }
 
 func (d *dirStore) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
 
 func (d *dirStore) put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
-	half, err := d.write(ctx, content)
+	temp, err := d.write(ctx, content)
 	if err != nil {
 		return "", dirError(err)
 	}
-	defer os.Remove(half)
+	defer os.Remove(temp)
 	unlock, err := d.lock(ctx)
 	if err != nil {
 		return "", dirError(err)
@@ -71,14 +71,14 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 	switch old, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		if replaces != Absent {
-			return "", answered(http.StatusPreconditionFailed, "", "")
+			return "", responseError(http.StatusPreconditionFailed, "", "")
 		}
 	case err != nil:
 		return "", dirError(err)
 	case replaces != dirVersion(old):
-		return "", answered(http.StatusPreconditionFailed, "", "")
+		return "", responseError(http.StatusPreconditionFailed, "", "")
 	default:
-		if err := makeLater(half, old.ModTime()); err != nil {
+		if err := makeLater(temp, old.ModTime()); err != nil {
 			return "", dirError(err)
 		}
 	}
@@ -89,19 +89,19 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return "", final(err)
+		return "", permanent(err)
 	}
-	info, err := os.Stat(half)
+	info, err := os.Stat(temp)
 	if err == nil {
-		err = os.Rename(half, path)
+		err = os.Rename(temp, path)
 	}
 	if err != nil {
 		return "", dirError(err)
 	}
-	// An error here leaves open whether the file outlives a power cut, so it is one without an answer.
+	// After an error here the file may or may not be durable, so the outcome is uncertain.
 	for dir := filepath.Dir(path); len(dir) >= len(above); dir = filepath.Dir(dir) {
 		if err := syncDir(dir); err != nil {
-			return "", unanswered(err)
+			return "", transportError(err)
 		}
 	}
 	return dirVersion(info), nil
@@ -121,7 +121,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = io.Copy(f, &whileWanted{ctx, io.NewSectionReader(content, 0, content.Size())})
+	_, err = io.Copy(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
 	if err == nil {
 		err = f.Sync()
 	}
@@ -132,7 +132,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	return f.Name(), nil
 }
 
-// removeOld removes what processes that died have left.
+// removeOld removes the temporary files of crashed processes.
 func removeOld(dir string, before time.Time) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -142,20 +142,20 @@ func removeOld(dir string, before time.Time) {
 	}
 }
 
-// whileWanted ends when the context does.
-type whileWanted struct {
+// contextReader ends when the context does.
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (w *whileWanted) Read(p []byte) (int, error) {
+func (w *contextReader) Read(p []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		return 0, context.Cause(w.ctx)
 	}
 	return w.r.Read(p)
 }
 
-// makeLater gives a file a time after old, on file systems too that keep only even seconds.
+// makeLater sets a modification time after old, even on file systems with a resolution of two seconds.
 func makeLater(path string, old time.Time) error {
 	for _, step := range []time.Duration{0, time.Microsecond, time.Second, 2 * time.Second, 4 * time.Second} {
 		if step > 0 {
@@ -171,7 +171,7 @@ func makeLater(path string, old time.Time) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the file system of %s keeps no times of files, so versions can't be told apart", path)
+	return fmt.Errorf("the file system of %s does not store modification times, which conditional writes require", path)
 }
 
 func syncDir(dir string) error {
@@ -227,11 +227,11 @@ func (d *dirStore) get(ctx context.Context, name string, from, length int64, is 
 	case err != nil:
 		err = dirError(err)
 	case info.IsDir():
-		err = answered(http.StatusNotFound, "", "")
+		err = responseError(http.StatusNotFound, "", "")
 	case is != Absent && is != dirVersion(info):
-		err = answered(http.StatusPreconditionFailed, "", "")
+		err = responseError(http.StatusPreconditionFailed, "", "")
 	case from >= info.Size() && (from > 0 || length >= 0):
-		err = answered(http.StatusRequestedRangeNotSatisfiable, "", "")
+		err = responseError(http.StatusRequestedRangeNotSatisfiable, "", "")
 	}
 	if err != nil {
 		f.Close()
@@ -240,7 +240,7 @@ func (d *dirStore) get(ctx context.Context, name string, from, length int64, is 
 	body := struct {
 		io.Reader
 		io.Closer
-	}{&whileWanted{ctx, io.NewSectionReader(f, from, info.Size()-from)}, f}
+	}{&contextReader{ctx, io.NewSectionReader(f, from, info.Size()-from)}, f}
 	return Object{Size: info.Size(), Version: dirVersion(info)}, body, nil
 }
 
@@ -252,7 +252,7 @@ func (d *dirStore) list(ctx context.Context, prefix, token string) ([]Object, st
 	if err := w.walk(""); err != nil {
 		return nil, "", dirError(err)
 	}
-	if len(w.page) < longestPage {
+	if len(w.page) < maxPageSize {
 		return w.page, "", nil
 	}
 	return w.page, w.page[len(w.page)-1].Name, nil
@@ -290,7 +290,7 @@ func (w *dirWalk) walk(dir string) error {
 	}
 	slices.Sort(names) // a/b stands behind a-b
 	for _, name := range names {
-		if len(w.page) == longestPage {
+		if len(w.page) == maxPageSize {
 			return nil
 		}
 		if strings.HasSuffix(name, "/") {
@@ -316,10 +316,10 @@ func (w *dirWalk) walk(dir string) error {
 	return nil
 }
 
-// delete removes the directories too that are empty then.
+// delete also removes directories that become empty.
 func (d *dirStore) delete(ctx context.Context, name string) error {
 	if _, err := os.Stat(d.root); err != nil {
-		return final(err)
+		return permanent(err)
 	}
 	unlock, err := d.lock(ctx)
 	if err != nil {
@@ -340,7 +340,7 @@ func (d *dirStore) delete(ctx context.Context, name string) error {
 	for ; len(dir) > len(d.root) && os.Remove(dir) == nil; dir = filepath.Dir(dir) {
 	}
 	if err := syncDir(dir); err != nil {
-		return unanswered(err)
+		return transportError(err)
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
-// Package objstore keeps objects in S3, Google Cloud Storage, Azure Blob Storage or a directory, by four calls: Put, Get, List and Delete. Every
-// Put has a condition: it creates an object that is not there, or replaces the version that the caller names. So two writers of one object can't
-// overwrite each other. Get reads ranges.
+// Package objstore provides Put, Get, List and Delete on S3, Google Cloud Storage, Azure Blob Storage or a directory. Every Put is
+// conditional: it creates a new object or replaces a given version, so two writers cannot overwrite each other. Get reads ranges.
 //
-// The package knows nothing of logs and manifests (package tier decides on those), and keeps no state but the number of requests in flight.
-// Packages partition and backup use it. Read store.go first; each kind of store has a file: s3.go, gcs.go, azure.go, dir.go. mem.go is a store in
-// memory whose faults a test or the simulator chooses.
+// The package is independent of logs and manifests, which belong to package tier. Start with store.go, which has retries and timeouts.
+// The backends are s3.go, gcs.go, azure.go and dir.go; mem.go is an in-memory backend with fault injection for tests and the simulator.
 package objstore

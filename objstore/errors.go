@@ -9,32 +9,32 @@ import (
 	"strings"
 )
 
-// What a call can end with, for errors.Is. All are of type *Error.
+// Sentinel errors, for errors.Is.
 var (
 	// ErrNotFound: there is no such object, or no such bucket; the text says which if the store does.
 	ErrNotFound = errors.New("not found")
 	// ErrConflict: a Put's condition does not hold, as the object has another version; or the object was replaced while Get read it.
-	ErrConflict = errors.New("the object has another version")
-	// ErrRange: a Get begins at or behind the object's end.
-	ErrRange = errors.New("the range begins behind the object's end")
-	// ErrUncertain: an attempt of this call got no answer, so the store may have carried it out, or may still do so. A Put that ended with
-	// ErrConflict and ErrUncertain may have met itself: read the object to find out.
-	ErrUncertain = errors.New("an attempt without an answer may have been carried out")
-	// ErrIgnoresConditions: the store has answered a Put with success although its condition did not hold. It must not be used.
+	ErrConflict = errors.New("object version conflict")
+	// ErrRange: a Get starts at or past the end of the object.
+	ErrRange = errors.New("the range starts past the end of the object")
+	// ErrUncertain: an attempt got no response, so the store may have applied it, or may still do so. A Put that fails with both
+	// ErrConflict and ErrUncertain may have conflicted with its own earlier attempt: read the object to find out.
+	ErrUncertain = errors.New("an attempt without a response may have been applied")
+	// ErrIgnoresConditions: the store accepted a Put whose condition did not hold. It must not be used.
 	ErrIgnoresConditions = errors.New("the store ignores conditions")
 	// ErrUnsupported: Probe found that the store lacks a required feature. It accompanies ErrIgnoresConditions.
 	ErrUnsupported = errors.New("unsupported object store")
 )
 
-// Error says which call of which store failed, and what the store answered. It holds no credentials.
+// Error describes a failed call and the store's response. It contains no credentials.
 type Error struct {
 	Store  string // as Store.String
 	Call   string // put, get, list, delete
 	Object string // its name, or the prefix of a list
-	Status int    // of HTTP; 0: there was no answer
+	Status int    // of HTTP; 0: there was no response
 	Code   string // the store's own, such as AccessDenied
 	Text   string // what the store or the network said
-	// Uncertain is set if the call changes something and an attempt of it got no answer.
+	// Uncertain is set if the call changes something and an attempt of it got no response.
 	Uncertain bool
 
 	kind  error // one of the sentinels, or nil
@@ -68,11 +68,11 @@ func (e *Error) Is(target error) bool {
 
 func (e *Error) Unwrap() error { return e.cause }
 
-// longestText is how much of a store's answer an error repeats.
-const longestText = 1000
+// maxErrorText limits the response text quoted in an error.
+const maxErrorText = 1000
 
-// answered is an error that a store answered with.
-func answered(status int, code, text string) *Error {
+// responseError converts an error response.
+func responseError(status int, code, text string) *Error {
 	e := &Error{Status: status, Code: code, Text: short(text)}
 	switch {
 	case status == http.StatusNotFound:
@@ -85,18 +85,17 @@ func answered(status int, code, text string) *Error {
 	return e
 }
 
-// replaced is the error of a put. If the version to be replaced is gone, stores say with a code of their own that there is nothing: that is a conflict.
-func replaced(err error, nothing string) error {
+// replaced turns the not-found code of a conditional put into a conflict: the version to replace no longer exists.
+func replaced(err error, notFoundCode string) error {
 	var e *Error
-	if errors.As(err, &e) && e.Code == nothing {
+	if errors.As(err, &e) && e.Code == notFoundCode {
 		e.kind = ErrConflict
 	}
 	return err
 }
 
-// unanswered is an error of the network, of credentials, or of this machine. The addresses of requests may have signatures in their query, so
-// they are left out.
-func unanswered(err error) *Error {
+// transportError converts a failure without a response. It omits the request URL, whose query may contain a signature.
+func transportError(err error) *Error {
 	var known *Error
 	if errors.As(err, &known) {
 		return known
@@ -111,8 +110,8 @@ func unanswered(err error) *Error {
 
 func short(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
-	if len(text) > longestText {
-		text = strings.ToValidUTF8(text[:longestText], "") + "..."
+	if len(text) > maxErrorText {
+		text = strings.ToValidUTF8(text[:maxErrorText], "") + "..."
 	}
 	return text
 }
@@ -123,13 +122,13 @@ func (e *Error) busy() bool {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusRequestTimeout, http.StatusGatewayTimeout:
 		return true
 	}
-	return errors.Is(e.cause, errTooSlow) || errors.Is(e.cause, context.DeadlineExceeded)
+	return errors.Is(e.cause, errTimeout) || errors.Is(e.cause, context.DeadlineExceeded)
 }
 
-// again tells whether the same request may succeed later.
-func (e *Error) again() bool {
+// retriable reports whether the same request may succeed later.
+func (e *Error) retriable() bool {
 	switch {
-	case e.kind != nil || errors.Is(e.cause, errGiveUp):
+	case e.kind != nil || errors.Is(e.cause, errPermanent):
 		return false
 	case e.busy() || e.Status >= 500 && e.Status != http.StatusNotImplemented:
 		return true
@@ -141,10 +140,10 @@ func (e *Error) again() bool {
 	return e.Status == 0
 }
 
-// errGiveUp marks errors that trying again does not mend: of the caller's writer, of a local disk, of credentials that are not there.
-var errGiveUp = errors.New("not to be tried again")
+// errPermanent marks errors that a retry cannot fix, such as those of the caller's writer or a local disk.
+var errPermanent = errors.New("not retriable")
 
-// final wraps an error so that it is not tried again.
-func final(err error) *Error {
-	return &Error{Text: short(err.Error()), cause: errors.Join(errGiveUp, err)}
+// permanent wraps an error so that it is not retried.
+func permanent(err error) *Error {
+	return &Error{Text: short(err.Error()), cause: errors.Join(errPermanent, err)}
 }

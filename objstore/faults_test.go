@@ -57,7 +57,7 @@ func newRig(faults ...Fault) *rig {
 	return r
 }
 
-func TestAPutWhoseAnswerIsLostMeetsItself(t *testing.T) {
+func TestPutWithLostResponseIsUncertain(t *testing.T) {
 	r := newRig(Fault{Lost: true})
 	_, err := r.Put(t.Context(), "a", strings.NewReader("mine"), Absent)
 	wantError(t, err, ErrConflict)
@@ -70,7 +70,7 @@ func TestAPutWhoseAnswerIsLostMeetsItself(t *testing.T) {
 func TestALatePutReplacesNothingNewer(t *testing.T) {
 	r := newRig(Fault{}, Fault{Late: 20 * time.Millisecond})
 	first := put(t, r.Store, "a", "one", Absent)
-	second := put(t, r.Store, "a", "two", first) // its first attempt is carried out later, the second at once
+	second := put(t, r.Store, "a", "two", first) // its first attempt is applied later, the second at once
 	third := put(t, r.Store, "a", "three", second)
 	for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if text, o := get(t, r.Store, "a"); text != "three" || o.Version != third {
@@ -87,7 +87,7 @@ func TestEqualBytesAreTheSameVersion(t *testing.T) {
 	}
 }
 
-func TestABusyStoreGetsFewerRequestsAndPausesBetween(t *testing.T) {
+func TestThrottlingReducesConcurrency(t *testing.T) {
 	r := newRig(Fault{Status: 503}, Fault{Status: 429}, Fault{Status: 500})
 	put(t, r.Store, "a", "x", Absent)
 	if r.gate.limit != 3 || len(r.requests) != 4 {
@@ -106,7 +106,7 @@ func TestABusyStoreGetsFewerRequestsAndPausesBetween(t *testing.T) {
 	}
 }
 
-func TestWhatCanNotSucceedIsNotTriedAgain(t *testing.T) {
+func TestPermanentErrorsAreNotRetried(t *testing.T) {
 	for _, status := range []int{400, 403, 404, 412, 501} {
 		r := newRig(Fault{Status: status})
 		if _, err := r.Put(t.Context(), "a", strings.NewReader("x"), Absent); err == nil || len(r.requests) != 1 || errors.Is(err, ErrUncertain) {
@@ -115,17 +115,17 @@ func TestWhatCanNotSucceedIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAStoreThatIsGoneIsGivenUp(t *testing.T) {
+func TestAttemptsAreLimited(t *testing.T) {
 	r := newRig()
 	r.SetFaults(func(string, string) Fault { return Fault{Status: 503} })
 	_, err := r.Put(t.Context(), "a", strings.NewReader("x"), Absent)
 	wantError(t, err, ErrUncertain)
-	if want := `mem://bucket: put "a": 503 Service Unavailable (an attempt without an answer may have been carried out)`; err == nil || err.Error() != want || len(r.requests) != 8 {
+	if want := `mem://bucket: put "a": 503 Service Unavailable (an attempt without a response may have been applied)`; err == nil || err.Error() != want || len(r.requests) != 8 {
 		t.Errorf("%d requests, %v; want 8, %s", len(r.requests), err, want)
 	}
 }
 
-func TestGetGoesOnWhereATransferBroke(t *testing.T) {
+func TestGetResumesTransfer(t *testing.T) {
 	r := newRig(Fault{}, Fault{Cut: 3}, Fault{Cut: 2}, Fault{Lost: true})
 	put(t, r.Store, "a", "0123456789", Absent)
 	var b strings.Builder
@@ -159,13 +159,13 @@ func TestAFullDiskIsNotTheStoresFault(t *testing.T) {
 	}
 }
 
-func TestARequestThatIsTooSlowIsGivenUp(t *testing.T) {
+func TestSlowRequestTimesOut(t *testing.T) {
 	m := NewMem(env.System().Clock)
 	m.SetFaults(func(string, string) Fault { return Fault{Delay: time.Hour} })
 	s := m.Store("", Options{Env: env.System(), Patience: 5 * time.Millisecond, Attempts: 1})
 	_, err := s.Put(t.Context(), "a", strings.NewReader("x"), Absent)
 	wantError(t, err, ErrUncertain)
-	if err == nil || !strings.Contains(err.Error(), "no complete answer within ") || s.gate.limit != 16 {
+	if err == nil || !strings.Contains(err.Error(), "request timed out after ") || s.gate.limit != 16 {
 		t.Errorf("%v, and %d may be in flight", err, s.gate.limit)
 	}
 }
@@ -266,11 +266,11 @@ func TestErrorsHoldNoSecrets(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesWhatItCanNotRead(t *testing.T) {
+func TestOpenRejectsInvalidURLs(t *testing.T) {
 	for url, want := range map[string]string{
-		"":                                    "a store is azblob, file, gs, s3",
-		"http://user:s3cret@host/":            "a store is",
-		"s3://user:s3cret@bucket/":            "neither a user and password",
+		"":                                    "must be one of azblob, file, gs, s3",
+		"http://user:s3cret@host/":            "URL scheme",
+		"s3://user:s3cret@bucket/":            "must not contain a user",
 		"s3:///prefix":                        "the name of a bucket",
 		"s3://bucket?secret-key=s3cret":       `option "secret-key" is unknown`,
 		"s3://bucket?endpoint=localhost":      "endpoint",
@@ -290,7 +290,7 @@ func TestOpenRefusesWhatItCanNotRead(t *testing.T) {
 	}
 }
 
-func TestNamesThatNotEveryStoreTakesAreRefused(t *testing.T) {
+func TestUnportableNamesAreRejected(t *testing.T) {
 	s := newRig().Store
 	for _, name := range []string{"", "/a", "a/", "a//b", "../a", "a/./b", ".tmp/x", "ä", "a b", "a?b", "a%2fb", strings.Repeat("a/", 520) + "a", strings.Repeat("a", 256)} {
 		if _, err := s.Put(t.Context(), name, strings.NewReader("x"), Absent); err == nil {

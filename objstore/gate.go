@@ -5,12 +5,12 @@ import (
 	"sync"
 )
 
-// gate bounds the requests in flight to one store. A store that is busy halves the bound, each success raises it by one. Reads go first: behind
-// each waits a consumer, behind a write only time.
+// gate limits the requests in flight to one store. Throttling halves the limit, and each success raises it by one. Reads have priority,
+// because consumers wait for them.
 type gate struct {
 	mu       sync.Mutex
-	most     int
-	limit    int // 1 to most
+	maxLimit int
+	limit    int // 1 to maxLimit
 	inFlight int
 	cuts     int // how often limit was halved
 	waiting  [2][]chan struct{}
@@ -21,9 +21,9 @@ const (
 	write
 )
 
-func newGate(most int) *gate { return &gate{most: most, limit: most} }
+func newGate(limit int) *gate { return &gate{maxLimit: limit, limit: limit} }
 
-// enter waits for a place. It returns what leave needs to know.
+// enter waits for a slot. Pass its result to leave.
 func (g *gate) enter(ctx context.Context, kind int) (cuts int, err error) {
 	g.mu.Lock()
 	if g.inFlight < g.limit && len(g.waiting[read]) == 0 && (kind == read || len(g.waiting[write]) == 0) {
@@ -46,7 +46,7 @@ func (g *gate) enter(ctx context.Context, kind int) (cuts int, err error) {
 	return g.cuts, nil
 }
 
-// forget removes one that waits no more, and returns false if it has just got a place.
+// forget removes a canceled waiter. It returns false if the waiter has already been given a slot.
 func (g *gate) forget(kind int, turn chan struct{}) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -59,7 +59,7 @@ func (g *gate) forget(kind int, turn chan struct{}) bool {
 	return false
 }
 
-// leave gives the place back. Requests that were under way together and failed together halve the limit once.
+// leave releases the slot. Concurrent requests that fail together halve the limit only once.
 func (g *gate) leave(cuts int, busy, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -68,7 +68,7 @@ func (g *gate) leave(cuts int, busy, ok bool) {
 	case busy && cuts == g.cuts:
 		g.limit, g.cuts = max(1, g.limit/2), g.cuts+1
 	case ok:
-		g.limit = min(g.most, g.limit+1)
+		g.limit = min(g.maxLimit, g.limit+1)
 	}
 	for kind := read; kind <= write; kind++ {
 		for g.inFlight < g.limit && len(g.waiting[kind]) > 0 {

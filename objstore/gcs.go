@@ -20,11 +20,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// gcsStore speaks the JSON API of Google Cloud Storage. A version is an object's generation.
-//
-// Credentials are Google's application default ones: the file that GOOGLE_APPLICATION_CREDENTIALS names, that of `gcloud auth application-default
-// login`, or the service account of the machine or pod. Over plain HTTP, which only emulators speak, none are looked for. STORAGE_EMULATOR_HOST
-// stands for the option endpoint.
+// gcsStore is the backend for the JSON API of Google Cloud Storage. A version is an object's generation. It uses Application Default
+// Credentials, except with a plain HTTP endpoint, which is an emulator.
 type gcsStore struct {
 	endpoint string // without a slash at its end
 	bucket   string
@@ -65,7 +62,7 @@ func googleToken(ctx context.Context) (*oauth2.Token, time.Time, error) {
 	return token, token.Expiry, nil
 }
 
-// send returns the answer of a request that succeeded.
+// send returns the response to a successful request.
 func (g *gcsStore) send(ctx context.Context, method, path string, query url.Values, header http.Header, content Content) (*http.Response, error) {
 	var body io.Reader
 	if content != nil {
@@ -73,7 +70,7 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 	}
 	r, err := http.NewRequestWithContext(ctx, method, g.endpoint+path+"?"+query.Encode(), body)
 	if err != nil {
-		return nil, final(err)
+		return nil, permanent(err)
 	}
 	if header != nil {
 		r.Header = header
@@ -93,7 +90,7 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 	}
 	resp, err := g.http.Do(r)
 	if err != nil {
-		return nil, unanswered(err)
+		return nil, transportError(err)
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp, nil
@@ -113,14 +110,14 @@ func (g *gcsStore) send(ctx context.Context, method, path string, query url.Valu
 			code = answer.Error.Errors[0].Reason
 		}
 	}
-	return nil, answered(resp.StatusCode, code, string(text))
+	return nil, responseError(resp.StatusCode, code, string(text))
 }
 
-// decode reads a JSON answer.
+// decode reads a JSON response.
 func decode(resp *http.Response, into any) error {
 	defer resp.Body.Close()
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 16<<20)).Decode(into); err != nil {
-		return unanswered(err)
+		return transportError(err)
 	}
 	return nil
 }
@@ -167,7 +164,7 @@ func (g *gcsStore) get(ctx context.Context, name string, from, length int64, is 
 }
 
 func (g *gcsStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(longestPage)}, "fields": {"nextPageToken,items(name,size,updated)"}}
+	query := url.Values{"prefix": {prefix}, "maxResults": {strconv.Itoa(maxPageSize)}, "fields": {"nextPageToken,items(name,size,updated)"}}
 	if token != "" {
 		query.Set("pageToken", token)
 	}

@@ -34,12 +34,12 @@ type memObject struct {
 
 // Fault is what goes wrong with one request. The zero value is a request that succeeds at once.
 type Fault struct {
-	Delay            time.Duration // before the request is carried out
+	Delay            time.Duration // before the request is applied
 	Status           int           // of HTTP, answered without carrying it out
-	Lost             bool          // carried out, but the connection breaks before the answer
-	Late             time.Duration // the connection breaks at once, and a put or delete is carried out that much later
+	Lost             bool          // applied, but the connection breaks before the response
+	Late             time.Duration // the connection breaks at once, and a put or delete is applied that much later
 	Cut              int64         // a get's connection breaks after so many bytes
-	IgnoresCondition bool          // a put is carried out although its condition does not hold
+	IgnoresCondition bool          // a put is applied although its condition does not hold
 }
 
 // NewMem returns an empty bucket.
@@ -96,7 +96,7 @@ func (m *Mem) store(name string, data []byte) Version {
 	return v
 }
 
-var errBroken = errors.New("the connection broke")
+var errBroken = errors.New("connection reset")
 
 // begin waits as the fault says, and returns it.
 func (m *Mem) begin(ctx context.Context, call, name string) (Fault, error) {
@@ -110,11 +110,11 @@ func (m *Mem) begin(ctx context.Context, call, name string) (Fault, error) {
 		select {
 		case <-t.C():
 		case <-ctx.Done():
-			return f, unanswered(context.Cause(ctx))
+			return f, transportError(context.Cause(ctx))
 		}
 	}
 	if f.Status != 0 {
-		return f, answered(f.Status, "", http.StatusText(f.Status))
+		return f, responseError(f.Status, "", http.StatusText(f.Status))
 	}
 	return f, nil
 }
@@ -127,13 +127,13 @@ func (m *Mem) change(ctx context.Context, call, name string, do func(f Fault) er
 		return err
 	case f.Late > 0:
 		m.clock.AfterFunc(f.Late, func() { _ = do(f) })
-		return unanswered(errBroken)
+		return transportError(errBroken)
 	}
 	if err := do(f); err != nil && !f.Lost {
 		return err
 	}
 	if f.Lost {
-		return unanswered(errBroken)
+		return transportError(errBroken)
 	}
 	return nil
 }
@@ -141,13 +141,13 @@ func (m *Mem) change(ctx context.Context, call, name string, do func(f Fault) er
 func (m *Mem) put(ctx context.Context, name string, content Content, replaces Version) (v Version, err error) {
 	data := make([]byte, content.Size())
 	if _, err := io.ReadFull(io.NewSectionReader(content, 0, content.Size()), data); err != nil {
-		return "", final(err)
+		return "", permanent(err)
 	}
 	err = m.change(ctx, "put", name, func(f Fault) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if m.objects[name].version != replaces && !f.IgnoresCondition {
-			return answered(http.StatusPreconditionFailed, "PreconditionFailed", "")
+			return responseError(http.StatusPreconditionFailed, "PreconditionFailed", "")
 		}
 		made := m.store(name, data)
 		if f.Late == 0 {
@@ -178,13 +178,13 @@ func (m *Mem) get(ctx context.Context, name string, from, length int64, is Versi
 	size := int64(len(o.data))
 	switch {
 	case f.Lost || f.Late > 0:
-		return Object{}, nil, unanswered(errBroken)
+		return Object{}, nil, transportError(errBroken)
 	case !ok:
-		return Object{}, nil, answered(http.StatusNotFound, "NoSuchKey", "")
+		return Object{}, nil, responseError(http.StatusNotFound, "NoSuchKey", "")
 	case is != Absent && is != o.version:
-		return Object{}, nil, answered(http.StatusPreconditionFailed, "PreconditionFailed", "")
+		return Object{}, nil, responseError(http.StatusPreconditionFailed, "PreconditionFailed", "")
 	case from >= size && (from > 0 || length >= 0):
-		return Object{}, nil, answered(http.StatusRequestedRangeNotSatisfiable, "InvalidRange", "")
+		return Object{}, nil, responseError(http.StatusRequestedRangeNotSatisfiable, "InvalidRange", "")
 	}
 	data := o.data[from:]
 	if length >= 0 {
@@ -199,7 +199,7 @@ func (m *Mem) get(ctx context.Context, name string, from, length int64, is Versi
 func (m *Mem) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
 	f, err := m.begin(ctx, "list", prefix)
 	if err == nil && (f.Lost || f.Late > 0) {
-		err = unanswered(errBroken)
+		err = transportError(errBroken)
 	}
 	if err != nil {
 		return nil, "", err
@@ -215,7 +215,7 @@ func (m *Mem) list(ctx context.Context, prefix, token string) ([]Object, string,
 		if ok {
 			page = append(page, Object{Name: name, Size: int64(len(o.data)), Modified: o.modified})
 		}
-		if len(page) == longestPage {
+		if len(page) == maxPageSize {
 			return page, name, nil
 		}
 	}

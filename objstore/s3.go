@@ -41,7 +41,7 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 	if text := options.Get("path-style"); text != "" {
 		pathStyle, err := strconv.ParseBool(text)
 		if err != nil {
-			return nil, fmt.Errorf("path-style=%q: it is true or false", text)
+			return nil, fmt.Errorf("path-style=%q: must be true or false", text)
 		}
 		if lookup = minio.BucketLookupDNS; pathStyle {
 			lookup = minio.BucketLookupPath
@@ -58,7 +58,7 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 		Region:       cmp.Or(options.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 		BucketLookup: lookup,
 		Transport:    newTransport(),
-		MaxRetries:   1, // Store does that
+		MaxRetries:   1, // Store retries
 	})
 	if err != nil {
 		return nil, err
@@ -69,9 +69,9 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 func s3Error(err error) error {
 	var r minio.ErrorResponse
 	if !errors.As(err, &r) || r.StatusCode == 0 {
-		return unanswered(err)
+		return transportError(err)
 	}
-	return answered(r.StatusCode, r.Code, r.Message)
+	return responseError(r.StatusCode, r.Code, r.Message)
 }
 
 // put sends Content-MD5, which buckets with Object Lock require and which, unlike the newer checksum headers, all S3 servers understand.
@@ -136,7 +136,7 @@ func (s *s3Store) get(ctx context.Context, name string, from, length int64, is V
 	}
 	if is != Absent {
 		if err := o.SetMatchETag(string(is)); err != nil {
-			return Object{}, nil, final(err)
+			return Object{}, nil, permanent(err)
 		}
 	}
 	body, info, header, err := minio.Core{Client: s.c}.GetObject(ctx, s.bucket, name, o)
@@ -167,8 +167,8 @@ func wholeSize(h http.Header, sent int64) int64 {
 	return sent
 }
 
-// longestPage is what all three clouds return at once.
-const longestPage = 1000
+// maxPageSize is what all three clouds return at once.
+const maxPageSize = 1000
 
 func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object, next string, err error) {
 	if err := s.credentials.await(ctx); err != nil {
@@ -176,17 +176,17 @@ func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for o := range s.c.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: longestPage}) {
+	for o := range s.c.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: token, MaxKeys: maxPageSize}) {
 		if o.Err != nil {
 			return nil, "", s3Error(o.Err)
 		}
 		page = append(page, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified})
-		if len(page) == longestPage {
+		if len(page) == maxPageSize {
 			return page, o.Key, nil
 		}
 	}
 	if ctx.Err() != nil { // minio ends a canceled listing as if it were complete
-		return nil, "", unanswered(context.Cause(ctx))
+		return nil, "", transportError(context.Cause(ctx))
 	}
 	return page, "", nil
 }

@@ -96,7 +96,7 @@ func serveGCS(t testing.TB, m *Mem) string {
 				w.WriteHeader(http.StatusNoContent)
 			}
 		default:
-			err = answered(http.StatusBadRequest, "", r.URL.Path)
+			err = responseError(http.StatusBadRequest, "", r.URL.Path)
 		}
 		var e *Error
 		if errors.As(err, &e) {
@@ -148,7 +148,7 @@ func fakeAzure(t testing.TB) string {
 				w.WriteHeader(http.StatusAccepted)
 			}
 		default:
-			err = answered(http.StatusBadRequest, "InvalidHeaderValue", "")
+			err = responseError(http.StatusBadRequest, "InvalidHeaderValue", "")
 		}
 		var e *Error
 		if errors.As(err, &e) {

@@ -13,14 +13,14 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// Version tells one content of an object from others. S3 makes it of the content: the same bytes are the same version again. So whoever replaces
-// an object must give it bytes that it never had before, such as a counter.
+// Version identifies the content of an object. S3 derives it from the bytes, so equal bytes have the same version. A caller that
+// replaces an object must therefore make each content unique, for example with a counter.
 type Version string
 
 // Absent is the version of an object that does not exist.
 const Absent Version = ""
 
-// Object is what a store says of an object.
+// Object is the metadata of an object.
 type Object struct {
 	Name     string
 	Size     int64     // of the whole object
@@ -33,12 +33,11 @@ type Options struct {
 	Env env.Env // Clock and Rand
 	// MaxInFlight bounds the requests in flight, 32 if 0. A store that is busy gets fewer.
 	MaxInFlight int
-	// Patience is how long a request may take beside the time for its bytes, 15 s if 0. LeastSpeed is how many bytes a second it must move beyond
-	// that, 256 KiB if 0. A request that is slower is given up and tried again.
+	// Patience is the base timeout of a request, 15 s if 0. It is extended by the transfer time at LeastSpeed bytes per second,
+	// 256 KiB if 0. A request that times out is retried.
 	Patience   time.Duration
 	LeastSpeed int64
-	// Attempts is how often a request is sent, 8 if 0. The pauses between them are 0.5 s at first and double up to 30 s; a random half of each is
-	// left out.
+	// Attempts is the maximum number of attempts, 8 if 0. The backoff doubles from 0.5 s to 30 s, less up to 50% of jitter.
 	Attempts int
 	// Observe is called at the end of each attempt, if it is set. It must not block.
 	Observe func(Request)
@@ -53,8 +52,8 @@ type Request struct {
 }
 
 const (
-	firstPause = 500 * time.Millisecond
-	lastPause  = 30 * time.Second
+	minBackoff = 500 * time.Millisecond
+	maxBackoff = 30 * time.Second
 )
 
 // Store is one prefix in a bucket, container or directory. All methods may be called from several goroutines. A call ends early when its
@@ -100,7 +99,7 @@ func newStore(name, prefix string, b backend, o Options) *Store {
 func (s *Store) String() string { return s.name }
 
 // Put writes a whole object in one request. With Absent it creates one, and fails with ErrConflict if there is one already; else it replaces the
-// version that is named. It is tried again after a failure, which the condition makes safe.
+// version that is named. It is retried after a failure, which the condition makes safe.
 func (s *Store) Put(ctx context.Context, name string, content Content, replaces Version) (Version, error) {
 	var v Version
 	err := s.call(ctx, "put", name, write, content.Size(), func(ctx context.Context, _ env.Timer) (n int64, err error) {
@@ -110,11 +109,11 @@ func (s *Store) Put(ctx context.Context, name string, content Content, replaces 
 	return v, err
 }
 
-// Get writes length bytes of an object to w, from from on; -1 stands for all that there are. Fewer come if the object ends before. If a transfer
-// breaks, Get goes on where it stopped, so w gets each byte once, in order. What w has got when Get fails is the object's beginning of the range.
+// Get writes length bytes of an object to w, starting at from; -1 reads to the end. The range is truncated to the object. An interrupted
+// transfer is resumed, so w receives each byte once, in order. After an error, w has received a prefix of the range.
 func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.Writer) (Object, error) {
 	if from < 0 || length == 0 || length < -1 {
-		return Object{}, fmt.Errorf("objstore: get %q: no range begins at %d with %d bytes", name, from, length)
+		return Object{}, fmt.Errorf("objstore: get %q: invalid range: offset %d, length %d", name, from, length)
 	}
 	out := &output{w: w}
 	var found Object
@@ -134,17 +133,17 @@ func (s *Store) Get(ctx context.Context, name string, from, length int64, w io.W
 			want = min(want, rest)
 		}
 		if want <= 0 && (from > 0 || length > 0) { // some servers answer with nothing
-			return 0, answered(http.StatusRequestedRangeNotSatisfiable, "", "")
+			return 0, responseError(http.StatusRequestedRangeNotSatisfiable, "", "")
 		}
-		limit.Reset(s.patience(want))
+		limit.Reset(s.timeout(want))
 		_, err = io.Copy(out, io.LimitReader(body, want))
 		switch got := out.n - before; {
 		case out.err != nil:
-			return got, final(out.err)
+			return got, permanent(out.err)
 		case err != nil:
-			return got, unanswered(err)
+			return got, transportError(err)
 		case got < want:
-			return got, unanswered(fmt.Errorf("%w: %d of %d bytes came", io.ErrUnexpectedEOF, got, want))
+			return got, transportError(fmt.Errorf("%w: received %d of %d bytes", io.ErrUnexpectedEOF, got, want))
 		}
 		return want, nil
 	})
@@ -242,15 +241,14 @@ func (s *Store) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-// patience is how long a request with that many bytes may take.
-func (s *Store) patience(bytes int64) time.Duration {
+// timeout returns the time limit of a request of that size.
+func (s *Store) timeout(bytes int64) time.Duration {
 	return s.o.Patience + time.Duration(float64(bytes)/float64(s.o.LeastSpeed)*float64(time.Second))
 }
 
-var errTooSlow = errors.New("the store answers too slowly")
+var errTimeout = errors.New("request timed out")
 
-// call sends a request until it is answered, or until that makes no sense any more. send gets the timer that ends the attempt, and returns how
-// many bytes of the object went over the wire.
+// call sends a request with retries. send receives the attempt's timeout timer, and returns the number of object bytes transferred.
 func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
 	uncertain := false
 	failed := func(e *Error) error {
@@ -259,25 +257,25 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 		return e
 	}
 	if err := checkName(s.prefix+name, call == "list"); err != nil {
-		return failed(final(err))
+		return failed(permanent(err))
 	}
 	for attempt := 1; ; attempt++ {
 		err := s.attempt(ctx, call, kind, bytes, send)
 		if err == nil {
 			return nil
 		}
-		e := unanswered(err)
-		uncertain = uncertain || (call == "put" || call == "delete") && e.again() && !errors.Is(e.cause, errNotSent)
-		if ctx.Err() != nil || !e.again() || attempt == s.o.Attempts {
+		e := transportError(err)
+		uncertain = uncertain || (call == "put" || call == "delete") && e.retriable() && !errors.Is(e.cause, errNotSent)
+		if ctx.Err() != nil || !e.retriable() || attempt == s.o.Attempts {
 			return failed(e)
 		}
 		if err := s.pause(ctx, attempt); err != nil {
-			return failed(unanswered(err))
+			return failed(transportError(err))
 		}
 	}
 }
 
-// errNotSent marks what ended before a request began.
+// errNotSent marks a failure before the request was sent.
 var errNotSent = errors.New("not sent")
 
 func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64, send func(context.Context, env.Timer) (int64, error)) error {
@@ -288,16 +286,16 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 	began := s.o.Env.Clock.Now()
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	limit := s.o.Env.Clock.AfterFunc(s.patience(bytes), func() { cancel(errTooSlow) })
+	limit := s.o.Env.Clock.AfterFunc(s.timeout(bytes), func() { cancel(errTimeout) })
 	moved, err := send(inner, limit)
 	limit.Stop()
 	took := s.o.Env.Clock.Now().Sub(began)
 	var e *Error
 	if err != nil {
-		if e = unanswered(err); e.Status == 0 && inner.Err() != nil && !errors.Is(e.cause, errNotSent) {
-			e = unanswered(context.Cause(inner))
-			if errors.Is(e.cause, errTooSlow) {
-				e.Text = fmt.Sprintf("no complete answer within %v", took.Round(time.Millisecond))
+		if e = transportError(err); e.Status == 0 && inner.Err() != nil && !errors.Is(e.cause, errNotSent) {
+			e = transportError(context.Cause(inner))
+			if errors.Is(e.cause, errTimeout) {
+				e.Text = fmt.Sprintf("request timed out after %v", took.Round(time.Millisecond))
 			}
 		}
 		err = e
@@ -311,7 +309,7 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 
 // pause waits before attempt+1.
 func (s *Store) pause(ctx context.Context, attempt int) error {
-	d := min(lastPause, firstPause<<min(attempt-1, 10))
+	d := min(maxBackoff, minBackoff<<min(attempt-1, 10))
 	d = d/2 + time.Duration(s.o.Env.Rand.Uint64()%uint64(d/2+1))
 	t := s.o.Env.Clock.NewTimer(d)
 	defer t.Stop()
@@ -323,27 +321,27 @@ func (s *Store) pause(ctx context.Context, attempt int) error {
 	}
 }
 
-// longestName is S3's and GCS's limit, and Azure's.
-const longestName = 1024
+// maxNameLength is S3's and GCS's limit, and Azure's.
+const maxNameLength = 1024
 
-// checkName refuses what one of the stores can't hold or would change. A prefix may be empty or end with a slash.
+// checkName rejects names that some store cannot hold unchanged. A prefix may be empty or end with a slash.
 func checkName(name string, prefix bool) error {
 	if prefix {
 		if name = strings.TrimSuffix(name, "/"); name == "" {
 			return nil
 		}
 	}
-	if name == "" || len(name) > longestName {
-		return fmt.Errorf("the name has %d bytes; it may have 1 to %d", len(name), longestName)
+	if name == "" || len(name) > maxNameLength {
+		return fmt.Errorf("invalid object name length %d: must be 1 to %d bytes", len(name), maxNameLength)
 	}
 	for part := range strings.SplitSeq(name, "/") {
 		if part == "" || part[0] == '.' || len(part) > 255 {
-			return fmt.Errorf("the name has the part %q; no part may be empty, begin with a dot, or have more than 255 bytes", part)
+			return fmt.Errorf("invalid object name part %q: no part may be empty, begin with a dot, or have more than 255 bytes", part)
 		}
 	}
 	for _, c := range []byte(name) {
 		if c <= ' ' || c > '~' || strings.IndexByte("\\?#%*:|\"<>", c) >= 0 {
-			return fmt.Errorf("the name has the byte %q, which not every store takes", c)
+			return fmt.Errorf("invalid character %q in object name", c)
 		}
 	}
 	return nil

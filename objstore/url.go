@@ -19,7 +19,7 @@ import (
 //	azblob://container/prefix?account=name&endpoint=http://127.0.0.1:10000/name
 //	file:///mnt/archive/prefix
 //
-// All options may be left out, and so may the prefix. Credentials are never part of the URL; each file says where they come from.
+// The options and the prefix are optional. Credentials are never part of the URL; see docs/object-stores.md.
 func Open(address string, o Options) (*Store, error) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -27,19 +27,19 @@ func Open(address string, o Options) (*Store, error) {
 	}
 	k, ok := kinds[u.Scheme]
 	if !ok {
-		return nil, fmt.Errorf("%q: a store is %s", withoutOptions(address), strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")+" with :// behind it")
+		return nil, fmt.Errorf("%q: the URL scheme must be one of %s", withoutOptions(address), strings.Join(slices.Sorted(maps.Keys(kinds)), ", "))
 	}
 	name := u.Scheme + "://" + u.Host
 	if u.User != nil || u.Fragment != "" {
-		return nil, fmt.Errorf("%s: a store's URL has neither a user and password nor a #; credentials come from the environment", name)
+		return nil, fmt.Errorf("%s: the URL must not contain a user, password or fragment; credentials come from the environment", name)
 	}
 	options, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return nil, fmt.Errorf("%s: the options behind ? can't be read", name)
+		return nil, fmt.Errorf("%s: invalid query string", name)
 	}
 	for option, values := range options {
 		if !slices.Contains(k.options, option) || len(values) != 1 {
-			return nil, fmt.Errorf("%s: option %q is unknown or there twice; there are %q", name, option, k.options)
+			return nil, fmt.Errorf("%s: option %q is unknown or given twice; valid options are %q", name, option, k.options)
 		}
 	}
 	if u.Scheme == "file" {
@@ -64,7 +64,7 @@ func Open(address string, o Options) (*Store, error) {
 	return newStore(name, prefix, b, o), nil
 }
 
-// kinds are the schemes, with what may stand behind the question mark.
+// kinds maps each URL scheme to its options and backend.
 var kinds = map[string]struct {
 	options []string
 	open    func(bucket string, options url.Values, clock env.Clock) (backend, error)
@@ -75,7 +75,7 @@ var kinds = map[string]struct {
 	"file":   {nil, nil},
 }
 
-// withoutOptions leaves out of a broken URL what may be a secret.
+// withoutOptions strips possible secrets from an invalid URL.
 func withoutOptions(address string) string {
 	if i := strings.LastIndexByte(address, '@'); i >= 0 {
 		address = address[i+1:]

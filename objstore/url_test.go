@@ -8,7 +8,7 @@ import (
 )
 
 // Google's servers, MinIO and most proxies speak HTTP/2 to a client that offers it.
-func TestAServerThatPrefersHTTP2IsSpokenToInHTTP1(t *testing.T) {
+func TestTransportUsesHTTP1(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
 	server.EnableHTTP2, server.TLS = true, &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
 	server.StartTLS()
@@ -25,6 +25,6 @@ func TestAServerThatPrefersHTTP2IsSpokenToInHTTP1(t *testing.T) {
 	}
 	defer answer.Body.Close()
 	if answer.Proto != "HTTP/1.1" {
-		t.Errorf("the answer came in %s", answer.Proto)
+		t.Errorf("the response came in %s", answer.Proto)
 	}
 }
