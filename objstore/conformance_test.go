@@ -54,7 +54,11 @@ func TestConformance(t *testing.T) {
 		if os.Getenv("OBJSTORE_CREATE") != "" {
 			createBucket(t, s)
 		}
-		conformance(t, s, 300, 64<<20)
+		rounds := 300
+		if testing.Short() {
+			rounds = 20
+		}
+		conformance(t, s, rounds, 64<<20)
 		return
 	}
 	for name, make := range map[string]func(t *testing.T) *Store{
