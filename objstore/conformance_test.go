@@ -216,12 +216,13 @@ func listing(t *testing.T, s *Store) {
 				t.Errorf("%+v", o)
 			}
 		}
-		if !slices.Equal(got, want) {
+		byComponent := slices.SortedFunc(slices.Values(want), func(a, b string) int { return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/")) })
+		if !slices.Equal(got, want) && (os.Getenv("OBJSTORE_FOLDERS") == "" || !slices.Equal(got, byComponent)) {
 			t.Errorf("prefix %q: %d names, want %d: %.200q", prefix, len(got), len(want), got)
 		}
 	}
-	for o, err := range s.List(t.Context(), "list/") { // a caller may stop
-		if err != nil || o.Name != want[0] {
+	for o, err := range s.List(t.Context(), "list/many/") { // a caller may stop
+		if err != nil || o.Name != "list/many/000000" {
 			t.Error(o, err)
 		}
 		break

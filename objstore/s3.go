@@ -27,6 +27,7 @@ type s3Store struct {
 	bucket      string
 	credentials *credentialCache[credentials.Value]
 	bareETags   atomic.Bool // the server needs the ETag in a PUT's If-Match without quotes
+	quotedETags atomic.Bool // the server has accepted the quoted form, so its conflicts are real
 }
 
 func openS3(bucket string, options url.Values, clock env.Clock) (backend, error) {
@@ -88,7 +89,13 @@ func (s *s3Store) put(ctx context.Context, name string, content Content, replace
 	}
 	bare := s.bareETags.Load()
 	v, err := s.putObject(ctx, name, content, sum, replaces, bare)
-	if bare || replaces == Absent || !errors.Is(err, ErrConflict) {
+	if bare || replaces == Absent {
+		return v, err
+	}
+	if err == nil {
+		s.quotedETags.Store(true)
+	}
+	if s.quotedETags.Load() || !errors.Is(err, ErrConflict) {
 		return v, err
 	}
 	current, body, getErr := s.get(ctx, name, 0, -1, Absent)

@@ -198,6 +198,8 @@ func (s *source) Read(p []byte) (int, error) {
 
 // List returns the objects whose names begin with prefix, in the order of their names' bytes. It asks for a page when the one before is used up, so
 // what is created or deleted meanwhile may or may not be there. After an error it ends.
+//
+// Stores with real directories, such as SeaweedFS, sort the slash first: a/b precedes a-b. Callers must accept both orders.
 func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return s.listFrom(ctx, prefix, "")
 }
