@@ -8,7 +8,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -34,6 +33,10 @@ type Options struct {
 	Alive func() error
 	// Ready returns nil while clients are served. /readyz answers with its error.
 	Ready func() error
+	// CaughtUp is the additional condition of /readyz?caught-up. It may be nil.
+	CaughtUp func() error
+	// CheckRestart returns nil if the node has caught up and is safe to stop. It serves /restartz, and may be nil.
+	CheckRestart func(ctx context.Context, ignore []string) error
 	// MayProfile returns nil if a request may see profiles of the process. ErrNoLogin asks the client to log in. nil: everybody may.
 	MayProfile func(*http.Request) error
 	// MayScrape is MayProfile for /metrics.
@@ -105,8 +108,7 @@ type Server struct {
 func New(o Options) *Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", guarded(o.MayScrape, o.Login, o.Metrics.ServeHTTP))
-	mux.HandleFunc("GET /healthz", answer(o.Alive))
-	mux.HandleFunc("GET /readyz", answer(o.Ready))
+	addProbes(mux, &o)
 	mux.HandleFunc("GET "+profiles.Prefix, guarded(o.MayProfile, o.Login, profiles.Serve))
 	if o.API != nil {
 		calls := http.NewServeMux()
@@ -187,19 +189,6 @@ func admitCaller(login func(*http.Request) (rpc.User, error), r *http.Request) e
 		}
 	}
 	return nil
-}
-
-// answer makes a handler that answers ok, or 503 and the error.
-func answer(check func() error) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		if err := check(); err != nil {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = io.WriteString(w, err.Error()+"\n")
-			return
-		}
-		_, _ = io.WriteString(w, "ok\n")
-	}
 }
 
 // Serve answers on l, and the calls of other nodes (ServeNode), until Close.

@@ -57,7 +57,7 @@ func (r *request) noteDenied(need right, resource string, err error) {
 // noteChange records each resource of a request that changes something, with its outcome.
 func (r *request) noteChange(resp kmsg.Response) {
 	s := r.conn.s
-	if s.audit == nil || !r.api.changes && !r.audit.administrative {
+	if !r.api.changes && !r.audit.administrative || s.audit == nil && changeMessages[kmsg.Key(r.api.key)] == "" {
 		return
 	}
 	if list := changes.Describe(r.req, resp, changes.Context{Image: s.quorum.Image(), TokenID: r.audit.tokenID}); list != nil {
@@ -79,12 +79,17 @@ func noteChanges(r *request, api string, list *changes.List) {
 		e.Code = errorName(c.Code)
 		events[i] = e
 	}
-	s.audit.NoteRequest(&r.audit.budget, events...)
-	s.audit.NoteOmitted(e, list.Omitted)
+	if message, ok := changeMessages[kmsg.Key(r.api.key)]; ok {
+		logChanges(s.log, message, events)
+	}
+	if s.audit != nil {
+		s.audit.NoteRequest(&r.audit.budget, events...)
+		s.audit.NoteOmitted(e, list.Omitted)
+	}
 }
 
 // noteAutoCreated records the topics that were created as a side effect of the request with the event e.
-func noteAutoCreated(log *audit.Log, e audit.Event, answers []controller.CreateTopicAnswer) {
+func noteAutoCreated(s *Server, e audit.Event, answers []controller.CreateTopicAnswer) {
 	var events []audit.Event
 	for _, a := range answers {
 		if a.Err == nil {
@@ -93,7 +98,8 @@ func noteAutoCreated(log *audit.Log, e audit.Event, answers []controller.CreateT
 			events = append(events, e)
 		}
 	}
-	log.NoteRequest(&audit.Budget{}, events...)
+	logChanges(s.log, changeMessages[kmsg.CreateTopics], events)
+	s.audit.NoteRequest(&audit.Budget{}, events...)
 }
 
 // commitRun tells offset resets from the periodic commits of a consumer that assigns its own partitions. The requests are the same, so the

@@ -40,11 +40,10 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 		}
 		return failed
 	}
-	noteAutoCreated(s.audit, r.event(audit.Changed), answers)
+	noteAutoCreated(s, r.event(audit.Changed), answers)
 	for _, a := range answers {
 		switch {
 		case a.Err == nil:
-			s.log.Info("topic auto-created", "topic", a.Name, "partitions", a.NumPartitions)
 		case errors.Is(a.Err, kafkaproto.ErrTopicAlreadyExists): // another request has created it
 		case errors.Is(a.Err, kafkaproto.ErrInvalidTopicException):
 			failed[a.Name] = a.Err

@@ -81,6 +81,8 @@ type Options struct {
 	Logger     *slog.Logger
 	// Links answers requests about links. It may be nil where the metadata has none.
 	Links Links
+	// Health answers health requests. It may be nil.
+	Health healthMonitor
 	// Liveness is asked before the metadata is told. nil: there are no other brokers.
 	Liveness Liveness
 	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
@@ -145,6 +147,7 @@ type nodeCalls struct {
 	clusterID  func() string
 	catchUp    func(context.Context)
 	importBack func([]byte) ([]byte, error)
+	health     healthMonitor
 }
 
 // counters are totals since the start.
@@ -205,7 +208,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

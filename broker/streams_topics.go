@@ -106,7 +106,7 @@ func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time
 	}
 	if len(command.Topics) > 0 {
 		answers, err := submit[[]controller.CreateTopicAnswer](s, command, 0)
-		noteAutoCreated(s.audit, cause, answers)
+		noteAutoCreated(s, cause, answers)
 		for _, t := range command.Topics {
 			refused[t.Name] = err
 		}

@@ -59,6 +59,9 @@ const (
 // connect makes a client and checks that one broker answers. Without this check kgo would retry a wrong address for a long time.
 func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if t.Client != nil {
+		if _, own := t.Client.OptValue(kgo.WithLogger).(*retriedErrors); own { // consumers need no debug log
+			opts = append([]kgo.Opt{kgo.WithLogger(nil)}, opts...)
+		}
 		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts)...)
 	}
 	seeds, err := t.Addresses()
@@ -150,7 +153,7 @@ func SharedOptions(timeout time.Duration) []kgo.Opt {
 	return append(producing,
 		// Without kgo's delivery timeout, which counts from the record's timestamp: see deadlines.
 		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
-		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout),
+		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout), kgo.WithLogger(&retriedErrors{}),
 		kgo.FetchMaxBytes(sharedFetch), kgo.FetchMaxPartitionBytes(sharedFetch/2), kgo.MaxConcurrentFetches(4),
 	)
 }

@@ -45,6 +45,11 @@ type NodeDescription struct {
 	Replicas int      `json:"replicas"`
 	Bytes    *int64   `json:"bytes"`           // of its replicas
 	Error    string   `json:"error,omitempty"` // why the node did not answer
+
+	// Set by ClusterDescription.AddDetails, where known.
+	Version   string `json:"version,omitempty"`
+	FreeBytes *int64 `json:"freeBytes,omitempty"` // of the log directory that has the least
+	Disk      string `json:"disk,omitempty"`      // the worst state of its log directories
 }
 
 // NodeStates are the states of a node. A silent node is a broker that is registered and active, but did not answer. A missing node

@@ -21,6 +21,7 @@ type DrainOptions struct {
 	MoveOptions
 	Node       int32
 	ForRestart bool // only leaderships go; replicas stay
+	NoWait     bool // submit all moves at once and return; Concurrent and Rate do not apply
 }
 
 // Drained is what draining a broker has moved, or would.
@@ -86,6 +87,9 @@ func Drain(ctx context.Context, t Target, o DrainOptions) (*Drained, error) {
 	}
 	if err := d.mark(ctx, kadm.AppendConfig, key); err != nil {
 		return nil, err
+	}
+	if o.NoWait {
+		return &d.Drained, d.submitMoves(ctx)
 	}
 	if !o.ForRestart {
 		err = d.move(ctx, plan)
@@ -164,6 +168,28 @@ func alterCluster(ctx context.Context, admin *kadm.Client, changes ...kadm.Alter
 		}
 	}
 	return err
+}
+
+// submitMoves leaves all planned moves to the controller.
+func (d *drainer) submitMoves(ctx context.Context) error {
+	if len(d.Moves) == 0 {
+		return nil
+	}
+	var req kadm.AlterPartitionAssignmentsReq
+	for i, m := range d.Moves {
+		req.Assign(m.Topic, m.Partition, m.To)
+		d.Moves[i].Result = moveStarted
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	responses, err := d.admin.AlterPartitionAssignments(ctx, req)
+	if err == nil {
+		err = responses.Error()
+	}
+	if err != nil {
+		return fmt.Errorf("drain node %d: reassign partitions: %w", d.Node, err)
+	}
+	return nil
 }
 
 // move carries out plans until the broker has no replica: partitions that were moving before, or are new, come with the next plan.

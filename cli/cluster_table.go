@@ -18,7 +18,11 @@ func (c *ClusterDescription) WriteTable(w io.Writer) error {
 	t.Row("controller", controller)
 	n := &c.Totals
 	t.Row("topics", n.Topics)
-	t.Row("partitions", fmt.Sprintf("%d, %d replicas, %d bytes", n.Partitions, n.Replicas, n.Bytes))
+	size := fmt.Sprintf("%d bytes", n.Bytes)
+	if IsTerminal(w) {
+		size = FormatBytes(n.Bytes)
+	}
+	t.Row("partitions", fmt.Sprintf("%d, %d replicas, %s", n.Partitions, n.Replicas, size))
 	for _, trouble := range Troubles {
 		t.Row(trouble, *n.of(trouble))
 	}
@@ -69,10 +73,11 @@ func timeCell(t *time.Time) string {
 
 func (c *ClusterDescription) writeNodes(w io.Writer) error {
 	fmt.Fprintln(w)
-	t := NewTableWriter(w, "NODE", "ADDRESS", "RACK", "ROLES", "STATE", "LEADERS", "REPLICAS", "BYTES")
+	t := NewTableWriter(w, "NODE", "ADDRESS", "RACK", "ROLES", "STATE", "LEADERS", "REPLICAS", "BYTES", "FREE", "DISK", "VERSION")
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
-		t.Row(n.ID, orDash(n.Address), orDash(n.Rack), orDash(strings.Join(n.Roles, ",")), n.State, n.Leaders, n.Replicas, orMinus(n.Bytes))
+		t.Row(n.ID, orDash(n.Address), orDash(n.Rack), orDash(strings.Join(n.Roles, ",")), n.State, n.Leaders, n.Replicas,
+			sizeCell(w, n.Bytes), sizeCell(w, n.FreeBytes), orDash(n.Disk), orDash(n.Version))
 	}
 	return t.Flush()
 }

@@ -34,6 +34,11 @@ type GroupSummary struct {
 	ProtocolType string `json:"protocolType"`   // "consumer", "connect", ...; empty for a group that only holds offsets
 	State        string `json:"state,omitempty"`
 	Coordinator  int32  `json:"coordinator"`
+
+	// Set by GroupList.AddDetails, where known.
+	Members             *int   `json:"members,omitempty"`
+	Lag                 *int64 `json:"lag,omitempty"`
+	UncountedPartitions int    `json:"uncountedPartitions,omitempty"` // not in Lag: they have no committed offset or no leader
 }
 
 // GroupList is sorted by name.
@@ -41,9 +46,13 @@ type GroupList []GroupSummary
 
 // WriteTable prints one line for each group.
 func (l GroupList) WriteTable(w io.Writer) error {
-	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR")
+	t := NewTableWriter(w, "GROUP", "TYPE", "STATE", "PROTOCOL", "COORDINATOR", "LAG")
 	for _, g := range l {
-		t.Row(g.Group, orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), g.Coordinator)
+		lag := orMinus(g.Lag)
+		if g.Lag != nil && g.UncountedPartitions > 0 {
+			lag += "+"
+		}
+		t.Row(g.Group, orDash(g.Type), orDash(g.State), orDash(g.ProtocolType), g.Coordinator, lag)
 	}
 	return t.Flush()
 }
@@ -86,7 +95,7 @@ func listGroups(ctx context.Context, client *kgo.Client, req *kmsg.ListGroupsReq
 			resp := shard.Resp.(*kmsg.ListGroupsResponse)
 			err = kafkaError(resp.ErrorCode, nil)
 			for _, g := range resp.Groups {
-				list = append(list, GroupSummary{g.Group, g.GroupType, g.ProtocolType, g.GroupState, shard.Meta.NodeID})
+				list = append(list, GroupSummary{Group: g.Group, Type: g.GroupType, ProtocolType: g.ProtocolType, State: g.GroupState, Coordinator: shard.Meta.NodeID})
 			}
 		}
 		if err != nil {

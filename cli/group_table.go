@@ -53,6 +53,9 @@ func (d *GroupDescription) writeOffsets(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "total lag %d\n", *d.TotalLag)
+	if n := d.uncounted(); n > 0 && err == nil {
+		_, err = fmt.Fprintf(w, "the total excludes %d of %d partitions that have no committed offset or no end offset\n", n, len(d.Partitions))
+	}
 	return err
 }
 

@@ -61,9 +61,13 @@ func (l PartitionList) WriteTable(w io.Writer) error {
 	t := NewTableWriter(w, "TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE")
 	for i := range l {
 		p := &l[i]
+		size := offsetCell(p.Size)
+		if p.Size != nil {
+			size = sizeCell(w, p.Size)
+		}
 		cells := []any{
 			p.Topic, p.Partition, orNone(p.Leader), joinInts(p.Replicas), orDash(joinInts(p.ISR)),
-			offsetCell(p.Start), offsetCell(p.End), offsetCell(p.Size),
+			offsetCell(p.Start), offsetCell(p.End), size,
 		}
 		if p.Error != "" {
 			cells = append(cells, p.Error)
@@ -107,7 +111,7 @@ func (p *PartitionInfo) writeDetails(w io.Writer) error {
 	t = NewTableWriter(w, "REPLICA", "STATE", "LAG", "WRITTEN", "FLUSHED", "SIZE", "DIRECTORY")
 	for i := range p.States {
 		r := &p.States[i]
-		t.Row(r.Broker, r.state(), orMinus(r.Lag), orMinus(r.Written), orMinus(r.Flushed), orMinus(r.Size), orDash(r.Dir))
+		t.Row(r.Broker, r.state(), orMinus(r.Lag), orMinus(r.Written), orMinus(r.Flushed), sizeCell(w, r.Size), orDash(r.Dir))
 	}
 	return t.Flush()
 }

@@ -110,11 +110,12 @@ func ProduceRecords(ctx context.Context, t Target, o ProduceOptions, next func()
 	if err != nil {
 		return nil, err
 	}
-	client, done, err := t.open(ctx, opts...)
+	client, done, err := t.open(ctx, append(opts, kgo.WithLogger(&retriedErrors{}))...)
 	if err != nil {
 		return nil, err
 	}
 	p := &production{o: o, shared: t.Client != nil, deadlines: newDeadlines(o.Timeout), parts: map[topicPartition]*ProducedPartition{}, kinds: map[string]bool{}}
+	p.retried, _ = client.OptValue(kgo.WithLogger).(*retriedErrors)
 	p.answered.L = &p.mu
 	defer p.deadlines.stop()
 	defer done()
@@ -158,7 +159,8 @@ type topicPartition struct {
 type production struct {
 	o         ProduceOptions
 	deadlines *deadlines
-	shared    bool // the client is not this command's own
+	retried   *retriedErrors // nil if a shared client has another logger
+	shared    bool           // the client is not this command's own
 
 	mu       sync.Mutex // guards the fields below
 	answered sync.Cond  // on mu: waiting has become 0
@@ -226,7 +228,7 @@ func (p *production) done(number int64, r *kgo.Record, err error) {
 		defer p.answered.Broadcast()
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("not acknowledged within %s", p.o.Timeout)
+		err = p.retried.timeoutError(r.Topic, p.o.Timeout)
 	}
 	if err != nil {
 		p.fail(r, err)

@@ -23,6 +23,13 @@ type TopicSummary struct {
 	Partitions        int    `json:"partitions"`
 	ReplicationFactor int    `json:"replicationFactor"`
 	Internal          bool   `json:"internal"`
+
+	// Set by TopicList.AddDetails, where known.
+	SizeBytes      *int64 `json:"sizeBytes,omitempty"` // of one replica of each partition
+	RetentionMs    *int64 `json:"retentionMs,omitempty"`
+	RetentionBytes *int64 `json:"retentionBytes,omitempty"`
+	CleanupPolicy  string `json:"cleanupPolicy,omitempty"`
+	Tiered         *bool  `json:"tiered,omitempty"`
 }
 
 // TopicList is sorted by name.
@@ -30,9 +37,9 @@ type TopicList []TopicSummary
 
 // WriteTable prints one line for each topic.
 func (l TopicList) WriteTable(w io.Writer) error {
-	t := NewTableWriter(w, "NAME", "PARTITIONS", "REPLICATION")
+	t := NewTableWriter(w, "NAME", "PARTITIONS", "REPLICATION", "SIZE", "RETENTION", "POLICY")
 	for _, s := range l {
-		t.Row(s.Name, s.Partitions, s.ReplicationFactor)
+		t.Row(s.Name, s.Partitions, s.ReplicationFactor, sizeCell(w, s.SizeBytes), retentionCell(w, s.RetentionMs), orDash(s.CleanupPolicy))
 	}
 	return t.Flush()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller/quorum"
@@ -80,6 +81,15 @@ func (a *httpAccess) allows(who security.Client, operation kmsg.ACLOperation) bo
 		return superUsers[who.Principal]
 	}
 	return broker.Rights(a.config, a.quorum, who)(operation, kmsg.ACLResourceTypeCluster, security.TheCluster)
+}
+
+// healthRights is rpc.Options.HealthRights. Without DESCRIBE on the cluster it denies everything.
+func (a *httpAccess) healthRights(who security.Client) rpc.Rights {
+	hasACLs := a.quorum.Image().Rules().Len() > 0
+	if (hasACLs || a.required()) && !a.allows(who, kmsg.ACLOperationDescribe) {
+		return func(kmsg.ACLOperation, kmsg.ACLResourceType, string) bool { return false }
+	}
+	return broker.Rights(a.config, a.quorum, who)
 }
 
 // knownHost is admin.Options.KnownHost.

@@ -15,7 +15,7 @@ import (
 )
 
 // newAdminAPI makes the calls of the admin API.
-func newAdminAPI(n *Node) *rpc.Server {
+func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
 	dialer := adminDialer{n}
 	o := rpc.Options{
 		Dial: dialer.dial, Address: dialer.address, Listeners: dialer.listeners, NodeID: n.settings.nodeID, Logger: n.log, Metrics: n.metrics.Page,
@@ -25,6 +25,8 @@ func newAdminAPI(n *Node) *rpc.Server {
 		},
 		Diagnose:     diagnose(n),
 		Rights:       func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
+		Health:       n.monitor,
+		HealthRights: access.healthRights,
 		Topics:       dialer.topics,
 		SlowRequests: func() []*v1.SlowRequest { return slowRequests(n) },
 	}

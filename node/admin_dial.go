@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/security"
 )
 
@@ -98,6 +99,10 @@ func (n adminDialer) dialNode(id int32) (net.Conn, error) {
 
 // serve is quorum.Options.ServeClient: it takes the other end of what another node has dialled.
 func (n adminDialer) serve(c net.Conn, client string) {
+	if client == monitor.StatusClient {
+		monitor.WriteStatus(c, n.monitor.Local.Status(n.ending))
+		return
+	}
 	listener := broker.AdminListener
 	user, forwarded := strings.CutPrefix(client, ofGateway)
 	if forwarded {
@@ -106,8 +111,8 @@ func (n adminDialer) serve(c net.Conn, client string) {
 	who, err := security.ParseClient(user)
 	select {
 	case <-n.ready:
-		if client == otherNode && n.admin != nil {
-			n.admin.ServeNode(c)
+		if client == otherNode && n.http.server != nil {
+			n.http.server.ServeNode(c)
 			return
 		}
 		if err == nil && who.Principal.Type == security.UserType && n.server != nil {

@@ -120,6 +120,11 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		{v1.ClusterServiceDescribeFeaturesProcedure, "GET /v1/features", "", `"metadata.version"`, `"metadata.version"`}, // ApiVersions tells everybody
 		{v1.ClusterServiceCheckListenersProcedure, "GET /v1/listeners:check", "", cluster, "broker 1 of this cluster answers there"},
 		{v1.ClusterServiceUpdateFeaturesProcedure, "PATCH /v1/features", `{"levels":["metadata.version"],"dryRun":true}`, cluster, "unchanged"},
+		{v1.HealthServiceGetHealthProcedure, "GET /v1/health", "", cluster, `"state":"up"`},
+		{v1.HealthServiceCheckRestartProcedure, "GET /v1/nodes/1/restart-check", "", cluster, `"no_redundancy"`},
+		{v1.HealthServiceListLinksProcedure, "GET /v1/links", "", cluster, `"links":[]`},
+		{v1.BrokerServiceDrainBrokerProcedure, "POST /v1/nodes/1/drain", `{"forRestart":true}`, cluster, `"forRestart":true`},
+		{v1.BrokerServiceUndrainBrokerProcedure, "DELETE /v1/nodes/1/drain", "", cluster, `"node":1`},
 		{v1.TopicServiceListTopicsProcedure, "GET /v1/topics", "", `{"topics":[],`, "orders"},
 		{v1.TopicServiceDescribeTopicsProcedure, "GET /v1/topics/orders", "", topic, `"retention.ms":"100000000"`},
 		{v1.TopicServiceCreateTopicProcedure, "POST /v1/topics", `{"topic":"new"}`, topic, `"name":"new"`},
@@ -275,7 +280,7 @@ func TestPagesGoOnWhereTheyEnded(t *testing.T) {
 	u.expect("GET /v1/groups?pageToken="+token, "", 400, "belongs to another query")
 	u.expect("GET /v1/topics?pageToken=%21", "", 400, "invalid pageToken")
 	u.expect("GET /v1/topics?pageSize=1001", "", 400, "between 1 and 1000")
-	u.expect("GET /v1/topics?orderBy=size", "", 400, "allowed: name, partitions, replicationFactor")
+	u.expect("GET /v1/topics?orderBy=size", "", 400, "allowed: cleanupPolicy, name, partitions, replicationFactor")
 }
 
 // A node that is only a controller answers with the help of brokers, and asks for a login where they do.

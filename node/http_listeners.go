@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"slices"
@@ -15,17 +16,50 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/node/internal/adminauth"
+	"github.com/streambus/streambus/node/internal/startup"
+	"github.com/streambus/streambus/security/certs"
 )
 
 // httpListeners are the admin listener, and that for the calls of the REST Proxy. Each is nil if there is none.
 type httpListeners struct {
 	admin, restProxy net.Listener
+	server           *admin.Server                      // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
+	starting         *startup.Listener                  // admin, if it was opened early
+}
+
+// openEarly lets the admin port report the progress of the start. Errors are left to open and serve, which run after the checks of the data
+// directories, and know the dynamic configs.
+func (h *httpListeners) openEarly(n *Node) {
+	if n.settings.admin == "" {
+		return
+	}
+	var keys *certs.TLS
+	for _, l := range config.HTTPListeners(n.o.Config) {
+		if l.Name == config.AdminHTTP && l.TLS() {
+			t, err := certs.Open(certs.Options{Listener: l.Name, View: n.o.Config.Listener(l.Name), Env: n.o.Env, Logger: slog.New(slog.DiscardHandler), SASL: l.SASL()})
+			if err != nil {
+				return
+			}
+			t.Close() // stops watching the files; the keys stay usable
+			keys = t
+		}
+	}
+	if port, err := listenBelow(n, n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err == nil {
+		h.starting = startup.Serve(port, func(l net.Listener) net.Listener { return withHTTPS(l, keys) }, "opening the data directories")
+		h.admin = h.starting
+	}
+}
+
+func (h *httpListeners) setPhase(phase string) {
+	if h.starting != nil {
+		h.starting.SetPhase(phase)
+	}
 }
 
 // open binds the listeners, and doesn't accept connections yet.
 func (h *httpListeners) open(n *Node) (err error) {
-	if n.settings.admin != "" {
+	if n.settings.admin != "" && h.admin == nil {
 		if h.admin, err = listenBelow(n, n.settings.budget.descriptors.Admin, "admin", n.settings.admin); err != nil {
 			return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
 		}
@@ -82,7 +116,8 @@ func (h *httpListeners) serve(n *Node) error {
 	}
 	auth := authenticators[config.AdminHTTP]
 	o := admin.Options{
-		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: newAdminAPI(n),
+		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: newAdminAPI(n, access),
+		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, LogIn: auth.LogIn, LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
 		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config),
 		MayProfile: func(r *http.Request) error {
@@ -99,11 +134,14 @@ func (h *httpListeners) serve(n *Node) error {
 		o.RESTProxy = true
 		o.RESTLogin = authenticators[config.RESTHTTP].User
 	}
-	n.admin = admin.New(o)
-	n.running.Go(func() { n.admin.Serve(withHTTPS(h.admin, n.entrances.tls[config.AdminHTTP])) })
+	h.server = admin.New(o)
+	if h.starting != nil {
+		h.starting.Finish()
+	}
+	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.entrances.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
 	if h.restProxy != nil {
-		n.running.Go(func() { n.admin.ServeRESTProxy(withHTTPS(h.restProxy, n.entrances.tls[config.RESTHTTP])) })
+		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.entrances.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
 	if access.moreOpenThanClients() {

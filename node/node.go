@@ -13,13 +13,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node/internal/liveness"
+	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/node/internal/rounds"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
@@ -42,6 +42,8 @@ type Options struct {
 	Variables interface{ Getenv(name string) string }
 	// SetMemoryLimit lets the node set the Go runtime's memory limit from its budget. Leave it false if the process does other work.
 	SetMemoryLimit bool
+	// Version is the release that the node logs and reports. Empty selects the version of this Go module.
+	Version string
 }
 
 // Node is one StreamBus process: a broker, a controller or both.
@@ -63,7 +65,7 @@ type Node struct {
 	secret    clusterSecret
 	courier   *courier.Courier
 	server    *broker.Server
-	admin     *admin.Server
+	monitor   *monitor.Monitor
 	lost      lost
 	kafka     formerKafka
 	epoch     int64 // of the broker's registration
@@ -104,6 +106,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
 	n.catchUps = rounds.Group{Work: n.sendCatchUpHeartbeat, Go: n.running.Go}
 	n.ending, n.end = context.WithCancelCause(context.Background())
+	n.monitor = monitor.New(n.ending, o.version(), o.Env.Clock.Now())
+	n.log.Info("starting", "version", o.version(), "node", set.nodeID)
+	n.http.openEarly(n)
 	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openEntrances, n.bind, n.register, n.serve}
 	if !set.broker {
 		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
@@ -120,6 +125,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 
 // openQuorum starts this node's part of the metadata quorum, and waits until it has the committed metadata.
 func (n *Node) openQuorum(ctx context.Context) error {
+	n.http.setPhase("waiting for the metadata quorum")
 	if err := n.readSecret(); err != nil {
 		return err
 	}
@@ -221,6 +227,7 @@ func advertisedPort(c config.Listener, l net.Listener) int {
 func (n *Node) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	n.http.setPhase("registering the broker and opening its partitions")
 	n.openPeers()
 	n.courier = n.newCourier()
 	if err := openCarrier(ctx, n); err != nil {
@@ -294,10 +301,11 @@ func (n *Node) serve(ctx context.Context) error {
 		events.ClientMetrics = nil // nobody could read them
 	}
 	links := newLinks(n)
+	connectMonitor(n)
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
-		Events: events, Logger: n.log, Links: links, MemoryBytes: int64(n.settings.budget.memory),
+		Events: events, Logger: n.log, Links: links, Health: n.monitor, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
 	})
@@ -319,6 +327,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.running.Go(func() { backUp(n) })
 	serveTools(n)
+	startMonitoring(n, links.Figures)
 	close(n.ready)
 	// Scripts and test libraries wait for one of these texts in Kafka's log.
 	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))
@@ -332,6 +341,7 @@ func (n *Node) serveController(ctx context.Context) error {
 	}
 	startBalancer(n)
 	watchWayBack(n)
+	connectMonitor(n)
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		MemoryBudget: int64(n.settings.budget.memory),
@@ -342,6 +352,7 @@ func (n *Node) serveController(ctx context.Context) error {
 	}
 	n.running.Go(func() { backUp(n) })
 	serveTools(n)
+	startMonitoring(n, nil)
 	close(n.ready)
 	return nil
 }
@@ -352,7 +363,7 @@ func (n *Node) serving() error {
 	case <-n.ending.Done():
 		return context.Cause(n.ending)
 	case <-n.ready:
-		return n.alive()
+		return cmp.Or(n.alive(), n.monitor.InCluster())
 	default:
 		return errors.New("starting")
 	}

@@ -27,8 +27,8 @@ func (n *Node) close(ctx context.Context) error {
 			errs = append(errs, err)
 		}
 	}
-	if n.admin != nil {
-		n.admin.EndCalls() // while the brokers can still take what they commit
+	if n.http.server != nil {
+		n.http.server.EndCalls() // while the brokers can still take what they commit
 	}
 	if n.server != nil {
 		if n.handOver(ctx) {
@@ -63,8 +63,8 @@ func (n *Node) close(ctx context.Context) error {
 	if n.quorum != nil {
 		addError(n.quorum.Close())
 	}
-	if n.admin != nil {
-		addError(n.admin.Close(ctx))
+	if n.http.server != nil {
+		addError(n.http.server.Close(ctx))
 	}
 	addError(n.http.close())
 	n.running.Wait()

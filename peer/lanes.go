@@ -11,5 +11,6 @@ const (
 	LettersLane               // dead letters of share groups
 	LinksLane                 // what nodes ask each other about links
 	OffsetsLane               // ListOffsets of followers
+	HealthLane                // the health status of brokers
 	FetchLane                 // Fetch of followers: twice num.replica.fetchers lanes from here on
 )

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/telemetry/catalog"
 )
 
@@ -22,6 +23,7 @@ var update = flag.Bool("update", false, "write the tables of docs/metrics.md ane
 func TestThePageDescribesEveryMetric(t *testing.T) {
 	node := busy(t)
 	node.WatchLinks(func(tell func(string, cli.LinkLag, int64, int)) { tell("old", cli.LinkLag{}, 0, 0) })
+	node.WatchHealth(func() *health.Report { return &health.Report{} })
 	served, listed := registered(t, node), map[string]bool{}
 	for _, s := range catalog.Sections {
 		for _, m := range s.Metrics {

@@ -29,6 +29,12 @@ var routes = []route{
 	{"GET", "/v1/features", "Cluster.DescribeFeatures", noBody, ""},
 	{"PATCH", "/v1/features", "Cluster.UpdateFeatures", jsonBody, ""},
 
+	{"GET", "/v1/health", "Health.GetHealth", noBody, ""},
+	{"GET", "/v1/nodes/{node}/restart-check", "Health.CheckRestart", noBody, ""},
+	{"GET", "/v1/links", "Health.ListLinks", noBody, ""},
+	{"POST", "/v1/nodes/{node}/drain", "Broker.DrainBroker", jsonBody, ""},
+	{"DELETE", "/v1/nodes/{node}/drain", "Broker.UndrainBroker", noBody, ""},
+
 	{"GET", "/v1/topics", "Topic.ListTopics", noBody, ""},
 	{"POST", "/v1/topics", "Topic.CreateTopic", jsonBody, ""},
 	{"GET", "/v1/topics/{topics}", "Topic.DescribeTopics", noBody, ""},

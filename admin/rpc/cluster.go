@@ -18,6 +18,9 @@ func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClu
 	if found == nil {
 		return nil, err
 	}
+	if req.Details {
+		found.AddDetails(ctx, target(ctx))
+	}
 	if req.PartitionLimit > 0 {
 		found.Troubled = worst(found.Troubled, int(req.PartitionLimit))
 	}

@@ -20,6 +20,7 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		answer proto.Message
 	}{
 		{cli.ClusterDescription{}, &v1.DescribeClusterResponse{}}, {cli.Features{}, &v1.DescribeFeaturesResponse{}}, {cli.FeatureChange{}, &v1.FeatureChange{}},
+		{cli.HealthReport{}, &v1.GetHealthResponse{}}, {cli.RestartCheck{}, &v1.CheckRestartResponse{}}, {cli.PartitionMove{}, &v1.PartitionMove{}},
 		{cli.TopicSummary{}, &v1.Topic{}}, {cli.TopicDescription{}, &v1.TopicDescription{}}, {cli.CreatedTopic{}, &v1.CreateTopicResponse{}},
 		{cli.AlteredTopic{}, &v1.AlterTopicResponse{}}, {cli.DeletedTopics{}, &v1.DeleteTopicsResponse{}}, {cli.PartitionInfo{}, &v1.PartitionDescription{}},
 		{cli.Election{}, &v1.Election{}}, {cli.PartitionProducer{}, &v1.Producer{}}, {cli.DeletedRecords{}, &v1.DeleteRecordsResponse{}},

@@ -19,6 +19,8 @@ var groupColumns = map[string]func(*cli.GroupSummary) column{
 	"state":       func(g *cli.GroupSummary) column { return text(g.State) },
 	"type":        func(g *cli.GroupSummary) column { return text(g.Type) },
 	"coordinator": func(g *cli.GroupSummary) column { return number(int64(g.Coordinator)) },
+	"members":     func(g *cli.GroupSummary) column { return optionalNumber(g.Members) },
+	"lag":         func(g *cli.GroupSummary) column { return optionalNumber(g.Lag) },
 }
 
 // ListGroups implements v1.GroupServiceHandler.
@@ -34,9 +36,16 @@ func (groupService) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (
 			some = append(some, g)
 		}
 	}
+	byDetail := ordersBy(req.OrderBy, "members", "lag")
+	if byDetail {
+		some.AddDetails(ctx, target(ctx))
+	}
 	list, next, err := pageOf(req, req.OrderBy, some, func(g *cli.GroupSummary) string { return g.Group }, groupColumns)
 	if err != nil {
 		return nil, err
+	}
+	if req.Details && !byDetail {
+		cli.GroupList(list).AddDetails(ctx, target(ctx))
 	}
 	resp.NextPageToken = next
 	return answer(resp, rows{"groups": list})

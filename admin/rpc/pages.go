@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,6 +32,27 @@ type pageRequest interface {
 type column struct {
 	Number int64  `json:"n,omitempty"`
 	Text   string `json:"t,omitempty"`
+}
+
+// optionalNumber sorts an unknown value first.
+func optionalNumber[N int | int64](n *N) column {
+	if n == nil {
+		return number(math.MinInt64)
+	}
+	return number(int64(*n))
+}
+
+// optionalLimit sorts a negative value, which means unlimited, last.
+func optionalLimit(n *int64) column {
+	if n != nil && *n < 0 {
+		return number(math.MaxInt64)
+	}
+	return optionalNumber(n)
+}
+
+// ordersBy reports whether orderBy names one of the columns, in either direction.
+func ordersBy(orderBy string, columns ...string) bool {
+	return slices.Contains(columns, strings.TrimPrefix(orderBy, "-"))
 }
 
 func compareColumns(a, b column) int {

@@ -46,6 +46,9 @@ type Options struct {
 	AuditLog     func(wanted func(line []byte) bool, take func(*v1.AuditEvent) bool) error
 	// Rights returns what the ACLs say about a user. Only pages ask, to offer what is allowed: brokers judge each request by themselves.
 	Rights func(security.Client) Rights
+	// Health runs the health checks. HealthRights is like Rights, but denies what this node can't decide.
+	Health       healthMonitor
+	HealthRights func(security.Client) Rights
 	// Topics returns all topics that a user may describe, as this node's broker would, and all that was decided before the call is in them. nil: this
 	// node has no broker, and others are asked.
 	Topics func(context.Context, security.Client) cli.Topics
@@ -80,6 +83,8 @@ func New(o Options) *Server {
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.Server = connect.NewServer(s.around)
 	v1.RegisterClusterServiceHandler(s.Server, clusterService{s})
+	v1.RegisterHealthServiceHandler(s.Server, healthService{s})
+	v1.RegisterBrokerServiceHandler(s.Server, brokerService{})
 	v1.RegisterTopicServiceHandler(s.Server, topicService{s})
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})

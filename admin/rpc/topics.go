@@ -15,6 +15,10 @@ var topicColumns = map[string]func(*cli.TopicSummary) column{
 	"name":              func(t *cli.TopicSummary) column { return text(t.Name) },
 	"partitions":        func(t *cli.TopicSummary) column { return number(int64(t.Partitions)) },
 	"replicationFactor": func(t *cli.TopicSummary) column { return number(int64(t.ReplicationFactor)) },
+	"sizeBytes":         func(t *cli.TopicSummary) column { return optionalNumber(t.SizeBytes) },
+	"retentionMs":       func(t *cli.TopicSummary) column { return optionalLimit(t.RetentionMs) },
+	"retentionBytes":    func(t *cli.TopicSummary) column { return optionalLimit(t.RetentionBytes) },
+	"cleanupPolicy":     func(t *cli.TopicSummary) column { return text(t.CleanupPolicy) },
 }
 
 // ListTopics implements v1.TopicServiceHandler.
@@ -24,7 +28,16 @@ func (topicService) ListTopics(ctx context.Context, req *v1.ListTopicsRequest) (
 		return nil, err
 	}
 	found = slices.DeleteFunc(found, func(t cli.TopicSummary) bool { return !hasText(t.Name, req.Filter) })
+	byDetail := ordersBy(req.OrderBy, "sizeBytes", "retentionMs", "retentionBytes", "cleanupPolicy")
+	if byDetail {
+		if err := found.AddDetails(ctx, target(ctx)); err != nil {
+			return nil, err
+		}
+	}
 	list, next, err := pageOf(req, req.OrderBy, found, func(t *cli.TopicSummary) string { return t.Name }, topicColumns)
+	if err == nil && req.Details && !byDetail {
+		err = cli.TopicList(list).AddDetails(ctx, target(ctx))
+	}
 	if err != nil {
 		return nil, err
 	}

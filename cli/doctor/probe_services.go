@@ -16,6 +16,7 @@ func (c *conn) services(a *Answer) {
 		c.findCoordinator(a, version)
 	}
 	c.describeDefaults(a)
+	a.health = c.requestHealth(a)
 	c.describeQuorum(a)
 }
 

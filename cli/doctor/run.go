@@ -137,6 +137,7 @@ func judge(starts []*Endpoint, told []*advertised, now time.Time) *Report {
 		}
 	}
 	r.add(clusterFindings(starts)...)
+	r.add(healthFindings(starts)...)
 	for _, a := range told {
 		r.add(advertisedFindings(a, now)...)
 		r.add(importedFindings(a)...)

@@ -83,6 +83,8 @@ type Answer struct {
 	Identity Identity
 	Imported []Imported
 	Services Services // of a bootstrap address
+
+	health *healthResult // nil: not requested, or not supported
 }
 
 // Services are those of a cluster that clients need beside topics, as far as asking changes nothing.

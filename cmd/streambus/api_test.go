@@ -36,16 +36,19 @@ var reads = []struct {
 	command                  string // empty: there is none
 	has                      string // is in the answer, so that it is no empty one
 }{
-	{v1.ClusterServiceDescribeClusterProcedure, `{"partitions":true}`, "cluster?partitions=true", "", "cluster describe --partitions", `"id": 3`},
+	{v1.ClusterServiceDescribeClusterProcedure, `{"partitions":true,"details":true}`, "cluster?partitions=true&details=true", "", "cluster describe --partitions", `"id": 3`},
+	{v1.HealthServiceGetHealthProcedure, `{"ignore":["disk_filling"]}`, "health?ignore=disk_filling", "", "cluster health --ignore disk_filling", `"state": "up"`},
+	{v1.HealthServiceCheckRestartProcedure, `{"node":2,"ignore":["no_redundancy"]}`, "nodes/2/restart-check?ignore=no_redundancy", "", "cluster restart-check 2 --ignore no_redundancy", `"ready": true`},
+	{v1.HealthServiceListLinksProcedure, `{}`, "links", "", "", ""},
 	{v1.ClusterServiceDescribeFeaturesProcedure, `{}`, "features", "", "feature describe", "metadata.version"},
 	{v1.ClusterServiceCheckListenersProcedure, `{}`, "listeners:check", "", "", `"protocol": "PLAINTEXT"`},
-	{v1.TopicServiceListTopicsProcedure, `{"internal":true}`, "topics?internal=true", "topics", "topic list --internal", "__consumer_offsets"},
+	{v1.TopicServiceListTopicsProcedure, `{"internal":true,"details":true}`, "topics?internal=true&details=true", "topics", "topic list --internal", "__consumer_offsets"},
 	{v1.TopicServiceDescribeTopicsProcedure, `{"topics":["orders"]}`, "topics/orders", "topics", "topic describe orders", "retention.ms"},
 	{v1.TopicServiceDescribePartitionsProcedure, `{"topic":"orders"}`, "topics/orders/partitions", "partitions", "partition describe orders", `"replicas"`},
 	{v1.TopicServiceListProducersProcedure, `{"topic":"orders"}`, "topics/orders/producers", "producers", "partition producers orders", "producerId"},
 	{v1.RecordServiceReadProcedure, `{"topic":"orders"}`, "topics/orders/records", "record", "consume orders --until-end", "hello"},
 	{v1.RecordServiceReadBatchesProcedure, `{"topic":"orders"}`, "topics/orders/batches", "batch", "", "hello"},
-	{v1.GroupServiceListGroupsProcedure, `{}`, "groups", "groups", "group list", "streams"},
+	{v1.GroupServiceListGroupsProcedure, `{"details":true}`, "groups?details=true", "groups", "group list", "streams"},
 	{v1.GroupServiceDescribeGroupsProcedure, `{"groups":["consumer","share","streams","classic"]}`, "groups/classic?groups=consumer&groups=share&groups=streams", "groups",
 		"group describe consumer share streams classic", "logEnd"},
 	{v1.GroupServiceDescribeGroupsProcedure, `{"groups":["consumer","share","streams","classic"],"view":"members"}`,
@@ -296,7 +299,7 @@ func callGRPC(t *testing.T, admin, procedure, request string) (lines []byte) {
 }
 
 // moving are fields that go on between two requests.
-var moving = []string{"endOffset", "highWatermark", "lastFetch", "lastCaughtUp", "durationMs", "lastTimestamp"}
+var moving = []string{"endOffset", "highWatermark", "lastFetch", "lastCaughtUp", "durationMs", "lastTimestamp", "freeBytes", "disk", "checkedAt", "disks"}
 
 // steadyJSON returns JSON in an order of its own, without what has no value, and without what moves. A field is what the answer has in it, if it has
 // tookSoLong is another one in each answer.

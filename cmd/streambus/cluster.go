@@ -18,7 +18,7 @@ func newCluster(a *app) *cobra.Command {
 	}
 	c.AddCommand(
 		newClusterDescribe(a), newClusterDrain(a), newClusterUndrain(a), newClusterBalance(a), newClusterRemove(a), newClusterAddVoter(a), newClusterRemoveVoter(a),
-		newClusterRecover(a),
+		newClusterRecover(a), newClusterHealth(a), newClusterRestartCheck(a),
 	)
 	group(c)
 	return c
@@ -53,6 +53,7 @@ If a request fails, the partial result is printed and the exit code is 1.`,
 		if described == nil {
 			return nil, err
 		}
+		described.AddDetails(ctx, a.target())
 		return described, err
 	})
 }

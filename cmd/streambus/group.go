@@ -41,6 +41,7 @@ func newGroupList(a *app) *cobra.Command {
 		if len(list) == 0 && err != nil {
 			return nil, err
 		}
+		list.AddDetails(ctx, a.target())
 		return list, err
 	})
 }

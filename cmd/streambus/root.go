@@ -115,6 +115,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	root.SetHelpCommandGroupID("cli")
 	root.SetCompletionCommandGroupID("cli")
 	group(root)
+	addVersionFlag(a, root)
 	return root
 }
 

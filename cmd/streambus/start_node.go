@@ -11,7 +11,7 @@ import (
 
 // startNode starts a node on the machine as it is.
 func startNode(ctx context.Context, cfg *config.Config, logger *slog.Logger) (server, error) {
-	n, err := node.Start(ctx, node.Options{Config: cfg, Env: env.System(), Logger: logger, SetMemoryLimit: true})
+	n, err := node.Start(ctx, node.Options{Config: cfg, Env: env.System(), Logger: logger, SetMemoryLimit: true, Version: readVersion().short()})
 	if err != nil {
 		return nil, err
 	}

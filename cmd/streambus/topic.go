@@ -35,8 +35,8 @@ func newTopicCreate(a *app) *cobra.Command {
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := c.Flags()
-	f.Int32Var(&o.Partitions, "partitions", -1, "number of partitions; -1: the broker's num.partitions")
-	f.Int16Var(&o.ReplicationFactor, "replication-factor", -1, "replicas of each partition; -1: the broker's default.replication.factor")
+	f.Int32VarP(&o.Partitions, "partitions", "p", -1, "number of partitions; -1: the broker's num.partitions")
+	f.Int16VarP(&o.ReplicationFactor, "replication-factor", "r", -1, "replicas of each partition; -1: the broker's default.replication.factor")
 	f.StringArrayVar(&o.Configs, "config", nil, "topic property as key=value; repeatable")
 	f.StringVar(&o.Assignment, "replica-assignment", "", "broker ids of each partition's replicas: 1:2,2:3")
 	f.BoolVar(&o.IfNotExists, "if-not-exists", false, "succeed if the topic already exists")
@@ -70,7 +70,7 @@ func newTopicList(a *app) *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		return list, nil
+		return list, list.AddDetails(ctx, a.target())
 	})
 }
 

@@ -49,15 +49,37 @@ func newVersion(a *app) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		info, ok := debug.ReadBuildInfo()
-		if !ok {
-			info = &debug.BuildInfo{}
-		}
-		return cli.Print(a.out, f, &versionInfo{
-			programVersion(version, info), revision(info), kafkaVersion, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH,
-		})
+		return cli.Print(a.out, f, readVersion())
 	}
 	return c
+}
+
+// addVersionFlag makes --version print what the version command does.
+func addVersionFlag(a *app, root *cobra.Command) {
+	wanted := root.Flags().Bool("version", false, "show the version")
+	run := root.RunE
+	root.RunE = func(c *cobra.Command, args []string) error {
+		if *wanted {
+			return readVersion().WriteTable(a.out)
+		}
+		return run(c, args)
+	}
+}
+
+func readVersion() *versionInfo {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = &debug.BuildInfo{}
+	}
+	return &versionInfo{programVersion(version, info), revision(info), kafkaVersion, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+}
+
+// short returns one word that tells builds apart.
+func (v *versionInfo) short() string {
+	if v.Version == "dev" && v.Revision != "" {
+		return fmt.Sprintf("dev-%.7s", v.Revision)
+	}
+	return v.Version
 }
 
 // programVersion returns the linked version, or that of the module if `go install module@version` built the program. For a build of

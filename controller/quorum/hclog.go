@@ -20,6 +20,19 @@ type raftLogger struct {
 	stopping func() bool
 }
 
+// peerFailures are raft's errors that any restart of another node causes. They are logged as warnings.
+var peerFailures = map[string]bool{
+	"failed to appendEntries to":                true,
+	"failed to decode incoming command":         true,
+	"failed to flush response":                  true,
+	"failed to heartbeat to":                    true,
+	"failed to make requestVote RPC":            true,
+	"failed to pipeline appendEntries":          true,
+	"failed to send snapshot to":                true,
+	"failed to start pipeline replication to":   true,
+	"peer has newer term, stopping replication": true,
+}
+
 func newRaftLogger(l *slog.Logger, repeats *repeatLimiter, stopping func() bool) hclog.Logger {
 	return &raftLogger{slog: l.With("component", "raft"), repeats: repeats, stopping: stopping}
 }
@@ -37,6 +50,9 @@ func (l *raftLogger) level(level hclog.Level) slog.Level {
 
 func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	to := l.level(level)
+	if peerFailures[msg] {
+		to = min(to, slog.LevelWarn)
+	}
 	if l.stopping() {
 		to = slog.LevelDebug
 	}

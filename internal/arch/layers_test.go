@@ -51,6 +51,9 @@ var lines = map[string]int{
 	"internal/invariants": 0,
 	"internal/planted":    0,
 	"internal/wakeful":    0,
+
+	"internal/health/wire": 2,
+	"internal/health":      0,
 }
 
 // outside are the packages that no production code may import, with the reason.

@@ -1,6 +1,12 @@
 package catalog
 
-import "time"
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/health"
+)
 
 // Alert is a rule for Prometheus.
 type Alert struct {
@@ -11,7 +17,21 @@ type Alert struct {
 }
 
 // Alerts are the first table of docs/metrics.md.
-var Alerts = []Alert{
+var Alerts = withHealthAlerts(metricAlerts)
+
+// withHealthAlerts adds an alert for each health check that no alert on a node's own metrics covers.
+func withHealthAlerts(alerts []Alert) []Alert {
+	for _, c := range health.ClusterChecks {
+		if c.Alert != "" && !slices.ContainsFunc(alerts, func(a Alert) bool { return a.Name == c.Alert }) {
+			expr := fmt.Sprintf("max(streambus_cluster_health_findings{check=%q}) > 0", c.Name)
+			alerts = append(alerts, Alert{c.Alert, expr, 10 * time.Minute, c.Summary + ". " + c.NextStep})
+		}
+	}
+	return alerts
+}
+
+// metricAlerts use metrics that remain available without an active controller where they can.
+var metricAlerts = []Alert{
 	{"NodeDown", `up{job="streambus"} == 0`, 1 * time.Minute,
 		"The node is unreachable. `streambus cluster describe` shows the impact"},
 	{"NoController", "sum(streambus_active_controller) != 1", 1 * time.Minute,
@@ -30,7 +50,7 @@ var Alerts = []Alert{
 		"At the current rate, the disk will be full within a day. Lower retention, or move partitions to other brokers"},
 	{"StoreFails", "increase(streambus_tier_troubles_total[10m]) > 0", 15 * time.Minute,
 		"Tiered storage operations are failing, so records stay on local disk. The node's log has the object store's error"},
-	{"LinkBehind", "streambus_link_lag_seconds > 60 or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", 5 * time.Minute,
+	{"LinkBehind", fmt.Sprintf("streambus_link_lag_seconds > %v or streambus_link_stalled_partitions > 0 or streambus_link_problems > 0", health.MaxLinkLag.Seconds()), 5 * time.Minute,
 		"A cluster link is lagging or stalled. Run `streambus link describe` for details"},
 	{"BackupLate", "time() - streambus_backup_last_timestamp_seconds > 300 and streambus_backup_last_timestamp_seconds > 0", 5 * time.Minute,
 		"The backup is behind. The node's log has the object store's error"},
@@ -40,12 +60,12 @@ var Alerts = []Alert{
 		"A registered broker is not sending heartbeats to the controller"},
 	{"ISRShrinks", "rate(streambus_isr_shrinks_total[5m]) > 0", 15 * time.Minute,
 		"The ISR shrinks repeatedly: a disk or the network is saturated"},
-	{"CertificateExpires", "streambus_certificate_days_left < 14", 0,
+	{"CertificateExpires", fmt.Sprint("streambus_certificate_days_left < ", health.MinCertificateDays), 0,
 		"The certificate of a listener expires soon. Replace the file that `ssl.keystore.location` names; no restart is needed"},
 	{"DiskSlow", "histogram_quantile(0.99, sum by (le) (rate(streambus_log_sync_seconds_bucket[5m]))) > 0.1", 10 * time.Minute,
 		"The p99 fsync latency exceeds 100 ms, which delays producers"},
 	{"MetadataLost", "rate(streambus_metadata_failed_batches_total[5m]) > 0", 5 * time.Minute,
 		"Topic, configuration or ISR changes are failing to commit. Check the voters' network and disks"},
-	{"GroupBehind", "max by (group, topic) (streambus_group_lag_seconds) > 600", 10 * time.Minute,
+	{"GroupBehind", fmt.Sprint("max by (group, topic) (streambus_group_lag_seconds) > ", health.MaxGroupLag.Seconds()), 10 * time.Minute,
 		"Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see `streambus group describe`"},
 }

@@ -59,6 +59,8 @@ var Sections = []Section{
 			Meaning: "Partitions"},
 		{Name: "streambus_cluster_offline_partitions", Kind: gauge, Shown: true,
 			Meaning: "Partitions without a leader"},
+		{Name: "streambus_cluster_health_findings", Kind: gauge, Labels: []string{"check", "severity"}, Shown: true,
+			Meaning: "Objects that fail each check of `streambus cluster health`"},
 		{Name: "streambus_cluster_preferred_replica_imbalance", Kind: gauge,
 			Meaning: "Partitions not led by their preferred replica. `streambus partition elect` restores the preferred leaders"},
 		{Name: "streambus_metadata_commit_seconds", Kind: histogram, Shown: true,

@@ -28,8 +28,10 @@ type DescribeClusterRequest struct {
 	Partitions bool `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Maximum number of partitions to list, keeping the least healthy. 0: all.
 	PartitionLimit int32 `protobuf:"varint,2,opt,name=partition_limit,json=partitionLimit,proto3" json:"partition_limit,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Also return the version and disk space of each node.
+	Details       bool `protobuf:"varint,3,opt,name=details,proto3" json:"details,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeClusterRequest) Reset() {
@@ -74,6 +76,13 @@ func (x *DescribeClusterRequest) GetPartitionLimit() int32 {
 		return x.PartitionLimit
 	}
 	return 0
+}
+
+func (x *DescribeClusterRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
 }
 
 type DescribeClusterResponse struct {
@@ -453,7 +462,13 @@ type Node struct {
 	// Total size of its replicas.
 	Bytes *int64 `protobuf:"varint,8,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
 	// Why the node is unreachable.
-	Error         *string `protobuf:"bytes,9,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	Error *string `protobuf:"bytes,9,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	// Not set for nodes of older releases.
+	Version *string `protobuf:"bytes,10,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	// Free space of the log directory that has the least.
+	FreeBytes *int64 `protobuf:"varint,11,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
+	// The worst state of its log directories: ok, filling, full, failed or unknown.
+	Disk          *string `protobuf:"bytes,12,opt,name=disk,proto3,oneof" json:"disk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -547,6 +562,27 @@ func (x *Node) GetBytes() int64 {
 func (x *Node) GetError() string {
 	if x != nil && x.Error != nil {
 		return *x.Error
+	}
+	return ""
+}
+
+func (x *Node) GetVersion() string {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return ""
+}
+
+func (x *Node) GetFreeBytes() int64 {
+	if x != nil && x.FreeBytes != nil {
+		return *x.FreeBytes
+	}
+	return 0
+}
+
+func (x *Node) GetDisk() string {
+	if x != nil && x.Disk != nil {
+		return *x.Disk
 	}
 	return ""
 }
@@ -1347,12 +1383,13 @@ var File_streambus_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1astreambus/v1/cluster.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18streambus/v1/error.proto\"a\n" +
+	"\x1astreambus/v1/cluster.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18streambus/v1/error.proto\"{\n" +
 	"\x16DescribeClusterRequest\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\bR\n" +
 	"partitions\x12'\n" +
-	"\x0fpartition_limit\x18\x02 \x01(\x05R\x0epartitionLimit\"\xc0\x03\n" +
+	"\x0fpartition_limit\x18\x02 \x01(\x05R\x0epartitionLimit\x12\x18\n" +
+	"\adetails\x18\x03 \x01(\bR\adetails\"\xc0\x03\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1e\n" +
@@ -1391,7 +1428,7 @@ const file_streambus_v1_cluster_proto_rawDesc = "" +
 	"\r_directory_idB\n" +
 	"\n" +
 	"\b_addressB\x06\n" +
-	"\x04_lag\"\x8f\x02\n" +
+	"\x04_lag\"\x8f\x03\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x05R\x02id\x12\x1d\n" +
 	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x88\x01\x01\x12\x17\n" +
@@ -1401,12 +1438,21 @@ const file_streambus_v1_cluster_proto_rawDesc = "" +
 	"\aleaders\x18\x06 \x01(\x05R\aleaders\x12\x1a\n" +
 	"\breplicas\x18\a \x01(\x05R\breplicas\x12\x19\n" +
 	"\x05bytes\x18\b \x01(\x03H\x02R\x05bytes\x88\x01\x01\x12\x19\n" +
-	"\x05error\x18\t \x01(\tH\x03R\x05error\x88\x01\x01B\n" +
+	"\x05error\x18\t \x01(\tH\x03R\x05error\x88\x01\x01\x12\x1d\n" +
+	"\aversion\x18\n" +
+	" \x01(\tH\x04R\aversion\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"free_bytes\x18\v \x01(\x03H\x05R\tfreeBytes\x88\x01\x01\x12\x17\n" +
+	"\x04disk\x18\f \x01(\tH\x06R\x04disk\x88\x01\x01B\n" +
 	"\n" +
 	"\b_addressB\a\n" +
 	"\x05_rackB\b\n" +
 	"\x06_bytesB\b\n" +
-	"\x06_error\"\xa0\x02\n" +
+	"\x06_errorB\n" +
+	"\n" +
+	"\b_versionB\r\n" +
+	"\v_free_bytesB\a\n" +
+	"\x05_disk\"\xa0\x02\n" +
 	"\rClusterTotals\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x05R\x06topics\x12\x1e\n" +
 	"\n" +

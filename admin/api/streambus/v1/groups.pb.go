@@ -34,7 +34,9 @@ type ListGroupsRequest struct {
 	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// nextPageToken of the previous page, with the same filter and order.
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also return members, lag and uncountedPartitions. orderBy accepts the first two, and then implies this.
+	Details       bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -111,6 +113,13 @@ func (x *ListGroupsRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListGroupsRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
 type ListGroupsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*Group               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -177,11 +186,16 @@ type Group struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Type  string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
 	// consumer, connect, ...; empty for a group that only holds offsets.
-	ProtocolType  string `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
-	State         string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	Coordinator   int32  `protobuf:"varint,5,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ProtocolType string `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	State        string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Coordinator  int32  `protobuf:"varint,5,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
+	Members      *int32 `protobuf:"varint,6,opt,name=members,proto3,oneof" json:"members,omitempty"`
+	// Unread records. Not set if unknown.
+	Lag *int64 `protobuf:"varint,7,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
+	// Partitions that lag leaves out, because they have no committed offset or no leader.
+	UncountedPartitions *int32 `protobuf:"varint,8,opt,name=uncounted_partitions,json=uncountedPartitions,proto3,oneof" json:"uncounted_partitions,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -245,6 +259,27 @@ func (x *Group) GetState() string {
 func (x *Group) GetCoordinator() int32 {
 	if x != nil {
 		return x.Coordinator
+	}
+	return 0
+}
+
+func (x *Group) GetMembers() int32 {
+	if x != nil && x.Members != nil {
+		return *x.Members
+	}
+	return 0
+}
+
+func (x *Group) GetLag() int64 {
+	if x != nil && x.Lag != nil {
+		return *x.Lag
+	}
+	return 0
+}
+
+func (x *Group) GetUncountedPartitions() int32 {
+	if x != nil && x.UncountedPartitions != nil {
+		return *x.UncountedPartitions
 	}
 	return 0
 }
@@ -1397,7 +1432,7 @@ var File_streambus_v1_groups_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\n" +
-	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\"\xb0\x01\n" +
+	"\x19streambus/v1/groups.proto\x12\fstreambus.v1\x1a\x18streambus/v1/error.proto\"\xca\x01\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\x12\x14\n" +
@@ -1405,17 +1440,25 @@ const file_streambus_v1_groups_proto_rawDesc = "" +
 	"\border_by\x18\x04 \x01(\tR\aorderBy\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\x96\x01\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x18\n" +
+	"\adetails\x18\a \x01(\bR\adetails\"\x96\x01\n" +
 	"\x12ListGroupsResponse\x12+\n" +
 	"\x06groups\x18\x01 \x03(\v2\x13.streambus.v1.GroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12+\n" +
-	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\x8e\x01\n" +
+	"\x06errors\x18\x03 \x03(\v2\x13.streambus.v1.ErrorR\x06errors\"\xa9\x02\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12#\n" +
 	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12 \n" +
-	"\vcoordinator\x18\x05 \x01(\x05R\vcoordinator\"Y\n" +
+	"\vcoordinator\x18\x05 \x01(\x05R\vcoordinator\x12\x1d\n" +
+	"\amembers\x18\x06 \x01(\x05H\x00R\amembers\x88\x01\x01\x12\x15\n" +
+	"\x03lag\x18\a \x01(\x03H\x01R\x03lag\x88\x01\x01\x126\n" +
+	"\x14uncounted_partitions\x18\b \x01(\x05H\x02R\x13uncountedPartitions\x88\x01\x01B\n" +
+	"\n" +
+	"\b_membersB\x06\n" +
+	"\x04_lagB\x17\n" +
+	"\x15_uncounted_partitions\"Y\n" +
 	"\x15DescribeGroupsRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\tR\x04view\x12\x14\n" +
@@ -1620,6 +1663,7 @@ func file_streambus_v1_groups_proto_init() {
 		return
 	}
 	file_streambus_v1_error_proto_init()
+	file_streambus_v1_groups_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[5].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[7].OneofWrappers = []any{}
 	file_streambus_v1_groups_proto_msgTypes[10].OneofWrappers = []any{}

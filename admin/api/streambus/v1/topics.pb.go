@@ -33,7 +33,9 @@ type ListTopicsRequest struct {
 	// Default 100, maximum 1,000.
 	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// nextPageToken of the previous page, with the same filter and order.
-	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also return sizeBytes, retentionMs, retentionBytes, cleanupPolicy and tiered. orderBy accepts the first four, and then implies this.
+	Details       bool `protobuf:"varint,6,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,6 +105,13 @@ func (x *ListTopicsRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListTopicsRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
 type ListTopicsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Topics []*Topic               `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
@@ -163,8 +172,17 @@ type Topic struct {
 	Partitions        int32                  `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	ReplicationFactor int32                  `protobuf:"varint,4,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
 	Internal          bool                   `protobuf:"varint,5,opt,name=internal,proto3" json:"internal,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The size of one replica of each partition on local disks. Like the fields below, it is not set if unknown or not authorized.
+	SizeBytes *int64 `protobuf:"varint,6,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"`
+	// -1: unlimited.
+	RetentionMs *int64 `protobuf:"varint,7,opt,name=retention_ms,json=retentionMs,proto3,oneof" json:"retention_ms,omitempty"`
+	// Per partition; -1: unlimited.
+	RetentionBytes *int64  `protobuf:"varint,8,opt,name=retention_bytes,json=retentionBytes,proto3,oneof" json:"retention_bytes,omitempty"`
+	CleanupPolicy  *string `protobuf:"bytes,9,opt,name=cleanup_policy,json=cleanupPolicy,proto3,oneof" json:"cleanup_policy,omitempty"`
+	// remote.storage.enable.
+	Tiered        *bool `protobuf:"varint,10,opt,name=tiered,proto3,oneof" json:"tiered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Topic) Reset() {
@@ -228,6 +246,41 @@ func (x *Topic) GetReplicationFactor() int32 {
 func (x *Topic) GetInternal() bool {
 	if x != nil {
 		return x.Internal
+	}
+	return false
+}
+
+func (x *Topic) GetSizeBytes() int64 {
+	if x != nil && x.SizeBytes != nil {
+		return *x.SizeBytes
+	}
+	return 0
+}
+
+func (x *Topic) GetRetentionMs() int64 {
+	if x != nil && x.RetentionMs != nil {
+		return *x.RetentionMs
+	}
+	return 0
+}
+
+func (x *Topic) GetRetentionBytes() int64 {
+	if x != nil && x.RetentionBytes != nil {
+		return *x.RetentionBytes
+	}
+	return 0
+}
+
+func (x *Topic) GetCleanupPolicy() string {
+	if x != nil && x.CleanupPolicy != nil {
+		return *x.CleanupPolicy
+	}
+	return ""
+}
+
+func (x *Topic) GetTiered() bool {
+	if x != nil && x.Tiered != nil {
+		return *x.Tiered
 	}
 	return false
 }
@@ -1912,17 +1965,18 @@ var File_streambus_v1_topics_proto protoreflect.FileDescriptor
 
 const file_streambus_v1_topics_proto_rawDesc = "" +
 	"\n" +
-	"\x19streambus/v1/topics.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18streambus/v1/error.proto\"\x9e\x01\n" +
+	"\x19streambus/v1/topics.proto\x12\fstreambus.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18streambus/v1/error.proto\"\xb8\x01\n" +
 	"\x11ListTopicsRequest\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x1a\n" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x19\n" +
 	"\border_by\x18\x03 \x01(\tR\aorderBy\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"i\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x18\n" +
+	"\adetails\x18\x06 \x01(\bR\adetails\"i\n" +
 	"\x12ListTopicsResponse\x12+\n" +
 	"\x06topics\x18\x01 \x03(\v2\x13.streambus.v1.TopicR\x06topics\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x96\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xab\x03\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
@@ -1930,7 +1984,19 @@ const file_streambus_v1_topics_proto_rawDesc = "" +
 	"partitions\x18\x03 \x01(\x05R\n" +
 	"partitions\x12-\n" +
 	"\x12replication_factor\x18\x04 \x01(\x05R\x11replicationFactor\x12\x1a\n" +
-	"\binternal\x18\x05 \x01(\bR\binternal\"X\n" +
+	"\binternal\x18\x05 \x01(\bR\binternal\x12\"\n" +
+	"\n" +
+	"size_bytes\x18\x06 \x01(\x03H\x00R\tsizeBytes\x88\x01\x01\x12&\n" +
+	"\fretention_ms\x18\a \x01(\x03H\x01R\vretentionMs\x88\x01\x01\x12,\n" +
+	"\x0fretention_bytes\x18\b \x01(\x03H\x02R\x0eretentionBytes\x88\x01\x01\x12*\n" +
+	"\x0ecleanup_policy\x18\t \x01(\tH\x03R\rcleanupPolicy\x88\x01\x01\x12\x1b\n" +
+	"\x06tiered\x18\n" +
+	" \x01(\bH\x04R\x06tiered\x88\x01\x01B\r\n" +
+	"\v_size_bytesB\x0f\n" +
+	"\r_retention_msB\x12\n" +
+	"\x10_retention_bytesB\x11\n" +
+	"\x0f_cleanup_policyB\t\n" +
+	"\a_tiered\"X\n" +
 	"\x15DescribeTopicsRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x03(\tR\x06topics\x12'\n" +
 	"\x0fwithout_configs\x18\x02 \x01(\bR\x0ewithoutConfigs\"}\n" +
@@ -2221,6 +2287,7 @@ func file_streambus_v1_topics_proto_init() {
 		return
 	}
 	file_streambus_v1_error_proto_init()
+	file_streambus_v1_topics_proto_msgTypes[2].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[6].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[8].OneofWrappers = []any{}
 	file_streambus_v1_topics_proto_msgTypes[10].OneofWrappers = []any{}

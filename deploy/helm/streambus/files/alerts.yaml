@@ -88,3 +88,38 @@ groups:
         for: 10m
         annotations:
           summary: "Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see streambus group describe"
+      - alert: StreambusQuorumDegraded
+        expr: "max(streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Voters of the metadata quorum are down or behind. Start or reconnect the voters before stopping another one"
+      - alert: StreambusReplicaStalled
+        expr: "max(streambus_cluster_health_findings{check=\"replica_stalled\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Out-of-sync replicas are not catching up. Check the follower's log, its disk, its connection to the leader and the replication throttles"
+      - alert: StreambusReassignmentStalled
+        expr: "max(streambus_cluster_health_findings{check=\"reassignment_stalled\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Reassignments are stalled. Start or repair the target broker, or choose other replicas with streambus partition move"
+      - alert: StreambusDiskAlmostFull
+        expr: "max(streambus_cluster_health_findings{check=\"disk_filling\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Disks are almost full. Add space, lower retention, or move replicas with streambus cluster balance"
+      - alert: StreambusCompactionBacklog
+        expr: "max(streambus_cluster_health_findings{check=\"compaction_backlog\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Compaction is not keeping up. Check the node's log and free disk space, and raise log.cleaner.io.max.bytes.per.second if it is set"
+      - alert: StreambusTransactionHanging
+        expr: "max(streambus_cluster_health_findings{check=\"transaction_hanging\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort"
+      - alert: StreambusHealthUnknown
+        expr: "max(streambus_cluster_health_findings{check=\"not_checked\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Some checks could not run. Resolve the other findings first. Nodes of older releases report their status once they are upgraded"

@@ -80,7 +80,6 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: cluster, containerPort: 9093}
             - {name: admin, containerPort: 8080}
-          # A node answers when it has found the others, which may take long at the first start.
           startupProbe:
             httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }} }
             periodSeconds: 2
@@ -90,8 +89,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # A rollout or an eviction continues only when the restarted node is back in all its ISRs.
           readinessProbe:
-            httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }} }
+            httpGet: {path: "/readyz?caught-up", port: admin, scheme: {{ $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{- toYaml .Values.resources | nindent 12 }}

@@ -1,0 +1,28 @@
+package rpc
+
+import (
+	"context"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
+)
+
+type brokerService struct{}
+
+// DrainBroker implements v1.BrokerServiceHandler.
+func (brokerService) DrainBroker(ctx context.Context, req *v1.DrainBrokerRequest) (*v1.DrainBrokerResponse, error) {
+	o := cli.DrainOptions{Node: req.Node, ForRestart: req.ForRestart, NoWait: true, MoveOptions: cli.MoveOptions{DryRun: req.DryRun}}
+	drained, err := cli.Drain(ctx, target(ctx), o)
+	if err != nil {
+		return nil, err
+	}
+	return answer(&v1.DrainBrokerResponse{}, drained)
+}
+
+// UndrainBroker implements v1.BrokerServiceHandler.
+func (brokerService) UndrainBroker(ctx context.Context, req *v1.UndrainBrokerRequest) (*v1.UndrainBrokerResponse, error) {
+	if _, err := cli.Undrain(ctx, target(ctx), req.Node); err != nil {
+		return nil, err
+	}
+	return &v1.UndrainBrokerResponse{Node: req.Node}, nil
+}

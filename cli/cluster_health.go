@@ -1,0 +1,170 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/wire"
+)
+
+// HealthReport is the result of all health checks; see docs/health.md.
+type HealthReport health.Report
+
+// RestartCheck says whether a node has caught up and can stop.
+type RestartCheck health.Restart
+
+// CheckHealth runs all health checks but those in ignore. With Apache Kafka or an older release it checks what the metadata shows, and reports
+// the rest as unknown.
+func CheckHealth(ctx context.Context, t Target, ignore []string) (*HealthReport, error) {
+	if err := health.ValidateNames(health.ClusterChecks, ignore); err != nil {
+		return nil, &UsageError{err}
+	}
+	report, err := requestHealth(ctx, t, health.Request{Ignore: ignore}, func(c *health.Cluster) (*health.Report, error) {
+		return health.Evaluate(c, health.Options{Ignore: ignore}), nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("check health: %w", err)
+	}
+	return (*HealthReport)(report), nil
+}
+
+// CheckRestart runs the rolling-restart checks for a node, but those in ignore.
+func CheckRestart(ctx context.Context, t Target, node int32, ignore []string) (*RestartCheck, error) {
+	if err := health.ValidateNames(health.RestartChecks, ignore); err != nil {
+		return nil, &UsageError{err}
+	}
+	result, err := requestHealth(ctx, t, health.Request{Ignore: ignore, Restart: &node}, func(c *health.Cluster) (*health.Restart, error) {
+		return health.CheckRestart(c, node, health.Options{Ignore: ignore})
+	})
+	if err != nil {
+		return nil, fmt.Errorf("check restart: %w", err)
+	}
+	return (*RestartCheck)(result), nil
+}
+
+// requestHealth asks all bootstrap addresses at once and returns the first result, so that a frozen broker costs no time. If no broker
+// supports the request, evaluate gets a snapshot made with Kafka's requests; without evaluate that is an error.
+func requestHealth[T any](ctx context.Context, t Target, req health.Request, evaluate func(*health.Cluster) (*T, error)) (*T, error) {
+	targets, err := t.perAddress()
+	if err != nil {
+		return nil, err
+	}
+	type outcome struct {
+		target Target
+		result *T
+		err    error
+	}
+	requests, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	outcomes := make(chan outcome, len(targets))
+	for _, one := range targets {
+		go func() {
+			result := new(T)
+			err := requestHealthFrom(requests, one, req, result)
+			outcomes <- outcome{one, result, err}
+		}()
+	}
+	var unsupported *Target
+	for range targets {
+		o := <-outcomes
+		if o.err == nil {
+			return o.result, nil
+		}
+		if errors.Is(o.err, wire.ErrUnsupported) {
+			unsupported = &o.target
+		}
+		if fromBroker, _ := BrokerError(err); fromBroker == nil { // a broker's error says more than a failed connection
+			err = o.err
+		}
+	}
+	if unsupported == nil || evaluate == nil {
+		return nil, err
+	}
+	snapshot, err := metadataSnapshot(ctx, *unsupported)
+	if err != nil {
+		return nil, err
+	}
+	return evaluate(snapshot)
+}
+
+// perAddress returns one target for each bootstrap address.
+func (t Target) perAddress() (targets []Target, _ error) {
+	if t.Client != nil {
+		return []Target{t}, nil
+	}
+	addresses, err := t.Addresses()
+	for _, address := range addresses {
+		t.Bootstrap = []string{address}
+		targets = append(targets, t)
+	}
+	return targets, err
+}
+
+func requestHealthFrom(ctx context.Context, t Target, req health.Request, result any) error {
+	client, done, err := t.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	return callHealth(ctx, client.SeedBrokers()[0], req, result)
+}
+
+func callHealth(ctx context.Context, broker *kgo.Broker, req health.Request, result any) error {
+	raw, err := broker.Request(ctx, wire.Encode(req))
+	if err != nil {
+		return err
+	}
+	resp := raw.(*kmsg.DescribeClusterResponse)
+	return cmp.Or(kafkaError(resp.ErrorCode, resp.ErrorMessage), wire.Decode(resp, result))
+}
+
+// WriteTable prints the status, the findings and the nodes.
+func (r *HealthReport) WriteTable(w io.Writer) error {
+	fmt.Fprintf(w, "cluster %s: %s\n", EscapeControl(r.ClusterID), EscapeControl(r.Status))
+	writeFindings(w, r.Findings)
+	fmt.Fprintln(w)
+	t := NewTableWriter(w, "NODE", "STATE", "VERSION", "LEADERS", "REPLICAS", "DISK", "FREE")
+	for i := range r.Nodes {
+		n := &r.Nodes[i]
+		state := string(n.State)
+		if n.State == health.NodeUp && n.Fenced {
+			state = nodeFenced
+		}
+		disk, free := n.WorstDisk()
+		t.Row(n.ID, state, orDash(n.Version), n.Leaders, n.Replicas, orDash(string(disk)), sizeCell(w, free))
+	}
+	return t.Flush()
+}
+
+// WriteTable prints the verdict and the findings.
+func (r *RestartCheck) WriteTable(w io.Writer) error {
+	not := map[bool]string{false: "not "}
+	_, err := fmt.Fprintf(w, "node %d: %scaught up, %ssafe to stop\n", r.Node, not[r.CaughtUp], not[r.SafeToStop])
+	writeFindings(w, r.Findings)
+	return err
+}
+
+func writeFindings(w io.Writer, findings []health.Finding) {
+	const maxListed = 5
+	line := func(format string, args ...any) { fmt.Fprintln(w, EscapeControl(fmt.Sprintf(format, args...))) }
+	for _, f := range findings {
+		fmt.Fprintln(w)
+		line("%s %s: %s (%d)", strings.ToUpper(string(f.Severity)), f.Check, f.Summary, f.Count)
+		listed := f.Objects[:min(len(f.Objects), maxListed)]
+		for _, o := range listed {
+			line("  %s", o)
+		}
+		if f.Count > len(listed) {
+			line("  %d not listed", f.Count-len(listed))
+		}
+		line("  Next step: %s", f.NextStep)
+	}
+}

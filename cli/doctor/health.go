@@ -1,0 +1,94 @@
+package doctor
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// healthTimeout exceeds the time that a broker waits for frozen nodes.
+const healthTimeout = 10 * time.Second
+
+// healthResult is the response to a health request.
+type healthResult struct {
+	report health.Report
+	err    error
+}
+
+// requestHealth returns nil if the broker does not support the request.
+func (c *conn) requestHealth(a *Answer) *healthResult {
+	req := wire.Encode(health.Request{})
+	version, ok := a.Versions.best(req.Key(), req.MaxVersion())
+	if !ok {
+		return nil
+	}
+	req.Version = version
+	defer func(timeout time.Duration) { c.timeout = timeout }(c.timeout)
+	c.timeout = max(c.timeout, healthTimeout)
+	resp := kmsg.NewPtrDescribeClusterResponse()
+	result := &healthResult{err: c.ask(req, resp)}
+	if result.err == nil {
+		result.err = wire.Decode(resp, &result.report)
+	}
+	if errors.Is(result.err, wire.ErrUnsupported) {
+		return nil
+	}
+	return result
+}
+
+// healthFindings converts the first report that a bootstrap address returned.
+func healthFindings(starts []*Endpoint) (list []Finding) {
+	for _, e := range starts {
+		if e.Answer == nil || e.Answer.health == nil {
+			continue
+		}
+		switch err := e.Answer.health.err; {
+		case err == nil:
+			return reportFindings(&e.Answer.health.report)
+		case errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed): // normal for an application's user
+			list = []Finding{{Subject: healthSubject, Severity: OK, What: "not checked: this needs DESCRIBE on the cluster"}}
+		default:
+			list = []Finding{{Subject: healthSubject, Severity: Warning, What: "not checked: " + err.Error(),
+				Why: "the state of disks and background work is unknown", Do: "run `streambus cluster health`"}}
+		}
+	}
+	return list
+}
+
+const healthSubject = "cluster health"
+
+// derivedFromMetadata are the checks that leaderFindings already reports, for any Kafka cluster.
+var derivedFromMetadata = []string{"partition_offline", "under_replicated"}
+
+func reportFindings(r *health.Report) (list []Finding) {
+	if r.Healthy {
+		list = append(list, Finding{Subject: healthSubject, Severity: OK, What: health.Healthy})
+	}
+	for _, f := range r.Findings {
+		if slices.Contains(derivedFromMetadata, f.Check) && len(f.Objects) > 0 {
+			continue
+		}
+		var objects []string
+		for _, o := range f.Objects[:min(len(f.Objects), mostNamed)] {
+			objects = append(objects, o.String())
+		}
+		finding := Finding{Subject: healthSubject, Severity: Warning, What: f.Summary + " (" + f.Check + ")", Do: f.NextStep}
+		if len(objects) > 0 {
+			finding.Why = named(objects, f.Count)
+		}
+		switch f.Severity {
+		case health.Critical:
+			finding.Severity = Problem
+		case health.Info:
+			finding.Severity = OK
+		}
+		list = append(list, finding)
+	}
+	return list
+}

@@ -1,0 +1,135 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Thresholds of the checks. The alerts use them too.
+const (
+	MinFreePercent     = 10
+	MaxGroupLag        = 10 * time.Minute
+	MaxVoterLag        = 15 * time.Second
+	MaxLinkLag         = time.Minute
+	MaxBackupDelay     = 5 * time.Minute // beyond the backup interval
+	MinCertificateDays = 14
+)
+
+// Severity ranks a finding.
+type Severity string
+
+// Severities. All but Info make the cluster unhealthy.
+const (
+	Critical Severity = "critical" // clients fail now
+	Warning  Severity = "warning"  // redundancy is reduced, or clients will fail later
+	Unknown  Severity = "unknown"  // a check could not run
+	Info     Severity = "info"     // may be intended
+)
+
+// Check is a condition that the model detects.
+type Check struct {
+	Name     string
+	Severity Severity
+	Summary  string
+	NextStep string
+	// Alert names the shipped alert that covers the check. Checks of severity Info have none.
+	Alert string
+}
+
+var (
+	quorumLost = &Check{"quorum_lost", Critical, "The metadata quorum has no active controller",
+		"Start or reconnect a majority of the voters. If they are permanently lost, run `streambus cluster recover` on a surviving node", "NoController"}
+	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
+		"Repair or replace the disk, then restart the node", "DiskFailed"}
+	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
+		"Add space, lower retention or delete topics. `streambus topic list` shows topic sizes", "DiskFull"}
+	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no leader",
+		"Start the brokers that hold their replicas. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
+		"PartitionsOffline"}
+	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
+		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
+	certificateExpired = &Check{"certificate_expired", Critical, "Certificates have expired", renewCertificate, "CertificateExpires"}
+
+	nodeUnreachable = &Check{"node_unreachable", Warning, "Nodes are unreachable",
+		"Start the node, or check its log and network. Unregister a decommissioned node with `streambus cluster remove NODE`", "NodeDown"}
+	nodeNotReady = &Check{"node_not_ready", Warning, "Nodes are running but not serving",
+		"Wait if the node is restarting. Otherwise check its log and its connection to the active controller", "BrokerFenced"}
+	quorumDegraded = &Check{"quorum_degraded", Warning, "Voters of the metadata quorum are down or behind",
+		"Start or reconnect the voters before stopping another one", "QuorumDegraded"}
+	underReplicated = &Check{"under_replicated", Warning, "Partitions are under-replicated",
+		"Start the brokers whose replicas are out of sync, and wait for them to catch up", "PartitionsUnderReplicated"}
+	replicaStalled = &Check{"replica_stalled", Warning, "Out-of-sync replicas are not catching up",
+		"Check the follower's log, its disk, its connection to the leader and the replication throttles", "ReplicaStalled"}
+	reassignmentStalled = &Check{"reassignment_stalled", Warning, "Reassignments are stalled",
+		"Start or repair the target broker, or choose other replicas with `streambus partition move`", "ReassignmentStalled"}
+	diskFilling = &Check{"disk_filling", Warning, "Disks are almost full",
+		"Add space, lower retention, or move replicas with `streambus cluster balance`", "DiskAlmostFull"}
+	compactionBacklog = &Check{"compaction_backlog", Warning, "Compaction is not keeping up",
+		"Check the node's log and free disk space, and raise `log.cleaner.io.max.bytes.per.second` if it is set", "CompactionBacklog"}
+	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
+		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`", "TransactionHanging"}
+	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
+		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
+	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}
+	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
+	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
+		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
+	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
+
+	notChecked = &Check{"not_checked", Unknown, "Some checks could not run",
+		"Resolve the other findings first. Nodes of older releases report their status once they are upgraded", "HealthUnknown"}
+
+	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
+		"Start the consumers, or remove an abandoned group with `streambus group delete GROUP`", ""}
+	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
+		"Run the same release on all nodes, then raise the levels with `streambus feature upgrade`", ""}
+	singleReplica = &Check{"single_replica", Info, "Topics have a single replica",
+		"Add replicas with `streambus topic alter TOPIC --replication-factor N`", ""}
+
+	notCaughtUp = &Check{"not_caught_up", Critical, "The node has not caught up",
+		"Wait. If this persists, run `streambus cluster health`", ""}
+	wouldLoseQuorum = &Check{"would_lose_quorum", Critical, "The metadata quorum would lose its majority",
+		"Start the other voters first", ""}
+	wouldLoseMinISR = &Check{"would_lose_min_isr", Critical, "Partitions would fall below min ISR",
+		"Start the other replicas first, and wait for them to catch up", ""}
+	noRedundancy = &Check{"no_redundancy", Critical, "There are too few replicas or voters to stop this node without downtime",
+		"Add replicas or voters, or accept the downtime with `--ignore no_redundancy`", ""}
+)
+
+const (
+	renewCertificate  = "Replace the file that `ssl.keystore.location` names; no restart is needed"
+	repairObjectStore = "Check the object store's availability, credentials and permissions; the node's log has the errors"
+)
+
+// ClusterChecks are the checks of Evaluate, the most severe first.
+var ClusterChecks = []*Check{
+	quorumLost, diskFailed, diskFull, partitionOffline, underMinISR, certificateExpired,
+	nodeUnreachable, nodeNotReady, quorumDegraded, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
+	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
+	notChecked,
+	groupInactive, upgradeUnfinished, singleReplica,
+}
+
+// RestartChecks are the checks of CheckRestart.
+var RestartChecks = []*Check{quorumLost, notCaughtUp, wouldLoseQuorum, wouldLoseMinISR, noRedundancy, notChecked}
+
+// Names returns the names of checks.
+func Names(checks []*Check) (names []string) {
+	for _, c := range checks {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// ValidateNames rejects a name that none of the checks has.
+func ValidateNames(checks []*Check, names []string) error {
+	known := Names(checks)
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("unknown check %.40q (allowed: %s)", name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}

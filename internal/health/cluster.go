@@ -1,0 +1,225 @@
+// Package health is the health model behind `cluster health`, the admin API, doctor and the alerts. It is pure: Evaluate and CheckRestart
+// map a Cluster snapshot to findings. node/internal/monitor collects the snapshot.
+//
+// checks.go lists the checks, cluster.go has the input and report.go the output. Nodes and commands of different releases exchange these
+// types as JSON, so fields may only be added.
+package health
+
+import (
+	"slices"
+	"time"
+)
+
+// NoNode stands for a missing controller or partition leader.
+const NoNode int32 = -1
+
+// Cluster is a snapshot of the metadata and of what each node reports about itself.
+type Cluster struct {
+	ID         string
+	Now        time.Time
+	Controller int32
+	// MetadataStale is set if another node has applied newer metadata than this snapshot has.
+	MetadataStale bool
+	Nodes         []NodeStatus // sorted by id
+	Topics        []Topic
+	Features      []Feature
+}
+
+// Topic is the replication state of a topic.
+type Topic struct {
+	Name       string
+	MinISR     int
+	Partitions []Partition
+}
+
+// Partition is the replication state of a partition. During a reassignment, Replicas includes Adding and Removing.
+type Partition struct {
+	ID, Leader                      int32
+	Replicas, ISR, Adding, Removing []int32
+}
+
+// minISR is capped by the replica count, as it is for producers.
+func (t *Topic) minISR(p *Partition) int { return max(1, min(t.MinISR, len(p.Replicas))) }
+
+// outOfSync returns the replicas that are missing from the ISR, except those that a reassignment is adding.
+func (p *Partition) outOfSync() (ids []int32) {
+	for _, id := range p.Replicas {
+		if !slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Feature is a finalized feature level and the highest that this release supports.
+type Feature struct {
+	Name       string
+	Level, Max int16
+}
+
+// NodeState is the outcome of asking a node for its status.
+type NodeState string
+
+// Node states. Only a node that is up reports disks and observations.
+const (
+	NodeUp          NodeState = "up"
+	NodeStarting    NodeState = "starting"
+	NodeStopping    NodeState = "stopping"
+	NodeUnreachable NodeState = "unreachable"
+	NodeUnknown     NodeState = "unknown" // it runs but reports no status, as older releases do
+)
+
+// Node is the part of a node's status that reports include. It names no topic or group.
+type Node struct {
+	ID           int32         `json:"id"`
+	State        NodeState     `json:"state"`
+	Error        string        `json:"error,omitempty"`
+	Version      string        `json:"version,omitempty"`
+	StartedAt    time.Time     `json:"startedAt,omitzero"`
+	Broker       bool          `json:"broker"`
+	Voter        bool          `json:"voter"`
+	Fenced       bool          `json:"fenced"`
+	Drain        string        `json:"drain,omitempty"` // leaders or replicas
+	Leaders      int           `json:"leaders"`
+	Replicas     int           `json:"replicas"`
+	Disks        []Disk        `json:"disks,omitempty"`
+	Certificates []Certificate `json:"certificates,omitempty"`
+	Backup       *Backup       `json:"backup,omitempty"`
+	Tiering      *Tiering      `json:"tiering,omitempty"`
+}
+
+func (n *Node) running() bool { return n.State == NodeUp || n.State == NodeUnknown }
+
+// serving reports whether the node can be counted on as a replica. A nil node can't.
+func (n *NodeStatus) serving() bool { return n != nil && n.running() && !n.Fenced }
+
+func (n *NodeStatus) voting() bool { return n.Voter && n.running() && !n.VoterLagging }
+
+// WorstDisk returns the worst state and the least free space among the node's disks. free is nil if no disk reports it.
+func (n *Node) WorstDisk() (state DiskState, free *int64) {
+	order := []DiskState{DiskOK, DiskUnknown, DiskFilling, DiskFull, DiskFailed}
+	for _, d := range n.Disks {
+		if slices.Index(order, d.State) > slices.Index(order, state) {
+			state = d.State
+		}
+		if d.TotalBytes > 0 && (free == nil || d.FreeBytes < *free) {
+			free = &d.FreeBytes
+		}
+	}
+	return state, free
+}
+
+// NodeStatus is a node with the observations that only it can make.
+type NodeStatus struct {
+	Node
+	MetadataIndex uint64 `json:"metadataIndex"`
+	// VoterLagging is set for a voter that does not keep up with the active controller's log.
+	VoterLagging bool `json:"-"`
+
+	StalledReplicas     []PartitionIssue `json:"stalledReplicas,omitempty"`
+	HangingTransactions []PartitionIssue `json:"hangingTransactions,omitempty"`
+	FailingUploads      []PartitionIssue `json:"failingUploads,omitempty"`
+	OverdueCompactions  []DirectoryIssue `json:"overdueCompactions,omitempty"`
+	Groups              []GroupLag       `json:"groups,omitempty"`
+	Links               []Link           `json:"links,omitempty"`
+	// Unchecked says what the node could not examine.
+	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// PartitionIssue is a condition of one of a node's replicas.
+type PartitionIssue struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Detail    string `json:"detail"`
+}
+
+// DirectoryIssue is a condition of one of a node's log directories.
+type DirectoryIssue struct {
+	Path   string `json:"path"`
+	Detail string `json:"detail"`
+}
+
+// DiskState classifies a log directory.
+type DiskState string
+
+// Disk states.
+const (
+	DiskOK      DiskState = "ok"
+	DiskFilling DiskState = "filling"
+	DiskFull    DiskState = "full" // writes are rejected
+	DiskFailed  DiskState = "failed"
+	DiskUnknown DiskState = "unknown"
+)
+
+// Disk is a log directory and its file system.
+type Disk struct {
+	Path                   string    `json:"path"`
+	State                  DiskState `json:"state"`
+	Error                  string    `json:"error,omitempty"`
+	TotalBytes             int64     `json:"totalBytes"`
+	FreeBytes              int64     `json:"freeBytes"`
+	LogBytes               int64     `json:"logBytes"`
+	CompactionBacklogBytes int64     `json:"compactionBacklogBytes"`
+}
+
+// Filling reports whether little space is left above the reserve at which writes are rejected.
+func (d *Disk) Filling(reserve int64) bool {
+	return d.FreeBytes-reserve < d.TotalBytes/100*MinFreePercent
+}
+
+// Certificate is the TLS certificate of a listener.
+type Certificate struct {
+	Listener  string    `json:"listener"`
+	ExpiresAt time.Time `json:"expiresAt"`
+}
+
+// Backup is the state of a node's backup writer.
+type Backup struct {
+	IntervalMs  int64     `json:"intervalMs"`
+	LastSuccess time.Time `json:"lastSuccess,omitzero"`
+	AgeMs       int64     `json:"ageMs"` // since LastSuccess, or else since the node started
+	Error       string    `json:"error,omitempty"`
+}
+
+// Tiering sums up the tiered partitions that a node leads.
+type Tiering struct {
+	RemoteBytes       int64 `json:"remoteBytes"`
+	RemoteObjects     int64 `json:"remoteObjects"`
+	PendingBytes      int64 `json:"pendingBytes"`
+	FailingPartitions int   `json:"failingPartitions"`
+}
+
+// GroupLag is a group with unread records.
+type GroupLag struct {
+	Name    string        `json:"name"`
+	Members int           `json:"members"`
+	Records int64         `json:"records"`
+	Age     time.Duration `json:"age"` // of the oldest unread record
+}
+
+// Link sums up the mirrored partitions of a link that a node leads.
+type Link struct {
+	Name     string        `json:"name"`
+	Lag      time.Duration `json:"lag"`
+	Stalled  int           `json:"stalled"`
+	Problems int           `json:"problems"`
+}
+
+func (c *Cluster) nodesByID() map[int32]*NodeStatus {
+	nodes := make(map[int32]*NodeStatus, len(c.Nodes))
+	for i := range c.Nodes {
+		nodes[c.Nodes[i].ID] = &c.Nodes[i]
+	}
+	return nodes
+}
+
+func (c *Cluster) partitions(yield func(*Topic, *Partition) bool) {
+	for i := range c.Topics {
+		t := &c.Topics[i]
+		for j := range t.Partitions {
+			if !yield(t, &t.Partitions[j]) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,262 @@
+package health
+
+import (
+	"slices"
+	"time"
+)
+
+// Evaluate runs ClusterChecks.
+func Evaluate(c *Cluster, o Options) *Report {
+	fs := newFindings(o)
+	fs.checkMetadata(c)
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		fs.checkAvailability(n)
+		fs.checkDisks(n)
+		fs.checkCertificates(n, c.Now)
+		fs.checkLag(n)
+		fs.addIssues(replicaStalled, n, n.StalledReplicas)
+		fs.addIssues(transactionHanging, n, n.HangingTransactions)
+		fs.addIssues(uploadFailing, n, n.FailingUploads)
+	}
+	fs.checkPartitions(c)
+	fs.checkReassignments(c)
+	fs.checkReplicationFactors(c)
+	fs.checkUpgrade(c)
+
+	r := &Report{Status: Healthy, ClusterID: c.ID, Controller: c.Controller, CheckedAt: c.Now, Findings: fs.list(ClusterChecks), Nodes: c.countReplicas()}
+	if len(r.Findings) > 0 && r.Findings[0].Severity != Info {
+		r.Status = string(r.Findings[0].Severity)
+	}
+	r.Healthy = r.Status == Healthy
+	return r
+}
+
+// countReplicas returns the nodes with their replica and leader counts.
+func (c *Cluster) countReplicas() []Node {
+	nodes := make([]Node, len(c.Nodes))
+	byID := make(map[int32]*Node, len(nodes))
+	for i := range nodes {
+		nodes[i] = c.Nodes[i].Node
+		byID[nodes[i].ID] = &nodes[i]
+	}
+	for _, p := range c.partitions {
+		for _, id := range p.Replicas {
+			if n := byID[id]; n != nil {
+				n.Replicas++
+			}
+		}
+		if n := byID[p.Leader]; n != nil {
+			n.Leaders++
+		}
+	}
+	return nodes
+}
+
+// countVoters returns the number of voters, and how many of them are running and caught up.
+func (c *Cluster) countVoters() (all, voting int) {
+	for i := range c.Nodes {
+		if c.Nodes[i].Voter {
+			all++
+		}
+		if c.Nodes[i].voting() {
+			voting++
+		}
+	}
+	return all, voting
+}
+
+func (fs *findings) checkMetadata(c *Cluster) {
+	switch {
+	case c.Controller == NoNode:
+		if all, voting := c.countVoters(); all > 0 {
+			fs.add(quorumLost, c.object(), "%d of %d voters are available", voting, all)
+		} else {
+			fs.add(quorumLost, c.object(), "no controller responds")
+		}
+		fs.add(notChecked, c.object(), "leaders and ISRs are not updated without a controller")
+	case c.MetadataStale:
+		fs.add(notChecked, c.object(), "the metadata of the responding node is out of date")
+	}
+}
+
+func (fs *findings) checkAvailability(n *NodeStatus) {
+	switch {
+	case n.State == NodeUnreachable:
+		fs.add(nodeUnreachable, n.object(), "%s", n.Error)
+	case !n.serving():
+		fs.add(nodeNotReady, n.object(), "%s", n.condition())
+	}
+	if n.Voter && !n.voting() {
+		fs.add(quorumDegraded, n.object(), "%s", n.condition())
+	}
+	if n.State != NodeUp {
+		reason := string(n.State)
+		if n.State == NodeUnknown {
+			reason = n.Error
+		}
+		fs.add(notChecked, n.object(), "no status of its disks, groups and background work (%s)", reason)
+	}
+	for _, what := range n.Unchecked {
+		fs.add(notChecked, n.object(), "%s", what)
+	}
+}
+
+// condition says why a node is not serving or not voting.
+func (n *NodeStatus) condition() string {
+	switch {
+	case n == nil:
+		return "not registered"
+	case !n.running():
+		return string(n.State)
+	case n.Fenced:
+		return "fenced"
+	}
+	return "behind the active controller"
+}
+
+func (fs *findings) checkDisks(n *NodeStatus) {
+	const usage = "%d MB of %d MB free"
+	for _, d := range n.Disks {
+		dir := n.part(KindDirectory, d.Path)
+		switch d.State {
+		case DiskFailed:
+			fs.add(diskFailed, dir, "%s", d.Error)
+		case DiskFull:
+			fs.add(diskFull, dir, usage, d.FreeBytes/1e6, d.TotalBytes/1e6)
+		case DiskFilling:
+			fs.add(diskFilling, dir, usage, d.FreeBytes/1e6, d.TotalBytes/1e6)
+		case DiskUnknown:
+			fs.add(notChecked, dir, "free space: %s", d.Error)
+		}
+	}
+	for _, issue := range n.OverdueCompactions {
+		fs.add(compactionBacklog, n.part(KindDirectory, issue.Path), "%s", issue.Detail)
+	}
+}
+
+func (fs *findings) checkCertificates(n *NodeStatus, now time.Time) {
+	for _, c := range n.Certificates {
+		listener := n.part(KindListener, c.Listener)
+		switch left := c.ExpiresAt.Sub(now); {
+		case left <= 0:
+			fs.add(certificateExpired, listener, "expired %s", c.ExpiresAt.Format(time.RFC3339))
+		case left < MinCertificateDays*24*time.Hour:
+			fs.add(certificateExpiring, listener, "expires %s", c.ExpiresAt.Format(time.RFC3339))
+		}
+	}
+}
+
+func (fs *findings) checkLag(n *NodeStatus) {
+	for _, g := range n.Groups {
+		check := groupLagging
+		if g.Members == 0 {
+			check = groupInactive
+		}
+		if g.Age > MaxGroupLag {
+			fs.add(check, Object{Kind: KindGroup, Name: g.Name}, "lag %d, oldest unread record is %s old", g.Records, g.Age.Round(time.Second))
+		}
+	}
+	for _, l := range n.Links {
+		if l.Lag > MaxLinkLag || l.Stalled > 0 || l.Problems > 0 {
+			fs.add(linkLagging, n.part(KindLink, l.Name), "lag %s, stalled partitions %d, other problems %d", l.Lag.Round(time.Second), l.Stalled, l.Problems)
+		}
+	}
+	if b := n.Backup; b != nil {
+		age := (time.Duration(b.AgeMs) * time.Millisecond).Round(time.Second)
+		switch {
+		case b.Error != "":
+			fs.add(backupLate, n.object(), "no complete backup for %s: %s", age, b.Error)
+		case b.AgeMs-b.IntervalMs > MaxBackupDelay.Milliseconds():
+			fs.add(backupLate, n.object(), "no complete backup for %s", age)
+		}
+	}
+}
+
+func (fs *findings) addIssues(c *Check, n *NodeStatus, issues []PartitionIssue) {
+	for i := range issues {
+		o := n.part(KindPartition, issues[i].Topic)
+		o.Partition = &issues[i].Partition
+		fs.add(c, o, "%s", issues[i].Detail)
+	}
+}
+
+func (fs *findings) checkPartitions(c *Cluster) {
+	for t, p := range c.partitions {
+		if p.Leader == NoNode {
+			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)
+			continue
+		}
+		if len(p.ISR) < t.minISR(p) {
+			fs.add(underMinISR, t.partitionObject(p), "replicas %v, ISR %v, min.insync.replicas=%d", p.Replicas, p.ISR, t.MinISR)
+		}
+		if missing := p.outOfSync(); len(missing) > 0 {
+			fs.add(underReplicated, t.partitionObject(p), "out of sync on brokers %v", missing)
+		}
+	}
+}
+
+func (fs *findings) checkReassignments(c *Cluster) {
+	type replica struct {
+		topic           string
+		partition, node int32
+	}
+	nodes := c.nodesByID()
+	stalled := map[replica]bool{}
+	for id, n := range nodes {
+		for _, issue := range n.StalledReplicas {
+			stalled[replica{issue.Topic, issue.Partition, id}] = true
+		}
+	}
+	for t, p := range c.partitions {
+		if len(p.Adding)+len(p.Removing) == 0 {
+			continue
+		}
+		blocker := slices.IndexFunc(p.Replicas, func(id int32) bool {
+			awaited := !slices.Contains(p.ISR, id) && !slices.Contains(p.Removing, id)
+			return awaited && (!nodes[id].serving() || stalled[replica{t.Name, p.ID, id}])
+		})
+		if p.Leader == NoNode {
+			fs.add(reassignmentStalled, t.partitionObject(p), "no leader to copy from")
+		} else if blocker >= 0 {
+			id := p.Replicas[blocker]
+			condition := "not catching up"
+			if !nodes[id].serving() {
+				condition = nodes[id].condition()
+			}
+			fs.add(reassignmentStalled, t.partitionObject(p), "target broker %d is %s", id, condition)
+		}
+	}
+}
+
+func (fs *findings) checkReplicationFactors(c *Cluster) {
+	brokers := 0
+	for i := range c.Nodes {
+		if c.Nodes[i].Broker {
+			brokers++
+		}
+	}
+	for _, t := range c.Topics {
+		if brokers > 1 && slices.ContainsFunc(t.Partitions, func(p Partition) bool { return len(p.Replicas) == 1 }) {
+			fs.add(singleReplica, Object{Kind: KindTopic, Name: t.Name}, "replication factor 1 with %d brokers", brokers)
+		}
+	}
+}
+
+func (fs *findings) checkUpgrade(c *Cluster) {
+	versions := map[string]bool{}
+	for i := range c.Nodes {
+		versions[c.Nodes[i].Version] = true
+	}
+	delete(versions, "")
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; len(versions) > 1 && n.Version != "" {
+			fs.add(upgradeUnfinished, n.object(), "version %s", n.Version)
+		}
+	}
+	for _, f := range c.Features {
+		if f.Level < f.Max {
+			fs.add(upgradeUnfinished, Object{Kind: KindFeature, Name: f.Name}, "level %d, supported up to %d", f.Level, f.Max)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"cmp"
+	"runtime/debug"
+
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/node/internal/eventlog"
+	"github.com/streambus/streambus/node/internal/monitor"
+	"github.com/streambus/streambus/telemetry"
+)
+
+// version returns Options.Version, or else the version of this module in the program that embeds it.
+func (o *Options) version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && o.Version == "" {
+		for _, m := range info.Deps {
+			if m.Path == "github.com/streambus/streambus" {
+				return m.Version
+			}
+		}
+	}
+	return cmp.Or(o.Version, "dev")
+}
+
+func connectMonitor(n *Node) {
+	n.monitor.Connect(monitor.Options{Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers})
+}
+
+// startMonitoring is the last step of a start: the node reports itself as up from here on. links is nil without a broker.
+func startMonitoring(n *Node, links telemetry.LinkFigures) {
+	s := monitor.Sources{
+		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
+		Certificates: n.entrances.tls.expire, Partitions: n.manager, Links: links,
+	}
+	if n.settings.broker {
+		s.Lag = lagSampler(n)
+	}
+	n.monitor.Local.Attach(s)
+	n.running.Go(n.monitor.Local.Run)
+	n.quorum.Watch(eventlog.New(n.log).Apply)
+	n.metrics.WatchHealth(func() *health.Report {
+		if id, _, ok := n.quorum.Leader(); !ok || id != n.settings.nodeID {
+			return nil
+		}
+		return n.monitor.Recent()
+	})
+}

@@ -1,0 +1,231 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/node/internal/rounds"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/telemetry"
+	"github.com/streambus/streambus/telemetry/lag"
+)
+
+// lagTimeout bounds the wait for partition leaders. Two such waits fit into statusTimeout, so a frozen leader does not make this node look
+// unreachable too.
+const lagTimeout = time.Second
+
+// Sources are the parts of a running node that its status describes.
+type Sources struct {
+	Env          env.Env
+	Config       *config.Config
+	NodeID       int32
+	Image        func() *controller.Image
+	Dirs         []partition.Dir
+	Certificates func() map[string]time.Time
+	// The rest is nil without a broker.
+	Partitions *partition.Manager
+	Lag        *lag.Sampler
+	Links      telemetry.LinkFigures
+}
+
+// Local makes the status of this node. It exists from the beginning of the start, so that other nodes can tell starting from unreachable.
+type Local struct {
+	ctx     context.Context
+	version string
+	started time.Time
+	sources atomic.Pointer[Sources] // nil while starting
+	rounds  rounds.Group            // a hung disk blocks one goroutine, however many requests arrive
+	last    atomic.Pointer[health.NodeStatus]
+
+	progress progress
+
+	backupMu sync.Mutex
+	backup   health.Backup
+}
+
+// newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
+func newLocal(ctx context.Context, version string, now time.Time) *Local {
+	l := &Local{ctx: ctx, version: version, started: now}
+	l.rounds = rounds.Group{Work: l.collect, Go: func(f func()) { go f() }}
+	return l
+}
+
+// Attach ends the state "starting".
+func (l *Local) Attach(s Sources) { l.sources.Store(&s) }
+
+// Run samples the progress of a broker's replicas until the node ends, so that the first request already sees stalls. Call it after Attach.
+func (l *Local) Run() {
+	s := l.sources.Load()
+	for s.Partitions != nil && sleep(l.ctx, s.Env.Clock, sampleInterval) {
+		l.progress.sample(s)
+	}
+}
+
+// ObserveBackup adds the recording of each round's outcome to event handlers.
+func (l *Local) ObserveBackup(next backup.Events) backup.Events {
+	events := next
+	events.Done = func(at time.Time, bytes int64) {
+		next.Done(at, bytes)
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		l.backup = health.Backup{LastSuccess: at.UTC()}
+	}
+	events.Failed = func(err error) {
+		next.Failed(err)
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		l.backup.Error = "the last round failed" // err may name topics, which ACLs can hide
+	}
+	return events
+}
+
+// Status returns a status that is collected after the call.
+func (l *Local) Status(ctx context.Context) health.NodeStatus {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if l.ctx.Err() == nil && l.sources.Load() == nil {
+		return l.newStatus(health.NodeStarting)
+	}
+	l.rounds.Wait(ctx)
+	switch {
+	case l.ctx.Err() != nil:
+		return l.newStatus(health.NodeStopping)
+	case ctx.Err() != nil:
+		return timedOut(statusTimeout)
+	}
+	return *l.last.Load()
+}
+
+func (l *Local) newStatus(state health.NodeState) health.NodeStatus {
+	return health.NodeStatus{Node: health.Node{State: state, Version: l.version, StartedAt: l.started.UTC()}}
+}
+
+func (l *Local) collect() {
+	if l.ctx.Err() != nil {
+		return
+	}
+	s := l.sources.Load()
+	status := l.newStatus(health.NodeUp)
+	status.Backup = l.backupStatus(s)
+	for i := range s.Dirs {
+		s.addDisk(&status, &s.Dirs[i])
+	}
+	expiry := s.Certificates()
+	for _, listener := range slices.Sorted(maps.Keys(expiry)) {
+		status.Certificates = append(status.Certificates, health.Certificate{Listener: listener, ExpiresAt: expiry[listener].UTC()})
+	}
+	if s.Partitions != nil {
+		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
+		s.addTiering(&status)
+		s.Links(func(name string, lag cli.LinkLag, _ int64, problems int) {
+			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
+			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
+		})
+		s.addGroups(l.ctx, &status)
+	}
+	status.MetadataIndex = s.Image().LastIndex()
+	l.last.Store(&status)
+}
+
+func (l *Local) backupStatus(s *Sources) *health.Backup {
+	if !s.Config.Bool("backup.enable") {
+		return nil
+	}
+	l.backupMu.Lock()
+	b := l.backup
+	l.backupMu.Unlock()
+	since := b.LastSuccess
+	if since.IsZero() {
+		since = l.started
+	}
+	b.AgeMs = s.Env.Clock.Now().Sub(since).Milliseconds()
+	b.IntervalMs = s.Config.Duration("backup.interval.ms").Milliseconds()
+	return &b
+}
+
+func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
+	if err := dir.Failed(); err != nil {
+		status.Disks = append(status.Disks, health.Disk{Path: dir.Absolute(), State: health.DiskFailed, Error: err.Error()})
+		return
+	}
+	stats := dir.Engine.Stats()
+	free, total, err := s.Env.FS.Usage(dir.Path)
+	d := health.Disk{
+		Path: dir.Absolute(), State: health.DiskOK, FreeBytes: int64(free), TotalBytes: int64(total),
+		LogBytes: stats.Size, CompactionBacklogBytes: stats.CompactionBacklog,
+	}
+	reserve := s.Config.Int64("log.dirs.reserve.bytes")
+	if reserve < 0 {
+		reserve = log.DefaultReserve(total)
+	}
+	switch {
+	case stats.Full:
+		d.State = health.DiskFull
+	case err != nil:
+		d.State = health.DiskUnknown
+		d.Error = err.Error()
+	case d.Filling(reserve):
+		d.State = health.DiskFilling
+	}
+	status.Disks = append(status.Disks, d)
+}
+
+func (s *Sources) addTiering(status *health.NodeStatus) {
+	if !s.Config.Bool("remote.log.storage.system.enable") {
+		return
+	}
+	sum := &health.Tiering{}
+	for _, t := range s.Partitions.TopicTraffic() {
+		if t.Store == nil {
+			continue
+		}
+		sum.RemoteBytes += int64(t.Store.Bytes)
+		sum.RemoteObjects += int64(t.Store.Objects)
+		sum.PendingBytes += int64(t.Store.WaitingBytes)
+	}
+	status.Tiering = sum
+}
+
+func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	previous := s.Lag.Last()
+	s.Lag.Take(ctx)
+	sample := s.Lag.Last()
+	if sample == previous {
+		status.Unchecked = append(status.Unchecked, "group lag: a group coordinator is loading or does not respond")
+		return
+	}
+	unknown := 0
+	for _, g := range sample.Groups {
+		group := health.GroupLag{Name: g.Name, Members: g.Members}
+		for _, t := range g.Topics {
+			records, age, _, _ := t.Sum(sample.At)
+			group.Records += records
+			group.Age = max(group.Age, age)
+			for _, p := range t.Partitions {
+				if !p.Known() {
+					unknown++
+				}
+			}
+		}
+		if group.Records > 0 {
+			status.Groups = append(status.Groups, group)
+		}
+	}
+	if unknown > 0 {
+		status.Unchecked = append(status.Unchecked, fmt.Sprintf("group lag: no end offset for %d partitions", unknown))
+	}
+}

@@ -1,0 +1,253 @@
+// Package monitor collects the input of the health model (internal/health). Any node can do so, with or without a quorum: it combines its own
+// copy of the metadata with the status that each node returns over the cluster listener. Nothing is written to disk, and every wait is bounded.
+//
+// monitor.go assembles the snapshot, remote.go exchanges statuses, local.go makes this node's status, progress.go detects stalls,
+// and probes.go has the checks of the unauthenticated HTTP endpoints.
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/rounds"
+	"github.com/streambus/streambus/peer"
+)
+
+const (
+	statusTimeout   = 3 * time.Second // for one node's status
+	metadataTimeout = time.Second     // for applying the metadata that another node already has
+	metadataPoll    = 5 * time.Millisecond
+	// minInterval separates collections, which bounds the load that callers can cause.
+	minInterval = 100 * time.Millisecond
+	// A scrape reuses a snapshot up to scrapeReuse old. It waits scrapeWait for a new one, then settles for one up to scrapeMaxAge old.
+	scrapeReuse  = 5 * time.Second
+	scrapeWait   = 500 * time.Millisecond
+	scrapeMaxAge = 5 * time.Minute
+)
+
+// Options are the parts of a node that a Monitor reads.
+type Options struct {
+	Clock  env.Clock
+	Config *config.Config
+	NodeID int32
+	Quorum *quorum.Quorum
+	Peers  *peer.Pool // nil without a broker
+}
+
+// Monitor answers health requests. Concurrent requests share one collection.
+type Monitor struct {
+	Local *Local
+
+	o        Options
+	ctx      context.Context
+	rounds   rounds.Group
+	last     atomic.Pointer[health.Cluster]
+	caughtUp atomic.Bool // at some time since the start
+}
+
+// New returns a Monitor that works until ctx ends. Only its Local may be used before Connect.
+func New(ctx context.Context, version string, now time.Time) *Monitor {
+	m := &Monitor{Local: newLocal(ctx, version, now), ctx: ctx}
+	m.rounds = rounds.Group{Work: m.collect, Go: func(f func()) { go f() }}
+	return m
+}
+
+// Connect gives the Monitor access to the cluster.
+func (m *Monitor) Connect(o Options) { m.o = o }
+
+// Report evaluates a snapshot that is collected after the call.
+func (m *Monitor) Report(ctx context.Context, o health.Options) (*health.Report, error) {
+	c, err := m.snapshot(ctx, health.ClusterChecks, o)
+	if err != nil {
+		return nil, err
+	}
+	return health.Evaluate(c, o), nil
+}
+
+// CheckRestart runs the rolling-restart check on a snapshot that is collected after the call.
+func (m *Monitor) CheckRestart(ctx context.Context, node int32, o health.Options) (*health.Restart, error) {
+	c, err := m.snapshot(ctx, health.RestartChecks, o)
+	if err != nil {
+		return nil, err
+	}
+	r, err := health.CheckRestart(c, node, o)
+	if err != nil {
+		return nil, kafkaproto.ErrBrokerIDNotRegistered.With("%w", err)
+	}
+	return r, nil
+}
+
+// LocalStatus returns the status of this node.
+func (m *Monitor) LocalStatus(ctx context.Context) health.NodeStatus { return m.Local.Status(ctx) }
+
+// Recent returns a report for a metrics scrape, which must not wait for unreachable nodes. It is nil if no recent snapshot exists yet.
+func (m *Monitor) Recent() *health.Report {
+	within := func(age time.Duration) bool {
+		c := m.last.Load()
+		return c != nil && m.o.Clock.Now().Sub(c.Now) < age
+	}
+	if !within(scrapeReuse) {
+		ctx, cancel := context.WithTimeout(m.ctx, scrapeWait)
+		defer cancel()
+		m.rounds.Wait(ctx)
+	}
+	if !within(scrapeMaxAge) {
+		return nil
+	}
+	return health.Evaluate(m.last.Load(), health.Options{})
+}
+
+func (m *Monitor) snapshot(ctx context.Context, checks []*health.Check, o health.Options) (*health.Cluster, error) {
+	if err := health.ValidateNames(checks, o.Ignore); err != nil {
+		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
+	}
+	m.rounds.Wait(ctx)
+	if m.ctx.Err() != nil {
+		return nil, kafkaproto.ErrBrokerNotAvailable.With("node %d is stopping", m.o.NodeID)
+	}
+	return m.last.Load(), ctx.Err()
+}
+
+// collect takes a snapshot. It reads the metadata last, and at least as new as any node has it: older metadata could list a broker in ISRs
+// that it left when it restarted.
+func (m *Monitor) collect() {
+	if last := m.last.Load(); last != nil {
+		sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.Now)))
+	}
+	if m.ctx.Err() != nil {
+		return
+	}
+	var (
+		state     controller.QuorumState
+		quorumErr error
+		described sync.WaitGroup
+	)
+	described.Go(func() { state, quorumErr = m.o.Quorum.Describe() })
+	statuses := map[int32]*health.NodeStatus{}
+	members := quorum.Members(m.o.Quorum)
+	m.addStatuses(statuses, members, m.o.Quorum.Image())
+	described.Wait()
+	for _, v := range state.Voters {
+		members[v.ID] = true
+	}
+	var newest uint64
+	for _, s := range statuses {
+		newest = max(newest, s.MetadataIndex)
+	}
+	image := m.awaitMetadata(newest)
+	m.addStatuses(statuses, members, image)
+
+	c := fromImage(image, m.o.Config.Int("min.insync.replicas"))
+	c.Now = m.o.Clock.Now().UTC()
+	c.MetadataStale = image.LastIndex() < newest
+	if quorumErr == nil {
+		c.Controller = state.LeaderID
+	}
+	for _, id := range slices.Sorted(maps.Keys(statuses)) {
+		s := statuses[id]
+		s.ID = id
+		s.Voter = members[id]
+		s.VoterLagging = voterLagging(&state, id)
+		addRegistration(&s.Node, image)
+		c.Nodes = append(c.Nodes, *s)
+	}
+	m.last.Store(c)
+}
+
+// addStatuses concurrently asks the quorum members and registered brokers that statuses lacks.
+func (m *Monitor) addStatuses(statuses map[int32]*health.NodeStatus, members map[int32]bool, image *controller.Image) {
+	ids := slices.Collect(maps.Keys(members))
+	for b := range image.Brokers() {
+		ids = append(ids, b.ID)
+	}
+	var requests sync.WaitGroup
+	for _, id := range ids {
+		if statuses[id] == nil {
+			s := new(health.NodeStatus)
+			statuses[id] = s
+			requests.Go(func() { *s = m.status(id) })
+		}
+	}
+	requests.Wait()
+}
+
+func (m *Monitor) awaitMetadata(index uint64) *controller.Image {
+	ctx, cancel := context.WithTimeout(m.ctx, metadataTimeout)
+	defer cancel()
+	for {
+		if image := m.o.Quorum.Image(); image.LastIndex() >= index || !sleep(ctx, m.o.Clock, metadataPoll) {
+			return image
+		}
+	}
+}
+
+// voterLagging compares only times of the leader's clock.
+func voterLagging(state *controller.QuorumState, id int32) bool {
+	find := func(id int32) int {
+		return slices.IndexFunc(state.Voters, func(v controller.QuorumMember) bool { return v.ID == id })
+	}
+	i, leader := find(id), find(state.LeaderID)
+	if i < 0 || leader < 0 {
+		return false
+	}
+	v := state.Voters[i]
+	limit := state.Voters[leader].LastFetch.Add(-health.MaxVoterLag)
+	return v.LastFetch.Before(limit) || v.LogEndOffset < state.HighWatermark && v.LastCaughtUp.Before(limit)
+}
+
+func addRegistration(n *health.Node, image *controller.Image) {
+	b, ok := image.Broker(n.ID)
+	if !ok {
+		return
+	}
+	n.Broker = true
+	n.Fenced = !b.Active()
+	if image.DrainedBrokers()[n.ID] {
+		n.Drain = "replicas"
+	} else if image.TakesNoLeaders(n.ID) {
+		n.Drain = "leaders"
+	}
+}
+
+// fromImage returns a snapshot with the topics and features of an image, and neither nodes nor a controller.
+func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
+	const key = "min.insync.replicas"
+	c := &health.Cluster{ID: image.ClusterID(), Controller: health.NoNode, Topics: make([]health.Topic, 0, image.NumTopics())}
+	fallback := cmp.Or(image.Config(controller.BrokerConfig, "")[key], strconv.Itoa(defaultMinISR))
+	for t := range image.Topics() {
+		topic := health.Topic{Name: t.Name, Partitions: make([]health.Partition, len(t.Partitions))}
+		topic.MinISR, _ = strconv.Atoi(cmp.Or(image.Config(controller.TopicConfig, t.Name)[key], fallback)) // validated when it was set
+		for i, p := range t.Partitions {
+			topic.Partitions[i] = health.Partition{ID: int32(p.ID), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Removing: p.Removing}
+		}
+		c.Topics = append(c.Topics, topic)
+	}
+	for _, f := range controller.SupportedFeatures() {
+		c.Features = append(c.Features, health.Feature{Name: f.Name, Level: image.Features()[f.Name], Max: f.Max})
+	}
+	return c
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, clock env.Clock, d time.Duration) bool {
+	timer := clock.NewTimer(max(d, 0))
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
