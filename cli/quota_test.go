@@ -59,7 +59,7 @@ func TestQuotasAreSetListedAndRemoved(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = AlterQuotas(t.Context(), target, AlterQuotasOptions{Entity: alice, Remove: []string{"request_percentage"}})
-	if err == nil || err.Error() != "there is no quota request_percentage for {user=alice} (there: consumer_byte_rate, producer_byte_rate)" {
+	if err == nil || err.Error() != "there is no quota request_percentage for {user=alice} (set: consumer_byte_rate, producer_byte_rate)" {
 		t.Errorf("removed twice: %v", err)
 	}
 	if all, err := AlterQuotas(t.Context(), target, AlterQuotasOptions{Entity: alice, All: true}); err != nil || len(all.Changes) != 2 {

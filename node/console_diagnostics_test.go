@@ -105,6 +105,6 @@ func TestDiagnosticsAreForWhoMay(t *testing.T) {
 	status, answer := bob.post("/diagnostics/log", "node", "1", "level", "ERROR")
 	bob.expectPage(status, answer, 403, "CLUSTER_AUTHORIZATION_FAILED")
 	status, answer = bob.post("/diagnostics/bundle", "seconds", "0")
-	bob.expectPage(status, answer, 403, "the right to ALTER the cluster")
+	bob.expectPage(status, answer, 403, "ALTER permission on the cluster")
 	admin.expect("GET /diagnostics/log", "", 200, "<td>INFO</td>")
 }

@@ -43,7 +43,7 @@ func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 	u.expect("GET /configs", "", 200, "streambus config describe broker --default")
 	u.expect("GET /configs?kind=broker&name=1&filter=log.retention", "", 200, "log.retention.ms")
 	u.expect("GET /configs?kind=topic&name=orders", "", 200, "100000000")
-	u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown kind")
+	u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown resource type")
 	u.must("POST /v1/topics", `{"topic":"payments"}`)
 	u.expect("GET /configs?kind=topic&name=orders&other=payments", "", 200, "retention.ms")
 	status, answer = u.post("/configs", "kind", "broker", "key", "log.retention.ms", "value", "7000000")

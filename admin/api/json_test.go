@@ -129,8 +129,8 @@ func TestJSONIsThatOfTheCommandLine(t *testing.T) {
 
 func TestMalformedJSONIsExplained(t *testing.T) {
 	for text, want := range map[string]string{
-		``: "unexpected end of input", `{"topic":"a"`: "unexpected end of input", `{"topic":"a"}}`: "after the first value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "follows",
-		`{"topc":"a"}`: `unknown field "topc" (allowed: topic,`, `{"partitions":"x"}`: `partitions: "x" is not a 32-bit integer`, `{"partitions":4294967296}`: "32 bits",
+		``: "unexpected end of input", `{"topic":"a"`: "unexpected end of input", `{"topic":"a"}}`: "after the first value", `{"topic" "a"}`: "at byte 10", `[]`: "is not an object", `null x`: "unexpected data",
+		`{"topc":"a"}`: `unknown field "topc" (allowed: topic,`, `{"partitions":"x"}`: `partitions: "x" is not a 32-bit integer`, `{"partitions":4294967296}`: "32-bit",
 		`{"partitions":1.5}`: "integer", `{"topic":{}}`: "is not a string", `{"dryRun":1.5}`: "true or false", `{"configs":["a"]}`: "configs: [\"a\"] is not an object",
 		`{"configs":{"a":{}}}`: `configs: "a": {} is not a string`, "{\"topic\":\"\xff\"}": "not UTF-8",
 	} {

@@ -73,15 +73,15 @@ func TestSettingsOfJavaClientsAreUnderstood(t *testing.T) {
 		t.Errorf("from KAFKA_OPTS: %d %s%s", code, out, stderr)
 	}
 	for want, lines := range map[string][]string{
-		"Could not find a 'KafkaClient' entry":     common,
-		"certificate signed by unknown authority":  {"security.protocol=SSL"},
-		"sasl.mechanism: only PLAIN":               {"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=AWS_MSK_IAM"},
-		"needs the JAAS login module":              {"security.protocol=SASL_PLAINTEXT", "sasl.jaas.config=" + jaas},
-		"security.protocol: it must be":            {"security.protocol=TLS"},
-		"Java classes can't be loaded":             {"sasl.login.class=a.B"},
-		"default.api.timeout.ms: it is no whole n": {"default.api.timeout.ms=x"},
-		"ssl.truststore.location":                  {"security.protocol=SSL", "ssl.truststore.location=/does/not/exist"},
-		"only a token file":                        append(common[:1:1], "sasl.mechanism=OAUTHBEARER", "sasl.jaas.config="+jaas),
+		"Could not find a 'KafkaClient' entry":           common,
+		"certificate signed by unknown authority":        {"security.protocol=SSL"},
+		"sasl.mechanism: supported mechanisms are PLAIN": {"security.protocol=SASL_PLAINTEXT", "sasl.mechanism=AWS_MSK_IAM"},
+		"needs the JAAS login module":                    {"security.protocol=SASL_PLAINTEXT", "sasl.jaas.config=" + jaas},
+		"security.protocol: it must be":                  {"security.protocol=TLS"},
+		"Java classes can't be loaded":                   {"sasl.login.class=a.B"},
+		"default.api.timeout.ms: not an integer":         {"default.api.timeout.ms=x"},
+		"ssl.truststore.location":                        {"security.protocol=SSL", "ssl.truststore.location=/does/not/exist"},
+		"only a token file":                              append(common[:1:1], "sasl.mechanism=OAUTHBEARER", "sasl.jaas.config="+jaas),
 	} {
 		file := write(t, "client.properties", append(lines, "request.timeout.ms=1000")...)
 		code, out, _ := run(t, nil, "kafka-topics", "--bootstrap-server", address, "--command-config", file, "--list")
