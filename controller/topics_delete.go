@@ -13,6 +13,9 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 	for i, row := range c.Topics {
 		answers[i] = DeleteTopicAnswer{Name: row.Name, ID: row.ID}
 		t, err := d.findForDelete(row, names, ids)
+		if err == nil {
+			err = linkDecision{d}.checkMirrorDeletion(t, row)
+		}
 		if err == nil && deleted[t.ID] {
 			err = kafkaproto.ErrInvalidRequest.With("The provided topic name maps to an ID that was already supplied.")
 		}

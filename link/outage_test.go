@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 func startCompactedSource(t *testing.T, deleteRetentionMillis string) *cluster {
@@ -97,13 +100,45 @@ func TestSlowFirstCopyStopsOnEveryLeader(t *testing.T) {
 	source.compactTo("b=1")
 	mirror.linkTo(source, cli.LinkSettings{Readable: true})
 	mirror.awaitDescribed("Stopped:1")
+	var leader *embedded.Node
 	eventually(t, func() error {
-		if leader := mirror.Leader(topic, 0); leader != nil {
-			return leader.Restart(mirror.context())
-		}
-		return errors.New("no leader")
+		leader = mirror.Leader(topic, 0)
+		return equal(leader != nil, true)
 	})
+	must(t, leader.Restart(mirror.context()))
 	mirror.awaitDescribed("Stopped:1")
+}
+
+func TestCompactedMirrorDeletionNeedsAllReplicas(t *testing.T) {
+	t.Parallel()
+	mirror := startCluster(t, 3)
+	mirror.linkTo(startCompactedSource(t, "100"), cli.LinkSettings{Readable: true, Replicas: 3})
+	must(t, mirror.Node(3).Stop(mirror.context()))
+	eventually(t, func() error { // a deletion that precedes the fencing succeeds, and the link creates the topic again
+		_, err := mirror.admin.DeleteTopic(mirror.context(), topic)
+		return equal(errors.Is(err, kerr.PolicyViolation), true)
+	})
+	must(t, mirror.Restart(mirror.context()))
+	eventually(t, func() error {
+		_, err := mirror.admin.DeleteTopic(mirror.context(), topic)
+		return err
+	})
+}
+
+func TestPairCopiesOffsetsTopicAgain(t *testing.T) {
+	t.Parallel()
+	east := startSource(t)
+	west := startCluster(t, 1)
+	east.produce(east.local, "a=1")
+	east.commit("readers", 1)
+	west.pairWith(east)
+	west.awaitLog("a=1")
+	eventually(t, func() error {
+		_, err := west.admin.DeleteTopic(west.context(), kafkaproto.OffsetsTopic)
+		return err
+	})
+	west.switchHere()
+	west.awaitOffset("readers", 1)
 }
 
 func TestRetentionOvertakesOpenTransaction(t *testing.T) {
