@@ -60,7 +60,7 @@ func (c *conn) dispatch(f *frame) bool {
 		c.awaitWriter() // as in Kafka it sees what the requests before did, and nothing answered waits for it
 	}
 	image := c.s.quorum.Image()
-	if image.Standby() != nil && refusedByStandby(r) {
+	if image.Standby() != nil && handledByStandby(r) {
 		return true
 	}
 	c.enqueue(r)

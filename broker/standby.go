@@ -3,11 +3,11 @@ package broker
 // A standby is a cluster that copies all of another one, and sends its clients there (controller.Image.Standby).
 //
 //   - Metadata and FindCoordinator are answered by the other cluster, with its own broker ids. To a client, the brokers have new addresses.
-//   - Other requests are refused, and their connection is closed unless the client leaves it. Clients keep a connection for each broker id, and
+//   - Other requests are rejected, and their connection is closed unless the client leaves it. Clients keep a connection for each broker id, and
 //     those of Java and Python look at the address only when they connect.
 //   - No client may learn a leader epoch of the standby. They are higher than those of the other cluster, whose metadata the client would
 //     ignore from then on.
-//   - While the writes move from one cluster to the other, requests wait. Afterwards some are passed on: see standby_relay.go.
+//   - While the writes move from one cluster to the other, requests wait. Afterwards some are relayed: see standby_relay.go.
 
 import (
 	"errors"
@@ -23,8 +23,8 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// seesStandby reports whether a standby serves the request's client itself.
-func seesStandby(r *request) bool {
+// isStandbyLocal reports whether a standby serves the request's client itself.
+func isStandbyLocal(r *request) bool {
 	return standby.IsLocal(textOf(r.header.ClientID), r.conn.known || r.principal.Type == nodes.PrincipalType)
 }
 
@@ -34,13 +34,13 @@ func standbyClient(r *request) standby.Client {
 
 // sentOn returns the link by which a request's client is sent to another cluster, or nil.
 func sentOn(r *request, image *controller.Image) *controller.Link {
-	if l := image.Standby(); l != nil && !seesStandby(r) {
+	if l := image.Standby(); l != nil && !isStandbyLocal(r) {
 		return l
 	}
 	return nil
 }
 
-// isLinkedWith tells whether clients go between this cluster and that one. They may learn an address of one while they still know the id of the
+// isLinkedWith reports whether clients go between this cluster and that one. They may learn an address of one while they still know the id of the
 // other, and must not be told to bootstrap again for that (KIP-1242).
 func isLinkedWith(image *controller.Image, cluster string) bool {
 	return slices.ContainsFunc(image.Links(), func(l *controller.Link) bool { return l.Standby && l.Peer == cluster })
@@ -64,10 +64,10 @@ func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 	return l, waited
 }
 
-// refusedByStandby returns true if it has answered a request that is not in the order of answers yet.
-func refusedByStandby(r *request) bool {
+// handledByStandby returns true if it has answered a request that is not in the order of answers yet.
+func handledByStandby(r *request) bool {
 	c, s := r.conn, r.conn.s
-	if standby.AlwaysServed(r.req) || seesStandby(r) {
+	if standby.AlwaysServed(r.req) || isStandbyLocal(r) {
 		return false
 	}
 	l, waited := awaitSwitch(r)
@@ -88,7 +88,7 @@ func refusedByStandby(r *request) bool {
 		return true
 	}
 	if resp == nil {
-		resp = standbyRefusal(r.req)
+		resp = standbyErrorResponse(r.req)
 	}
 	if resp == nil {
 		r.noReply()
@@ -99,12 +99,12 @@ func refusedByStandby(r *request) bool {
 		addLeadersOfSource(r, produced)
 	}
 	r.reply(resp)
-	noteRefusal(r, l)
+	recordRejection(r, l)
 	return true
 }
 
-// noteRefusal closes the connection of a client that does not leave it.
-func noteRefusal(r *request, l *controller.Link) {
+// recordRejection closes the connection of a client that does not leave it.
+func recordRejection(r *request, l *controller.Link) {
 	c := r.conn
 	clock := c.s.env.Clock
 	switch closeConn, delay := c.standby.Rejected(clock.Now(), l, standbyClient(r)); {
@@ -115,8 +115,8 @@ func noteRefusal(r *request, l *controller.Link) {
 	}
 }
 
-// standbyRefusal is the answer after which a client looks for the right broker; nil where there is none, and the closed connection must do.
-func standbyRefusal(req kmsg.Request) kmsg.Response {
+// standbyErrorResponse is the response after which a client looks for the right broker; nil where there is none, and the closed connection must do.
+func standbyErrorResponse(req kmsg.Request) kmsg.Response {
 	switch kmsg.Key(req.Key()) {
 	case kmsg.Produce, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.DeleteRecords, kmsg.DescribeProducers:
 		if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {
@@ -146,7 +146,7 @@ func standbyRefusal(req kmsg.Request) kmsg.Response {
 
 const firstProduceWithLeaders = 10
 
-// addLeadersOfSource names the other cluster's leaders in a refusal (KIP-951). Without them franz-go waits until it may ask for metadata again, which
+// addLeadersOfSource names the other cluster's leaders in a rejection (KIP-951). Without them franz-go waits until it may ask for metadata again, which
 // it does once in five seconds.
 func addLeadersOfSource(r *request, resp *kmsg.ProduceResponse) {
 	image := r.conn.s.quorum.Image()
@@ -186,7 +186,7 @@ func explainMirror(r *request, err error) error {
 		return err
 	}
 	links := r.conn.s.quorum.Image().Links()
-	if len(links) == 1 && links[0].Standby && (links[0].State != controller.LinkFollowing || !seesStandby(r)) {
+	if len(links) == 1 && links[0].Standby && (links[0].State != controller.LinkFollowing || !isStandbyLocal(r)) {
 		return err
 	}
 	return partition.ErrMirrorExplained
@@ -222,7 +222,7 @@ func metadataOfSource(r *request, req *kmsg.MetadataRequest, image *controller.I
 	return out
 }
 
-// metadataWithoutLeaders has clients ask this cluster again, until the other one answers or this one is promoted.
+// metadataWithoutLeaders has clients ask this cluster again, until the other one responses or this one is promoted.
 func metadataWithoutLeaders(r *request, req *kmsg.MetadataRequest, image *controller.Image) *kmsg.MetadataResponse {
 	m := describer{topology: topologyFor(r.conn, image)}
 	resp := kmsg.NewPtrMetadataResponse()

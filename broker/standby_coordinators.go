@@ -12,9 +12,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, whose coordinators do not run: ask the cluster that it follows")
+var errNoCoordinators = kafkaproto.ErrPolicyViolation.With("this cluster is a standby, and runs no coordinators: connect to the active cluster")
 
-// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the answer.
+// coordinatorOfStandby answers FindCoordinator for one key; not ok if this cluster's own coordinator is the response.
 func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok bool) {
 	s := r.conn.s
 	l := s.quorum.Image().Standby()
@@ -22,7 +22,7 @@ func coordinatorOfStandby(r *request, kind int8, key string) (c coordinator, ok 
 	switch {
 	case l == nil:
 		return c, false
-	case seesStandby(r):
+	case isStandbyLocal(r):
 		c.err, c.withMessage = errNoCoordinators, true
 		return c, l.Paired
 	}

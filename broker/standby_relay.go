@@ -46,8 +46,8 @@ func relayedTopic(r *request, need right, key sessionKey) *controller.Topic {
 	return nil
 }
 
-// linkLacksRight tells whether an error of the other cluster is about the link's user, and so nothing that the client should hear.
-func linkLacksRight(code int16) bool {
+// linkUnauthorized reports whether an error of the other cluster is about the link's user, and so nothing that the client should hear.
+func linkUnauthorized(code int16) bool {
 	return code == kafkaproto.ErrTopicAuthorizationFailed.Num || code == kafkaproto.ErrGroupAuthorizationFailed.Num
 }
 
@@ -66,7 +66,7 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 			if !hasPartition(topic, p.Partition) {
 				return nil, false
 			}
-			// The request's frame is used again after the answer, which may come while this is still being sent.
+			// The request's frame is used again after the response, which may come while this is still being sent.
 			to.Partitions = append(to.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p.Partition, Records: bytes.Clone(p.Records)})
 		}
 		ask.Topics = append(ask.Topics, to)
@@ -75,10 +75,10 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 	if err != nil {
 		return nil, false
 	}
-	resp, all := standbyRefusal(req).(*kmsg.ProduceResponse), true
+	resp, all := standbyErrorResponse(req).(*kmsg.ProduceResponse), true
 	for i, t := range answer.(*kmsg.ProduceResponse).Topics {
 		for j, p := range t.Partitions {
-			if p.ErrorCode == kafkaproto.ErrNotLeaderOrFollower.Num || linkLacksRight(p.ErrorCode) {
+			if p.ErrorCode == kafkaproto.ErrNotLeaderOrFollower.Num || linkUnauthorized(p.ErrorCode) {
 				all = false
 			} else {
 				resp.Topics[i].Partitions[j] = p
@@ -88,16 +88,16 @@ func relayProduce(r *request, l *controller.Link, req *kmsg.ProduceRequest) (_ k
 	return resp, all
 }
 
-// caughtBatch is one that was past refusedByStandby when a hold began, and has been refused by its partition.
+// caughtBatch is one that was past handledByStandby when a hold began, and has been rejected by its partition.
 type caughtBatch struct {
 	row     *producePartition
 	records []byte
 }
 
-// saveCaught treats such batches as those that came a moment later: after the switch they are passed on, or appended if the writes are here again.
+// saveCaught treats such batches as those that came a moment later: after the switch they are relayed, or appended if the writes are here again.
 func saveCaught(p *produce, frame *frame) {
 	r, caught := p.r, p.caught
-	if links := p.image.Links(); len(links) != 1 || !links[0].Paired || seesStandby(r) {
+	if links := p.image.Links(); len(links) != 1 || !links[0].Paired || isStandbyLocal(r) {
 		return
 	}
 	l, _ := awaitSwitch(r)
@@ -115,7 +115,7 @@ func saveCaught(p *produce, frame *frame) {
 	p.image = p.s.quorum.Image()
 	for i, b := range caught {
 		out := b.row.out
-		b.row.err = nil // or the answer would name the leader of the mirror, with its epoch
+		b.row.err = nil // or the response would name the leader of the mirror, with its epoch
 		switch {
 		case answer != nil:
 			told := &answer.(*kmsg.ProduceResponse).Topics[i].Partitions[0]
@@ -128,7 +128,7 @@ func saveCaught(p *produce, frame *frame) {
 		}
 	}
 	if l = p.image.Standby(); l != nil && !all {
-		noteRefusal(r, l)
+		recordRejection(r, l)
 	}
 }
 
@@ -155,7 +155,7 @@ func relayCommit(r *request, l *controller.Link, req *kmsg.OffsetCommitRequest) 
 		t := &resp.Topics[i]
 		t.Topic, t.TopicID = ask.Topics[i].Topic, ask.Topics[i].TopicID
 		for _, p := range t.Partitions {
-			if linkLacksRight(p.ErrorCode) {
+			if linkUnauthorized(p.ErrorCode) {
 				return nil
 			}
 		}
@@ -170,7 +170,7 @@ func relayHeartbeat(r *request, l *controller.Link, req *kmsg.HeartbeatRequest) 
 	ask := kmsg.NewPtrHeartbeatRequest()
 	ask.Group, ask.Generation, ask.MemberID, ask.InstanceID = req.Group, req.Generation, req.MemberID, req.InstanceID
 	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
-	if resp, ok := answer.(*kmsg.HeartbeatResponse); err == nil && ok && !linkLacksRight(resp.ErrorCode) {
+	if resp, ok := answer.(*kmsg.HeartbeatResponse); err == nil && ok && !linkUnauthorized(resp.ErrorCode) {
 		return resp
 	}
 	return nil
@@ -186,7 +186,7 @@ func relayLeave(r *request, l *controller.Link, req *kmsg.LeaveGroupRequest) kms
 	}
 	answer, err := r.conn.s.links.Relay(r.ctx, l.Name, ask)
 	resp, ok := answer.(*kmsg.LeaveGroupResponse)
-	if err != nil || !ok || linkLacksRight(resp.ErrorCode) {
+	if err != nil || !ok || linkUnauthorized(resp.ErrorCode) {
 		return nil
 	}
 	if req.Version < 3 && resp.ErrorCode == 0 && len(resp.Members) == 1 {

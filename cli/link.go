@@ -20,7 +20,7 @@ type LinkRequest struct {
 	Op     string `json:"op"` // the name of the command
 	Name   string `json:"name,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
-	// Force has create and users replace what is there, promote go on although the source answers, and delete remove the mirrors.
+	// Force has create and users replace what is there, promote continue although the source answers, and delete remove the mirrors.
 	Force bool `json:"force,omitempty"`
 
 	Settings LinkSettings `json:"settings,omitzero"`
@@ -126,10 +126,10 @@ func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 	return append(opts, kgo.DialTLSConfig(c)), err
 }
 
-// ErrNoLinks is the answer of a broker that does not know requests about links.
+// ErrNoLinks is the response of a broker that does not know requests about links.
 var ErrNoLinks = errors.New("this cluster has no links: it is Apache Kafka, or an older release of StreamBus")
 
-// CallLink sends a request about links, and reads the answer into a value.
+// CallLink sends a request about links, and reads the response into a value.
 func CallLink(ctx context.Context, to kmsg.Requestor, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {

@@ -91,7 +91,7 @@ func TestMovingFromApacheKafka(t *testing.T) {
 	refusedAt(t, kafka, "link describe", "has no links")
 	t.Log(runBlock(0))
 	refusedAt(t, b, "link users ../docs/link.md", "link.md")
-	eventually(t, linkWithin, "a snapshot has the user", func() bool { return strings.Contains(runBlock(2), "alice logs in by SCRAM-SHA-512") })
+	eventually(t, linkWithin, "a snapshot has the user", func() bool { return strings.Contains(runBlock(2), "alice can authenticate with SCRAM-SHA-512") })
 	if w, err := secured.logIn(secured.encrypted[0], "alice"); err != nil {
 		t.Errorf("Kafka's user can't log in: %v", err)
 	} else {

@@ -172,7 +172,7 @@ func TestALinkOutlivesFailovers(t *testing.T) {
 
 	pairWith(t, a, b, "--replace --bandwidth 10000")
 	writeWords(t, a, "orders", 1, strings.Repeat("x", 1000), 3000, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(2048))
-	refusedAt(t, b, "link switch pair --hold 200ms", "the source takes writes again")
+	refusedAt(t, b, "link switch pair --hold 200ms", "the source accepts writes again")
 	var switching sync.WaitGroup
 	switching.Go(func() { refusedAt(t, b, "link switch pair --hold 6s", "") })
 	awaitSaid(t, a, "link describe", "holding", true)

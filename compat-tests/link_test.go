@@ -256,16 +256,16 @@ func TestALinkRefusesWhatItCannotCopy(t *testing.T) {
 	create, nowhere := "link create a --from "+a.addr, freePorts(t, 1)[0]
 	for words, why := range map[string]string{
 		"link create a":                          "--from",
-		"link create a --from " + nowhere:        "no answer from " + nowhere,
+		"link create a --from " + nowhere:        "no response from " + nowhere,
 		"link create a --from " + b.addr:         "cannot mirror itself",
 		"link create a/b --from " + a.addr:       "a link name must",
 		create:                                   "topics of its own, such as both",
 		create + " --readable":                   "both exists here with other content",
 		create + " --topics (":                   "missing closing )",
-		create + " --rename a/":                  "can begin with",
+		create + " --rename a/":                  "not a valid topic name prefix",
 		create + " --skip users":                 "--skip takes",
 		create + " --bandwidth -1":               "--bandwidth",
-		create + " --rename a. --back " + b.addr: "--back goes with no filter",
+		create + " --rename a. --back " + b.addr: "--back cannot be combined with a filter",
 		"link promote a":                         "there is no link",
 	} {
 		refusedAt(t, b, words, why)
@@ -281,7 +281,7 @@ func TestALinkRefusesWhatItCannotCopy(t *testing.T) {
 	refusedAt(t, b, "link create again --rename again. --from "+a.addr, "copied by link a already, as a.orders")
 	refusedAt(t, a, "link create b --rename b. --from "+b.addr, "a.orders came from this cluster")
 	refusedAt(t, b, "link switch a --max-lag 10", "s behind, and --max-lag is 10")
-	refusedAt(t, b, "link promote a", "the source answers")
+	refusedAt(t, b, "link promote a", "the source is reachable")
 	refusedAt(t, b, "link delete a", "has 1 mirrors")
 	refusedAt(t, b, "topic alter a.orders --partitions 2", "is a mirror")
 	if _, code, err := openWire(t, b.addr).produce("a.orders", 0, recordBatch([]byte("no"))); err != nil || code != kerr.PolicyViolation.Code {
@@ -346,7 +346,7 @@ func TestALinkFollowsItsSourceOrSaysWhyNot(t *testing.T) {
 	for topic, partitions := range map[string]int32{"grows": 3, "overtaken": 1, "emptied": 1, "shorter": 1} {
 		awaitSame(t, a, b, "", topic, partitions)
 	}
-	for _, text := range []string{"made it anew", "the source does not have the topic: gone", "deleted offsets 11 to 21", "their 7 records are in shorter.lost"} {
+	for _, text := range []string{"re-created at the source", "the source does not have the topic: gone", "deleted offsets 11 to 21", "their 7 records are in shorter.lost"} {
 		awaitSaid(t, b, "link describe", text, true)
 	}
 	for text, has := range map[string]bool{"777777": true, "86400123": false, "retention.ms": true} {

@@ -9,7 +9,7 @@ import (
 )
 
 // renumberCoordinators prepares a switch: no group is to have a coordinator with the id that it has at the source. librdkafka ignores the new address
-// of a coordinator whose id is the same, and a member could lose its session before it learns better (broker/standby_coordinators.go).
+// of a coordinator whose id is the same, and a member could lose its session before it learns better (broker/internal/standby).
 func (s *source) renumberCoordinators(ctx context.Context) error {
 	topic, ok := s.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
 	if !ok {
@@ -34,7 +34,7 @@ func (s *source) renumberCoordinators(ctx context.Context) error {
 	if len(moves.Partitions) == 0 {
 		return nil
 	}
-	// The answers for single partitions are not read: one that can't be moved is no reason to give up a switch.
+	// The responses for single partitions are not read: one that can't be moved is no reason to give up a switch.
 	if _, err := s.Quorum.Submit(ctx, moves); err != nil {
 		return err
 	}

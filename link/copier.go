@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// copier copies the partitions of a link that this node leads. It gives each to the lane of the source's broker that leads it. After any error the
-// lane gives it back, and the copier asks the source's metadata again.
+// copier copies the partitions of a link that this node leads. It gives each to the fetcher of the source's broker that leads it. After any error the
+// fetcher gives it back, and the copier asks the source's metadata again.
 type copier struct {
 	*source
 	wake  chan struct{}
@@ -25,10 +25,10 @@ type copier struct {
 
 	verifications chan struct{} // a semaphore
 
-	// Of the goroutine in run.
-	image *controller.Image
-	lanes map[int32]*lane
-	all   sync.WaitGroup
+	// Owned by the goroutine in run.
+	image    *controller.Image
+	fetchers map[int32]*fetcher
+	all      sync.WaitGroup
 
 	mu        sync.Mutex
 	mirrors   map[kafkaproto.TopicPartition]*mirror
@@ -43,16 +43,16 @@ type mirror struct {
 	sourceID kafkaproto.TopicID
 
 	// copier.mu guards these.
-	lane       *lane // nil: the copier has it, unless verifying
+	fetcher    *fetcher // nil: the copier has it, unless verifying
 	verifying  bool
 	err        error // why it is not being copied
 	retryAt    time.Time
 	failures   int
 	sourceEnd  kafkaproto.Offset
 	completeAt time.Time // what the source had committed by then is here
-	caughtUp   bool      // so each answer of its lane that leaves it out moves completeAt
+	caughtUp   bool      // so each response of its fetcher that leaves it out moves completeAt
 
-	// Whoever has the mirror owns these.
+	// Owned by the goroutine that has the mirror.
 	sourceEpoch int32
 	from        kafkaproto.Offset      // where the next fetch begins
 	lastEpoch   kafkaproto.LeaderEpoch // of the record before
@@ -62,23 +62,23 @@ type mirror struct {
 }
 
 var (
-	errNotYet = errors.New("the source has not answered yet")
-	errCut    = errors.New("the log was cut, and waits for a new leader epoch")
+	errNoResponseYet = errors.New("waiting for the first fetch response")
+	errTruncated     = errors.New("log truncated; waiting for a new leader epoch")
 )
 
 // The pause after an error doubles from the first to the second.
 const (
-	leastPause = 50 * time.Millisecond
-	mostPause  = 2 * time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 2 * time.Second
 )
 
 func newCopier(s *source) *copier {
-	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), lanes: map[int32]*lane{}}
+	return &copier{source: s, wake: make(chan struct{}, 1), verifications: make(chan struct{}, maxVerifications), fetchers: map[int32]*fetcher{}}
 }
 
 func (c *copier) run(ctx context.Context) {
 	defer c.all.Wait()
-	for next := mostPause; c.wait(ctx, next, c.wake); {
+	for next := maxBackoff; c.wait(ctx, next, c.wake); {
 		c.followImage()
 		var due, cut []*mirror
 		due, cut, next = c.due()
@@ -99,7 +99,7 @@ func (c *copier) followImage() {
 		whole := c.eachLed(mirrorsOf(image, l.Name), func(t *controller.Topic, at place, led partition.Mirror) {
 			m := c.mirrors[led.P.ID()] // only this goroutine changes the map
 			if m == nil || m.Mirror != led {
-				m = &mirror{Mirror: led, place: at, sourceID: t.Origin.SourceID, err: errNotYet, sourceEnd: kafkaproto.NoOffset}
+				m = &mirror{Mirror: led, place: at, sourceID: t.Origin.SourceID, err: errNoResponseYet, sourceEnd: kafkaproto.NoOffset}
 			}
 			mirrors[led.P.ID()] = m
 		})
@@ -110,8 +110,8 @@ func (c *copier) followImage() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, m := range c.mirrors {
-		if mirrors[id] != m && m.lane != nil {
-			m.lane.leaving = append(m.lane.leaving, m)
+		if mirrors[id] != m && m.fetcher != nil {
+			m.fetcher.leaving = append(m.fetcher.leaving, m)
 		}
 	}
 	c.mirrors = mirrors
@@ -135,17 +135,17 @@ func (s *Service) eachLed(topics []*controller.Topic, visit func(*controller.Top
 	return whole
 }
 
-// due returns the mirrors that need a lane, those that need a leader epoch, and when there will be more.
+// due returns the mirrors that need a fetcher, those that need a leader epoch, and when there will be more.
 func (c *copier) due() (due, cut []*mirror, next time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, next := c.now(), mostPause
+	now, next := c.now(), maxBackoff
 	for _, m := range c.mirrors {
 		switch {
-		case m.lane != nil, m.verifying:
+		case m.fetcher != nil, m.verifying:
 		case m.retryAt.After(now):
-			next = min(next, max(m.retryAt.Sub(now), leastPause))
-		case errors.Is(m.err, errCut):
+			next = min(next, max(m.retryAt.Sub(now), minBackoff))
+		case errors.Is(m.err, errTruncated):
 			cut = append(cut, m)
 		default:
 			due = append(due, m)
@@ -159,15 +159,15 @@ func (c *copier) renewEpochs(ctx context.Context, cut []*mirror) {
 	for _, m := range cut {
 		topics = append(topics, controller.MirrorTopic{Name: m.Topic, ID: m.P.ID().Topic, Origin: controller.Origin{Link: c.opened.Name}, Renew: []int32{m.Partition}})
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
-	err := errors.Join(errCut, c.mirrorTopics(ctx, topics))
+	err := errors.Join(errTruncated, c.mirrorTopics(ctx, topics))
 	for _, m := range cut {
 		c.failed(m, err) // the new epoch replaces it
 	}
 }
 
-// assign gives mirrors to the lanes of their leaders at the source.
+// assign gives mirrors to the fetchers of their leaders at the source.
 func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 	if len(mirrors) == 0 {
 		return
@@ -177,7 +177,7 @@ func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 		names = append(names, c.sourceName(m.Topic))
 	}
 	slices.Sort(names)
-	limited, cancel := context.WithTimeout(ctx, nodeTime)
+	limited, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	resp, err := c.metadata(limited, slices.Compact(names))
 	if err != nil {
@@ -196,7 +196,7 @@ func (c *copier) assign(ctx context.Context, mirrors []*mirror) {
 			c.failed(m, err)
 		}
 	}
-	for _, l := range c.lanes {
+	for _, l := range c.fetchers {
 		signal(l.wake)
 	}
 }
@@ -206,9 +206,9 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	case t == nil || t.ErrorCode == kafkaproto.ErrUnknownTopicOrPartition.Num:
 		return stopped{fmt.Errorf("the source does not have the topic: %s keeps its records until it is deleted here", m.Topic)}
 	case t.ErrorCode != 0:
-		return c.refusal(t.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
+		return c.sourceError(t.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
 	case t.TopicID != m.sourceID:
-		return errMadeAnew(m.Topic)
+		return errRecreated(m.Topic)
 	case int(m.Partition) >= len(t.Partitions):
 		return stopped{fmt.Errorf("the topic has only %d partitions at the source", len(t.Partitions))}
 	}
@@ -217,15 +217,15 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	case p.Leader < 0:
 		return errors.New("the partition has no leader at the source")
 	case p.LeaderEpoch >= int32(m.Epoch):
-		return fmt.Errorf("its leader epoch is not above the source's yet, %d", p.LeaderEpoch)
+		return fmt.Errorf("waiting for a leader epoch above the source's (%d)", p.LeaderEpoch)
 	}
 	if err := m.fromEnd(); err != nil {
 		return err
 	}
-	l := c.lanes[p.Leader]
+	l := c.fetchers[p.Leader]
 	if l == nil {
-		l = newLane(c, p.Leader)
-		c.lanes[p.Leader] = l
+		l = newFetcher(c, p.Leader)
+		c.fetchers[p.Leader] = l
 		c.all.Go(func() { l.run(ctx) })
 	}
 	c.mu.Lock()
@@ -239,7 +239,7 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 		c.all.Go(func() { c.verify(ctx, m, l.broker) })
 		return nil
 	}
-	m.lane = l
+	m.fetcher = l
 	l.joining = append(l.joining, m)
 	return nil
 }
@@ -256,33 +256,33 @@ func (c *copier) failed(m *mirror, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if errors.As(err, &stopped{}) && !errors.As(m.err, &stopped{}) {
-		c.Logger.Warn("a mirror is not being copied", "link", c.opened.Name, "partition", m.String(), "error", err)
+		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
-	if c.Retrying != nil && err != nil && !errors.Is(err, errCut) && !errors.Is(err, errVerifying) && !errors.Is(err, context.Canceled) {
+	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, context.Canceled) {
 		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
 	}
 	m.completeAt = m.complete()
-	m.lane, m.err, m.caughtUp = nil, err, false
-	m.retryAt = c.now().Add(min(leastPause<<min(m.failures, 10), mostPause))
+	m.fetcher, m.err, m.caughtUp = nil, err, false
+	m.retryAt = c.now().Add(min(minBackoff<<min(m.failures, 10), maxBackoff))
 	m.failures++
 	signal(c.wake)
 }
 
 // complete returns the time up to which the mirror has what the source has committed. copier.mu is held.
 func (m *mirror) complete() time.Time {
-	if m.caughtUp && m.lane.askedAt.After(m.completeAt) {
-		return m.lane.askedAt
+	if m.caughtUp && m.fetcher.sentAt.After(m.completeAt) {
+		return m.fetcher.sentAt
 	}
 	return m.completeAt
 }
 
 // note keeps something that has happened to a log for describe.
 func (c *copier) note(m *mirror, text string) {
-	c.Logger.Warn("a mirror was cut", "link", c.opened.Name, "partition", m.String(), "why", text)
+	c.Logger.Warn("mirror truncated", "link", c.opened.Name, "partition", m.String(), "reason", text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.events = append(c.events, fmt.Sprintf("%s %s: %s", c.now().UTC().Format(time.RFC3339), m, text))
-	c.events = c.events[max(0, len(c.events)-mostLines):]
+	c.events = c.events[max(0, len(c.events)-maxLines):]
 }
 
 func (c *copier) maxFetchBytes() int32 {
@@ -292,16 +292,16 @@ func (c *copier) maxFetchBytes() int32 {
 	return fetchBytes
 }
 
-// pace counts bytes that a fetch has brought, and returns how long the lane has to wait to keep the bandwidth.
-func (c *copier) pace(bytes int, askedAt time.Time) time.Duration {
+// pace counts bytes that a fetch has brought, and returns how long the fetcher has to wait to keep the bandwidth.
+func (c *copier) pace(bytes int, sentAt time.Time) time.Duration {
 	c.bytes.Add(int64(bytes))
 	if c.Bandwidth == 0 || bytes == 0 {
 		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.nextFetch.Before(askedAt) {
-		c.nextFetch = askedAt
+	if c.nextFetch.Before(sentAt) {
+		c.nextFetch = sentAt
 	}
 	c.nextFetch = c.nextFetch.Add(time.Duration(bytes) * time.Second / time.Duration(c.Bandwidth))
 	return c.nextFetch.Sub(c.now())

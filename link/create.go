@@ -14,15 +14,15 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// reachTime limits the first contact with another cluster. It is below the time for which a link waits for an answer, so that a source can say
+// connectTimeout limits the first contact with another cluster. It is below the time for which a link waits for a response, so that a source can say
 // that it does not reach this cluster.
-const reachTime = 8 * time.Second
+const connectTimeout = 8 * time.Second
 
 // create checks all that the link will need at the source before it changes anything.
 func (s *Service) create(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && !r.Force {
-		return nil, fmt.Errorf("link %s exists: --replace gives it other settings or credentials", r.Name)
+		return nil, fmt.Errorf("link %s exists: use --replace to change its settings or credentials", r.Name)
 	}
 	src, err := s.reach(ctx, r, old)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *Service) create(ctx context.Context, r *request) (any, error) {
 		}
 	}
 	if r.Back != nil {
-		if err := src.askToPair(ctx, r, old == nil || !old.Paired); err != nil {
+		if err := src.requestPairing(ctx, r, old == nil || !old.Paired); err != nil {
 			return nil, err
 		}
 	}
@@ -55,7 +55,7 @@ func (s *Service) create(ctx context.Context, r *request) (any, error) {
 	if l.State != controller.LinkFollowing {
 		notes[0] = fmt.Sprintf("link %s has the new settings", l.Name)
 	} else if p.selected == 0 {
-		notes = append(notes, "the source shows no such topic to the link's user, who needs Read and DescribeConfigs on them")
+		notes = append(notes, "no matching topic is visible to the link's user, who needs Read and DescribeConfigs on them")
 	}
 	if r.DryRun {
 		return done(r, notes...), nil
@@ -86,7 +86,7 @@ func (s *Service) reach(ctx context.Context, r *request, old *controller.Link) (
 	}
 	l.Settings, l.Secret = string(settings), config.NewSecret(string(secret))
 	src := s.openSource(&l)
-	ctx, cancel := context.WithTimeout(ctx, reachTime)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	m, err := src.metadata(ctx, []string{})
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *source) checkMode(old *controller.Link) error {
 	var before cli.LinkSettings
 	switch l := &s.opened; {
 	case l.Paired && (!l.Standby || !s.copies("groups")):
-		return errors.New("paired clusters copy all topics and groups, and only one serves clients: --back goes with no filter, --rename, --readable or --skip groups")
+		return errors.New("paired clusters copy all topics and groups, and only one serves clients: --back cannot be combined with a filter, --rename, --readable or --skip groups")
 	case old == nil:
 	case json.Unmarshal([]byte(old.Settings), &before) == nil && before.Rename != s.Rename:
 		return fmt.Errorf("the mirrors of link %s have the prefix %q, which can't be changed", l.Name, before.Rename)
@@ -111,10 +111,10 @@ func (s *source) checkMode(old *controller.Link) error {
 	return nil
 }
 
-// firstFetchVersion names topics by id, so that a topic that was made anew can't be taken for the old one.
+// firstFetchVersion names topics by id, so that a topic that was re-created can't be taken for the old one.
 const firstFetchVersion = 13
 
-// checkSource reads all that the link copies, but for records. A topic that can't be copied refuses a new link only: one that exists must be able to
+// checkSource reads all that the link copies, but for records. A topic that can't be copied rejects a new link only: one that exists must be able to
 // get new credentials.
 func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 	versions, err := maxVersions(ctx, s)
@@ -141,8 +141,8 @@ func (s *source) checkSource(ctx context.Context, isNew bool) (*plan, error) {
 	return p, err
 }
 
-// askToPair has the source store the same link, with the way back. A link that is paired for the first time takes the source's epoch.
-func (s *source) askToPair(ctx context.Context, r *request, first bool) error {
+// requestPairing has the source store the same link, with the way back. A link that is paired for the first time takes the source's epoch.
+func (s *source) requestPairing(ctx context.Context, r *request, first bool) error {
 	var epoch int32
 	settings := s.LinkSettings
 	settings.Replicas = 0
@@ -156,7 +156,7 @@ func (s *source) askToPair(ctx context.Context, r *request, first bool) error {
 	return err
 }
 
-// pair answers askToPair with the link's epoch.
+// pair answers requestPairing with the link's epoch.
 func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && (old.Peer != r.Caller || !r.Force && old.State != controller.LinkLeading) {
@@ -171,13 +171,13 @@ func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 	if l.Peer != r.Caller {
 		return nil, fmt.Errorf("--back leads to cluster %s, not to %s", l.Peer, r.Caller)
 	}
-	other, err := src.askPeer(ctx, false)
+	other, err := src.readPeerState(ctx, false)
 	if err != nil {
 		return nil, fmt.Errorf("--back: %w", err)
 	}
 	if old == nil {
 		if other.State != "" && other.State != controller.LinkFollowing {
-			return nil, fmt.Errorf("there is no link %s here, and both clusters take writes", l.Name)
+			return nil, fmt.Errorf("there is no link %s here, and both clusters accept writes", l.Name)
 		}
 		l.State, l.Epoch = controller.LinkLeading, other.Epoch
 	}
@@ -192,7 +192,7 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	}
 	mirrors := len(mirrorsOf(s.Quorum.Image(), l.Name))
 	if mirrors > 0 && l.State == controller.LinkFollowing && !r.Force {
-		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or give --delete-mirrors", l.Name, mirrors)
+		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors", l.Name, mirrors)
 	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
 	return done(r, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors)), err

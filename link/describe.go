@@ -193,7 +193,7 @@ func (s *source) status(ctx context.Context, l *controller.Link, everyPartition 
 		Details: []cli.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.silent)...)), Events: sorted(all.Events),
 	}
 	for _, p := range all.Partitions {
-		if everyPartition || p.State != cli.LinkCopying && len(out.Details) < mostLines {
+		if everyPartition || p.State != cli.LinkCopying && len(out.Details) < maxLines {
 			out.Details = append(out.Details, p.LinkPartition)
 		}
 	}

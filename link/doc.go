@@ -1,9 +1,10 @@
 // Package link copies another cluster, Apache Kafka or StreamBus, into this one, and moves the writes between the two. It reads the source as a
 // consumer does, and writes there only what clients send just after a switch (relay.go). It keeps no state of its own: links are in the metadata
-// (controller.Link), and a copy goes on where its log ends.
+// (controller.Link), and a copy continues where its log ends.
 //
-// Every broker copies the partitions of mirrors that it leads (copier.go, lane.go). The active broker with the lowest id also follows the source's
-// topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller refuses what is out of
+// Every broker copies the partitions of mirrors that it leads (copier.go, fetcher.go, gaps.go).
+// The active broker with the lowest id also follows the source's
+// topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller rejects what is out of
 // date.
 //
 // Paired clusters also copy the topics of their coordinators. So a switch (switch.go) is to clients what an election of every leader is: members

@@ -174,7 +174,7 @@ func (c *copier) sourceReader(ctx context.Context, m *mirror, leader kmsg.Reques
 		if err != nil {
 			return nil, 0, err
 		}
-		return p.RecordBatches, kafkaproto.Offset(p.HighWatermark), c.refusal(p.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
+		return p.RecordBatches, kafkaproto.Offset(p.HighWatermark), c.sourceError(p.ErrorCode, "Read", "--topic "+c.sourceName(m.Topic))
 	}
 }
 

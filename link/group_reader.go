@@ -42,13 +42,13 @@ func (gr groupReader) listGroups(ctx context.Context) (consumers, shares []strin
 			consumers = append(consumers, g.Group)
 		}
 	}
-	return consumers, shares, errors.Join(err, gr.refusal(list.ErrorCode, "Describe", "--cluster"))
+	return consumers, shares, errors.Join(err, gr.sourceError(list.ErrorCode, "Describe", "--cluster"))
 }
 
 // coordinatorError names the missing ACL if the source rejected FindCoordinator.
 func (gr groupReader) coordinatorError(err error) error {
 	if kind, _ := cli.BrokerError(err); kind != nil {
-		return gr.refusal(kind.Code, "Describe", "--group '*'")
+		return gr.sourceError(kind.Code, "Describe", "--group '*'")
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func (gr groupReader) readOffsets(ctx context.Context, names []string) (map[stri
 		}
 		for _, g := range resp.Groups {
 			if g.ErrorCode != kafkaproto.ErrGroupIDNotFound.Num {
-				errs = append(errs, gr.refusal(g.ErrorCode, "Describe", "--group "+g.Group))
+				errs = append(errs, gr.sourceError(g.ErrorCode, "Describe", "--group "+g.Group))
 				offsets[g.Group] = gr.offsetsOf(g.Topics)
 			}
 		}
@@ -105,7 +105,7 @@ func (gr groupReader) readShareOffsets(ctx context.Context, names []string) (map
 				continue
 			}
 			offsets[g.GroupID], err = gr.startOffsetsOf(g.Topics)
-			errs = append(errs, about("share group "+g.GroupID, errors.Join(err, gr.refusal(g.ErrorCode, "Describe", "--group "+g.GroupID))))
+			errs = append(errs, about("share group "+g.GroupID, errors.Join(err, gr.sourceError(g.ErrorCode, "Describe", "--group "+g.GroupID))))
 		}
 	}
 	return offsets, errors.Join(errs...)
@@ -118,7 +118,7 @@ func (gr groupReader) startOffsetsOf(topics []kmsg.DescribeShareGroupOffsetsResp
 			if p.ErrorCode == 0 && p.StartOffset >= 0 {
 				offsets = append(offsets, offset{place: at, Offset: p.StartOffset, Epoch: -1})
 			} else if gr.topics.selects(t.Topic) {
-				err = errors.Join(err, about(at.String(), gr.refusal(p.ErrorCode, "Describe", "--topic "+t.Topic)))
+				err = errors.Join(err, about(at.String(), gr.sourceError(p.ErrorCode, "Describe", "--topic "+t.Topic)))
 			}
 		}
 	}
@@ -143,7 +143,7 @@ func (gr groupReader) readGroupConfigs(ctx context.Context) (groupConfigs, error
 			break
 		}
 		for _, r := range resp.Resources {
-			errs = append(errs, gr.refusal(r.ErrorCode, "DescribeConfigs", "--group "+r.ResourceName))
+			errs = append(errs, gr.sourceError(r.ErrorCode, "DescribeConfigs", "--group "+r.ResourceName))
 			set := map[string]string{}
 			for _, c := range r.Configs {
 				if c.Source == kmsg.ConfigSourceGroupConfig && c.Value != nil {
@@ -183,5 +183,5 @@ func (gr groupReader) configuredGroups(ctx context.Context) (names []string, err
 			names = append(names, r.Name)
 		}
 	}
-	return names, gr.refusal(resp.ErrorCode, "DescribeConfigs", "--cluster")
+	return names, gr.sourceError(resp.ErrorCode, "DescribeConfigs", "--cluster")
 }

@@ -83,7 +83,7 @@ func FuzzNothingIsDoneWithoutTheRight(f *testing.F) {
 	f.Add([]byte(`{"op":"secret`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		_, err := (&Service{}).Serve(t.Context(), body, func(kmsg.ACLOperation, string) error { return kafkaproto.ErrClusterAuthorizationFailed }, nil)
-		if !errors.Is(err, errUnreadable) && !errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed) {
+		if !errors.Is(err, errMalformed) && !errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed) {
 			t.Error(err)
 		}
 	})

@@ -1,7 +1,7 @@
 package link
 
 // A mirror has records that its source lacks after an unclean election there, or when it was the source itself and the other cluster was promoted.
-// They were acknowledged to somebody, so they go to the same partition of TOPIC.lost before the mirror is cut.
+// They were acknowledged, so they go to the same partition of TOPIC.lost before the mirror is truncated.
 
 import (
 	"context"
@@ -39,7 +39,7 @@ func (c *copier) diverged(ctx context.Context, m *mirror, from kafkaproto.Offset
 	case err != nil:
 		return err
 	case from < ends.Local || from >= ends.Next || ends.Next-from > math.MaxInt32:
-		return stopped{fmt.Errorf("the source has other records from offset %d on, where this log (%d to %d on disk) can't be cut: the topic is copied anew when %s is deleted here",
+		return stopped{fmt.Errorf("the source diverges at offset %d, where this log (%d to %d on disk) cannot be truncated: delete %s in this cluster to copy it again",
 			from, ends.Local, ends.Next, m.Topic)}
 	}
 	kept := 0
@@ -54,7 +54,7 @@ func (c *copier) diverged(ctx context.Context, m *mirror, from kafkaproto.Offset
 	if kept > 0 {
 		c.note(m, fmt.Sprintf("the source lacks offsets %d to %d; their %d records are in %s", from, ends.Next-1, kept, m.Topic+lostSuffix))
 	}
-	return errCut
+	return errTruncated
 }
 
 // keep returns when the records between two offsets are committed in TOPIC.lost.
@@ -163,19 +163,19 @@ func (c *copier) lostTopic(ctx context.Context, m *mirror) (*controller.Topic, e
 	default:
 		want.ID = t.ID
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	err := c.mirrorTopics(ctx, []controller.MirrorTopic{want})
 	if t, ok := c.Quorum.Image().Topic(want.Name); ok && t.KeepsLost() && int(m.Partition) < len(t.Partitions) {
 		return t, nil // perhaps by another partition
 	}
-	return nil, errors.Join(errors.New("it can't be created"), err)
+	return nil, errors.Join(errors.New("cannot create the topic"), err)
 }
 
 // keepLost answers sendLost when the batches are committed.
 func (s *Service) keepLost(ctx context.Context, r *request) (any, error) {
 	if r.Lost == nil {
-		return nil, errUnreadable
+		return nil, errMalformed
 	}
 	t, ok := s.Quorum.Image().Topic(r.Lost.Topic)
 	if !ok || !t.KeepsLost() {
@@ -192,7 +192,7 @@ func (s *Service) keepLost(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.retry(ctx, nodeTime/2, func() error {
+	return nil, s.retry(ctx, nodeTimeout/2, func() error {
 		ends, err := partition.Mirror{P: p, Epoch: epoch}.Ends()
 		if err == nil && ends.High < ends.Next {
 			err = kafkaproto.ErrNotEnoughReplicasAfterAppend

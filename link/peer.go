@@ -27,7 +27,7 @@ type peerState struct {
 	Internal    []string               `json:"internal,omitempty"`
 }
 
-func (s *source) askPeer(ctx context.Context, details bool) (*peerState, error) {
+func (s *source) readPeerState(ctx context.Context, details bool) (*peerState, error) {
 	other := &peerState{}
 	switch err := s.callPeer(ctx, opPeer, request{LinkRequest: cli.LinkRequest{Partitions: details}}, other); {
 	case errors.Is(err, cli.ErrNoLinks):
@@ -38,8 +38,8 @@ func (s *source) askPeer(ctx context.Context, details bool) (*peerState, error) 
 	return other, s.checkCluster(other.Cluster)
 }
 
-// tellPeer answers askPeer.
-func (s *Service) tellPeer(_ context.Context, r *request) (any, error) {
+// servePeerState answers readPeerState.
+func (s *Service) servePeerState(_ context.Context, r *request) (any, error) {
 	image := s.Quorum.Image()
 	out := peerState{Cluster: image.ClusterID(), Index: image.LastIndex()}
 	l := image.Link(r.Name)
@@ -63,8 +63,8 @@ func (s *Service) tellPeer(_ context.Context, r *request) (any, error) {
 	return out, nil
 }
 
-// peerTime limits a question about the state of the other cluster.
-const peerTime = 3 * time.Second
+// peerTimeout limits a question about the state of the other cluster.
+const peerTimeout = 3 * time.Second
 
 // syncState finishes what a command has left half done, and what the other cluster of a pair has decided.
 func (s *source) syncState(ctx context.Context, l *controller.Link) error {
@@ -72,7 +72,7 @@ func (s *source) syncState(ctx context.Context, l *controller.Link) error {
 	case l.State == controller.LinkPromoting:
 		return s.finishPromotion(ctx)
 	case l.State == controller.LinkHolding && s.now().UnixMilli() > l.Deadline:
-		s.Logger.Warn("a switch has not ended in time: this cluster takes writes again", "link", l.Name)
+		s.Logger.Warn("switch timed out; accepting writes again", "link", l.Name)
 		return s.alter(ctx, turned(l, controller.LinkLeading, l.Epoch))
 	case l.State == controller.LinkHolding || !l.Paired:
 		return nil
@@ -82,11 +82,11 @@ func (s *source) syncState(ctx context.Context, l *controller.Link) error {
 
 // followEpoch takes the role that the other cluster leaves to this one, if that has the higher epoch: it has handed over, or was promoted.
 func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
-	limited, cancel := context.WithTimeout(ctx, peerTime)
+	limited, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	other, err := s.askPeer(limited, false)
+	other, err := s.readPeerState(limited, false)
 	if err == nil && other.Epoch > l.Epoch {
-		other, err = s.askPeer(limited, true)
+		other, err = s.readPeerState(limited, true)
 	}
 	switch {
 	case err != nil:
@@ -98,7 +98,7 @@ func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
 	case other.State == controller.LinkFollowing:
 		err = s.alter(ctx, turned(l, controller.LinkLeading, other.Epoch))
 	default:
-		s.Logger.Warn("the other cluster was promoted: this one takes no writes, and follows it", "link", l.Name, "epoch", other.Epoch)
+		s.Logger.Warn("peer cluster was promoted; following it", "link", l.Name, "epoch", other.Epoch)
 		c := turned(l, controller.LinkFollowing, other.Epoch)
 		c.PeerEpoch, c.Copied, c.Link.Seen = other.LeaderEpoch, -1, other.Seen
 		err = s.alter(ctx, c)
@@ -111,9 +111,9 @@ func (s *source) followEpoch(ctx context.Context, l *controller.Link) error {
 }
 
 // AskPeers finds out whether the other cluster of a pair was promoted while this node was away. A node calls it before it serves clients. If there is
-// no answer the node serves all the same: the loss of a standby must not stop the cluster that it copies.
+// no response the node serves all the same: the loss of a standby must not stop the cluster that it copies.
 func (s *Service) AskPeers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for _, l := range s.Quorum.Image().Links() {
 		if !l.Paired || l.State == controller.LinkFollowing {
@@ -121,7 +121,7 @@ func (s *Service) AskPeers(ctx context.Context) {
 		}
 		src := s.openSource(l)
 		if err := src.followEpoch(ctx, l); err != nil {
-			s.Logger.Warn("it is not known whether the other cluster was promoted", "link", l.Name, "error", err)
+			s.Logger.Warn("cannot check whether the peer cluster was promoted", "link", l.Name, "error", err)
 		}
 		src.close()
 	}

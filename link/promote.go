@@ -13,7 +13,7 @@ import (
 func (s *Service) findFollowing(ctx context.Context, name string) (*controller.Link, *running, error) {
 	l, r, err := s.find(ctx, name)
 	if err == nil && l.State != controller.LinkFollowing {
-		err = fmt.Errorf("link %s is %s here: the command is for the cluster that follows", name, l.State)
+		err = fmt.Errorf("link %s is %s here: run the command on the following cluster", name, l.State)
 	}
 	return l, r, err
 }
@@ -24,15 +24,15 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if !r.Force {
-		probe, cancel := context.WithTimeout(ctx, peerTime)
+		probe, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
 		if _, err := run.metadata(probe, []string{}); err == nil {
-			return nil, errors.New("the source answers: `link switch` loses nothing. --force promotes all the same")
+			return nil, errors.New("the source is reachable: use `link switch`, which loses no records, or --force to promote anyway")
 		}
 	}
 	all := run.gather(ctx)
 	lag := all.lag()
-	notes := []string{fmt.Sprintf("%d partitions of link %s take writes here", lag.Partitions, l.Name)}
+	notes := []string{fmt.Sprintf("%d partitions of link %s are writable here", lag.Partitions, l.Name)}
 	unknown := 0
 	for _, p := range all.Partitions {
 		if p.SecondsBehind < 0 {
@@ -40,10 +40,10 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		}
 	}
 	if unknown < lag.Partitions {
-		notes = append(notes, fmt.Sprintf("they lack %d records that the source had told of, and may lack what it took in the last %.1f s", lag.RecordsBehind, lag.SecondsBehind))
+		notes = append(notes, fmt.Sprintf("they lack %d records that the source had reported, and may lack its writes of the last %.1f s", lag.RecordsBehind, lag.SecondsBehind))
 	}
 	if unknown > 0 {
-		notes = append(notes, fmt.Sprintf("what %d of them lack is not known: their leaders have not reached the source", unknown))
+		notes = append(notes, fmt.Sprintf("the lag of %d of them is unknown: their leaders have not reached the source", unknown))
 	}
 	if lag.Stopped > 0 {
 		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their state from before that", lag.Stopped))
@@ -72,8 +72,8 @@ func (s *source) takeWrites(ctx context.Context, dryRun bool) error {
 	if err := s.alter(ctx, c); err != nil || dryRun {
 		return err
 	}
-	s.Logger.Info("the mirrors of a link become topics", "link", l.Name, "epoch", c.Link.Epoch)
-	return about("the promotion goes on by itself, and waits for", s.retry(ctx, 2*nodeTime, func() error { return s.finishPromotion(ctx) }))
+	s.Logger.Info("promoting mirrors", "link", l.Name, "epoch", c.Link.Epoch)
+	return about("the promotion continues in the background; waiting for", s.retry(ctx, 2*nodeTimeout, func() error { return s.finishPromotion(ctx) }))
 }
 
 // finishPromotion lets the clients of a standby in, once no group is ahead of a log. A copy of __consumer_offsets may be newer than those of topics.
@@ -82,7 +82,7 @@ func (s *source) finishPromotion(ctx context.Context) error {
 	if l == nil || l.State != controller.LinkPromoting {
 		return nil
 	}
-	all := s.gather(ctx) // a broker that has answered knows of the promotion, and refuses no write any more
+	all := s.gather(ctx) // a broker that has answered knows of the promotion, and rejects no write any more
 	if l.Standby {
 		if all.silent != nil {
 			return all.silent

@@ -1,6 +1,6 @@
 package link
 
-// After a switch the cluster that has handed over passes some requests of its clients on to the other one. broker/standby_relay.go says which, and why.
+// After a switch the cluster that handed over relays some client requests to the active one. broker/internal/standby decides which.
 
 import (
 	"context"
@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// relayFor is how long after a switch requests are passed on. Clients ask for metadata by themselves after five minutes, and so move without an error.
+	// relayFor is how long after a switch requests are relayed. Clients ask for metadata by themselves after five minutes, and so move without an error.
 	relayFor = 6 * time.Minute
-	// relayTime limits how long one request waits for the other cluster.
-	relayTime = 5 * time.Second
+	// relayTimeout limits how long one request waits for the other cluster.
+	relayTimeout = 5 * time.Second
 	// leadersAge is how long the other cluster's leaders are believed while they take records.
 	leadersAge = time.Minute
 )
@@ -27,8 +27,8 @@ var errNotTakenOver = errors.New("the other cluster has not taken over yet")
 
 // Relay implements broker.Links.
 func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kmsg.Response, error) {
-	// A request that is cancelled closes the connection that others share, so it goes on when its client hangs up.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayTime)
+	// A request that is cancelled closes the connection that others share, so it continues when its client hangs up.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayTimeout)
 	defer cancel()
 	_, r, err := s.find(ctx, name)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *Service) Relay(ctx context.Context, name string, req kmsg.Request) (kms
 
 // whileStandby calls try until it succeeds, ctx ends, or the writes have come back to this cluster.
 func (s *source) whileStandby(ctx context.Context, try func() error) (err error) {
-	_ = s.retry(ctx, relayTime, func() error {
+	_ = s.retry(ctx, relayTimeout, func() error {
 		if err = try(); s.following() == nil {
 			return nil
 		}
@@ -61,7 +61,7 @@ func (s *source) whileStandby(ctx context.Context, try func() error) (err error)
 	return err
 }
 
-// notYet tells whether an error may be that of a cluster which is about to take over.
+// notYet reports whether an error may be that of a cluster which is about to take over.
 func notYet(code int16) bool {
 	switch kafkaproto.ErrorForCode(code) {
 	case kafkaproto.ErrNotLeaderOrFollower, kafkaproto.ErrPolicyViolation, kafkaproto.ErrNotCoordinator, kafkaproto.ErrCoordinatorNotAvailable,
@@ -112,7 +112,7 @@ func (s *source) relayProduce(ctx context.Context, req *kmsg.ProduceRequest) (km
 	return resp, nil
 }
 
-// relayed is a batch on its way, and the place of its answer.
+// relayed is a batch on its way, and the place of its response.
 type relayed struct {
 	topic  *kmsg.ProduceRequestTopic
 	batch  kmsg.ProduceRequestTopicPartition
@@ -171,11 +171,11 @@ func (s *source) leadersOf(ctx context.Context, batches []relayed, age time.Dura
 	return leaders, nil
 }
 
-// produceAt notes the answers of one broker, and returns the batches that it has refused for now. Without an answer none is sent again: it may have
+// produceAt notes the responses of one broker, and returns the batches that it has rejected for now. Without a response none is sent again: it may have
 // been written, and only the producer knows whether it can be repeated.
 func (s *source) produceAt(ctx context.Context, broker int32, batches []relayed) (refused []relayed) {
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(relayTime.Milliseconds())
+	req.Acks, req.TimeoutMillis = -1, int32(relayTimeout.Milliseconds())
 	for _, b := range batches {
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: b.topic.Topic, TopicID: b.topic.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{b.batch}})
 	}

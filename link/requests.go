@@ -84,7 +84,7 @@ func operations() map[string]operation {
 		"promote":  {alter, (*Service).promote},
 		"delete":   {alter, (*Service).delete},
 		"users":    {alter, (*Service).users},
-		opPeer:     {describe, (*Service).tellPeer},
+		opPeer:     {describe, (*Service).servePeerState},
 		opPair:     {alter, (*Service).pair},
 		opHold:     {alter, (*Service).hold},
 		opRelease:  {alter, (*Service).release},
@@ -99,8 +99,8 @@ func operations() map[string]operation {
 
 // Limits of a request.
 const (
-	requestTime = time.Minute
-	nodeTime    = 10 * time.Second
+	requestTimeout = time.Minute
+	nodeTimeout    = 10 * time.Second
 )
 
 // Serve implements broker.Links.
@@ -112,7 +112,7 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	err := json.Unmarshal(body, &head)
 	op, known := operations()[head.Op]
 	if err != nil || !known {
-		return nil, errUnreadable
+		return nil, errMalformed
 	}
 	what := fmt.Sprintf("%s %.249s", head.Op, head.Name)
 	if head.DryRun {
@@ -123,14 +123,14 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	}
 	var r request
 	if json.Unmarshal(body, &r) != nil {
-		return nil, errUnreadable
+		return nil, errMalformed
 	}
 	for _, u := range r.Users {
 		if err := mayAlterUser(u.Name); err != nil {
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if r.Index == 0 || r.Index > s.Quorum.Image().LastIndex() {
 		s.CatchUp(ctx)
@@ -145,8 +145,8 @@ func (s *Service) Serve(ctx context.Context, body []byte, authorize func(kmsg.AC
 	return json.Marshal(answer)
 }
 
-// errUnreadable has nothing of the request, which may have secrets.
-var errUnreadable = kafkaproto.ErrInvalidRequest.With("this release does not know such a request about links")
+// errMalformed has nothing of the request, which may have secrets.
+var errMalformed = kafkaproto.ErrInvalidRequest.With("malformed link request, or one that this release does not support")
 
 // withCode returns an error whose whole text reaches the client.
 func withCode(err error) error {
@@ -170,7 +170,7 @@ func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 
 // callNode sends a request about this link to a broker of this cluster, which may be this one.
 func callNode[A any](ctx context.Context, s *source, id int32, op string, r request) (answer A, err error) {
-	ctx, cancel := context.WithTimeout(ctx, nodeTime)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	r.Op, r.Name, r.Index = op, s.opened.Name, s.Quorum.Image().LastIndex()
 	if id == s.NodeID {
@@ -186,7 +186,7 @@ func callNode[A any](ctx context.Context, s *source, id int32, op string, r requ
 	return answer, err
 }
 
-// done is the answer to a command that changes something: what was done, or in a dry run would be.
+// done is the response to a command that changes something: what was done, or in a dry run would be.
 func done(r *request, notes ...string) *cli.LinkAnswer {
 	if r.DryRun {
 		notes = append([]string{"dry run: nothing was changed. Without --dry-run:"}, notes...)

@@ -194,7 +194,7 @@ func (s *Service) retry(ctx context.Context, within time.Duration, try func() er
 
 func (s *Service) now() time.Time { return s.Env.Clock.Now() }
 
-// submit returns the controller's answer to a command.
+// submit returns the controller's response to a command.
 func submit[A any](ctx context.Context, s *Service, c controller.Command) (A, error) {
 	value, err := s.Quorum.Submit(ctx, c)
 	answer, _ := value.(A)

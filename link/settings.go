@@ -25,8 +25,8 @@ func (f filter) selects(name string) bool {
 	return (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
 }
 
-// leastBandwidth keeps the pause after a batch of 1 MB below two minutes.
-const leastBandwidth = 10_000
+// minBandwidth keeps the pause after a batch of 1 MB below two minutes.
+const minBandwidth = 10_000
 
 func newSettings(given cli.LinkSettings) (settings, error) {
 	var errs []error
@@ -50,20 +50,20 @@ func newSettings(given cli.LinkSettings) (settings, error) {
 		}
 	}
 	if controller.ValidateTopicName(s.Rename+"x") != nil {
-		errs = append(errs, fmt.Errorf("no topic's name can begin with %q", s.Rename))
+		errs = append(errs, fmt.Errorf("--rename: %q is not a valid topic name prefix", s.Rename))
 	}
-	if s.Bandwidth != 0 && s.Bandwidth < leastBandwidth {
-		errs = append(errs, fmt.Errorf("--bandwidth is 0 or at least %d bytes per second", leastBandwidth))
+	if s.Bandwidth != 0 && s.Bandwidth < minBandwidth {
+		errs = append(errs, fmt.Errorf("--bandwidth must be 0 or at least %d bytes per second", minBandwidth))
 	}
 	if s.Replicas < 0 {
-		errs = append(errs, errors.New("--replicas is negative"))
+		errs = append(errs, errors.New("--replicas must not be negative"))
 	}
 	return s, errors.Join(errs...)
 }
 
 func (s *settings) copies(part string) bool { return !slices.Contains(s.Skip, part) }
 
-// whole tells whether all topics and groups are selected, under their own names.
+// whole reports whether all topics and groups are selected, under their own names.
 func (s *settings) whole() bool {
 	return s.topics == filter{} && s.groups == filter{} && s.Rename == ""
 }

@@ -71,12 +71,12 @@ func (s *source) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	}
 	resp, err := bounded{s.client}.Request(ctx, req)
 	if err != nil {
-		err = fmt.Errorf("no answer from %s: %w", strings.Join(s.From, ","), err)
+		err = fmt.Errorf("no response from %s: %w", strings.Join(s.From, ","), err)
 	}
 	return resp, err
 }
 
-// bounded returns from a request when its context ends. kgo does not while it waits for the first answer on a connection.
+// bounded returns from a request when its context ends. kgo does not while it waits for the first response on a connection.
 type bounded struct{ to kmsg.Requestor }
 
 // Request implements kmsg.Requestor.
@@ -134,7 +134,7 @@ func maxVersions(ctx context.Context, client kmsg.Requestor) (map[kmsg.Key]int16
 	return versions, nil
 }
 
-// checkCluster refuses another cluster at the source's address.
+// checkCluster rejects another cluster at the source's address.
 func (s *source) checkCluster(id string) error {
 	if want := s.opened.Peer; want != "" && id != want {
 		return stopped{fmt.Errorf("the cluster at %s has the id %s, and the link is for %s", strings.Join(s.From, ","), id, want)}
@@ -151,15 +151,15 @@ func (s *settings) denied(operation, resource string) error {
 		strings.Join(s.From, ","), s.user, operation, resource)}
 }
 
-// refusal is the error for a code in the source's answer, nil for 0.
-func (s *settings) refusal(code int16, operation, resource string) error {
+// sourceError is the error for a code in the source's response, nil for 0.
+func (s *settings) sourceError(code int16, operation, resource string) error {
 	switch err := kafkaproto.ErrorForCode(code); err {
 	case nil:
 		return nil
 	case kafkaproto.ErrTopicAuthorizationFailed, kafkaproto.ErrGroupAuthorizationFailed, kafkaproto.ErrClusterAuthorizationFailed:
 		return s.denied(operation, resource)
 	default:
-		return fmt.Errorf("the source answers %w", err)
+		return fmt.Errorf("the source returned %w", err)
 	}
 }
 
@@ -171,22 +171,22 @@ func (s *source) callPeer(ctx context.Context, op string, r request, answer any)
 	case kind == nil:
 		return err
 	case kind.Code != kafkaproto.ErrClusterAuthorizationFailed.Num:
-		return fmt.Errorf("the other cluster says: %s", text)
+		return fmt.Errorf("the other cluster returned: %s", text)
 	case op == opPeer:
 		return s.denied("Describe", "--cluster")
 	}
 	return s.denied("Alter", "--cluster")
 }
 
-// forwardTime limits how long a client of a standby waits for the other cluster.
-const forwardTime = time.Second
+// forwardTimeout limits how long a client of a standby waits for the other cluster.
+const forwardTimeout = time.Second
 
-var errBothStandby = errors.New("the other cluster serves no clients either")
+var errBothStandby = errors.New("both clusters are standbys")
 
 // AskSource implements broker.Links.
 func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) (resp kmsg.Response, err error) {
-	// A request that is cancelled closes the connection that others share, so it goes on when its client hangs up.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forwardTime)
+	// A request that is cancelled closes the connection that others share, so it continues when its client hangs up.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), forwardTimeout)
 	defer cancel()
 	_, r, err := s.find(ctx, name)
 	for err == nil {

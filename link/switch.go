@@ -8,7 +8,7 @@ package link
 //  4. This cluster sees that epoch, and leads.
 //
 // The broker may die at any step. Before 3 the source takes writes again at its deadline, which changes its link's version, so that a late
-// request to hand over is refused. After 3 another broker does step 4 (syncState). At no time do both take writes.
+// request to hand over is rejected. After 3 another broker does step 4 (syncState). At no time do both take writes.
 
 import (
 	"context"
@@ -25,15 +25,15 @@ import (
 )
 
 const (
-	longestHold = 20 * time.Second // below the 30 s after which clients give up a request
-	settleTime  = 5 * time.Second  // for partitions that wait for an election, before a switch
+	maxHold       = 20 * time.Second // below the 30 s after which clients give up a request
+	settleTimeout = 5 * time.Second  // for partitions that wait for an election, before a switch
 )
 
-const notSwitched = "nothing was switched, and the source takes writes again"
+const notSwitched = "switch cancelled; the source accepts writes again"
 
 func holdOf(r *request) (time.Duration, error) {
-	if r.HoldMillis <= 0 || r.HoldMillis > longestHold.Milliseconds() {
-		return 0, fmt.Errorf("--hold is between 1ms and %v", longestHold)
+	if r.HoldMillis <= 0 || r.HoldMillis > maxHold.Milliseconds() {
+		return 0, fmt.Errorf("--hold must be between 1ms and %v", maxHold)
 	}
 	return time.Duration(r.HoldMillis) * time.Millisecond, nil
 }
@@ -47,7 +47,7 @@ func (s *Service) switchHere(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	other, err := run.askPeer(ctx, false)
+	other, err := run.readPeerState(ctx, false)
 	if err == nil && l.Paired && !r.DryRun {
 		err = run.renumberCoordinators(ctx)
 	}
@@ -68,7 +68,7 @@ func (s *Service) switchHere(ctx context.Context, r *request) (any, error) {
 	if err := run.callPeer(ctx, opHold, request{LinkRequest: r.LinkRequest}, &h); err != nil {
 		return nil, err
 	}
-	note := fmt.Sprintf("this cluster takes the writes of link %s, and cluster %s follows", l.Name, l.Peer)
+	note := fmt.Sprintf("this cluster accepts the writes of link %s, and cluster %s follows", l.Name, l.Peer)
 	if r.DryRun {
 		return done(r, note), nil
 	}
@@ -76,17 +76,17 @@ func (s *Service) switchHere(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	took := s.now().Sub(began).Round(time.Millisecond)
-	s.Logger.Info("the writes have moved to this cluster", "link", l.Name, "took", took)
+	s.Logger.Info("link switched to this cluster", "link", l.Name, "took", took)
 	return done(r, fmt.Sprintf("%s; requests were held for %v", note, took)), nil
 }
 
-// checkReady refuses a switch while something is not copied, or the copy is far behind.
+// checkReady rejects a switch while something is not copied, or the copy is far behind.
 func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int64) error {
 	if err := s.syncMetadata(ctx, l); err != nil {
 		return err
 	}
 	var lag cli.LinkLag
-	err := s.retry(ctx, settleTime, func() error {
+	err := s.retry(ctx, settleTimeout, func() error {
 		all := s.gather(ctx)
 		lag = all.lag()
 		if stops := all.stoppedNotes(); len(stops) > 0 {
@@ -103,17 +103,17 @@ func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int6
 	return err
 }
 
-// checkUsers refuses to send clients to a cluster at which they can't log in. No request tells the keys of users, so a link can't copy them.
+// checkUsers rejects to send clients to a cluster at which they can't log in. No request tells the keys of users, so a link can't copy them.
 func (s *source) checkUsers(ctx context.Context) error {
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, s)
 	if err != nil {
 		return err
 	}
-	errs := []error{s.refusal(resp.ErrorCode, "Describe", "--cluster")}
+	errs := []error{s.sourceError(resp.ErrorCode, "Describe", "--cluster")}
 	for _, user := range resp.Results {
 		for _, c := range user.CredentialInfos {
 			if m := security.ScramMechanism(c.Mechanism); s.Quorum.Image().ScramCredential(user.User, m) == nil {
-				errs = append(errs, fmt.Errorf("user %s has no password for %v here: `streambus user add` gives one", user.User, m))
+				errs = append(errs, fmt.Errorf("user %s has no %v credentials in this cluster: create them with `streambus user add`", user.User, m))
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (s *source) takeOver(ctx context.Context, l *controller.Link, h *held, chan
 		return about(notSwitched, err)
 	}
 	// The source has handed over, or may have.
-	return s.retry(ctx, settleTime, func() error {
+	return s.retry(ctx, settleTimeout, func() error {
 		var asking error
 		if now := s.following(); now != nil {
 			asking = s.followEpoch(ctx, now)
@@ -152,7 +152,7 @@ func (s *source) takeOver(ctx context.Context, l *controller.Link, h *held, chan
 		if s.following() == nil {
 			return nil
 		}
-		return errors.Join(errors.New("it is not known whether the source has handed over; if so, this cluster leads once it reaches it: see `link describe`"), err, asking)
+		return errors.Join(errors.New("switch outcome unknown; if the source has handed over, this cluster leads as soon as it reconnects: see `link describe`"), err, asking)
 	})
 }
 
@@ -167,7 +167,7 @@ func (s *source) awaitEnds(ctx context.Context, ends []offset, within time.Durat
 			case p.End != end.Offset || p.Next != end.Offset:
 				return fmt.Errorf("after %v %s ends at offset %d, and at the source at %d", within, end.place, p.End, end.Offset)
 			case p.LastEpoch != end.Epoch && p.LastEpoch >= 0 && end.Epoch >= 0:
-				return fmt.Errorf("%s ends with other records than at the source", end.place)
+				return fmt.Errorf("%s has diverged from the source: the last leader epochs differ", end.place)
 			}
 		}
 		return nil
@@ -196,8 +196,8 @@ func (s *Service) hold(ctx context.Context, r *request) (any, error) {
 	if l.State != controller.LinkLeading {
 		return nil, fmt.Errorf("link %s is %s", l.Name, l.State)
 	}
-	if err := run.checkWayBack(ctx); err != nil || r.DryRun {
-		return held{}, about("the way back, on which clients are sent on", err)
+	if err := run.checkBackConnection(ctx); err != nil || r.DryRun {
+		return held{}, about("checking the --back connection", err)
 	}
 	h := held{Version: l.Version + 1, Index: s.Quorum.Image().LastIndex()}
 	c := turned(l, controller.LinkHolding, l.Epoch)
@@ -205,10 +205,10 @@ func (s *Service) hold(ctx context.Context, r *request) (any, error) {
 	if err := s.alter(ctx, c); err != nil {
 		return nil, err
 	}
-	err = s.retry(ctx, min(hold, settleTime), func() error {
+	err = s.retry(ctx, min(hold, settleTimeout), func() error {
 		all := run.gather(ctx)
 		if h.Ends = all.ends(); len(h.Ends) < len(all.Partitions) {
-			return errors.Join(fmt.Errorf("%d partitions have no leader that answers", len(all.Partitions)-len(h.Ends)), all.silent)
+			return errors.Join(fmt.Errorf("%d partitions have no reachable leader", len(all.Partitions)-len(h.Ends)), all.silent)
 		}
 		return nil
 	})
@@ -222,9 +222,9 @@ func (s *Service) hold(ctx context.Context, r *request) (any, error) {
 	return h, nil
 }
 
-// checkWayBack finds out whether this cluster can read the topics of the one that follows it now.
-func (s *source) checkWayBack(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, peerTime)
+// checkBackConnection finds out whether this cluster can read the topics of the one that follows it now.
+func (s *source) checkBackConnection(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	m, err := s.metadata(ctx, nil)
 	if err != nil {
@@ -258,7 +258,7 @@ func (s *Service) handOver(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	if l.State != controller.LinkHolding || l.Version != r.Version {
-		return nil, errors.New("the time of --hold is over")
+		return nil, errors.New("the --hold timeout has expired")
 	}
 	c := turned(l, controller.LinkFollowing, l.Epoch+1)
 	c.PeerEpoch, c.Copied, c.Link.Seen = r.PeerEpoch, r.Copied, r.Seen

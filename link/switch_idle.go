@@ -36,14 +36,14 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 	if err := s.checkIdle(ctx, ends); err != nil {
 		return nil, err
 	}
-	notes := []string{fmt.Sprintf("%d partitions of link %s take writes here, and have all records of the source, which is not copied any more", len(ends), l.Name)}
+	notes := []string{fmt.Sprintf("%d partitions of link %s are writable here and have all records; copying has ended", len(ends), l.Name)}
 	if l.Standby {
 		notes = append(notes, lines(s.checkUsers(ctx))...)
 	}
 	return done(r, append(notes, s.gather(ctx).abortedNotes()...)...), s.takeWrites(ctx, r.DryRun)
 }
 
-// checkIdle refuses a source whose logs don't end where they did.
+// checkIdle rejects a source whose logs don't end where they did.
 func (s *source) checkIdle(ctx context.Context, before []offset) error {
 	now, err := s.readEnds(ctx)
 	if err != nil || slices.Equal(now, before) {
@@ -51,10 +51,10 @@ func (s *source) checkIdle(ctx context.Context, before []offset) error {
 	}
 	for i, end := range before[:min(len(before), len(now))] {
 		if now[i].place == end.place && now[i].Offset != end.Offset {
-			return fmt.Errorf("the source still takes records, %d in %s just now: stop its producers first. Only paired clusters make them wait", now[i].Offset-end.Offset, end.place)
+			return fmt.Errorf("the source is still receiving records (%d in %s): stop its producers first. Only paired clusters can hold writes", now[i].Offset-end.Offset, end.place)
 		}
 	}
-	return errors.New("the source has got new partitions just now: try again")
+	return errors.New("partitions were added at the source during the switch: try again")
 }
 
 // readEnds returns the source's high watermarks of all mirrors, in their order.
@@ -87,7 +87,7 @@ func (s *source) readEnds(ctx context.Context) ([]offset, error) {
 	for i := range ends {
 		var ok bool
 		if ends[i].Offset, ok = told[ends[i].place]; !ok {
-			return nil, fmt.Errorf("the source does not say where %s ends", ends[i].place)
+			return nil, fmt.Errorf("the source returned no end offset for %s", ends[i].place)
 		}
 	}
 	return ends, nil

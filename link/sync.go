@@ -22,11 +22,11 @@ const (
 
 // repeat does work again and again while this broker is the active one with the lowest id, and keeps its last error for describe.
 func (r *running) repeat(ctx context.Context, what string, pause time.Duration, work func(context.Context, *controller.Link) error) {
-	for goOn := true; goOn; goOn = r.sleep(ctx, pause) {
+	for active := true; active; active = r.sleep(ctx, pause) {
 		var err error
 		image := r.Quorum.Image()
 		if l, active := image.Link(r.opened.Name), activeBrokers(image); l != nil && len(active) > 0 && active[0] == r.NodeID {
-			limited, cancel := context.WithTimeout(ctx, requestTime)
+			limited, cancel := context.WithTimeout(ctx, requestTimeout)
 			err = work(limited, l)
 			cancel()
 		}
@@ -35,7 +35,7 @@ func (r *running) repeat(ctx context.Context, what string, pause time.Duration, 
 		case r.Retrying != nil:
 			r.Retrying("link_sync_"+what, errors.New(summary(lines(err))), "link", r.opened.Name)
 		case began:
-			r.Logger.Warn("a link does not copy everything", "link", r.opened.Name, "of", what, "error", summary(lines(err)))
+			r.Logger.Warn("link synchronization failed", "link", r.opened.Name, "task", what, "error", summary(lines(err)))
 		}
 	}
 }
@@ -88,8 +88,8 @@ func (p *problems) all() []string {
 	return slices.Concat(slices.Collect(maps.Values(p.of))...)
 }
 
-// mostLines limits lists that people read.
-const mostLines = 20
+// maxLines limits lists that people read.
+const maxLines = 20
 
 // lines returns the first of the errors that are joined in err.
 func lines(err error) []string {
@@ -100,8 +100,8 @@ func lines(err error) []string {
 }
 
 func firstLines(all []string) []string {
-	if len(all) > mostLines {
-		return append(slices.Clone(all[:mostLines]), fmt.Sprintf("and %d more", len(all)-mostLines))
+	if len(all) > maxLines {
+		return append(slices.Clone(all[:maxLines]), fmt.Sprintf("and %d more", len(all)-maxLines))
 	}
 	return all
 }

@@ -40,7 +40,7 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 	all := map[string]map[string]string{}
 	for _, r := range resp.Resources {
 		if r.ErrorCode != 0 {
-			p.refused = append(p.refused, about(r.ResourceName, s.refusal(r.ErrorCode, "DescribeConfigs", "--topic "+r.ResourceName)))
+			p.refused = append(p.refused, about(r.ResourceName, s.sourceError(r.ErrorCode, "DescribeConfigs", "--topic "+r.ResourceName)))
 			continue
 		}
 		all[s.Rename+r.ResourceName] = copiedConfigs(r.Configs, defaults)

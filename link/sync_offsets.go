@@ -54,7 +54,7 @@ func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[str
 	if o.dropCommitted(image, offsets); len(offsets) == 0 {
 		return nil
 	}
-	// After the offsets were read: if the source has made a topic anew before, its mirror is not being copied any more.
+	// After the offsets were read: if the source has re-created a topic before, its mirror is not being copied any more.
 	ends := o.gather(ctx).byPlace()
 	for group, list := range offsets {
 		offsets[group] = withinCopy(list, ends)
@@ -171,7 +171,7 @@ func (s *Service) commitGroups(r *request, write func(group string, rows []group
 		}
 		err := write(group, rows)
 		if errors.Is(err, kafkaproto.ErrUnknownMemberID) || errors.Is(err, kafkaproto.ErrNonEmptyGroup) {
-			err = errors.New("it has members here, and keeps its own offsets while it has: leave it out with --exclude-groups")
+			err = errors.New("offsets are not copied while the group has members in this cluster: exclude it with --exclude-groups")
 		}
 		if err != nil {
 			mu.Lock()

@@ -70,7 +70,7 @@ func (s *source) readACLs(ctx context.Context) (acls []security.ACL, err error) 
 			}, mirrors)...)
 		}
 	}
-	return acls, s.refusal(resp.ErrorCode, "Describe", "--cluster")
+	return acls, s.sourceError(resp.ErrorCode, "Describe", "--cluster")
 }
 
 // localACLs returns what an ACL of the source becomes here. A link that copies a part of the source gives nobody a right on anything else: an ACL
@@ -116,7 +116,7 @@ func (s *source) readQuotas(ctx context.Context) (map[quota]float64, error) {
 			}
 		}
 	}
-	return quotas, s.refusal(resp.ErrorCode, "DescribeConfigs", "--cluster")
+	return quotas, s.sourceError(resp.ErrorCode, "DescribeConfigs", "--cluster")
 }
 
 // syncRules adds what the source has, and removes what it had. ACLs, quotas and group configs that were only ever here stay. The link notes a rule before it is

@@ -28,7 +28,7 @@ const topicsAtOnce = 500
 
 // planTopics reads the source's topics, and changes nothing.
 func (s *source) planTopics(ctx context.Context) (*plan, error) {
-	other, err := s.askPeer(ctx, true)
+	other, err := s.readPeerState(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 	here, exists := image.Topic(m.Name)
 	switch {
 	case slices.Contains(m.Origin.Via, image.ClusterID()):
-		return fmt.Errorf("topic %s came from this cluster, and would be copied in a circle: leave it out with --exclude-topics", name)
+		return fmt.Errorf("topic %s came from this cluster, and copying it would create a cycle: exclude it with --exclude-topics", name)
 	case copied != nil && copied.MirroredBy() != s.opened.Name:
 		return fmt.Errorf("topic %s is copied by link %s already, as %s", name, copied.MirroredBy(), copied.Name)
 	case t.AuthorizedOperations >= 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0:
@@ -120,15 +120,15 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 	case copied != nil || exists && here.Internal:
 		return nil
 	case exists && here.MirroredBy() == s.opened.Name:
-		return errMadeAnew(m.Name)
+		return errRecreated(m.Name)
 	case exists:
 		return fmt.Errorf("topic %s exists here with other content: delete it, or use --exclude-topics or --rename", m.Name)
 	}
 	return controller.ValidateTopicName(m.Name)
 }
 
-func errMadeAnew(mirror string) error {
-	return stopped{fmt.Errorf("the source has deleted the topic and made it anew: the new one is copied when %s is deleted here", mirror)}
+func errRecreated(mirror string) error {
+	return stopped{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one", mirror)}
 }
 
 // add plans what a mirror lacks.

@@ -14,18 +14,18 @@ import (
 // users stores SCRAM keys that the command line has read from Kafka's metadata. Kafka's own request takes a salted password, which can't be had from
 // them.
 func (s *Service) users(ctx context.Context, r *request) (any, error) {
-	notes := []string{fmt.Sprintf("Kafka's metadata has %d passwords", len(r.Users))}
+	notes := []string{fmt.Sprintf("Kafka's metadata has %d SCRAM credentials", len(r.Users))}
 	byMechanism := map[security.ScramMechanism][]controller.ScramSet{} // a command may name a user once
 	for _, u := range r.Users {
 		m := security.ScramMechanism(u.Mechanism)
 		if !m.Known() || len(u.Salt) == 0 || len(u.StoredKey) == 0 || len(u.StoredKey) != len(u.ServerKey) {
-			return nil, fmt.Errorf("user %s has no keys of SCRAM", u.Name)
+			return nil, fmt.Errorf("user %s has invalid SCRAM credentials", u.Name)
 		}
 		if s.Quorum.Image().ScramCredential(u.Name, m) != nil && !r.Force {
-			notes = append(notes, fmt.Sprintf("%s keeps the password for %v that it has here; --replace takes Kafka's", u.Name, m))
+			notes = append(notes, fmt.Sprintf("%s keeps its existing %v credentials; --replace overwrites them", u.Name, m))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("%s logs in by %v as at Kafka", u.Name, m))
+		notes = append(notes, fmt.Sprintf("%s can authenticate with %v", u.Name, m))
 		byMechanism[m] = append(byMechanism[m], controller.ScramSet{User: controller.ScramUser{Name: u.Name, Mechanism: m}, Credential: security.ScramCredential{
 			Salt: u.Salt, StoredKey: config.NewSecret(string(u.StoredKey)), ServerKey: config.NewSecret(string(u.ServerKey)), Iterations: u.Iterations,
 		}})

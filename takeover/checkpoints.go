@@ -19,7 +19,7 @@ func checkpointEntries(data []byte, words int) ([][]string, error) {
 		return nil, nil // Kafka creates the file empty
 	}
 	if len(all) < 2 || all[0] != "0" || (len(all)-2)%words != 0 || all[1] != strconv.Itoa((len(all)-2)/words) {
-		return nil, damaged("not a whole checkpoint of version 0")
+		return nil, damaged("not a complete version 0 checkpoint")
 	}
 	return slices.Collect(slices.Chunk(all[2:], words)), nil
 }

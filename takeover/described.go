@@ -33,14 +33,14 @@ func ReadDescribedTopics(text string) (*Metadata, error) {
 			missing--
 			err = m.addDescribedPartition(current, f)
 		default:
-			err = errors.New("not what kafka-topics --describe prints next")
+			err = errors.New("unexpected line in the output of kafka-topics --describe")
 		}
 		if err != nil {
 			return nil, damaged("line %d: %v", i+1, err)
 		}
 	}
 	if current == nil || missing != 0 {
-		return nil, damaged("it ends too early for what kafka-topics --describe prints")
+		return nil, damaged("the output of kafka-topics --describe is truncated")
 	}
 	return m, nil
 }
@@ -78,7 +78,7 @@ func (m *Metadata) addDescribedPartition(t *topic, f map[string]string) error {
 		for text := range strings.FieldsSeq(strings.ReplaceAll(f[name], ",", " ")) {
 			id, err := strconv.ParseUint(text, 10, 31)
 			if err != nil {
-				return fmt.Errorf("%q is no broker", text)
+				return fmt.Errorf("%q is not a broker id", text)
 			}
 			*list = append(*list, int32(id))
 			m.brokers[int32(id)] = &controller.Broker{ID: int32(id), Fenced: true}

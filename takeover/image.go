@@ -111,7 +111,7 @@ func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, 
 	for _, r := range slices.SortedFunc(maps.Keys(m.configs), inOrder) {
 		for _, key := range slices.Sorted(maps.Keys(m.configs[r])) {
 			if r.Kind == controller.TopicConfig && slices.Contains(removedTopicConfigs, key) {
-				leftOut = append(leftOut, fmt.Sprintf("%s of topic %s is left out: Kafka 4 does not have it either", key, r.Name))
+				leftOut = append(leftOut, fmt.Sprintf("%s of topic %s is skipped: Kafka 4 does not have it either", key, r.Name))
 				continue
 			}
 			value := m.configs[r][key]

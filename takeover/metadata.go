@@ -145,7 +145,7 @@ func (m *Metadata) applyRecord(value []byte) error {
 		kind.apply(m, r)
 	}
 	if !r.Ok() {
-		return damaged("%s is cut short", kind.name)
+		return damaged("%s is truncated", kind.name)
 	}
 	return r.err
 }

@@ -16,7 +16,7 @@ func newLink(a *app) *cobra.Command {
 		Use:   "link",
 		Short: "Copy a running cluster into this one, and move the clients",
 		Long: `A link copies the topics of Apache Kafka or StreamBus byte for byte, at the same offsets, with their configs, the offsets of groups, ACLs and
-quotas. The copies are mirrors: they take no writes until a switch or a promotion. -b names the cluster that copies.`,
+quotas. The copies are mirrors: they are read-only until a switch or a promotion. -b names the destination cluster.`,
 		Example: `  streambus link create old --from kafka-1:9092
   streambus link describe old
   streambus link switch old`,
@@ -49,14 +49,14 @@ func (a *app) askLink(c *cobra.Command, r *cli.LinkRequest, complete func() erro
 // changeLink is askLink for a command that changes something.
 func (a *app) changeLink(c *cobra.Command, r *cli.LinkRequest, complete func() error) *cobra.Command {
 	c.Args = takes(1, 1)
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "let the broker check everything and change nothing")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "validate the request without changing anything")
 	return a.askLink(c, r, complete)
 }
 
 // linkAccess adds the flags --NAME and --NAME-profile. The result reads them, and returns nil if neither is given.
 func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*cli.LinkAccess, error) {
 	addresses := c.Flags().StringSlice(name, nil, "addresses "+what+", host:port")
-	profile := c.Flags().String(name+"-profile", "", "profile with the addresses, TLS and login "+what)
+	profile := c.Flags().String(name+"-profile", "", "profile with the addresses, TLS and SASL settings "+what)
 	_ = c.RegisterFlagCompletionFunc(name+"-profile", a.profileNames)
 	return func() (*cli.LinkAccess, error) {
 		var t cli.Target
@@ -83,8 +83,8 @@ func (a *app) linkAccess(c *cobra.Command, name, what string) func() (*cli.LinkA
 func newLinkCreate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Begin to copy another cluster",
-		Long: `Without filters, --rename and --readable this cluster becomes a standby: it sends its clients to the source. With --back, and StreamBus as the
+		Short: "Start replicating another cluster",
+		Long: `Without filters, --rename and --readable this cluster becomes a standby: it redirects clients to the source. With --back, and StreamBus as the
 source, the two are paired: link switch then moves running clients there and back. The brokers keep the credentials, and never show them.`,
 		Example: `  streambus link create old --from kafka-1:9092
   streambus link create eu --from-profile eu --topics 'orders.*' --rename eu. --bandwidth 50000000
@@ -94,15 +94,15 @@ source, the two are paired: link switch then moves running clients there and bac
 	source, back := a.linkAccess(c, "from", "of the source"), a.linkAccess(c, "back", "by which the source reaches this cluster")
 	f, s := c.Flags(), &r.Settings
 	f.StringVar(&s.Topics, "topics", "", "only topics whose whole names match this regular expression")
-	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "no topics whose whole names match this one")
-	f.StringVar(&s.Groups, "groups", "", "only offsets of groups whose whole names match this regular expression")
-	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "no offsets of groups whose whole names match this one")
-	f.StringVar(&s.Rename, "rename", "", "put this prefix before the names of topics")
+	f.StringVar(&s.ExcludeTopics, "exclude-topics", "", "exclude topics whose whole names match this regular expression")
+	f.StringVar(&s.Groups, "groups", "", "only groups whose whole names match this regular expression")
+	f.StringVar(&s.ExcludeGroups, "exclude-groups", "", "exclude groups whose whole names match this regular expression")
+	f.StringVar(&s.Rename, "rename", "", "prefix for the names of the mirror topics")
 	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
 	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
 	f.Int16Var(&s.Replicas, "replicas", 0, "replicas of new mirrors; 0: as at the source, but no more than there are brokers")
-	f.BoolVar(&s.Readable, "readable", false, "serve consumers here, and send no client to the source")
-	f.BoolVar(&r.Force, "replace", false, "give an existing link these settings and credentials; its mirrors stay")
+	f.BoolVar(&s.Readable, "readable", false, "serve consumers here instead of redirecting clients to the source")
+	f.BoolVar(&r.Force, "replace", false, "replace the settings and credentials of an existing link, keeping its mirrors")
 	return a.changeLink(c, r, func() (err error) {
 		if r.Source, err = source(); err != nil {
 			return err
@@ -118,7 +118,7 @@ source, the two are paired: link switch then moves running clients there and bac
 func newLinkDescribe(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "describe [NAME]",
-		Short: "Show how far links are behind, and what is not being copied",
+		Short: "Show the lag and errors of links",
 		Example: `  streambus link describe
   streambus link describe old --partitions -o json`,
 		Args: takes(0, 1),
@@ -132,12 +132,12 @@ func newLinkSwitch(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "switch NAME",
 		Short: "Move the writes to this cluster without losing a record",
-		Long: `Of paired clusters, the source lets its clients wait, hands over when all is copied, and follows from then on. The same command on the other
-cluster switches back. Any other source can't be made to wait: stop its producers and consumers first.`,
+		Long: `A paired source holds client requests, hands over when everything is copied, and then follows. The same command on the other
+cluster switches back. An unpaired source cannot hold requests: stop its producers and consumers first.`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
-	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "refuse if the copy is more records behind")
+	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "reject the switch if the lag exceeds this many records")
 	hold := c.Flags().Duration("hold", 5*time.Second, "give up if the last records are not copied in this time; at most 20s")
 	return a.changeLink(c, r, func() error {
 		r.HoldMillis = hold.Milliseconds()
@@ -148,21 +148,21 @@ cluster switches back. Any other source can't be made to wait: stop its producer
 func newLinkPromote(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "promote NAME",
-		Short: "Take writes here because the source is lost",
-		Long: `The mirrors become topics with what they have. Open transactions are aborted. A paired source that comes back follows this cluster, and keeps
+		Short: "Fail over to this cluster after losing the source",
+		Long: `The mirrors become writable as they are. Open transactions are aborted. A paired source that comes back follows this cluster, and keeps
 the records that only it has in TOPIC.lost.`,
 		Example: `  streambus link promote regions --dry-run
   streambus link promote regions`,
 	}
 	r := &cli.LinkRequest{}
-	c.Flags().BoolVar(&r.Force, "force", false, "although the source answers")
+	c.Flags().BoolVar(&r.Force, "force", false, "promote even if the source is reachable")
 	return a.changeLink(c, r, nil)
 }
 
 func newLinkDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "delete NAME",
-		Short:   "Forget a link and its credentials",
+		Short:   "Delete a link and its credentials",
 		Long:    `After a switch or a promotion the topics stay. A link that still follows can be deleted only with its mirrors. The other cluster is not changed.`,
 		Example: `  streambus link delete old`,
 	}

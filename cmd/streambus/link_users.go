@@ -13,14 +13,14 @@ import (
 func newLinkUsers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "users PATH",
-		Short: "Let the SCRAM users of Apache Kafka log in here with their passwords",
-		Long: `No request of Kafka tells the keys of its users, so a link can't copy them. They are in its metadata: PATH is a snapshot, the newest file that
+		Short: "Import SCRAM credentials from Apache Kafka",
+		Long: `No Kafka API returns SCRAM credentials, so a link can't copy them. They are in its metadata: PATH is a snapshot, the newest file that
 ends in .checkpoint in the directory __cluster_metadata-0 of one of its nodes. It is only read.`,
 		Example:           `  streambus link users 00000000000000007228-0000000001.checkpoint`,
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 	}
 	r := &cli.LinkRequest{}
-	c.Flags().BoolVar(&r.Force, "replace", false, "also for users who have a password here")
+	c.Flags().BoolVar(&r.Force, "replace", false, "overwrite existing credentials")
 	return a.changeLink(c, r, func() error {
 		m, err := readKafkaMetadata(r.Name)
 		if err != nil {

@@ -57,7 +57,7 @@ func (l *backLog) plan(dirs []string) error {
 	data, _ := l.fs.ReadFile(l.path(topicIDFile)) // else it is written anew
 	id, err := takeover.ReadTopicID(data)
 	if l.hasID = err == nil; l.hasID && id != l.log.ID().Topic {
-		return fmt.Errorf("%s is of an earlier topic with that name: remove it", l.path(""))
+		return fmt.Errorf("%s belongs to an earlier topic with that name: remove it", l.path(""))
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func copyMode(f env.FS, from, to string) error {
 func checkRoom(f env.FS, dir string, bytes int64) error {
 	free, _, err := f.Usage(dir)
 	if err == nil && free < uint64(bytes) {
-		err = fmt.Errorf("%d MiB must be written to the disk of %s, which has %d MiB free: make room", bytes>>20+1, dir, free>>20)
+		err = fmt.Errorf("%d MiB must be written to the disk of %s, which has %d MiB free: free up disk space", bytes>>20+1, dir, free>>20)
 	}
 	return err
 }

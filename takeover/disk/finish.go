@@ -38,7 +38,7 @@ func (l *Layout) Finish(o FinishOptions) (*Finished, error) {
 		return nil, cmp.Or(err, fmt.Errorf("%s was not imported: there is nothing to finish", l.dirs[0]))
 	}
 	if !exists(l.env.FS, filepath.Join(im.own[0], servedFile)) {
-		return nil, fmt.Errorf("%s has never been served: start StreamBus, and see that it works, before Kafka's files go", im.own[0])
+		return nil, fmt.Errorf("%s has never been served: start StreamBus, and verify it, before removing Kafka's files", im.own[0])
 	}
 	if im.locks, err = lockAll(l.env.FS, im.kafka); err != nil && !(errors.Is(err, errLocked) && im.nodeRuns()) {
 		return nil, err
@@ -57,7 +57,7 @@ func (l *Layout) Finish(o FinishOptions) (*Finished, error) {
 			return nil, err
 		}
 	} else if slices.ContainsFunc(im.kafka, func(dir string) bool { return exists(l.env.FS, filepath.Join(dir, metaFile)) }) {
-		return nil, fmt.Errorf("the import is finished, and what is in %s now is of another Kafka", l.dirs[0])
+		return nil, fmt.Errorf("the import is finished, and %s now belongs to another Kafka installation", l.dirs[0])
 	}
 	if o.DryRun {
 		return result, nil
@@ -98,7 +98,7 @@ func (im *Imported) checkLinked(o FinishOptions) (unchecked int64, err error) {
 		files, bytes, err := log.Unchecked(im.layout.env.FS, own)
 		if unchecked += bytes; err == nil && files > 0 {
 			if im.nodeRuns() {
-				err = fmt.Errorf("%d linked files (%d MiB) in %s are unchecked or damaged: wait for the scrubber, or stop the node and repeat this command", files, bytes>>20, own)
+				err = fmt.Errorf("%d linked files (%d MiB) in %s are unchecked or corrupt: wait for the scrubber, or stop the node and repeat this command", files, bytes>>20, own)
 			} else if !o.DryRun {
 				err = im.checkDirectory(own, func(done int64) { o.Progress(unchecked-bytes+done, unchecked) })
 			}

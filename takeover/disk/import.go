@@ -100,12 +100,12 @@ func (im *importer) identifyDirs() error {
 			return err
 		}
 		if err := checkOwner(im.fs, path); err != nil && !im.o.Copy {
-			return fmt.Errorf("%w, or give --copy", err)
+			return fmt.Errorf("%w, or pass --copy", err)
 		}
 		for _, other := range im.kafka {
 			switch {
 			case other.cluster != d.cluster:
-				return fmt.Errorf("%s is of cluster %s, and %s of %s: correct log.dirs", path, d.cluster, other.path, other.cluster)
+				return fmt.Errorf("%s belongs to cluster %s, and %s to %s: correct log.dirs", path, d.cluster, other.path, other.cluster)
 			case other.path == path || d.id != "" && other.id == d.id:
 				return fmt.Errorf("%s and %s are the same directory, or one is a copy: correct log.dirs", other.path, path)
 			}
@@ -141,7 +141,7 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 	dir := filepath.Join(im.metadataDir, metadataLog)
 	switch {
 	case im.o.Topics != "":
-		return nil, errors.New("this Kafka has its metadata on its disk, and no ZooKeeper: leave out --topics")
+		return nil, errors.New("this Kafka uses KRaft, not ZooKeeper: omit --topics")
 	case !exists(im.fs, dir):
 		return nil, fmt.Errorf("%s is missing: set log.dirs and metadata.log.dir as Kafka had them", dir)
 	}
@@ -165,7 +165,7 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 
 func (im *importer) readDescribed() (*takeover.Metadata, error) {
 	if im.o.Topics == "" {
-		return nil, fmt.Errorf("%s is of a Kafka with ZooKeeper: migrate it to KRaft with Kafka 3.9, or give --topics with the output of kafka-topics --describe", im.dirs[0])
+		return nil, fmt.Errorf("%s belongs to a Kafka with ZooKeeper: migrate it to KRaft with Kafka 3.9, or give --topics with the output of kafka-topics --describe", im.dirs[0])
 	}
 	text, err := im.fs.ReadFile(im.o.Topics)
 	if err != nil {
@@ -176,10 +176,10 @@ func (im *importer) readDescribed() (*takeover.Metadata, error) {
 		return nil, fmt.Errorf("%s is %w", im.o.Topics, err)
 	}
 	if len(m.Brokers()) > 1 && im.voters == 0 {
-		return nil, fmt.Errorf("%s names %d brokers, and this one would found a cluster alone: set controller.quorum.voters on all", im.o.Topics, len(m.Brokers()))
+		return nil, fmt.Errorf("%s names %d brokers, and this one would bootstrap a cluster alone: set controller.quorum.voters on all", im.o.Topics, len(m.Brokers()))
 	}
 	im.state.LastRun = im.lastRunWithZooKeeper()
-	im.note("ACLs, users, quotas and dynamic configs of brokers stay in ZooKeeper: make them anew")
+	im.note("ACLs, users, quotas and dynamic configs of brokers stay in ZooKeeper: create them again")
 	return m, nil
 }
 
@@ -195,7 +195,7 @@ func (im *importer) checkEarlierImport() error {
 			return err
 		}
 		if earlier.LastRun == im.state.LastRun {
-			return fmt.Errorf("%s is imported already, and StreamBus has run there: use streambus serve, or move %s away to begin anew", dir, own)
+			return fmt.Errorf("%s is imported already, and StreamBus has run there: use streambus serve, or move %s away to start over", dir, own)
 		}
 	}
 	return nil
@@ -210,7 +210,7 @@ func (im *importer) findLogs() error {
 		}
 		if im.summary.Notes = append(im.summary.Notes, notes...); !d.clean && im.broker {
 			im.state.Clean = false
-			im.note("%s was not closed by Kafka: its logs are read from their recovery points", d.path)
+			im.note("%s was not shut down cleanly: its logs are read from their recovery points", d.path)
 		}
 		names, err := im.fs.List(d.path)
 		if err != nil {
@@ -219,7 +219,7 @@ func (im *importer) findLogs() error {
 		for _, text := range names {
 			name, ok := takeover.ParseLogName(text)
 			if isUnservedLog(text) {
-				im.note("%s is left out: Kafka does not serve it", filepath.Join(d.path, text))
+				im.note("%s is skipped: Kafka does not serve it", filepath.Join(d.path, text))
 			}
 			if !ok || text == metadataLog || !isDir(im.fs, filepath.Join(d.path, text)) {
 				continue
@@ -260,7 +260,7 @@ func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) er
 	for _, l := range im.logs {
 		p, ok := im.image.Partition(kafkaproto.TopicPartition{Topic: l.id, Partition: kafkaproto.PartitionID(l.name.Partition)})
 		if !ok || !slices.Contains(p.Replicas, im.node) {
-			im.note("%s is left out: the metadata has no such replica (topic id %s)", l.path(), l.id)
+			im.note("%s is skipped: the metadata has no such replica (topic id %s)", l.path(), l.id)
 		}
 	}
 	im.logs = slices.DeleteFunc(im.logs, func(l *kafkaLog) bool { return l.id == kafkaproto.TopicID{} })

@@ -96,8 +96,8 @@ func TestLogsAreRecoveredAsKafkaDoes(t *testing.T) {
 func TestRefusalsComeBeforeAnythingIsWritten(t *testing.T) {
 	for why, files := range map[string]kafka.Files{
 		"/k/b is missing":                 changed(remove("/k/b")),
-		"/k/b is of node 2":               changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
-		"/k/b is of cluster other":        changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
+		"/k/b belongs to node 2":               changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
+		"/k/b belongs to cluster other":        changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
 		"one is a copy":                   changed(set("/k/b/"+metaFile, stoppedKafka()["/k/a/"+metaFile])),
 		"with ZooKeeper":                  changed(replace("/k/a/"+metaFile, "version=1", "version=0")),
 		"add it to log.dirs":              changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Broker(1, 8, "/k/c"))...) }),
@@ -124,7 +124,7 @@ func TestWhatCannotBeLinkedCanBeCopied(t *testing.T) {
 		refused(t, err, why)
 		f.SetUsage(100, 1<<40)
 		_, err = l.Import(ImportOptions{Copy: true})
-		refused(t, err, "make room")
+		refused(t, err, "free up disk space")
 		sameFiles(t, filesIn(f, "/k"), changed())
 		if f.SetUsage(1<<40, 1<<40); imported(t, l, ImportOptions{Copy: true}) != whole {
 			t.Error("the copy is not whole")

@@ -56,9 +56,9 @@ func (im *importer) tryPlace(d *kafkaDir, own string) error {
 		}
 		switch err := im.fs.Link(l.segments[0].log, filepath.Join(probe, l.name.String())); {
 		case errors.Is(err, syscall.EXDEV):
-			return fmt.Errorf("%s is on another mount than %s, and can't be linked: give --copy", l.path(), d.path)
+			return fmt.Errorf("%s is on another mount than %s, and can't be linked: pass --copy", l.path(), d.path)
 		case errors.Is(err, fs.ErrPermission), errors.Is(err, errors.ErrUnsupported):
-			return fmt.Errorf("%s is of another user, or its file system has no hard links (%v): give --copy", l.segments[0].log, err)
+			return fmt.Errorf("%s belongs to another user, or its file system has no hard links (%v): pass --copy", l.segments[0].log, err)
 		case err != nil:
 			return err
 		}
@@ -123,7 +123,7 @@ func (im *importer) removeEarlierImport(dir string) error {
 	}
 	if exists(im.fs, filepath.Join(own, servedFile)) {
 		aside := own + ".until-" + im.env.Clock.Now().UTC().Format("20060102T150405")
-		im.note("the directory of an earlier import is now %s: remove it when it is not needed, for it holds room", aside)
+		im.note("the directory of an earlier import is now %s: remove it when no longer needed, to free disk space", aside)
 		return rename(im.fs, own, aside)
 	}
 	if err := im.fs.RemoveAll(own + unfinishedSuffix); err != nil {

@@ -57,7 +57,7 @@ func identify(f env.FS, path string, node int32) (*kafkaDir, error) {
 	case id == "" || meta["cluster.id"] == "":
 		return nil, fmt.Errorf("%s names no node or no cluster: restore it", filepath.Join(path, metaFile))
 	case id != strconv.Itoa(int(node)):
-		return nil, fmt.Errorf("%s is of node %s, and node.id is %d: correct log.dirs or node.id", path, id, node)
+		return nil, fmt.Errorf("%s belongs to node %s, and node.id is %d: correct log.dirs or node.id", path, id, node)
 	}
 	return &kafkaDir{path: path, cluster: meta["cluster.id"], id: meta["directory.id"], zooKeeper: meta["version"] == "0"}, nil
 }
@@ -68,7 +68,7 @@ func (d *kafkaDir) readCheckpoints(f env.FS) (notes []string, err error) {
 	names := []string{recoveryPointsFile, startsFile, highWatermarksFile, cleanedFile}
 	for i, into := range []*takeover.Offsets{&d.recoveryPoints, &d.starts, &d.highWatermarks, &d.cleaned} {
 		if *into, err = readOptional(f, filepath.Join(d.path, names[i]), takeover.ReadOffsets); errors.Is(err, takeover.ErrDamaged) {
-			notes = append(notes, filepath.Join(d.path, names[i])+" is damaged, and was not used")
+			notes = append(notes, filepath.Join(d.path, names[i])+" is corrupt and was ignored")
 		} else if err != nil {
 			return nil, err
 		}

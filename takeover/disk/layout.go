@@ -113,7 +113,7 @@ func readState(f env.FS, own string) (s state, err error) {
 		return s, err
 	}
 	if err := json.Unmarshal(data, &s); err != nil || s.Version != stateVersion {
-		return s, fmt.Errorf("%s is damaged, or of a newer release", path)
+		return s, fmt.Errorf("%s is corrupt, or from a newer release", path)
 	}
 	return s, nil
 }

@@ -169,9 +169,9 @@ func (l *kafkaLog) readSegment(i int) error {
 	l.producersAt, facts.old = found.next, found.old
 	if found.broken() && !facts.unflushed {
 		if found.old {
-			return fmt.Errorf("%s is %w at byte %d, and has a format that must be converted: replace it by a replica's copy", s.log, takeover.ErrDamaged, found.intact)
+			return fmt.Errorf("%s is %w at byte %d, and has a format that must be converted: replace it with a replica's copy", s.log, takeover.ErrDamaged, found.intact)
 		}
-		l.note("%s is damaged at byte %d: those records are fetched from a replica, if there is one", s.log, found.intact)
+		l.note("%s is corrupt at byte %d: those records are fetched from a replica, if there is one", s.log, found.intact)
 		facts.aborted = append(aborted, slices.DeleteFunc(facts.aborted, func(a takeover.Aborted) bool { return a.Last < found.next })...)
 		return nil
 	}
@@ -180,7 +180,7 @@ func (l *kafkaLog) readSegment(i int) error {
 		l.end = found.next
 	}
 	if found.broken() {
-		l.note("%s ends at offset %d, where Kafka would cut it: byte %d of %s is no whole batch", l.name, l.end, found.intact, filepath.Base(s.log))
+		l.note("%s ends at offset %d, where Kafka would truncate it: no valid batch at byte %d of %s", l.name, l.end, found.intact, filepath.Base(s.log))
 		l.segments, l.facts = l.segments[:i+1], l.facts[:i+1]
 	}
 	return nil

@@ -25,7 +25,7 @@ func ReadMetadata(f env.FS, dir string) (*takeover.Metadata, error) {
 		return nil, err
 	}
 	lacks := func() error {
-		return fmt.Errorf("%s is %w at offset %d: replace it by a copy from another node", dir, takeover.ErrDamaged, m.End)
+		return fmt.Errorf("%s is %w at offset %d: replace it with a copy from another node", dir, takeover.ErrDamaged, m.End)
 	}
 	apply := func(b kafkaproto.Batch) error {
 		switch {

@@ -11,9 +11,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// lane fetches from one broker of the source, as a consumer with a fetch session (KIP-227): a request names only what has changed. It reads
+// fetcher fetches from one broker of the source, as a consumer with a fetch session (KIP-227): a request names only what has changed. It reads
 // uncommitted, so it gets every batch below the high watermark, with the markers of transactions.
-type lane struct {
+type fetcher struct {
 	*copier
 	id     int32
 	broker kmsg.Requestor
@@ -21,9 +21,9 @@ type lane struct {
 
 	// copier.mu guards these.
 	joining, leaving []*mirror
-	askedAt          time.Time // when the last request was sent whose answer is in the logs
+	sentAt           time.Time // when the last request was sent whose response is in the logs
 
-	// Of the goroutine in run, by the ids at the source.
+	// Owned by the goroutine in run, by the ids at the source.
 	members, changed, removed map[kafkaproto.TopicPartition]*mirror
 	starting                  map[kafkaproto.TopicPartition]*mirror // whose log start offset is below the source's
 	session, sessionEpoch     int32
@@ -36,12 +36,12 @@ const (
 	fetchWait      = 250 * time.Millisecond
 )
 
-// partitionsAtOnce is how many logs a lane changes at a time. They share writes and syncs.
+// partitionsAtOnce is how many logs a fetcher changes at a time. They share writes and syncs.
 const partitionsAtOnce = 64
 
-func newLane(c *copier, id int32) *lane {
+func newFetcher(c *copier, id int32) *fetcher {
 	type set = map[kafkaproto.TopicPartition]*mirror
-	return &lane{
+	return &fetcher{
 		copier: c, id: id, broker: bounded{c.client.Broker(int(id))}, wake: make(chan struct{}, 1),
 		members: set{}, changed: set{}, removed: set{}, starting: set{},
 	}
@@ -51,7 +51,7 @@ func (m *mirror) key() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: m.sourceID, Partition: kafkaproto.PartitionID(m.Partition)}
 }
 
-func (l *lane) run(ctx context.Context) {
+func (l *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if l.updateMembers(); len(l.members) == 0 {
 			l.sessionEpoch = 0
@@ -61,13 +61,13 @@ func (l *lane) run(ctx context.Context) {
 		if err := l.fetch(ctx); err != nil {
 			l.sessionEpoch = 0
 			for _, m := range l.members {
-				l.giveBack(m, fmt.Errorf("broker %d of the source: %w", l.id, err))
+				l.releaseMirror(m, fmt.Errorf("broker %d of the source: %w", l.id, err))
 			}
 		}
 	}
 }
 
-func (l *lane) updateMembers() {
+func (l *fetcher) updateMembers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.joining {
@@ -81,7 +81,7 @@ func (l *lane) updateMembers() {
 	l.joining, l.leaving = nil, nil
 }
 
-func (l *lane) remove(m *mirror) {
+func (l *fetcher) remove(m *mirror) {
 	if key := m.key(); l.members[key] == m {
 		delete(l.members, key)
 		delete(l.changed, key)
@@ -90,12 +90,12 @@ func (l *lane) remove(m *mirror) {
 	}
 }
 
-func (l *lane) giveBack(m *mirror, err error) {
+func (l *fetcher) releaseMirror(m *mirror, err error) {
 	l.remove(m)
 	l.failed(m, err)
 }
 
-func (l *lane) request() *kmsg.FetchRequest {
+func (l *fetcher) request() *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
 	req.MinBytes = 1
@@ -124,16 +124,16 @@ func (l *lane) request() *kmsg.FetchRequest {
 	return req
 }
 
-// fetched is the answer for one mirror.
+// fetched is the response for one mirror.
 type fetched struct {
 	*kmsg.FetchResponseTopicPartition
 	m   *mirror
 	err error
 }
 
-// fetch sends one request, and returns when its answer is in the logs.
-func (l *lane) fetch(ctx context.Context) error {
-	askedAt := l.now()
+// fetch sends one request, and returns when its response is in the logs.
+func (l *fetcher) fetch(ctx context.Context) error {
+	sentAt := l.now()
 	resp, err := l.request().RequestWith(ctx, l.broker)
 	switch {
 	case err != nil:
@@ -146,29 +146,29 @@ func (l *lane) fetch(ctx context.Context) error {
 	if l.session, l.sessionEpoch = resp.SessionID, max(l.sessionEpoch+1, 1); resp.SessionID == 0 {
 		l.sessionEpoch = 0 // the source has no room for a session
 	}
-	answers, bytes := l.answersIn(resp)
-	inParallel(answers, partitionsAtOnce, func(f *fetched) { f.err = l.take(ctx, f, askedAt) })
+	answers, bytes := l.partitionsIn(resp)
+	inParallel(answers, partitionsAtOnce, func(f *fetched) { f.err = l.take(ctx, f, sentAt) })
 	for _, f := range answers {
 		if f.err != nil {
-			l.giveBack(f.m, f.err)
+			l.releaseMirror(f.m, f.err)
 		} else {
 			l.changed[f.m.key()], l.starting[f.m.key()] = f.m, f.m
 		}
 	}
 	l.followStarts()
-	if resp.ThrottleMillis == 0 { // else the answer is empty whatever there is
+	if resp.ThrottleMillis == 0 { // else the response is empty whatever there is
 		l.mu.Lock()
-		l.askedAt = askedAt
+		l.sentAt = sentAt
 		l.mu.Unlock()
 	}
-	if pause := l.pace(bytes, askedAt); pause > 0 {
+	if pause := l.pace(bytes, sentAt); pause > 0 {
 		l.sleep(ctx, pause)
 	}
 	return nil
 }
 
-// answersIn returns at most one answer for each member, and the bytes of their records.
-func (l *lane) answersIn(resp *kmsg.FetchResponse) (answers []*fetched, bytes int) {
+// partitionsIn returns at most one response for each member, and the bytes of their records.
+func (l *fetcher) partitionsIn(resp *kmsg.FetchResponse) (answers []*fetched, bytes int) {
 	seen := map[*mirror]bool{}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {

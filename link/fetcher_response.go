@@ -13,20 +13,20 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// take does what the answer for a mirror asks for.
-func (l *lane) take(ctx context.Context, f *fetched, askedAt time.Time) error {
-	m, parting := f.m, f.DivergingEpoch
+// take does what the response for a mirror asks for.
+func (l *fetcher) take(ctx context.Context, f *fetched, sentAt time.Time) error {
+	m, diverging := f.m, f.DivergingEpoch
 	switch {
 	case f.ErrorCode == kafkaproto.ErrOffsetOutOfRange.Num:
 		return l.outOfRange(ctx, m)
 	case f.ErrorCode != 0:
-		return l.refusal(f.ErrorCode, "Read", "--topic "+l.sourceName(m.Topic))
-	case parting.Epoch >= 0 && parting.EndOffset >= 0:
-		return l.diverged(ctx, m, m.CommonEnd(replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(parting.Epoch), End: kafkaproto.Offset(parting.EndOffset)}))
+		return l.sourceError(f.ErrorCode, "Read", "--topic "+l.sourceName(m.Topic))
+	case diverging.Epoch >= 0 && diverging.EndOffset >= 0:
+		return l.diverged(ctx, m, m.CommonEnd(replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(diverging.Epoch), End: kafkaproto.Offset(diverging.EndOffset)}))
 	case len(f.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(f.RecordBatches).Magic() < 2:
-		return stopped{fmt.Errorf("offset %d has the message format of Kafka before 0.11, which a link does not copy", m.from)}
+		return stopped{fmt.Errorf("offset %d uses a message format older than Kafka 0.11, which links do not support", m.from)}
 	}
-	if err := l.admitGaps(m, f.RecordBatches, askedAt); err != nil {
+	if err := l.admitGaps(m, f.RecordBatches, sentAt); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		m.sourceEnd = kafkaproto.Offset(f.HighWatermark)
@@ -45,9 +45,9 @@ func (l *lane) take(ctx context.Context, f *fetched, askedAt time.Time) error {
 	m.completeAt = m.complete()
 	m.err, m.failures, m.sourceEnd = nil, 0, kafkaproto.Offset(f.HighWatermark)
 	if m.caughtUp = m.from >= m.sourceEnd; m.caughtUp {
-		m.completeAt = askedAt
+		m.completeAt = sentAt
 	} else if last != nil {
-		if written := time.UnixMilli(int64(last.MaxTimestamp())); last.MaxTimestamp() > 0 && written.After(m.completeAt) && written.Before(askedAt) {
+		if written := time.UnixMilli(int64(last.MaxTimestamp())); last.MaxTimestamp() > 0 && written.After(m.completeAt) && written.Before(sentAt) {
 			m.completeAt = written
 		}
 	}
@@ -55,7 +55,7 @@ func (l *lane) take(ctx context.Context, f *fetched, askedAt time.Time) error {
 }
 
 // followStarts moves log start offsets to the source's, but not above what is committed here.
-func (l *lane) followStarts() {
+func (l *fetcher) followStarts() {
 	type move struct {
 		m   *mirror
 		to  kafkaproto.Offset
@@ -65,7 +65,7 @@ func (l *lane) followStarts() {
 	for key, m := range l.starting {
 		ends, err := m.Ends()
 		to := min(m.sourceStart, ends.High)
-		if ends.Start == ends.Next && m.caughtUp { // the source has no records either; only this lane changes caughtUp now
+		if ends.Start == ends.Next && m.caughtUp { // the source has no records either; only this fetcher changes caughtUp now
 			to = m.sourceStart
 		}
 		if err != nil || m.sourceStart <= ends.Start {
@@ -77,15 +77,15 @@ func (l *lane) followStarts() {
 	inParallel(moves, partitionsAtOnce, func(v *move) { v.err = v.m.AdvanceStart(v.to) })
 	for _, v := range moves {
 		if v.err != nil {
-			l.giveBack(v.m, v.err)
+			l.releaseMirror(v.m, v.err)
 		}
 	}
 }
 
-// outOfRange goes on at the source's log start offset, if that is the reason. The mirror first drops what it has, as the source did: it must not
+// outOfRange continues at the source's log start offset, if that is the reason. The mirror first drops what it has, as the source did: it must not
 // keep a transaction open whose marker lies in the gap.
-func (l *lane) outOfRange(ctx context.Context, m *mirror) error {
-	start, err := l.askStart(ctx, m)
+func (l *fetcher) outOfRange(ctx context.Context, m *mirror) error {
+	start, err := l.readStart(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -94,19 +94,19 @@ func (l *lane) outOfRange(ctx context.Context, m *mirror) error {
 	case err != nil:
 		return err
 	case start <= m.from:
-		return stopped{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, and does not say where the two part", m.from, m.lastEpoch)}
+		return stopped{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, and the source reports no diverging epoch", m.from, m.lastEpoch)}
 	case ends.Local < ends.Next:
 		if err := m.Cut(ends.Local); err != nil {
 			return err
 		}
-		l.note(m, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied; the mirror begins at %d, as the source does", ends.Next, start-1, start))
-		return errCut
+		l.note(m, fmt.Sprintf("the source has deleted offsets %d to %d before they were copied; the mirror continues at the source's log start offset %d", ends.Next, start-1, start))
+		return errTruncated
 	}
 	m.from, m.lastEpoch = start, kafkaproto.NoLeaderEpoch
 	return m.AdvanceStart(ends.Next) // an object store may have more
 }
 
-func (l *lane) askStart(ctx context.Context, m *mirror) (kafkaproto.Offset, error) {
+func (l *fetcher) readStart(ctx context.Context, m *mirror) (kafkaproto.Offset, error) {
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = m.Partition, m.sourceEpoch, partition.EarliestTimestamp
 	req := kmsg.NewPtrListOffsetsRequest()
@@ -116,8 +116,8 @@ func (l *lane) askStart(ctx context.Context, m *mirror) (kafkaproto.Offset, erro
 		return 0, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the source does not say where its log starts")
+		return 0, errors.New("the source returned no log start offset")
 	}
 	row := resp.Topics[0].Partitions[0]
-	return kafkaproto.Offset(row.Offset), l.refusal(row.ErrorCode, "Describe", "--topic "+l.sourceName(m.Topic))
+	return kafkaproto.Offset(row.Offset), l.sourceError(row.ErrorCode, "Describe", "--topic "+l.sourceName(m.Topic))
 }
