@@ -96,8 +96,8 @@ func TestLogsAreRecoveredAsKafkaDoes(t *testing.T) {
 func TestRefusalsComeBeforeAnythingIsWritten(t *testing.T) {
 	for why, files := range map[string]kafka.Files{
 		"/k/b is missing":                 changed(remove("/k/b")),
-		"/k/b belongs to node 2":               changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
-		"/k/b belongs to cluster other":        changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
+		"/k/b belongs to node 2":          changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
+		"/k/b belongs to cluster other":   changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
 		"one is a copy":                   changed(set("/k/b/"+metaFile, stoppedKafka()["/k/a/"+metaFile])),
 		"with ZooKeeper":                  changed(replace("/k/a/"+metaFile, "version=1", "version=0")),
 		"add it to log.dirs":              changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Broker(1, 8, "/k/c"))...) }),
