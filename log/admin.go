@@ -104,7 +104,6 @@ func (e *Engine) DeleteLogs(ids ...kafkaproto.TopicPartition) error {
 		if l == nil {
 			continue
 		}
-		e.keep.noteRuns(l.id, 0, 1<<62)
 		l.mu.Lock()
 		if l.dead == nil && !l.deleting {
 			l.deleting = true

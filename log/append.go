@@ -16,9 +16,11 @@ import (
 // ErrFull, ErrFailed or ErrClosed; ErrOffsetOrder for a follower; CORRUPT_MESSAGE for bytes that are not batches.
 func (l *Log) Append(a Append) (Appended, error) {
 	e := l.e
-	err := e.writable()
+	privileged := a.usesReserve(l)
+	writable := func() error { return e.disk.admits(privileged) }
+	err := writable()
 	if err == nil {
-		err = e.flow.admit(len(a.Data), e.writable)
+		err = e.flow.admit(len(a.Data), writable)
 	}
 	if err != nil {
 		if a.Origin == OriginClient && !a.Follower {

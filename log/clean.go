@@ -12,7 +12,7 @@ import (
 // Compaction by key (Kafka's log cleaner): of the records of a log with LogConfig.Compact only the last one of each key stays.
 //
 // The log is copied from its start to sorted files, without the records that have a later one with the same key. clean_pass.go decides
-// which these are; compact.go copies. The new runs are marked as cleaned. So the index knows how far a log is cleaned, and no other
+// which these are; copy.go copies. The new runs are marked as cleaned. So the index knows how far a log is cleaned, and no other
 // state has to be stored.
 
 // ReplicaChecker tells compaction about a log's other replicas. Tombstones and transaction markers don't expire while one of them lags:
@@ -50,60 +50,11 @@ func (d *dirtyPart) ratio(withWaiting bool) float64 {
 	return float64(dirty) / float64(dirty+d.clean)
 }
 
-// Clean compacts by key all logs now that are due. The engine does so by itself at every CleanInterval.
-func (e *Engine) Clean() error {
-	for {
-		more, err := e.compact.cleanRound(false)
-		if err != nil || !more {
-			return err
-		}
-	}
-}
-
-// cleanRound compacts logs that are due, the dirtiest first, as many as fit into a sorted file. more is false if none was.
-func (c *compactor) cleanRound(paced bool) (more bool, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.begin(paced, true)
-	due, waiting, err := c.due()
-	if err == nil && waiting {
-		if err = c.e.sealActive(); err == nil {
-			due, _, err = c.due()
-		}
-	}
-	if err != nil || len(due) == 0 {
-		return false, err
-	}
-	var moves []move
-	bytes, memory := int64(0), int64(0)
-	for i := range due {
-		d := &due[i]
-		if i > 0 && (bytes+d.clean+d.dirty > c.e.opts.SortedFileBytes || memory+d.mapBytes(c.e) > c.e.cleanMapBytes()) {
-			break
-		}
-		some, err := c.clean(d)
-		if errors.Is(err, ErrCorrupt) {
-			c.report("compact by key", c.noteDamage(d.l.id, err))
-			continue // noteDamage excludes the log from compaction from now on
-		}
-		if err != nil {
-			return false, err
-		}
-		bytes, memory = bytes+d.clean+d.dirty, memory+d.mapBytes(c.e)
-		moves = append(moves, some...)
-	}
-	if len(moves) == 0 {
-		return false, nil
-	}
-	sortInternalFirst(moves)
-	return true, c.copy(moves)
-}
-
 // due returns the logs that should be cleaned now, the dirtiest first. waiting tells that there would be more of them if the active
 // file was sealed.
-func (c *compactor) due() (due []dirtyPart, waiting bool, err error) {
+func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, err error) {
 	now := c.e.env.Clock.Now()
-	for _, l := range c.e.all() {
+	for _, l := range logs {
 		d, err := c.dirtyPart(l, now)
 		if err != nil {
 			return nil, false, err
@@ -128,18 +79,22 @@ func (c *compactor) due() (due []dirtyPart, waiting bool, err error) {
 
 // dirtyPart finds out how much of a log can be cleaned: closed segments (clean_segments.go), or else whole runs, below the last stable
 // offset that are older than min.compaction.lag.ms. It returns nil if the log is not compacted by key.
-func (c *compactor) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
-	d := &dirtyPart{l: l}
+func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	l.mu.Lock()
+	if !l.cfg.Compact {
+		l.mu.Unlock()
+		return nil, nil
+	}
+	d := &dirtyPart{l: l}
 	d.cfg, d.incarnation, d.start = *l.cfg, l.incarnation, l.start
-	usable := l.cfg.Compact && l.dead == nil && !l.deleting && l.created && l.quarantined == 0 && len(l.rare().holes) == 0
+	usable := l.dead == nil && !l.deleting && l.created && l.quarantined == 0 && len(l.rare().holes) == 0
 	high, sealed, end := l.high, l.sealed, l.written
 	if usable && len(l.unsealed.entries) > 0 {
 		d.waiting = l.rolled(now)
 		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	}
 	l.mu.Unlock()
-	if !usable || c.damaged[l.id] {
+	if !usable || c.e.compact.isCorrupt(l) {
 		return nil, nil
 	}
 	if d.cfg.keepsActiveSegment() {
@@ -218,25 +173,25 @@ func (d *dirtyPart) late(now time.Time) (late bool, err error) {
 // mapBytes is the size of the map for the keys of the dirty part.
 func (d *dirtyPart) mapBytes(e *Engine) int64 {
 	keys := min(int64(d.bound-d.from), d.dirty)
-	return min(keys*cleanSlotBytes*10/9+1024, max(e.cleanMapBytes(), cleanSlotBytes*16))
+	return min(keys*cleanSlotBytes*10/9+1024, max(e.compact.cleaner.mapBytes(), cleanSlotBytes*16))
 }
 
 // clean reads the keys of the dirty part, and returns the runs to copy, with the filter that removes records.
-func (c *compactor) clean(d *dirtyPart) ([]move, error) {
+func (j *job) clean(d *dirtyPart) ([]move, error) {
 	aborted, err := d.l.Aborted(d.start, d.bound)
 	if err != nil {
 		return nil, err
 	}
 	// The log forgets aborted transactions below its start, which may have moved. So the start is read after them.
 	d.start = d.l.Ends().Local
-	m, end, err := c.keys(d, aborted)
+	m, end, err := j.keys(d, aborted)
 	if err != nil {
 		return nil, err
 	}
 	d.l.mu.Lock()
 	err = d.l.load()
 	rules := cleanRules{
-		now: kafkaproto.Timestamp(c.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention,
+		now: kafkaproto.Timestamp(j.e.env.Clock.Now().UnixMilli()), deleteRetention: d.cfg.DeleteRetention,
 		aborted: aborted, bound: d.bound,
 	}
 	if err == nil {
@@ -254,8 +209,8 @@ func (c *compactor) clean(d *dirtyPart) ([]move, error) {
 		}
 		out, err := pass.batch(b)
 		if err == nil {
-			c.e.counts.cleaned.Add(int64(len(b)))
-			c.e.counts.cleanedAway.Add(int64(len(b) - len(out)))
+			j.e.counts.cleaned.Add(int64(len(b)))
+			j.e.counts.cleanedAway.Add(int64(len(b) - len(out)))
 		}
 		return out, d.unlessOutdated(err)
 	}
@@ -273,10 +228,10 @@ func (d *dirtyPart) unlessOutdated(err error) error {
 
 // keys fills a map with the keys of the dirty part up to end. If the map has no room for all keys, end is before the end of the dirty
 // part. There is room for at least one batch.
-func (c *compactor) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset, err error) {
+func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset, err error) {
 	var salt [16]byte
-	c.e.env.Rand.Read(salt[:])
-	for room := d.mapBytes(c.e); ; room *= 2 {
+	j.e.env.Rand.Read(salt[:])
+	for room := d.mapBytes(j.e); ; room *= 2 {
 		m, end = newCleanMap(int(room)), d.bound
 		if err := m.begin(d.from, salt, aborted); err != nil {
 			return nil, 0, err
@@ -286,7 +241,7 @@ func (c *compactor) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end o
 			all.from[d.runs[i].file] = true
 		}
 		full := false
-		err := c.batches(&all, func(b kafkaproto.Batch, _ *frameHeader) (err error) {
+		err := j.read([]move{all}, func(_ *move, b kafkaproto.Batch, _ *frameHeader) (err error) {
 			if b.LastOffset() < d.start {
 				return nil
 			}
@@ -323,7 +278,7 @@ func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.
 		if n == 0 || moves[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
 			moves = append(moves, move{
 				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
-				from:      map[uint32]bool{}, internal: d.cfg.Internal, filter: filter,
+				from:      map[uint32]bool{}, class: d.cfg.class(), filter: filter,
 			})
 			n++
 		}

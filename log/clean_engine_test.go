@@ -86,7 +86,7 @@ func mustClean(t *testing.T, e *Engine) {
 	if err := e.Clean(); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.keep.reclaim(); err != nil {
+	if err := e.unlink.run(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -356,7 +356,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 		t.Fatalf("compacted to %v", got)
 	}
 	gone, deletions := e.seal.dead()
-	if err := e.keep.checkpoint(gone, deletions); err != nil {
+	if err := e.unlink.checkpoint(gone, deletions); err != nil {
 		t.Fatal(err)
 	}
 	for removed := range len(gone) + 1 {
@@ -364,7 +364,7 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 			after := w.crashed(lost)
 			for i, id := range gone {
 				if i != removed { // files go in any order; all but this one have
-					_ = after.mem.Remove(e.filePath(e.seal.infos[id].kind, id))
+					_ = after.mem.Remove(e.filePath(e.seal.catalog.infos[id].kind, id))
 				}
 			}
 			mustEqual(t, fmt.Sprintf("of %v all but one at %d is gone, index lost: %v", gone, removed, lost), contents(t, after.open(options)), want)

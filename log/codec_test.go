@@ -62,7 +62,11 @@ func TestWhatIsEncodedDecodesToItself(t *testing.T) {
 		t.Errorf("meta %+v %v", m2, err)
 	}
 	w, w2 := walEnd{prev: at(3, 9), sequence: 4, reason: endFull, files: []fileEnd{{1, 2}, {3, 9}}}, walEnd{}
-	if err := w2.decode(w.encode()); err != nil || !reflect.DeepEqual(w, w2) {
+	var list fileLists
+	for _, f := range w.files {
+		list.replace(&file{id: f.id}, appendSorted(nil, f)[controlHeaderLen:])
+	}
+	if err := w2.decode(w.append(nil, list.encoded[fileWAL])); err != nil || !reflect.DeepEqual(w, w2) {
 		t.Errorf("end %+v %v", w2, err)
 	}
 	fh, fh2 := frameHeader{

@@ -85,7 +85,7 @@ func mustCompact(t *testing.T, e *Engine) {
 	if err := e.Compact(); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.keep.reclaim(); err != nil {
+	if err := e.unlink.run(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -395,7 +395,7 @@ func TestDamageInASortedFileShowsWhereTheIndexIsLost(t *testing.T) {
 	}
 }
 
-// What is kept free of the disk is not for compaction, which stops where it begins.
+// The last part of the reserve is for the index and the metadata. No job copies into it.
 func TestCompactionLeavesTheReserve(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(func(o *Options) {
@@ -403,13 +403,13 @@ func TestCompactionLeavesTheReserve(t *testing.T) {
 		o.ReserveBytes = 1 << 20
 	})
 	want := scattered(t, w, e)
-	w.mem.SetUsage(1<<19, 1<<30)
-	e.keep.checkDisk()
+	w.mem.SetUsage(1<<17, 1<<30)
+	e.disk.check()
 	if err := e.Compact(); !errors.Is(err, ErrFull) || e.Stats().SortedFiles > 0 {
 		t.Fatalf("%v, %+v", err, e.Stats())
 	}
 	w.mem.SetUsage(1<<29, 1<<30)
-	e.keep.checkDisk()
+	e.disk.check()
 	mustCompact(t, e)
 	mustEqual(t, "room again", contents(t, e), want)
 }
@@ -431,10 +431,10 @@ func TestAFileThatIsBegunWhileSortedFilesGoDoesNotNameThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone, deletions := e.seal.dead()
-	if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.infos[id].kind == fileSorted }) {
+	if !slices.ContainsFunc(gone, func(id uint32) bool { return e.seal.catalog.infos[id].kind == fileSorted }) {
 		t.Fatalf("no sorted file is dead among %v", gone)
 	}
-	if err := e.keep.checkpoint(gone, deletions); err != nil {
+	if err := e.unlink.checkpoint(gone, deletions); err != nil {
 		t.Fatal(err)
 	}
 	record := position(e.write.at.Load()).file()
@@ -475,11 +475,14 @@ func TestCompactionRestsLongerThanItWorks(t *testing.T) {
 		{name: "small ones to a share of the time", bytes: 25e3, took: ms, want: 5 * ms},
 		{name: "a backlog shortens that", bytes: 25e3, backlog: 4 << 30, took: ms, want: ms},
 		{name: "a stall does not stop it for long", bytes: 25e3, took: time.Minute, want: 16 * ms},
-		{name: "by key only bytes count", byKey: true, bytes: 25e3, took: ms, want: ms / 4},
+		{name: "compaction by key has no limit by default", byKey: true, bytes: 25e3, took: ms},
 	} {
-		compactor := &compactor{e: &Engine{opts: Options{CompactBytesPerSecond: 1e8}}, byKey: c.byKey}
-		compactor.backlog.Store(c.backlog)
-		if got := compactor.pause(c.bytes, c.took); (got - c.want).Abs() > time.Microsecond {
+		j := &job{e: &Engine{opts: Options{CompactBytesPerSecond: 1e8}}, kind: jobSort, backlog: c.backlog}
+		j.e.counts.appends.Add(1)
+		if c.byKey {
+			j.kind = jobClean
+		}
+		if got := j.pause(c.bytes, c.took); (got - c.want).Abs() > time.Microsecond {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

@@ -39,11 +39,14 @@ type control struct {
 }
 
 func appendControl(dst []byte, kind controlType, id tp, body []byte) []byte {
+	return append(appendControlHeader(dst, kind, id, len(body)), body...)
+}
+
+func appendControlHeader(dst []byte, kind controlType, id tp, bodyLen int) []byte {
 	dst = append(dst, byte(kind))
 	dst = append(dst, id.Topic[:]...)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(id.Partition))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(len(body)))
-	return append(dst, body...)
+	return binary.BigEndian.AppendUint32(dst, uint32(bodyLen))
 }
 
 func appendControlInt(dst []byte, kind controlType, id tp, v int64) []byte {
@@ -129,16 +132,13 @@ const (
 
 const walEndLen = 8 + 8 + 1 + 4
 
-func (w *walEnd) encode() []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(w.prev))
+// append appends the record's body. files is the encoded list of WAL files (see fileLists).
+func (w *walEnd) append(b, files []byte) []byte {
+	b = binary.BigEndian.AppendUint64(b, uint64(w.prev))
 	b = binary.BigEndian.AppendUint64(b, w.sequence)
 	b = append(b, byte(w.reason))
-	b = binary.BigEndian.AppendUint32(b, uint32(len(w.files)))
-	for _, f := range w.files {
-		b = binary.BigEndian.AppendUint32(b, f.id)
-		b = binary.BigEndian.AppendUint32(b, f.end)
-	}
-	return b
+	b = binary.BigEndian.AppendUint32(b, uint32(len(files)/fileEndLen))
+	return append(b, files...)
 }
 
 func (w *walEnd) decode(b []byte) error {

@@ -47,13 +47,12 @@ func cutDuringCompaction(t *testing.T, at offset) {
 	}
 	// What the compactor does, with the cut at the last moment before the copies count.
 	c := &e.compact
-	from := c.choose()
-	c.paced = false
-	moves, err := c.moves(&from)
+	from, _ := c.pick()
+	moves, err := c.plan(from)
 	if err != nil || len(moves) < 3 {
 		t.Fatalf("%d moves, %v", len(moves), err)
 	}
-	f, err := c.write(moves)
+	f, err := newJob(e, from.kind, false).write(moves, from.bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,6 +137,6 @@ func TestWhatACutLeavesBelowTheStartIsNotInTheIndex(t *testing.T) {
 		must(l.Truncate(4))
 	}
 	must(e.sealActive())
-	must(e.keep.reclaim())
+	must(e.unlink.run())
 	inOrder(t, "in the end", w.crashed(false))
 }

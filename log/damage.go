@@ -44,3 +44,24 @@ func ignoreMissing(err error) error {
 	}
 	return err
 }
+
+// markIncomplete makes the next start begin the rebuild again if this one is interrupted. It could not continue: it would take the partial
+// index for a complete one, and miss the sorted files that were not inserted yet.
+func (r *replay) markIncomplete() error {
+	if !r.e.fresh || !r.rebuild {
+		return nil
+	}
+	r.marked = true
+	r.sealEach = true
+	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte("the last rebuild was interrupted\n"))
+}
+
+func (r *replay) unmarkIncomplete() error {
+	if !r.marked {
+		return nil
+	}
+	if err := r.e.fs.Remove(filepath.Join(r.e.dir, rebuildMarker)); err != nil {
+		return err
+	}
+	return r.e.fs.SyncDir(r.e.dir)
+}

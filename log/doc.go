@@ -10,6 +10,6 @@
 // The package does not know who leads a partition or what is committed, opens no socket and reads no configuration: package partition calls
 // it, and package node maps the configuration to Options.
 //
-// Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), recover.go (a start after a crash), compact.go and
-// clean.go (compaction), linked.go (segments taken over from Apache Kafka). The formats on disk are described in docs/format.
+// Read engine.go first, then append.go and wal_writer.go (writing), read.go (reading), recover.go (a start after a crash), compact.go
+// (background jobs), disk.go (full disks), linked.go (segments taken over from Apache Kafka). The formats on disk are described in docs/format.
 package log

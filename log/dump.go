@@ -265,6 +265,7 @@ type IndexKey struct {
 
 var indexKinds = map[byte]string{
 	keyEntry: "entry", keyRun: "run", keyAborted: "aborted", keyMeta: "meta", keyState: "state", keyHole: "hole", keySegment: "segment", keyTiered: "tiered", keyFile: "file", keyEngine: "engine",
+	keyDelta: "state delta", keyStats: "file statistics", keyContents: "file contents",
 }
 
 // DumpIndex reads at most so many keys (0: all) from the index of a data directory that no broker uses. It changes nothing.
@@ -296,8 +297,8 @@ func dumpKey(k, val []byte) IndexKey {
 	}
 	var last offset
 	switch k[0] {
-	case keyFile, keyEngine:
-	case keyMeta, keyState, keySegment, keyTiered:
+	case keyFile, keyEngine, keyStats, keyContents:
+	case keyMeta, keyState, keyDelta, keySegment, keyTiered:
 		id, err := decodeLogKey(k)
 		out.Partition = orError(id.String(), err)
 	default:
@@ -336,7 +337,17 @@ func dumpValue(k, val []byte, last offset) (string, error) {
 		err := m.decode(val)
 		return fmt.Sprintf("start %d, end %d, high watermark %d, incarnation %d, checkpoint in %s, quarantined %d",
 			m.start, m.next, m.high, m.incarnation, fileName(m.checkpoint), m.quarantined), err
-	case keyState:
+	case keyStats:
+		var s fileStats
+		id, err := decodeFileKey(k)
+		err = errors.Join(err, s.decode(val))
+		return fmt.Sprintf("file %d: %d frames, %d bytes, deleted records since %d", id, s.frames, s.payload, s.deletedAt), err
+	case keyContents:
+		runs := 0
+		id, err := decodeFileKey(k)
+		err = errors.Join(err, decodeExtents(val, func(extent) { runs++ }))
+		return fmt.Sprintf("file %d: written with %d runs", id, runs), err
+	case keyState, keyDelta:
 		var s logState
 		err := s.decode(val)
 		return fmt.Sprintf("%d epochs, %d producers", len(s.epochs), len(s.producers().byID)), err

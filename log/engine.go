@@ -15,6 +15,7 @@ import (
 
 // Engine is the storage engine of one data directory. It has five goroutines, whatever the number of logs: the writer
 // (wal_writer.go), the syncer (wal_syncer.go), the sealer (seal.go), maintenance (retain.go) and the compactor (compact.go).
+// Workers for compaction by key (cleaner.go) run only while there is work.
 //
 // Locks, in the order in which they may be taken: Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of
 // queue.mu, flow.mu and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of them.
@@ -33,6 +34,8 @@ type Engine struct {
 	keep  maintenance
 
 	compact compactor
+	unlink  unlinker
+	disk    diskMonitor
 	linked  linkedFiles
 
 	admin  sync.Mutex // held while logs are created, deleted or quarantined
@@ -44,8 +47,6 @@ type Engine struct {
 
 	failure   atomic.Pointer[error]
 	failedNow chan struct{} // closed when the engine has failed
-	full      atomic.Bool
-	free      atomic.Uint64 // bytes of the disk, as of the last look
 	closed    atomic.Bool
 	recovery  Recovery
 	fresh     bool // in a recovery: the index is being rebuilt
@@ -74,11 +75,14 @@ func (o *Options) setDefaults() error {
 	setDefault(&o.MaintenanceInterval, defaultMaintenance)
 	setDefault(&o.RetentionInterval, defaultRetention)
 	setDefault(&o.CompactRunBytes, DefaultCompactRun)
-	setDefault(&o.CompactDeadBytes, DefaultCompactDead)
 	setDefault(&o.CompactBytesPerSecond, DefaultCompactRate)
 	setDefault(&o.SortedFileBytes, DefaultSortedFile)
 	setDefault(&o.CleanInterval, DefaultCleanInterval)
 	setDefault(&o.CleanMapBytes, DefaultCleanMap)
+	setDefault(&o.DeletionDeadline, DefaultDeletionDeadline)
+	setDefault(&o.CopyBufferBytes, DefaultCopyBuffer)
+	o.fitFilesToReserve()
+	setDefault(&o.CompactDeadBytes, min(max(o.FileBytes/16, 64<<10), DefaultCompactDead))
 	o.SortedFileBytes = min(o.SortedFileBytes, 1<<30)
 	unsealed := int64(DefaultUnsealed)
 	if o.FlushPolicy == FlushAlways {
@@ -90,6 +94,8 @@ func (o *Options) setDefaults() error {
 	o.UnsealedMaxBytes = max(o.UnsealedMaxBytes, 2*o.FileBytes)
 	return nil
 }
+
+func (o *Options) fileLimits() fileLimits { return fileLimits{o.CompactRunBytes, o.CompactDeadBytes} }
 
 func setDefault[T ~int64](v *T, def T) {
 	if *v == 0 {
@@ -116,6 +122,8 @@ func Open(o Options) (*Engine, error) {
 	e.files.spares.max, e.files.spares.maxSize = int(min(max(o.RecycleBytes, 0)/o.FileBytes, maxSpares)), o.FileBytes
 	e.flow.init(o.UnsealedMaxBytes)
 	e.write.e, e.sync.e, e.seal.e, e.keep.e, e.compact.e = e, e, e, e, e
+	e.disk.e = e
+	e.unlink.init(e)
 	e.compact.init()
 	e.sync.init()
 	e.seal.init()
@@ -130,19 +138,20 @@ func Open(o Options) (*Engine, error) {
 	if err := e.files.findSpares(); err != nil {
 		e.trouble("find spare files", err)
 	}
-	e.keep.checkDisk()
+	e.disk.check()
 	e.start()
 	return e, nil
 }
 
 func (e *Engine) start() {
-	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run, e.compact.run} {
+	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run} {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()
 			run()
 		}()
 	}
+	e.compact.workers.Go(e.compact.run)
 }
 
 // Close stops cleanly: it writes, syncs and seals everything, so that the next start reads no WAL file. From now on appends fail with
@@ -214,11 +223,11 @@ func (e *Engine) Failed() error {
 	return nil
 }
 
-// Full tells whether the disk's free room is below the reserve. Then appends fail and reads work. Appends work again when there is room.
-func (e *Engine) Full() bool { return e.full.Load() }
+// Full tells whether the disk's free room is below the reserve. Then producers are rejected; see DiskState.
+func (e *Engine) Full() bool { return e.disk.full.Load() }
 
 // Free returns how many bytes the disk had left a moment ago.
-func (e *Engine) Free() uint64 { return e.free.Load() }
+func (e *Engine) Free() uint64 { return uint64(e.disk.free.Load()) }
 
 // Recovery returns what Open found.
 func (e *Engine) Recovery() Recovery { return e.recovery }
@@ -232,14 +241,6 @@ func (e *Engine) usable() error {
 		return storage(ErrClosed)
 	}
 	return nil
-}
-
-// writable returns why appends are not possible, or nil.
-func (e *Engine) writable() error {
-	if e.full.Load() {
-		return storage(ErrFull)
-	}
-	return e.usable()
 }
 
 // all returns the logs in the order of their ids, so that what is written for several of them is the same in each run. Callers share the slice.
@@ -341,7 +342,7 @@ func (e *Engine) Stats() Stats {
 		l.mu.Unlock()
 	}
 	slices.SortFunc(s.Quarantined, kafkaproto.TopicPartition.Compare)
-	s.UnsealedFiles, s.LiveBytes = e.seal.stats()
+	e.compact.addStats(&s)
 	s.Size += s.LiveBytes
 	s.QueuedBytes, s.UnsealedBytes = e.flow.inFlight.Load(), e.flow.unsealed.Load()
 	c := &e.counts
@@ -350,7 +351,7 @@ func (e *Engine) Stats() Stats {
 	s.Scrubbed, s.Compacted = c.scrubbed.Load(), c.compacted.Load()
 	s.Recycled, s.Spares = c.recycled.Load(), e.files.spareCount()
 	s.Cleaned, s.CleanedAway = c.cleaned.Load(), c.cleanedAway.Load()
-	s.CompactionBacklog, s.SortedFiles = e.compact.backlog.Load(), e.files.count(fileSorted)
+	s.SortedFiles = e.files.count(fileSorted)
 	s.Syncs, s.Seals, s.Unlinks = c.syncs.Load(), c.seals.Load(), c.unlinks.Load()
 	return s
 }

@@ -58,7 +58,7 @@ func TestDeletedRecordsGiveTheirRoomBackThoughNothingIsWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := e.keep.reclaim(); err != nil {
+	if err := e.unlink.run(); err != nil {
 		t.Fatal(err)
 	}
 	if s := e.Stats(); s.Unlinks < 2 || s.WALFiles >= files {
@@ -77,7 +77,7 @@ func TestADeletedLogCountsNoMoreThoughNothingIsWritten(t *testing.T) {
 	}
 	before := e.Stats().Size
 	must(t, e.DeleteLogs(gone.ID()))
-	must(t, e.keep.reclaim())
+	must(t, e.unlink.run())
 	if size := e.Stats().Size; size != before/2 {
 		t.Errorf("the directory has %d bytes, and had %d", size, before)
 	}
@@ -113,7 +113,7 @@ func TestFilesThatTakeTheirTimeToGoAreNotMissed(t *testing.T) {
 	if len(gone) < 2 || !sorted {
 		t.Fatalf("files that may go: %v, a sorted one among them: %v", gone, sorted)
 	}
-	if err := e.keep.checkpoint(gone, false); err != nil {
+	if err := e.unlink.checkpoint(gone, false); err != nil {
 		t.Fatal(err)
 	}
 	for range 4 {

@@ -8,9 +8,13 @@ import (
 // maxInFlight is how many bytes may be admitted and not yet written. With FlushAlways, bytes that are not yet synced count too.
 const maxInFlight = 64 << 20
 
+// minQueued is how many bytes may be admitted and not yet written when the disk is nearly full.
+const minQueued = 2 << 20
+
 // flow is the engine's back-pressure. Appends wait here for room before they take a lock.
 type flow struct {
 	maxUnsealed int64
+	maxQueued   atomic.Int64 // limit of inFlight
 	inFlight    atomic.Int64 // admitted, not yet written
 	unsynced    atomic.Int64 // written with FlushAlways, not yet synced
 	unsealed    atomic.Int64 // in files that are not sealed, the active one included
@@ -21,13 +25,18 @@ type flow struct {
 
 func (f *flow) init(maxUnsealed int64) {
 	f.maxUnsealed = maxUnsealed
+	f.maxQueued.Store(maxInFlight)
 	f.cond.L = &f.mu
 }
+
+// limitQueued keeps admitted appends from reaching far into the reserve. headroom is the free space above it.
+func (f *flow) limitQueued(headroom int64) { f.maxQueued.Store(max(headroom/2, minQueued)) }
 
 // hasRoom tells whether an append is admitted. Its size does not matter, so a request that is larger than a limit passes when the engine is
 // idle.
 func (f *flow) hasRoom() bool {
-	return f.inFlight.Load()+f.unsynced.Load() < maxInFlight && f.unsealed.Load() < f.maxUnsealed
+	queued := f.inFlight.Load()
+	return queued < f.maxQueued.Load() && queued+f.unsynced.Load() < maxInFlight && f.unsealed.Load() < f.maxUnsealed
 }
 
 // admit waits for room, and counts n bytes as in flight. It gives up when usable returns an error.

@@ -61,6 +61,11 @@ func (r *replay) ofEarlierIncarnation(h *frameHeader, id tp) bool {
 // controls calls each with the control records of a file up to limit. A record is valid during the call. whole tells whether all frames
 // up to limit were intact.
 func (s *scanner) controls(limit int64, each func(*frameHeader, *control) error) (whole bool, err error) {
+	s, err = s.reopen()
+	if err != nil {
+		return false, err
+	}
+	defer s.close()
 	for off := int64(fileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
 		if err != nil {

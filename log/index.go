@@ -26,7 +26,9 @@ type index struct {
 	dir   string
 	table string // path of the sstable that is ingested next
 	// changes rises before and after each change, so it is odd during one.
-	changes atomic.Uint32
+	changes   atomic.Uint32
+	sizes     sizeCache
+	hasDeltas atomic.Bool // see engineState
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
@@ -89,12 +91,15 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 
 // openIndex opens the Pebble instance. Errors other than those of the file system wrap errIndexLost.
 func openIndex(f env.FS, dir string, readOnly bool, fatal func(error)) (*index, error) {
-	o := indexOptions(f, readOnly, fatal)
+	return openIndexWith(dir, indexOptions(f, readOnly, fatal))
+}
+
+func openIndexWith(dir string, o *pebble.Options) (*index, error) {
 	db, err := openPebble(filepath.Join(dir, indexDir), o)
 	if err != nil {
 		return nil, err
 	}
-	return &index{db: db, opts: o, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal")}, nil
+	return &index{db: db, opts: o, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
 }
 
 func openPebble(dir string, o *pebble.Options) (db *pebble.DB, err error) {
@@ -160,6 +165,15 @@ func (x *index) get(key []byte) ([]byte, error) {
 	}
 	out := append([]byte{}, v...)
 	return out, closer.Close()
+}
+
+// engineState returns the zero value for an empty index.
+func (x *index) engineState() (state engineState, err error) {
+	v, err := x.get([]byte{keyEngine})
+	if err == nil && v != nil {
+		err = state.decode(v)
+	}
+	return state, err
 }
 
 // scan calls fn with keys and values from lower up to but not including upper, until it returns false.

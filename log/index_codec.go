@@ -13,20 +13,23 @@ import (
 // The offset is the last one of an entry, not its base. So everything from an offset on is a single range of keys, and the same holds
 // for everything below it: truncation and a new log start delete one range for each kind.
 const (
-	keyEntry   = 'e' // log, last offset -> where the frame's batches are
-	keyRun     = 'r' // log, last offset -> what a log has in one file
-	keyAborted = 'a' // log, offset of the marker -> aborted transaction
-	keyMeta    = 'm' // log -> meta
-	keyState   = 'p' // log -> epochs and producers
-	keyHole    = 'h' // log, last offset -> range of offsets that was lost to damage
-	keySegment = 'g' // log -> the segment that its start lies in
-	keyTiered  = 't' // log -> what an object store has of it
-	keyFile    = 'f' // file -> fileInfo
-	keyEngine  = 's' // -> engineState
+	keyEntry    = 'e' // log, last offset -> where the frame's batches are
+	keyRun      = 'r' // log, last offset -> what a log has in one file
+	keyAborted  = 'a' // log, offset of the marker -> aborted transaction
+	keyMeta     = 'm' // log -> meta
+	keyState    = 'p' // log -> epochs and producers
+	keyHole     = 'h' // log, last offset -> range of offsets that was lost to damage
+	keySegment  = 'g' // log -> the segment that its start lies in
+	keyTiered   = 't' // log -> what an object store has of it
+	keyFile     = 'f' // file -> fileInfo
+	keyDelta    = 'q' // log -> epochs, and the producers that changed since keyState
+	keyStats    = 'n' // file -> fileStats
+	keyContents = 'l' // file -> extents that it was written with
+	keyEngine   = 's' // -> engineState
 )
 
 // logKeyKinds lists the kinds whose keys belong to a log, in the order of their bytes.
-var logKeyKinds = []byte{keyAborted, keyEntry, keySegment, keyHole, keyMeta, keyState, keyRun, keyTiered}
+var logKeyKinds = []byte{keyAborted, keyEntry, keySegment, keyHole, keyMeta, keyState, keyDelta, keyRun, keyTiered}
 
 const logKeyLen = 1 + 16 + 4
 
@@ -46,11 +49,18 @@ func afterLog(dst []byte, kind byte, id tp) []byte {
 	return append(offsetKey(dst, kind, id, -1), 0xff)
 }
 
-func fileKey(dst []byte, id uint32) []byte {
-	return binary.BigEndian.AppendUint32(append(dst, keyFile), id)
+func fileKey(kind byte, id uint32) []byte {
+	return binary.BigEndian.AppendUint32([]byte{kind}, id)
 }
 
 var errIndex = errors.New("malformed index entry")
+
+func decodeFileKey(k []byte) (uint32, error) {
+	if len(k) != 5 {
+		return 0, errIndex
+	}
+	return binary.BigEndian.Uint32(k[1:]), nil
+}
 
 func decodeLogKey(k []byte) (id tp, err error) {
 	if len(k) < logKeyLen {
@@ -222,6 +232,7 @@ type fileInfo struct {
 	deletions bool   // the file has control records that delete logs
 	place     uint32 // the file itself; for a sorted file, the newest place of its runs when it was written
 	total     int64  // bytes of batches when a sorted file was written
+	fileStats        // stored under a key of its own
 }
 
 func (f *fileInfo) encode(b []byte) []byte {
@@ -276,6 +287,8 @@ type engineState struct {
 	// newest is the newest WAL file whose directory entry was durable, 0 after a clean stop. WAL files list only older ones, so without
 	// this a start would not notice that the newest one is missing.
 	newest uint32
+	// hasDeltas says that keyDelta may be in use; see index_producers.go.
+	hasDeltas bool
 }
 
 func (s *engineState) encode() []byte {
@@ -284,7 +297,11 @@ func (s *engineState) encode() []byte {
 	b = binary.AppendUvarint(b, uint64(s.sealed))
 	b = binary.AppendUvarint(b, uint64(s.end))
 	b = binary.AppendUvarint(b, s.sequence)
-	return binary.AppendUvarint(b, uint64(s.newest))
+	b = binary.AppendUvarint(b, uint64(s.newest))
+	if s.hasDeltas {
+		b = append(b, 1)
+	}
+	return b
 }
 
 func (s *engineState) decode(v []byte) error {
@@ -296,6 +313,7 @@ func (s *engineState) decode(v []byte) error {
 	copy(s.directory[:], r.b)
 	r.b = r.b[16:]
 	s.sealed, s.end, s.sequence, s.newest = uint32(r.uint()), int64(r.uint()), r.uint(), uint32(r.uint())
+	s.hasDeltas = len(r.b) > 0 && r.byte() == 1
 	if r.bad || len(r.b) > 0 {
 		return errIndex
 	}

@@ -24,7 +24,8 @@ type indexWrite struct {
 	sets []keyValue
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
 	entries []logEntries
-	rest    func() // if not nil, it is called after each stretchKeys keys
+	growth  map[tp]int64 // by how much the runs of each log grow
+	rest    func()       // if not nil, it is called after each stretchKeys keys
 }
 
 // logEntries are entries of one log, in the order of their offsets.
@@ -46,6 +47,7 @@ func (x *index) ingest(w *indexWrite) error {
 	if err := x.db.Ingest(context.Background(), []string{x.table}); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
 	}
+	x.sizes.apply(w.growth)
 	return nil
 }
 

@@ -132,21 +132,24 @@ func (w *segmentWalk) addLinked(e *entry) error {
 	return err
 }
 
-// linkedEntry is compactor.entry for a linked file. It does the file's first check, unless that is done.
-func (c *compactor) linkedEntry(m *move, of *entry, each func(kafkaproto.Batch, *frameHeader) error) error {
-	check := linkCheck{c.e, c.pace}
+// linkedEntry reads the batches of a move from a linked file. It does the file's first check, unless that is done.
+func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
+	check := linkCheck{j.e, j.pace}
 	pieces, err := check.checkedPieces(of.file)
 	if err == nil {
-		err = c.e.linked.readPieces(overlapping(pieces, m.first, min(of.last, m.last)), func(p *linkPiece, batches []byte) error {
+		err = j.e.linked.readPieces(overlapping(pieces, m.first, min(of.last, m.last)), func(p *linkPiece, batches []byte) error {
 			if p.flaw == flawNone {
-				return c.eachBatch(m, of, batches, &frameHeader{maxTime: of.maxTime}, each)
+				if err := j.pace(int64(len(batches))); err != nil {
+					return err
+				}
+				return m.eachBatch(of, batches, &frameHeader{maxTime: of.maxTime}, each)
 			}
 			// By the index, not by the log: a crash may take back a start that is not sealed.
-			start, err := c.e.index.logStart(m.log)
+			start, err := j.e.index.logStart(m.log)
 			if err != nil || p.last < max(start, p.base) {
 				return err
 			}
-			return c.noteDamage(m.log, c.e.linked.damage(p))
+			return j.e.compact.noteDamage(m.log, j.e.linked.damage(p))
 		})
 	}
 	if errors.Is(err, errUnlinked) {

@@ -166,7 +166,14 @@ func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 
 // Size returns how many bytes of batches the log has. If the log start lies inside a run of the index, the whole run counts.
 func (l *Log) Size() int64 {
-	return Carried{l}.SizeFrom(0)
+	l.mu.Lock()
+	start, bound, entries := l.start, l.sealed, l.unsealed.entries
+	l.mu.Unlock()
+	sealed, err := l.e.index.size(l.id, start, bound)
+	if err != nil {
+		l.e.trouble("size of "+l.id.String(), err)
+	}
+	return sealed + payloadBytes(entries[search(entries, start):])
 }
 
 // usable returns why the log can't be used, or nil. The lock is held.
@@ -188,11 +195,7 @@ func (l *Log) load() error {
 	if l.state != nil {
 		return nil
 	}
-	s := &logState{}
-	v, err := l.e.index.get(logKey(nil, keyState, l.id))
-	if err == nil && v != nil {
-		err = s.decode(v)
-	}
+	s, err := l.e.index.state(l.id)
 	if err != nil {
 		return l.e.indexDamage(fmt.Errorf("state of log %s: %w", l.id, err))
 	}

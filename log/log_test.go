@@ -284,13 +284,13 @@ func TestNoBatchOvertakesARefusedFirstOne(t *testing.T) {
 		_, err := append1(t, l, spec{n: 2, pid: 7, epoch: epoch, seq: seq})
 		return err
 	}
-	e.full.Store(true)
+	e.disk.full.Store(true)
 	for _, seq := range []int32{0, 2} {
 		if err := send(seq, 0); !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
 	}
-	e.full.Store(false)
+	e.disk.full.Store(false)
 	for _, seq := range []int32{4, 2} {
 		if err := send(seq, 0); !errors.Is(err, kafkaproto.ErrOutOfOrderSequenceNumber) {
 			t.Errorf("sequence %d overtakes: %v", seq, err)
@@ -302,11 +302,11 @@ func TestNoBatchOvertakesARefusedFirstOne(t *testing.T) {
 		}
 	}
 	other := mustLog(t, e, topic(2, 0))
-	e.full.Store(true)
+	e.disk.full.Store(true)
 	if _, err := append1(t, other, spec{n: 1, pid: 8, seq: 5}); !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
-	e.full.Store(false)
+	e.disk.full.Store(false)
 	if _, err := append1(t, other, spec{n: 1, pid: 8, epoch: 1, seq: 0}); err != nil {
 		t.Errorf("a new epoch begins anew: %v", err)
 	}

@@ -259,6 +259,7 @@ func (s *simulation) note(format string, args ...any) {
 func (s *simulation) reopen() {
 	e, _, err := s.w.tryOpen(func(o *Options) {
 		o.CompactRunBytes, o.CompactDeadBytes, o.SortedFileBytes = 3<<10, 1<<10, 8<<10
+		o.CopyBufferBytes = 2 << 10
 		s.options(o)
 	})
 	if err != nil {
@@ -519,6 +520,11 @@ func (s *simulation) retain() {
 
 func (s *simulation) compact() {
 	before := s.e.Stats().Compacted
+	// Vary the picker's inputs, so that every job runs: with low space, and with all deletions due.
+	s.e.disk.low.Store(len(s.trace)%3 == 1)
+	if len(s.trace)%3 == 2 {
+		expireDeletions(s.e)
+	}
 	if err := s.e.Compact(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -528,11 +534,22 @@ func (s *simulation) compact() {
 		s.durable()
 	}
 	if s.rng.IntN(2) == 0 {
-		if err := s.e.keep.reclaim(); err != nil {
+		if err := s.e.unlink.run(); err != nil {
 			s.t.Fatal(err)
 		}
 	}
 	s.compare(s.now)
+}
+
+func expireDeletions(e *Engine) {
+	e.seal.mu.Lock()
+	defer e.seal.mu.Unlock()
+	c := &e.seal.catalog
+	for f := range c.files(slices.Clone(c.deleted)) {
+		old := *f
+		old.deletedAt = 1
+		c.put(&old)
+	}
 }
 
 func (s *simulation) restart() {
@@ -637,7 +654,7 @@ func (s *simulation) dump() map[string][]byte {
 			}
 			live[r.file] += r.bytes
 		}
-		if k[0] != keyEngine && k[0] != keyFile {
+		if k[0] != keyEngine && k[0] != keyFile && k[0] != keyStats && k[0] != keyContents {
 			out[string(k)] = bytes.Clone(v)
 		}
 		return true, nil
@@ -647,7 +664,7 @@ func (s *simulation) dump() map[string][]byte {
 	}
 	s.e.seal.mu.Lock()
 	defer s.e.seal.mu.Unlock()
-	for id, info := range s.e.seal.infos {
+	for id, info := range s.e.seal.catalog.infos {
 		if info.live != live[id] {
 			s.t.Errorf("file %d: %d live bytes, its runs have %d", id, info.live, live[id])
 		}

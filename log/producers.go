@@ -195,6 +195,8 @@ type producerTable struct {
 	closing []AbortedTxn
 	// aborted has the aborted transactions whose marker is in an unsealed file, in the order of their markers.
 	aborted []AbortedTxn
+	// changed has the producers that differ from the base in the index. nil: the next snapshot is a new base (index_producers.go).
+	changed map[kafkaproto.ProducerID]*producer
 }
 
 // get returns a producer, and adds it if it is unknown.
@@ -213,6 +215,9 @@ func (t *producerTable) get(id kafkaproto.ProducerID) *producer {
 // publish adds a written batch.
 func (t *producerTable) publish(b *batchInfo) {
 	p := t.get(b.producer)
+	if t.changed != nil {
+		t.changed[b.producer] = p
+	}
 	wasOpen := p.written.txnStart >= 0
 	closed := p.written.update(b)
 	if p.inFlight > 0 {
@@ -269,6 +274,7 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 	if t == nil {
 		return
 	}
+	t.changed = nil
 	for id, p := range t.byID {
 		d := &p.written
 		for d.n > 0 && d.batches[d.n-1].last >= to {
@@ -311,6 +317,7 @@ func (t *producerTable) expire(before int64) {
 	}
 	for id, p := range t.byID {
 		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.lastTime < before {
+			t.changed = nil
 			delete(t.byID, id)
 		}
 	}

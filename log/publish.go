@@ -15,6 +15,7 @@ type changes struct {
 	started   bool   // the start has moved
 	tiered    bool   // Log.Tiered has changed
 	deleted   bool   // the log was deleted; what older files have of it is void
+	dropped   bool   // records that are in this file were deleted
 	state     bool   // epochs or producers changed
 }
 
@@ -258,6 +259,7 @@ func (e *Engine) removeLog(l *Log) {
 }
 
 func (l *Log) applyDelete() {
+	l.e.unlink.noteDeletion(l, l.start, l.written)
 	l.dead = fmt.Errorf("%w: it was deleted", ErrClosed)
 	l.wakeDrained()
 	l.unsealed, l.state = unsealed{}, &logState{}
@@ -291,6 +293,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 	if to == l.start {
 		return // only cut is new: a checkpoint was written or replayed
 	}
+	l.e.unlink.noteDeletion(l, l.start, to)
 	l.start = to
 	l.unsealed.dropBelow(to)
 	l.state.table.forgetAborted(to)

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -43,12 +44,14 @@ func (e *Engine) recover() error {
 	r := &replay{e: e, state: state, unlinking: map[uint32]bool{}, sortedIDs: sorted, table: table}
 	e.seal.sealed, e.seal.newestNamed = state.sealed, state.newest
 	r.lastSequence, r.maxSequence = state.sequence, state.sequence
-	defer r.close()
 	if err := r.run(ids); err != nil {
 		return err
 	}
 	e.recovery.Rebuilt = e.recovery.Rebuilt || r.rebuild
 	if err := r.begin(ids); err != nil {
+		return err
+	}
+	if err := r.unmarkIncomplete(); err != nil {
 		return err
 	}
 	e.recovery.Logs = len(e.logs)
@@ -90,7 +93,7 @@ func (e *Engine) rebuildIndex(reason error) error {
 	e.recovery.Rebuilt = true
 	clear(e.logs)
 	e.sorted.outdate()
-	clear(e.seal.infos)
+	e.seal.catalog = newCatalog(e.opts.fileLimits())
 	if err := e.dropIndex(reason); err != nil {
 		return err
 	}
@@ -98,7 +101,10 @@ func (e *Engine) rebuildIndex(reason error) error {
 }
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
-	x, err := openIndex(e.fs, e.dir, false, e.fail)
+	o := indexOptions(e.fs, false, e.fail)
+	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
+	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
+	x, err := openIndexWith(e.dir, o)
 	if err != nil {
 		return engineState{}, err
 	}
@@ -134,6 +140,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 	if state.sealed == 0 && e.opts.Directory.Imported() {
 		return state, errors.New("it was not built to its end") // replay.insertTable needs an empty one
 	}
+	e.index.hasDeltas.Store(state.hasDeltas)
 	if err := e.loadFiles(ids, sorted); err != nil {
 		return state, err
 	}
@@ -181,17 +188,34 @@ func (e *Engine) logOf(id tp, m *meta) *Log {
 }
 
 func (e *Engine) loadFiles(ids, sorted []uint32) error {
-	return e.index.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, v []byte) (bool, error) {
+	stats := map[uint32]fileStats{}
+	err := e.index.scan([]byte{keyStats}, []byte{keyStats + 1}, func(k, v []byte) (bool, error) {
+		var s fileStats
+		id, err := decodeFileKey(k)
+		err = errors.Join(err, s.decode(v))
+		stats[id] = s
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	err = e.index.scan([]byte{keyFile}, []byte{keyFile + 1}, func(k, v []byte) (bool, error) {
 		var f fileInfo
 		if err := f.decode(k, v); err != nil {
 			return false, err
 		}
-		e.seal.infos[f.id] = &f
+		f.fileStats = stats[f.id]
+		delete(stats, f.id)
+		e.seal.catalog.put(&f)
 		if f.kind != fileLinked && !f.among(ids, sorted) {
-			e.seal.unlinked = append(e.seal.unlinked, f.id)
+			e.seal.catalog.markUnlinked(f.id)
 		}
 		return true, nil
 	})
+	for id := range stats {
+		e.seal.catalog.markUnlinked(id) // an older release has removed the file and left these keys
+	}
+	return err
 }
 
 func (e *Engine) loadHoles() error {
@@ -250,15 +274,9 @@ func (r *replay) begin(ids []uint32) error {
 // named until now, else the next start would report that one as missing. The state is read again because the replay may have sealed
 // files.
 func (r *replay) nameNewest(id uint32) error {
-	var state engineState
-	v, err := r.e.index.get([]byte{keyEngine})
+	state, err := r.e.index.engineState()
 	if err != nil {
 		return err
-	}
-	if v != nil {
-		if err := state.decode(v); err != nil {
-			return err
-		}
 	}
 	return r.e.seal.nameNewest(state, id)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -48,7 +49,7 @@ func (t *fileTable) retire(id uint32) error {
 		t.mu.Unlock()
 		return t.unlink(id)
 	}
-	delete(t.byID, id)
+	t.remove(f)
 	f.unlinked = true
 	t.close(f)
 	t.mu.Unlock()
@@ -196,4 +197,23 @@ func (f *file) toBlock(pos int64) int64 {
 		return 0
 	}
 	return spareBlock - pos%spareBlock
+}
+
+// trim frees the space behind the last frame of a WAL file that was sealed before it was full: preallocated blocks, and the old contents
+// of a recycled file. No reader was ever given those bytes.
+func (t *fileTable) trim(f *file) (err error) {
+	if _, onDisk := f.handle.Fd(); !onDisk {
+		return nil
+	}
+	h, err := t.fs.OpenReadWrite(f.path)
+	if err != nil {
+		return err
+	}
+	defer closeInto(h, &err)
+	size, err := h.Size()
+	if err != nil {
+		return err
+	}
+	fd, _ := h.Fd()
+	return syscall.Ftruncate(int(fd), min(size, alignUp(f.end)))
 }

@@ -228,7 +228,7 @@ func TestNothingIsKeptWhereTheDiskIsLow(t *testing.T) {
 		t.Fatal("nothing was kept")
 	}
 	w.mem.SetUsage(100<<20, 10<<30)
-	e.keep.checkDisk()
+	e.disk.check()
 	if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
 		t.Errorf("%d files are kept though the disk is low", n)
 	}
@@ -238,7 +238,7 @@ func TestNothingIsKeptWhereTheDiskIsLow(t *testing.T) {
 		t.Errorf("%d files were kept while the disk is low", n)
 	}
 	w.mem.SetUsage(9<<30, 10<<30)
-	e.keep.checkDisk()
+	e.disk.check()
 	fill(t, e, third, 2)
 	die(t, e, third)
 	if spareFiles(t, w) == 0 {

@@ -124,6 +124,7 @@ func readLastBatches(l *Log, from offset, producers map[kafkaproto.ProducerID]*p
 
 // correct gives a producer the batches that were found of its open transaction, or closes the transaction if there are none.
 func (t *producerTable) correct(id kafkaproto.ProducerID, found *producerData) {
+	t.changed = nil
 	p := t.get(id)
 	if found.n > 0 {
 		found.coordinatorEpoch = p.written.coordinatorEpoch

@@ -1,9 +1,11 @@
 package log
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -44,7 +46,7 @@ type replay struct {
 	// rebuild is set if files are missing that were unlinked because nothing in them was live. This happens only if the index was lost.
 	rebuild bool
 
-	chain []*scanner       // the files of the WAL that are not sealed, in order
+	chain []*scanner       // the files of the WAL that are not sealed, in order; all scanners are suspended
 	torn  []*scanner       // files newer than the chain, without an intact first frame
 	ends  map[uint32]int64 // where the listed files end
 
@@ -60,12 +62,14 @@ type replay struct {
 	unlinking      map[uint32]bool // files that were about to be unlinked; see isUnlinking
 	searched       int             // how many files at the end of chain were searched for unlinking
 	incarnations   map[tp]uint64   // see incarnations.go
+	marked         bool            // see markIncomplete
 	sealEach       bool            // seal each file as soon as it was applied
 
 	// See replay_sorted.go.
-	sortedIDs []uint32   // the sorted files that exist
-	toInsert  []runGroup // runs that are not in the index yet, in the order in which they are inserted
-	inserted  []runGroup
+	sortedIDs []uint32       // the sorted files that exist
+	toInsert  []runGroup     // runs that are not in the index yet, in the order in which they are inserted
+	toLoad    []unloadedFile // ordered by place
+	cleaned   []extent       // of the inserted runs that were compacted by key
 
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
@@ -75,10 +79,10 @@ type replay struct {
 // maxDamage bounds how many damaged places are reported.
 const maxDamage = 100
 
-func (r *replay) close() {
-	for _, s := range append(r.chain, r.torn...) {
-		s.close()
-	}
+// inChain reports whether a file is in the chain.
+func (r *replay) inChain(id uint32) bool {
+	_, found := slices.BinarySearchFunc(r.chain, id, func(s *scanner, id uint32) int { return cmp.Compare(s.id, id) })
+	return found
 }
 
 func (r *replay) run(ids []uint32) error {
@@ -93,6 +97,9 @@ func (r *replay) run(ids []uint32) error {
 		return err
 	}
 	if err := r.findIncarnations(); err != nil {
+		return err
+	}
+	if err := r.markIncomplete(); err != nil {
 		return err
 	}
 	if err := r.openLinked(); err != nil {
@@ -143,6 +150,11 @@ func (r *replay) open(ids []uint32) error {
 		if err != nil {
 			return err
 		}
+		s.suspend()
+		if s.first != nil {
+			r.listed = s.first.files // only the newest list is needed, and all of them would take quadratic memory
+			s.first.files = nil
+		}
 		all = append(all, s)
 		if of := s.header.directory; of != [16]byte{} && of != r.e.opts.Directory.ID() {
 			return fmt.Errorf("%s belongs to the data directory with directory.id %s, and this is %s: copy directories as a whole, %s with them",
@@ -160,8 +172,9 @@ func (r *replay) open(ids []uint32) error {
 }
 
 func (r *replay) addSealed(id uint32) {
-	if info := r.e.seal.infos[id]; info != nil {
-		r.e.files.add(id, fileWAL).end = info.end
+	if info := r.e.seal.catalog.infos[id]; info != nil {
+		r.e.files.add(id, fileWAL)
+		r.e.files.list(id, uint32(info.end))
 	}
 }
 
@@ -192,7 +205,6 @@ func (r *replay) chooseFiles(all []*scanner) {
 		}
 	}
 	if newest != nil {
-		r.listed = newest.first.files
 		for _, f := range r.listed {
 			r.ends[f.id] = int64(f.end)
 			r.highestNamed = max(r.highestNamed, f.id)
@@ -205,27 +217,22 @@ func (r *replay) chooseFiles(all []*scanner) {
 			r.torn = append(r.torn, s)
 		case named || s == newest:
 			r.chain = append(r.chain, s)
-		default:
-			s.close()
 		}
 	}
-	here := func(id uint32) bool {
-		return slices.ContainsFunc(r.chain, func(s *scanner) bool { return s.id == id })
-	}
 	for _, f := range r.listed {
-		r.rebuild = r.rebuild || f.id > r.state.sealed && !here(f.id)
+		r.rebuild = r.rebuild || f.id > r.state.sealed && !r.inChain(f.id)
 	}
 	for _, s := range r.chain {
 		if s.first != nil && s.first.prev != 0 {
 			prev := s.first.prev.file()
-			r.rebuild = r.rebuild || prev > r.state.sealed && !here(prev)
+			r.rebuild = r.rebuild || prev > r.state.sealed && !r.inChain(prev)
 		}
 	}
 }
 
 // validEnd is where the valid part of a file of the chain ends. An earlier recovery cut off what is behind it.
 func (r *replay) validEnd(s *scanner) int64 {
-	if end, declared := r.ends[s.id]; declared && s != r.chain[len(r.chain)-1] {
+	if end, declared := r.ends[s.id]; declared && s.id != r.chain[len(r.chain)-1].id {
 		return end
 	}
 	return s.size
@@ -246,7 +253,6 @@ func (r *replay) excludeUnlinking() error {
 	}
 	r.chain = slices.DeleteFunc(r.chain, func(s *scanner) bool {
 		if unlinking[s.id] {
-			s.close()
 			r.rebuild = true
 		}
 		return unlinking[s.id]
@@ -278,11 +284,12 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 // checkMissingBefore stops the replay if a listed file with a number below before is missing. That need not be corruption: a crash may
 // have come before the directory entry of the file was durable. reportDamage decides, when it is known what was durable.
 func (r *replay) checkMissingBefore(before uint32) error {
-	for _, f := range r.listed {
-		if f.id <= r.state.sealed || f.id >= before || f.id <= r.missingChecked {
-			continue
+	from, _ := slices.BinarySearchFunc(r.listed, max(r.state.sealed, r.missingChecked)+1, func(f fileEnd, id uint32) int { return cmp.Compare(f.id, id) })
+	for _, f := range r.listed[from:] {
+		if f.id >= before {
+			break
 		}
-		if slices.ContainsFunc(r.chain, func(s *scanner) bool { return s.id == f.id }) {
+		if r.inChain(f.id) {
 			continue
 		}
 		if unlinking, err := r.isUnlinking(f.id); unlinking || err != nil {
@@ -304,7 +311,12 @@ func (r *replay) checkMissingBefore(before uint32) error {
 
 // replayFile applies one file of the chain. If the file is shorter than it should be, its frames still count up to its end, so that
 // damage is noted last.
-func (r *replay) replayFile(s *scanner) error {
+func (r *replay) replayFile(s *scanner) (err error) {
+	s, err = s.reopen()
+	if err != nil {
+		return err
+	}
+	defer s.close()
 	limit := r.validEnd(s)
 	short := s.size < limit
 	limit = min(limit, s.size)
@@ -408,7 +420,10 @@ func (r *replay) durableAhead(s *scanner, off int64) position {
 		if t.id == s.id {
 			from = off
 		}
-		rest := scanner{id: t.id, path: t.path, handle: t.handle, size: t.size, salt: t.salt}
+		rest, err := t.reopen()
+		if err != nil {
+			return math.MaxUint64 // unknown, so nothing may be cut off
+		}
 		for {
 			next, err := rest.resync(from, t.size)
 			if err != nil || next >= t.size {
@@ -420,6 +435,7 @@ func (r *replay) durableAhead(s *scanner, off int64) position {
 			}
 			from = next
 		}
+		rest.close()
 	}
 	return f
 }
@@ -527,6 +543,7 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 		return err
 	}
 	f.salt, f.dirSynced, f.end, f.sequence = s.salt, true, end, r.lastSequence
+	e.files.list(f.id, uint32(end))
 	e.flow.addUnsealed(alignUp(end))
 	e.seal.add(f)
 	if r.sealEach && !r.stopped {
@@ -537,7 +554,12 @@ func (r *replay) handToSealer(s *scanner, end int64) error {
 
 // scanTornFile reads the intact frames of a file whose beginning is damaged. It applies none of them, but they may show that more was
 // durable.
-func (r *replay) scanTornFile(s *scanner) error {
+func (r *replay) scanTornFile(s *scanner) (err error) {
+	s, err = s.reopen()
+	if err != nil {
+		return err
+	}
+	defer s.close()
 	r.e.recovery.Files++
 	cause := s.firstErr
 	if cause == nil {
@@ -603,7 +625,7 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		}
 		errs = append(errs, c)
 	}
-	for _, info := range r.e.seal.infos {
+	for _, info := range r.e.seal.catalog.infos {
 		if info.live > 0 && info.kind != fileLinked && !info.among(ids, r.sortedIDs) {
 			missing(info)
 		}

@@ -29,10 +29,10 @@ func (r *replay) openLinked() error {
 	}
 	for i := range k.files {
 		f := &k.files[i]
-		info, there := e.seal.infos[f.file], exists(f.file)
+		info, there := e.seal.catalog.infos[f.file], exists(f.file)
 		if info == nil && (there || k.state(f.file) != linkDead) {
 			info = f.info() // without live bytes, so it will be unlinked
-			e.seal.infos[f.file] = info
+			e.seal.catalog.put(info)
 		}
 		if info != nil {
 			e.files.add(f.file, fileLinked)
@@ -80,10 +80,10 @@ func (r *replay) insertTable(exists func(id uint32) bool) error {
 			}
 		}
 	}
-	b.setFiles(nil)
+	b.setFiles()
 	state := e.seal.engineKey(engineState{})
 	b.set(state.key, state.value)
-	e.seal.infos = b.infos
+	b.updateCatalog()
 	return e.index.ingest(b.write())
 }
 

@@ -23,12 +23,12 @@ type runGroup struct {
 	runs  []int
 }
 
-// openSorted registers the sorted files that the index has. If the index is rebuilt, it loads all valid ones and prepares toInsert.
+// openSorted registers the sorted files that the index has. If the index is rebuilt, it registers all valid ones and prepares toLoad.
 func (r *replay) openSorted() error {
 	r.e.fresh = r.state.sealed == 0
 	if !r.e.fresh {
 		for _, id := range r.sortedIDs {
-			if info := r.e.seal.infos[id]; info != nil {
+			if info := r.e.seal.catalog.infos[id]; info != nil {
 				r.e.files.add(id, fileSorted)
 				r.e.files.list(id, uint32(info.end))
 			}
@@ -40,7 +40,7 @@ func (r *replay) openSorted() error {
 		return err
 	}
 	for _, c := range listed {
-		if !slices.Contains(r.sortedIDs, c.id) {
+		if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
 			if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
 				if err != nil {
 					return err
@@ -48,19 +48,50 @@ func (r *replay) openSorted() error {
 				continue
 			}
 		}
-		f, err := r.loadSorted(c)
+		r.e.files.add(c.id, fileSorted)
+		r.e.files.list(c.id, c.end)
+		r.toLoad = append(r.toLoad, unloadedFile{c, r.firstPlace(c.id)})
+	}
+	slices.SortStableFunc(r.toLoad, func(a, b unloadedFile) int { return cmp.Compare(a.place, b.place) })
+	if len(r.toLoad) > 0 {
+		r.rebuild, r.sealEach = true, true
+	}
+	return nil
+}
+
+// unloadedFile is a sorted file that a rebuild has not reached yet. The entries of all files together would not fit into memory.
+type unloadedFile struct {
+	fileEnd
+	place uint32 // the oldest of its runs
+}
+
+// firstPlace returns the oldest place in the table of a sorted file. If that is unreadable it returns 0, so that the file is loaded first,
+// which reports the error.
+func (r *replay) firstPlace(id uint32) uint32 {
+	s, err := openScanner(r.e.fs.Open, r.e.filePath(fileSorted, id), r.e.opts.Directory.ID())
+	if err != nil {
+		return 0
+	}
+	defer s.close()
+	if len(s.table) == 0 {
+		return 0
+	}
+	return slices.MinFunc(s.table, func(a, b sortedRun) int { return cmp.Compare(a.place, b.place) }).place
+}
+
+// loadNext loads the files that may have the next runs to insert below before.
+func (r *replay) loadNext(before uint32) error {
+	for len(r.toLoad) > 0 && r.toLoad[0].place < before && (len(r.toInsert) == 0 || r.toLoad[0].place <= r.toInsert[0].place) {
+		next := r.toLoad[0]
+		r.toLoad = r.toLoad[1:]
+		r.e.files.forget(next.id) // loadSorted registers it again if it is readable
+		f, err := r.loadSorted(next.fileEnd)
 		if err != nil {
 			return err
 		}
 		if f != nil {
 			r.groupRuns(f)
 		}
-	}
-	slices.SortStableFunc(r.toInsert, func(a, b runGroup) int {
-		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.file.id, b.file.id))
-	})
-	if len(r.toInsert) > 0 {
-		r.rebuild, r.sealEach = true, true
 	}
 	return nil
 }
@@ -130,11 +161,14 @@ func (r *replay) groupRuns(f *sortedFile) {
 	for place, runs := range byPlace {
 		r.toInsert = append(r.toInsert, runGroup{place, f, runs})
 	}
+	slices.SortFunc(r.toInsert, func(a, b runGroup) int {
+		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.file.id, b.file.id))
+	})
 }
 
 // applySorted applies the record that makes a sorted file valid.
 func (r *replay) applySorted(c fileEnd) error {
-	if r.e.fresh || r.e.seal.infos[c.id] != nil {
+	if r.e.fresh || r.e.seal.catalog.infos[c.id] != nil {
 		return nil
 	}
 	// The file may be missing in the index because it was unlinked since, while the WAL file with this record was not sealed yet. Then
@@ -152,40 +186,40 @@ func (r *replay) applySorted(c fileEnd) error {
 // insertRuns inserts those runs into the index whose place is below before, the WAL file that is replayed next. All files below before
 // are sealed.
 func (r *replay) insertRuns(before uint32) error {
-	for len(r.toInsert) > 0 && r.toInsert[0].place < before && !r.stopped {
+	for {
+		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].place >= before {
+			return err
+		}
 		p := r.toInsert[0]
+		r.toInsert[0] = runGroup{} // frees the file's entries after its last group
 		r.toInsert = r.toInsert[1:]
 		runs := slices.DeleteFunc(p.runs, func(i int) bool {
 			t := &p.file.table[i]
 			return t.incarnation < r.incarnations[t.log]
 		})
 		for _, i := range runs {
-			r.extendLog(p.file, &p.file.table[i], before)
+			t := &p.file.table[i]
+			r.extendLog(p.file, t, before)
+			if t.cleaned {
+				r.cleaned = append(r.cleaned, extent{t.log, t.first, t.last})
+			}
 		}
 		if err := r.e.seal.commit(p.file, runs, true); err != nil {
 			return err
 		}
-		r.inserted = append(r.inserted, runGroup{p.place, p.file, runs})
 	}
-	return nil
 }
 
 // forgetAborted removes aborted transactions from a rebuilt index whose markers compaction by key has removed. sealer.commit has done
 // that already, but a checkpoint that is older than the compaction may have added them again. So this runs last.
 func (r *replay) forgetAborted() error {
-	if len(r.inserted) == 0 || r.stopped {
+	if len(r.cleaned) == 0 || r.stopped {
 		return nil
 	}
 	b := r.e.seal.newChange()
-	for _, p := range r.inserted {
-		for _, i := range p.runs {
-			t := &p.file.table[i]
-			if !t.cleaned {
-				continue
-			}
-			if err := b.dropAbortedWithoutMarker(t.log, t.first, t.last+1); err != nil {
-				return err
-			}
+	for _, x := range r.cleaned {
+		if err := b.dropAbortedWithoutMarker(x.log, x.first, x.last+1); err != nil {
+			return err
 		}
 	}
 	if len(b.sets) == 0 {

@@ -14,11 +14,15 @@ import (
 // scanWindow is how much of a file is read at a time.
 const scanWindow = 1 << 20
 
+// headWindow is the size of the first read: many callers need only the first frame.
+const headWindow = 64 << 10
+
 // scanner reads the frames of a WAL file or a sorted file, one after the other.
 type scanner struct {
 	id     uint32
 	kind   fileKind
 	path   string
+	open   func(string) (env.File, error)
 	handle env.File
 	size   int64
 	header fileHeader
@@ -41,7 +45,7 @@ func openScanner(open func(string) (env.File, error), path string, directory [16
 	if !ok {
 		return nil, fmt.Errorf("%s is no file of a log directory", path)
 	}
-	s := &scanner{id: id, kind: kind, salt: saltOf(directory, id), path: path}
+	s := &scanner{id: id, kind: kind, salt: saltOf(directory, id), path: path, open: open}
 	h, err := open(s.path)
 	if err != nil {
 		return nil, err
@@ -102,6 +106,22 @@ func (s *scanner) readFirst() error {
 
 func (s *scanner) close() { _ = s.handle.Close() }
 
+// suspend closes the file and frees the buffers, but keeps what identifies the file. A replay has a scanner for every file.
+func (s *scanner) suspend() {
+	s.close()
+	s.handle = nil
+	s.buf = nil
+	s.sorted = nil
+}
+
+// reopen returns an independent scanner of the same file, which the caller must close.
+func (s *scanner) reopen() (_ *scanner, err error) {
+	own := *s
+	own.buf = nil
+	own.handle, err = s.open(s.path)
+	return &own, err
+}
+
 // bytes returns n bytes at off. They are valid until the next call.
 func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	if off < s.at || off+int64(n) > s.at+int64(len(s.buf)) {
@@ -109,6 +129,9 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 			return nil, io.ErrUnexpectedEOF
 		}
 		want := int(min(max(int64(n), scanWindow), s.size-off))
+		if off == 0 {
+			want = min(want, max(n, headWindow))
+		}
 		if cap(s.buf) < want {
 			s.buf = make([]byte, want)
 		}

@@ -1,10 +1,7 @@
 package log
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
-	"maps"
 	"slices"
 	"sync"
 )
@@ -51,9 +48,7 @@ type sealer struct {
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
 	pending []*sortedFile
 
-	// infos is what the index has about files. Only the sealer's goroutine changes it, under the lock; others read it under the lock.
-	infos    map[uint32]*fileInfo
-	unlinked []uint32 // files that were unlinked and are still in the index
+	catalog catalog
 }
 
 // capture is what one file did to one log, and the log's state at the end of that file.
@@ -62,6 +57,7 @@ type capture struct {
 	changes changes
 	meta    []byte // nil if the log was deleted
 	state   []byte // nil if unchanged
+	delta   bool   // state is a delta
 	start   offset
 	cut     *segment // see rareState.cutSegment
 	tiered  *Tiered
@@ -79,7 +75,9 @@ func (s *sealer) init() {
 	s.cond.L = &s.mu
 	s.stopped = make(chan struct{})
 	s.touched, s.captures = map[uint32][]*Log{}, map[uint32][]*capture{}
-	s.deletes, s.infos, s.holes = map[uint32]bool{}, map[uint32]*fileInfo{}, map[uint32][]logHole{}
+	s.deletes = map[uint32]bool{}
+	s.holes = map[uint32][]logHole{}
+	s.catalog = newCatalog(s.e.opts.fileLimits())
 }
 
 func (s *sealer) touch(l *Log, id uint32) {
@@ -93,7 +91,7 @@ func (s *sealer) newestPlace(ids []uint32) (newest uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
-		newest = max(newest, s.infos[id].place)
+		newest = max(newest, s.catalog.infos[id].place)
 	}
 	return newest
 }
@@ -113,7 +111,7 @@ func (s *sealer) capture(l *Log) {
 		c.meta = m.encode()
 		c.entries = l.unsealed.upTo(id)
 		if l.changes.state && l.state != nil {
-			c.state = l.state.encode()
+			c.state, c.delta = l.state.snapshot()
 			c.aborted = l.state.producers().aborted
 		}
 	}
@@ -159,20 +157,11 @@ func (s *sealer) err() error {
 	return s.failed
 }
 
-func (s *sealer) stats() (unsealed int, live int64) {
+// progress returns the last sealed file, and whether full files wait to be sealed.
+func (s *sealer) progress() (sealed uint32, behind bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range s.infos {
-		live += f.live
-	}
-	return len(s.full) + 1, live
-}
-
-// behind tells whether full files wait to be sealed.
-func (s *sealer) behind() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.full) > 0
+	return s.sealed, len(s.full) > 0
 }
 
 // sealedFiles returns what the index has about each file, in the order of their numbers. Linked files may be left out.
@@ -180,7 +169,7 @@ func (s *sealer) sealedFiles(linked bool) []fileInfo {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var files []fileInfo
-	for _, f := range s.infos {
+	for _, f := range s.catalog.infos {
 		if linked || f.kind != fileLinked {
 			files = append(files, *f)
 		}
@@ -220,7 +209,13 @@ func (s *sealer) run() {
 			err = s.commitPending()
 		}
 		if err == nil {
+			if err := s.e.files.trim(f); err != nil {
+				s.e.trouble("trim "+f.path, err)
+			}
 			err = s.seal(f, s.rests())
+		}
+		if err == nil && f.last {
+			err = s.mergeDeltas()
 		}
 		if err != nil && s.e.Failed() == nil {
 			s.reportFailure(f, err)
@@ -313,7 +308,7 @@ func (s *sealer) seal(f *file, rest func()) error {
 	}
 	s.e.files.release(f) // the writer's reference, which would prevent recycling
 	s.e.counts.seals.Add(1)
-	s.finish(f, b.infos, b.unlinked) // callers of wait rely on everything above
+	s.finish(f, b) // callers of wait rely on everything above
 	s.checkLive(captures)
 	s.e.flow.sealed(alignUp(f.end))
 	if s.e.opts.Events.Sealed != nil {
@@ -366,13 +361,12 @@ func sortCaptures(captures []*capture) {
 	}
 }
 
-func (s *sealer) finish(f *file, infos map[uint32]*fileInfo, unlinked int) {
+func (s *sealer) finish(f *file, b *indexChange) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.infos = infos
+	b.updateCatalog()
 	s.sealed = f.id
 	s.full = s.full[1:]
-	s.unlinked = s.unlinked[unlinked:]
 	delete(s.deletes, f.id)
 	delete(s.holes, f.id)
 	s.cond.Broadcast()
@@ -389,296 +383,4 @@ func (l *Log) forget(sealed uint32) {
 	if l.state != nil {
 		l.state.table.forgetAborted(l.sealed)
 	}
-}
-
-// indexChange collects the changes of the index that are ingested together: those of a WAL file or of a sorted file.
-type indexChange struct {
-	s     *sealer
-	f     *file               // the WAL file that is sealed, nil for a sorted file
-	sets  map[byte][]keyValue // by the key's first byte
-	dels  []keyRange
-	arena arena
-	// entries are those of f, in the order of their logs.
-	entries []logEntries
-	infos   map[uint32]*fileInfo
-	// unlinked is how many of sealer.unlinked the change removes from the index.
-	unlinked int
-	deleted  map[tp]bool // logs of which the change removes everything that the index has
-}
-
-// newChange returns an empty change of the index.
-func (s *sealer) newChange() *indexChange {
-	b := &indexChange{s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	b.infos = maps.Clone(s.infos)
-	return b
-}
-
-// addLive changes the live bytes and the runs of a file. It makes a copy, because the sealer's infos must stay as they are until the index
-// has the change.
-func (b *indexChange) addLive(id uint32, bytes int64, runs int) {
-	info := b.infos[id]
-	if info == nil {
-		return
-	}
-	if info == b.s.infos[id] {
-		own := *info
-		info, b.infos[id] = &own, &own
-	}
-	info.live, info.runs = info.live+bytes, info.runs+runs
-}
-
-// buildChange collects everything that the index must change to seal a file.
-func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error) {
-	b := s.newChange()
-	b.f = f
-	s.mu.Lock()
-	unlinked, deletions, holes := s.unlinked, s.deletes[f.id], s.holes[f.id]
-	b.unlinked = len(unlinked)
-	s.mu.Unlock()
-	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, place: f.id}
-	for i := range captures {
-		if err := b.addCapture(captures[i]); err != nil {
-			return nil, err
-		}
-	}
-	for _, h := range holes {
-		b.set(offsetKey(nil, keyHole, h.log, h.hole.last), h.hole.encode())
-	}
-	b.setFiles(unlinked)
-	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
-	if newest := max(s.e.sync.position().file(), s.newestNamed); newest > f.id {
-		state.newest = newest
-	}
-	kv := s.engineKey(state)
-	b.set(kv.key, kv.value)
-	return b, nil
-}
-
-// nameNewest stores the number of the newest WAL file in the index.
-func (s *sealer) nameNewest(state engineState, newest uint32) error {
-	state.newest, s.newestNamed = newest, newest
-	return s.e.index.ingest(&indexWrite{sets: []keyValue{s.engineKey(state)}})
-}
-
-func (s *sealer) engineKey(state engineState) keyValue {
-	state.version, state.directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
-	return keyValue{[]byte{keyEngine}, state.encode()}
-}
-
-func (b *indexChange) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
-
-func (b *indexChange) del(start, end []byte) {
-	if string(start) < string(end) {
-		b.dels = append(b.dels, keyRange{start, end})
-	}
-}
-
-// setFiles writes the info of each file that changed, and removes the files that were unlinked.
-func (b *indexChange) setFiles(unlinked []uint32) {
-	for _, id := range unlinked {
-		delete(b.infos, id)
-		b.set(fileKey(nil, id), nil)
-	}
-	for id, info := range b.infos {
-		if old := b.s.infos[id]; old == nil || *old != *info {
-			b.set(fileKey(nil, id), info.encode(nil))
-		}
-	}
-}
-
-// addCapture turns what the file did to a log into keys.
-func (b *indexChange) addCapture(c *capture) error {
-	id := c.log.id
-	if err := b.removeVoid(c); err != nil {
-		return err
-	}
-	if c.meta == nil {
-		return nil
-	}
-	b.set(logKey(nil, keyMeta, id), c.meta)
-	if c.changes.started {
-		b.del(logKey(nil, keySegment, id), afterLog(nil, keySegment, id))
-		if c.cut != nil {
-			b.set(logKey(nil, keySegment, id), c.cut.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
-		}
-	}
-	if c.changes.tiered {
-		b.del(logKey(nil, keyTiered, id), afterLog(nil, keyTiered, id))
-		if c.tiered != nil {
-			b.set(logKey(nil, keyTiered, id), c.tiered.encode())
-		}
-	}
-	if c.state != nil {
-		b.set(logKey(nil, keyState, id), c.state)
-	}
-	for i := range c.aborted {
-		a := &c.aborted[i]
-		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
-	}
-	// Entries in older files are in the index already. If a truncation shortened one, trimRun looks it up in the index again,
-	// because compaction may have copied it to another file meanwhile. Entries below the start are dead. They must not get into the
-	// index: a later truncation would remove their run and not them.
-	entries := c.entries
-	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
-		entries = entries[1:]
-	}
-	var r run
-	for i := range entries {
-		r.add(&entries[i])
-	}
-	b.entries = append(b.entries, logEntries{id, entries})
-	b.addRun(id, &r)
-	return nil
-}
-
-func (b *indexChange) setEntry(id tp, e *entry) {
-	key := b.arena.keep(offsetKey(b.arena.room(logKeyLen+8), keyEntry, id, e.last))
-	b.set(key, b.arena.keep(e.encode(b.arena.room(maxEntryLen))))
-}
-
-func (b *indexChange) addRun(id tp, r *run) {
-	if r.bytes == 0 {
-		return
-	}
-	b.set(offsetKey(nil, keyRun, id, r.last), r.encode(nil))
-	b.addLive(r.file, r.bytes, 1)
-}
-
-// dropRun subtracts a run of the index from the live bytes of its file. The caller removes the run's key.
-func (b *indexChange) dropRun(r *run) {
-	b.addLive(r.file, -r.bytes, -1)
-}
-
-// removeVoid removes what the file made void: everything of a deleted log, what is below a log's new start, and what was truncated.
-func (b *indexChange) removeVoid(c *capture) error {
-	ch, id := &c.changes, c.log.id
-	if !ch.deleted && !ch.started && ch.truncated < 0 || b.deleted[id] {
-		return nil // nothing is void, or the capture of the log's deletion has removed everything already
-	}
-	err := b.s.e.index.runs(id, 0, 1<<62, func(r *run) (bool, error) {
-		cutOff := ch.truncated >= 0 && r.last >= ch.truncated
-		below := ch.started && r.base < c.start
-		if !ch.deleted && !below && !cutOff {
-			return true, nil
-		}
-		b.dropRun(r)
-		if ch.deleted || cutOff && r.base >= ch.truncated || below && r.last < c.start {
-			return true, nil
-		}
-		return true, b.trimRun(c, r)
-	})
-	if err != nil {
-		return err
-	}
-	switch {
-	case ch.deleted:
-		b.deleted[id] = true
-		for _, kind := range logKeyKinds {
-			b.del(logKey(nil, kind, id), afterLog(nil, kind, id))
-		}
-		return nil
-	case ch.started:
-		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			b.del(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
-		}
-	}
-	if ch.truncated >= 0 {
-		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
-			b.del(offsetKey(nil, kind, id, ch.truncated), afterLog(nil, kind, id))
-		}
-	}
-	return nil
-}
-
-// trimRun writes what a truncation or a new start left of a run in an older file.
-func (b *indexChange) trimRun(c *capture, r *run) error {
-	upTo := r.last + 1
-	if c.changes.truncated >= 0 {
-		upTo = min(upTo, c.changes.truncated)
-	}
-	from := max(r.base, c.start)
-	var left run
-	err := b.s.e.index.entries(c.log.id, from, upTo, func(e *entry) (bool, error) {
-		if e.file != r.file {
-			return true, nil
-		}
-		if e.last >= upTo {
-			k, err := b.cutEntry(c, e, upTo)
-			if err != nil || k.length == 0 || k.last < from {
-				return false, err
-			}
-			b.setEntry(c.log.id, k)
-			e = k
-		}
-		left.add(e)
-		return true, nil
-	})
-	left.runOrigin = r.runOrigin
-	b.addRun(c.log.id, &left)
-	return err
-}
-
-// cutEntry returns the part of an entry below to. The log has computed it already, but if compaction has copied the entry to another
-// file since, it is computed again.
-func (b *indexChange) cutEntry(c *capture, e *entry, to offset) (*entry, error) {
-	for i := range c.entries {
-		if k := &c.entries[i]; k.file == e.file && k.pos == e.pos && k.last < to {
-			return k, nil
-		}
-	}
-	k, err := b.s.e.shorten(e, to)
-	return &k.entry, err
-}
-
-// write sorts the keys and joins ranges that overlap, as an sstable requires. If a key was set twice, the later value wins.
-func (b *indexChange) write() *indexWrite {
-	n := 0
-	for _, sets := range b.sets {
-		n += len(sets)
-	}
-	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries}
-	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
-	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
-		sets := b.sets[kind]
-		if !slices.IsSortedFunc(sets, byKey) {
-			slices.SortStableFunc(sets, byKey)
-		}
-		for _, kv := range sets {
-			if n := len(w.sets); n > 0 && bytes.Equal(w.sets[n-1].key, kv.key) {
-				w.sets[n-1] = kv
-				continue
-			}
-			w.sets = append(w.sets, kv)
-		}
-	}
-	slices.SortFunc(b.dels, func(a, c keyRange) int { return bytes.Compare(a.start, c.start) })
-	for _, d := range b.dels {
-		if n := len(w.dels); n > 0 && bytes.Compare(d.start, w.dels[n-1].end) <= 0 {
-			if bytes.Compare(d.end, w.dels[n-1].end) > 0 {
-				w.dels[n-1].end = d.end
-			}
-			continue
-		}
-		w.dels = append(w.dels, d)
-	}
-	return w
-}
-
-// arena stores many small byte slices in large blocks, to save an allocation for each.
-type arena struct{ free []byte }
-
-// room returns an empty slice with a capacity of n bytes. The next keep stores it.
-func (a *arena) room(n int) []byte {
-	if cap(a.free) < n {
-		a.free = make([]byte, 0, max(64<<10, n))
-	}
-	return a.free[:0:n]
-}
-
-// keep stores b, which was appended to the slice that room returned last.
-func (a *arena) keep(b []byte) []byte {
-	a.free = a.free[len(b):cap(a.free)][:0]
-	return b[:len(b):len(b)]
 }

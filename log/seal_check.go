@@ -20,7 +20,7 @@ func (s *sealer) checkLive(captures []*capture) {
 	if err != nil {
 		return
 	}
-	for id, info := range s.infos {
+	for id, info := range s.catalog.infos {
 		if info.live == live[id] {
 			continue
 		}

@@ -107,6 +107,7 @@ type sortedWriter struct {
 	out      sortedFile
 	handle   env.File
 	salt     uint64
+	floor    int64 // free space that must be left
 	run      int
 	head     frameHeader // of the open frame, to which add adds; length 0 if there is none
 	raw      []byte      // bytes of the open frame: header and batches
@@ -116,16 +117,17 @@ type sortedWriter struct {
 }
 
 // createSorted makes the file and writes its table.
-func createSorted(e *Engine, table []sortedRun) (*sortedWriter, error) {
+func createSorted(e *Engine, table []sortedRun, floor int64) (*sortedWriter, error) {
 	id, err := e.write.number()
 	if err != nil {
 		return nil, err
 	}
 	directory := e.opts.Directory.ID()
 	w := &sortedWriter{
-		e:    e,
-		out:  sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
-		salt: saltOf(directory, id),
+		e:     e,
+		floor: floor,
+		out:   sortedFile{id: id, table: table, entries: make([][]entry, len(table)), file: e.files.add(id, fileSorted)},
+		salt:  saltOf(directory, id),
 	}
 	if w.handle, err = e.fs.Create(w.out.file.path); err != nil {
 		e.files.forget(id)
@@ -238,8 +240,7 @@ func (w *sortedWriter) flush() error {
 	if w.unsynced < sortedSyncBytes {
 		return nil
 	}
-	// Compaction must not use up the reserve of disk space: it keeps other parts working when the disk is full.
-	if w.e.keep.checkDisk(); w.e.full.Load() {
+	if w.e.disk.check(); w.e.disk.free.Load() < w.floor {
 		return storage(ErrFull)
 	}
 	return w.sync()

@@ -13,7 +13,7 @@ import (
 //  1. A record in the WAL names it (install). When that record is durable, the file is valid.
 //  2. One change of the index points the entries to the sorted file in place of the files that they were copied from (commit). The
 //     offsets and records of the logs stay the same, so readers find either place.
-//  3. The live bytes of the old files fall. Maintenance unlinks files without live bytes (retain.go).
+//  3. The live bytes of the old files fall. Files without live bytes are unlinked (unlink.go).
 //
 // A crash between 1 and 2 loses nothing: the start finds the record and does step 2 (replay_sorted.go).
 //
@@ -57,7 +57,12 @@ func (s *sealer) commitPending() error {
 // means all. See the top of this file for rebuilding.
 func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 	b := s.newChange()
-	if b.infos[f.id] == nil {
+	if b.info(f.id) == nil {
+		var contents []byte
+		for _, r := range f.table {
+			contents = extent{r.log, r.first, r.last}.append(contents)
+		}
+		b.set(fileKey(keyContents, f.id), contents)
 		b.infos[f.id] = &fileInfo{id: f.id, kind: fileSorted, end: f.end, place: f.place(), total: f.bytes()}
 	}
 	if only == nil {
@@ -75,12 +80,12 @@ func (s *sealer) commit(f *sortedFile, only []int, rebuilding bool) error {
 		}
 		only = only[n:]
 	}
-	b.setFiles(nil)
+	b.setFiles()
 	if err := s.e.index.ingest(b.write()); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.infos = b.infos
+	b.updateCatalog()
 	s.mu.Unlock()
 	s.checkLive(nil)
 	return nil
@@ -227,7 +232,8 @@ func (p *replacement) removeReplaced() error {
 	b := p.b
 	for i := range p.replaced {
 		o := &p.replaced[i]
-		b.dropRun(o)
+		b.countRun(p.id, o, -1)
+		b.markDeleted(p.id, o.file) // a later deletion would not find the original any more
 		b.set(offsetKey(nil, keyRun, p.id, o.last), nil)
 		var left run
 		first := offset(-1) // first and last are the keys of neighbouring entries to remove
@@ -304,6 +310,16 @@ func (p *replacement) insertRun(i int, start, end offset) error {
 	}
 	r.runOrigin = p.f.table[i].runOrigin
 	p.b.addRun(p.id, &r)
+	// Records may have been deleted since they were copied, also within the first frame.
+	entries := p.f.entries[i]
+	deleted := r.bytes < payloadBytes(entries)
+	if !deleted && len(entries) > 0 && entries[0].base < start {
+		below, err := p.b.s.e.shorten(&entries[0], start)
+		deleted = err != nil || below.length > 0
+	}
+	if deleted {
+		p.b.markDeleted(p.id, p.f.id)
+	}
 	return nil
 }
 

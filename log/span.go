@@ -32,7 +32,7 @@ type file struct {
 	lastUsed uint64
 	unlinked bool
 	begun    bool // this process created the file
-	listed   bool // the next WAL file lists it; for a sorted file, only while it is valid
+	listed   bool // a WAL file may list it
 
 	end int64 // where the last frame ends; set by the writer or the replay when the file is full
 	// Sockets may still read the file's bytes without a reference (see recycle.go). lent is the number of such loans that will be
@@ -59,6 +59,7 @@ type fileTable struct {
 	spares    spares
 
 	pinned atomic.Int32 // files that unreleased Reads keep open
+	lists  fileLists
 }
 
 // errUnlinked says that a file was unlinked after an entry was looked up. Its records are dead, or compaction has copied them to
@@ -101,29 +102,13 @@ func (t *fileTable) path(kind fileKind, id uint32) string {
 func (t *fileTable) add(id uint32, kind fileKind) *file {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := &file{table: t, id: id, kind: kind, path: t.path(kind, id), listed: kind == fileWAL}
+	f := &file{table: t, id: id, kind: kind, path: t.path(kind, id)}
+	if old := t.byID[id]; old != nil {
+		t.remove(old)
+	}
+	t.lists.counts[kind]++
 	t.byID[id] = f
 	return f
-}
-
-// list makes the next WAL file list a sorted file, which is valid from now on.
-func (t *fileTable) list(id, end uint32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if f := t.byID[id]; f != nil {
-		f.listed, f.end = true, int64(end)
-	}
-}
-
-// unlist removes sorted files that are about to be unlinked from the list in the next WAL files.
-func (t *fileTable) unlist(ids []uint32) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, id := range ids {
-		if f := t.byID[id]; f != nil && f.kind == fileSorted {
-			f.listed = false
-		}
-	}
 }
 
 // acquire takes a reference to a file, and opens it if it is not open.
@@ -191,7 +176,7 @@ func (t *fileTable) unlink(id uint32) error {
 		t.mu.Unlock()
 		return nil
 	}
-	delete(t.byID, id)
+	t.remove(f)
 	f.unlinked = true
 	if f.refs == 0 {
 		t.close(f)
@@ -209,7 +194,7 @@ func (t *fileTable) forget(id uint32) {
 	defer t.mu.Unlock()
 	if f := t.byID[id]; f != nil {
 		t.close(f)
-		delete(t.byID, id)
+		t.remove(f)
 	}
 }
 
@@ -222,20 +207,6 @@ func (t *fileTable) ids() []uint32 {
 	}
 	slices.Sort(ids)
 	return ids
-}
-
-// ends returns the files of a kind that a new WAL file must list, and where each ends.
-func (t *fileTable) ends(kind fileKind) []fileEnd {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var out []fileEnd
-	for id, f := range t.byID {
-		if f.kind == kind && f.listed {
-			out = append(out, fileEnd{id, uint32(f.end)})
-		}
-	}
-	slices.SortFunc(out, func(a, b fileEnd) int { return cmp.Compare(a.id, b.id) })
-	return out
 }
 
 func (t *fileTable) closeAll() {
@@ -253,17 +224,6 @@ func (t *fileTable) counts() (open, files int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.open), len(t.byID)
-}
-
-func (t *fileTable) count(kind fileKind) (n int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, f := range t.byID {
-		if f.kind == kind {
-			n++
-		}
-	}
-	return n
 }
 
 // filePath returns the path of a file.

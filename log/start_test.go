@@ -28,7 +28,7 @@ func TestEmptyLogAcceptsBatchContainingItsStart(t *testing.T) {
 		sealAfter := func(step int) {
 			if seals&(1<<step) != 0 {
 				must(t, e.sealActive())
-				must(t, e.keep.reclaim())
+				must(t, e.unlink.run())
 			}
 		}
 		mustAppend(t, l, spec{n: 12})

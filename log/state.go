@@ -75,13 +75,14 @@ func (m *meta) decode(b []byte) error {
 //
 // It leaves out transactions that are open only because their marker is above the high watermark. That depends on the moment of the
 // call, so a rebuilt index would differ. Readers don't need it: they skip aborted transactions by the list of these.
-func (s *logState) encode() []byte {
+func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID) }
+
+func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer) []byte {
 	b := binary.AppendUvarint(nil, uint64(len(s.epochs)))
 	for _, e := range s.epochs {
 		b = binary.AppendVarint(b, int64(e.epoch))
 		b = binary.AppendVarint(b, int64(e.start))
 	}
-	producers := s.producers().byID
 	ids := make([]kafkaproto.ProducerID, 0, len(producers))
 	for id, p := range producers {
 		if p.written.known() {

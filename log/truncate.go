@@ -51,9 +51,9 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 // AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
 // is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
 func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
-	from, cut := to, segmentBelow(l, to)
+	cut := segmentBelow(l, to)
 	beyond := func() bool { return to > l.written }
-	err := l.control(beyond, func() ([]byte, error) {
+	return l.control(beyond, func() ([]byte, error) {
 		var body []byte
 		if l.rare().tiered != nil && to > l.rare().logStart(l.start) {
 			body = appendControlInt(nil, ctlLogStart, l.id, int64(to))
@@ -61,14 +61,9 @@ func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
 		if to <= l.start {
 			return body, nil
 		}
-		from = l.start
 		l.next = max(l.next, to)
 		return appendStart(body, l.id, to, cut), nil
 	})
-	if err == nil && from < to {
-		l.e.keep.noteRuns(l.id, from, to)
-	}
-	return err
 }
 
 // control makes a control record under the log's lock, and waits until it is written and, under FlushAlways, durable. If record returns
@@ -258,6 +253,7 @@ func (l *Log) applyTruncate(to offset) error {
 	if err != nil {
 		return err
 	}
+	l.e.unlink.noteDeletion(l, to, l.written)
 	l.unsealed.cut(to, left, l.sealed)
 	if left != nil {
 		l.sealed = min(l.sealed, left.base)

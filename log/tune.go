@@ -6,29 +6,19 @@ import (
 )
 
 // tuning holds the options that can change while the engine runs. 0 means the value with which the engine was opened.
-type tuning struct{ producerExpiration, flushInterval, cleanInterval, cleanMap, cleanRate atomic.Int64 }
+type tuning struct{ producerExpiration, flushInterval, cleanInterval, cleanMap, cleanRate, cleanThreads atomic.Int64 }
 
 // SetCleaning changes Options.CleanInterval, Options.CleanMapBytes and how many bytes per second compaction by key may read. It has
-// effect from the next pass on. 0 means the value with which the engine was opened.
+// effect from the next pass on. 0 means the value with which the engine was opened, and no limit for the rate.
 func (e *Engine) SetCleaning(interval time.Duration, mapBytes, bytesPerSecond int64) {
 	e.tuned.cleanInterval.Store(int64(interval))
 	e.tuned.cleanMap.Store(mapBytes)
 	e.tuned.cleanRate.Store(bytesPerSecond)
 }
 
-func (e *Engine) cleanInterval() time.Duration {
-	if d := e.tuned.cleanInterval.Load(); d > 0 {
-		return time.Duration(d)
-	}
-	return e.opts.CleanInterval
-}
-
-func (e *Engine) cleanMapBytes() int64 {
-	if n := e.tuned.cleanMap.Load(); n > 0 {
-		return n
-	}
-	return e.opts.CleanMapBytes
-}
+// SetCleanerThreads sets how many logs may be compacted by key in parallel (default 1). The threads share the memory and the rate of
+// SetCleaning.
+func (e *Engine) SetCleanerThreads(n int) { e.tuned.cleanThreads.Store(int64(n)) }
 
 // SetProducerExpiration changes Options.ProducerExpiration, from the next check of idle producers on.
 func (e *Engine) SetProducerExpiration(d time.Duration) { e.tuned.producerExpiration.Store(int64(d)) }

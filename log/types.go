@@ -35,6 +35,8 @@ const (
 	DefaultSortedFile         = 512 << 20
 	DefaultCleanInterval      = 15 * time.Second
 	DefaultCleanMap           = 128 << 20
+	DefaultDeletionDeadline   = 24 * time.Hour
+	DefaultCopyBuffer         = 32 << 20
 	QuarantineTime            = 7 * 24 * time.Hour
 )
 
@@ -61,8 +63,8 @@ type Options struct {
 	RetentionInterval time.Duration
 	// CompactRunBytes is how many bytes of a log should lie side by side in a file. Compaction joins shorter runs (256 KiB).
 	CompactRunBytes int64
-	// CompactDeadBytes is how many bytes of a file must be dead before compaction copies the rest to another file (1 MiB). The dead bytes must
-	// also be more than the live ones.
+	// CompactDeadBytes is how many bytes of a file must be dead before compaction copies the rest to another file (1 MiB, less for small
+	// WAL files).
 	CompactDeadBytes int64
 	// CompactBytesPerSecond is how fast compaction copies (64 MiB). It is faster if its backlog is large.
 	CompactBytesPerSecond int64
@@ -70,8 +72,16 @@ type Options struct {
 	// (128 MiB).
 	CleanInterval time.Duration
 	CleanMapBytes int64
-	// SortedFileBytes is about the size of the files that compaction writes (512 MiB). A file with a single log may be larger.
+	// SortedFileBytes is about the size of the files that compaction writes (512 MiB). This default and that of FileBytes are
+	// lowered to a quarter of DefaultReserve, unless there is no reserve.
 	SortedFileBytes int64
+	// DeletionDeadline is the time within which deleted records leave the disk, even if space is plentiful (24 h).
+	DeletionDeadline time.Duration
+	// CopyBufferBytes is the read buffer of reclamation and sorting (32 MiB). Each cleaner thread uses another quarter of that.
+	CopyBufferBytes int64
+	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
+	IndexCacheBytes int64
+	IndexOpenFiles  int
 	// AcceptCorruption opens a directory though frames that were synced are damaged. Their logs get a hole, where reads fail with ErrCorrupt. If
 	// it is unknown to which log a damaged frame belongs, a log with missing offsets is truncated where they begin.
 	AcceptCorruption bool
@@ -130,7 +140,7 @@ type LogConfig struct {
 	SegmentBytes  int64
 	SegmentTime   time.Duration
 	SegmentJitter time.Duration
-	Internal      bool // an internal topic: it is compacted first, into files of its own
+	Internal      bool // an internal topic: it has sorted files of its own, and may use the reserve
 	// Of Compact:
 	MinDirtyRatio    float64        // share of bytes not compacted yet above which the log is compacted
 	MinCompactionLag time.Duration  // younger records are not compacted
@@ -264,7 +274,8 @@ type Stats struct {
 	Writes, Syncs, Seals, Unlinks                int64
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	Compacted                                    int64 // bytes of batches that compaction copied
-	CompactionBacklog                            int64 // bytes of batches that compaction would copy now
+	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
+	Backlog                                      Backlog
 	Recycled                                     int64 // WAL files that were written over a spare
 	Spares                                       int   // dead WAL files that are kept for that
 	Cleaned                                      int64 // bytes of batches that compaction by key read
@@ -276,6 +287,15 @@ type Stats struct {
 	Full                                         bool
 }
 
+// Backlog is the pending work of the background jobs.
+type Backlog struct {
+	Reclaim      int64 // live bytes that reclamation has to copy
+	Sort         int64 // live bytes that wait to be sorted
+	Clean        int64 // dirty bytes of the logs that are due for compaction by key
+	DeadBytes    int64 // in sealed files, and no longer part of a log
+	OverdueFiles int   // files that hold deleted records beyond Options.DeletionDeadline
+}
+
 // Add adds the counts and sizes of another engine.
 func (s *Stats) Add(o Stats) {
 	s.Logs, s.OpenFiles, s.WALFiles, s.UnsealedFiles = s.Logs+o.Logs, s.OpenFiles+o.OpenFiles, s.WALFiles+o.WALFiles, s.UnsealedFiles+o.UnsealedFiles
@@ -285,6 +305,11 @@ func (s *Stats) Add(o Stats) {
 	s.Writes, s.Syncs, s.Seals, s.Unlinks = s.Writes+o.Writes, s.Syncs+o.Syncs, s.Seals+o.Seals, s.Unlinks+o.Unlinks
 	s.Scrubbed, s.MemoryEntries = s.Scrubbed+o.Scrubbed, s.MemoryEntries+o.MemoryEntries
 	s.Compacted, s.CompactionBacklog, s.SortedFiles = s.Compacted+o.Compacted, s.CompactionBacklog+o.CompactionBacklog, s.SortedFiles+o.SortedFiles
+	s.Backlog.Reclaim += o.Backlog.Reclaim
+	s.Backlog.Sort += o.Backlog.Sort
+	s.Backlog.Clean += o.Backlog.Clean
+	s.Backlog.DeadBytes += o.Backlog.DeadBytes
+	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway
 	s.Quarantined, s.Full = append(s.Quarantined, o.Quarantined...), s.Full || o.Full

@@ -317,7 +317,7 @@ func (v *verifier) entries(x *index) error {
 				_, err = decodeAborted(last, val)
 			}
 			return true, err
-		case keyState:
+		case keyState, keyDelta:
 			return true, new(logState).decode(val)
 		}
 		return true, nil

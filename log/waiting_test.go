@@ -315,7 +315,7 @@ func TestNoFileGoesWhileTheStateOfALogCannotBeRead(t *testing.T) {
 	if err := e.index.db.Set(logKey(nil, keyState, l.id), []byte{0xff}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
-	err := e.keep.checkpoint([]uint32{l.checkpoint}, false)
+	err := e.unlink.checkpoint([]uint32{l.checkpoint}, false)
 	if err == nil && e.Failed() == nil {
 		t.Fatal("the log's creation may be forgotten")
 	}

@@ -24,7 +24,7 @@ func (w *writer) failed(items []item, rest []plan, behind []item, cause error) {
 		return
 	}
 	w.broken = true
-	w.e.keep.setFull(true, 0)
+	w.e.disk.set(true, true, 0)
 	w.refuse(items, rest, behind, storage(fmt.Errorf("%w: %w", ErrFull, cause)))
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
-	"slices"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -18,9 +17,7 @@ func (w *writer) rotate(reason endReason) error {
 	prev, sequence := at(0, 0), w.sequence
 	if w.active != nil {
 		prev = at(w.active.id, w.pos)
-	}
-	if w.active != nil {
-		w.active.end = w.pos
+		w.e.files.list(w.active.id, uint32(w.pos))
 	}
 	f, pos, err := w.create(&walEnd{prev: prev, sequence: sequence, reason: reason})
 	if err != nil {
@@ -59,8 +56,8 @@ func (w *writer) number() (uint32, error) {
 // create creates a file with its header and its first frame, which lists all files that exist. After an error there is no file.
 // The newest file with an intact first frame is enough to know all files and their ends, also if one in between is torn.
 func (w *writer) create(end *walEnd) (*file, int64, error) {
-	var sorted []fileEnd
-	end.files, sorted = w.e.files.ends(fileWAL), w.e.files.ends(fileSorted)
+	var removed int
+	w.first, removed = w.e.files.appendFirstFrame(w.first[:0], end)
 	id, err := w.number()
 	if err != nil {
 		return nil, 0, err
@@ -70,7 +67,7 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	if err != nil {
 		return nil, 0, errors.Join(err, ignoreMissing(w.e.files.unlink(id)))
 	}
-	pos, err := w.writeHeader(f, h, end, sorted)
+	pos, err := w.writeHeader(f, h, w.first)
 	if err != nil {
 		return nil, 0, errors.Join(err, h.Close(), ignoreMissing(w.e.files.unlink(id)))
 	}
@@ -82,20 +79,17 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	if f.stale > 0 {
 		w.e.counts.recycled.Add(1)
 	}
-	w.listed = slices.Concat(end.files, sorted)
+	w.recycled.Store(f.stale > 0)
+	w.e.files.dropRemoved(removed)
 	return f, pos, nil
 }
 
 // writeHeader writes the file's header and its first frame. It returns where that frame ends.
-func (w *writer) writeHeader(f *file, h env.File, end *walEnd, sorted []fileEnd) (int64, error) {
+func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 	header := fileHeader{
 		id: f.id, directory: w.e.opts.Directory.ID(), created: w.e.env.Clock.Now().UnixMilli(),
 	}
 	f.salt = saltOf(header.directory, f.id)
-	body := appendControl(nil, ctlEnd, tp{}, end.encode())
-	for _, s := range sorted {
-		body = appendSorted(body, s)
-	}
 	frame := frameHeader{
 		kind: frameControl, at: at(f.id, fileHeaderLen), sequence: w.sequence + 1, synced: w.e.sync.position(),
 		epoch: -1, maxTime: -1, length: uint32(len(body)),
@@ -112,7 +106,7 @@ func (w *writer) writeHeader(f *file, h env.File, end *walEnd, sorted []fileEnd)
 		return 0, err
 	}
 	w.sequence++
-	return pos, w.e.applyControls(&frame, [][]byte{body}, nil)
+	return pos, nil
 }
 
 // finish gives the active file to the sealer. It is called when the writer's goroutine has ended.

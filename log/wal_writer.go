@@ -74,11 +74,12 @@ type writer struct {
 
 	// The active file.
 	active   *file
-	pos      int64     // end of its last frame
-	reserved int64     // room is reserved on the disk up to here
-	zeroed   int64     // zeros are written from pos up to here; none if it is below pos
-	broken   bool      // a write failed for want of space: unknown bytes may follow pos, so the next frame goes to a new file
-	listed   []fileEnd // the files that its first frame names
+	pos      int64       // end of its last frame
+	reserved int64       // room is reserved on the disk up to here
+	zeroed   int64       // zeros are written from pos up to here; none if it is below pos
+	broken   bool        // a write failed for want of space: unknown bytes may follow pos, so the next frame goes to a new file
+	first    []byte      // payload of its first frame; the memory is reused
+	recycled atomic.Bool // it was a spare
 
 	sequence  uint64        // of the last frame
 	synced    position      // how far the WAL was durable, as the last frame header says
@@ -299,7 +300,7 @@ func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeade
 func (w *writer) reserve(upTo int64) error {
 	for w.reserved < upTo {
 		left := max(w.e.opts.FileBytes, upTo) - w.reserved // the file would keep what lies beyond its end
-		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(w.nextStep(), left))
+		step, err := w.preallocate(w.active.handle, w.reserved, upTo-w.reserved, min(w.e.disk.limit(w.nextStep()), left))
 		if err != nil {
 			return err
 		}
@@ -588,9 +589,9 @@ func (w *writer) afterRound() {
 			w.e.trouble("open the next file", err)
 		}
 	}
-	if w.sinceDiskCheck >= diskCheckBytes {
+	if w.sinceDiskCheck >= w.e.disk.limit(diskCheckBytes) {
 		w.sinceDiskCheck = 0
-		w.e.keep.checkDisk()
+		w.e.disk.check()
 	}
 	w.plans, w.vectors, w.pieces, w.notify = trim(w.plans), trim(w.vectors), trim(w.pieces), trim(w.notify)
 	if cap(w.headers) > keptItems*frameHeaderLen {

@@ -100,6 +100,7 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 		return n.takeOffline(d, err)
 	}
 	e.SetCleaning(cleaning(n.o.Config, &n.settings.budget))
+	e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))
 	return nil
 }
 

@@ -29,6 +29,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 		e.SetProducerExpiration(n.o.Config.Duration("producer.id.expiration.ms"))
 		e.SetFlushInterval(flushInterval(n.o.Config))
 		e.SetCleaning(cleaning(n.o.Config, &n.settings.budget))
+		e.SetCleanerThreads(int(n.o.Config.Int64("log.cleaner.threads")))
 	}
 }
 

@@ -179,6 +179,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		UnsealedMaxBytes:   max(c.Int64("log.unsealed.max.bytes"), 0),
 		ProducerExpiration: c.Duration("producer.id.expiration.ms"),
 		RetentionInterval:  c.Duration("log.retention.check.interval.ms"),
+		DeletionDeadline:   c.Duration("log.deletion.deadline.ms"),
 		AcceptCorruption:   c.Bool("unsafe.accept.corruption"),
 	}
 	if o.RecycleBytes == 0 {
@@ -201,7 +202,7 @@ func maintenanceInterval(c *config.Config) time.Duration {
 	return max(shortest, 100*time.Millisecond)
 }
 
-// cleaning returns the engine's settings for compaction from log.cleaner.*. A rate of 0 stands for the engine's default.
+// cleaning returns the engine's settings for compaction from log.cleaner.*. A rate of 0 means no limit.
 func cleaning(c *config.Config, b *budget) (interval time.Duration, mapBytes, bytesPerSecond int64) {
 	if rate := c.Float("log.cleaner.io.max.bytes.per.second"); rate < 1<<62 {
 		bytesPerSecond = max(int64(rate), 1)

@@ -98,10 +98,10 @@ func isOnlyHere(p *Partition) bool {
 	return p.unavailable == nil && p.insync == nil && p.move == nil
 }
 
-// Full returns whether appends fail because the disk is full, except for the reserve.
+// Full returns whether a coordinator's appends fail because the disk is full, including the coordinators' share of the reserve.
 func (p *Partition) Full() bool {
 	e := p.Dir().Engine
-	return e != nil && e.Full()
+	return e != nil && e.Disk().Exhausted
 }
 
 // Committed is the high watermark, while this node leads in that epoch.

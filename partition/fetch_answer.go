@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
 )
 
@@ -115,6 +116,9 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 		}
 		t := appending{f, make(chan error, 1)}
 		held, err := f.append(records, inline, func(err error) { t.written <- err })
+		if errors.Is(err, log.ErrFull) {
+			err = errors.Join(err, f.advanceStart()) // the records that the leader has deleted may be what fills the disk
+		}
 		if err != nil {
 			f.failed(now, err)
 			r.delay(f, now)

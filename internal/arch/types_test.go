@@ -17,7 +17,7 @@ const (
 // has now: it may only go down, and an entry that is no longer needed fails the test.
 var (
 	typesWithMoreMethods = map[string]int{
-		"log.Engine":          65,
+		"log.Engine":          63,
 		"log.Log":             82,
 		"partition.Partition": 82,
 	}

@@ -1,0 +1,154 @@
+package log
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// cleaner schedules compaction by key (clean.go) on up to log.cleaner.threads workers. Each works on different logs.
+type cleaner struct {
+	e       *Engine
+	started time.Time // when workers were last started; used by the compactor's goroutine
+	running atomic.Int64
+	backlog atomic.Int64 // dirty bytes of the logs that were due at the last check
+	rounds  sync.RWMutex // shared by the workers' rounds; Engine.Clean waits for them
+
+	mu      sync.Mutex
+	claimed map[tp]offset // logs that are being cleaned, and the end of the runs that the pass may copy
+}
+
+func (c *cleaner) threads() int64 { return max(c.e.tuned.cleanThreads.Load(), 1) }
+
+// mapBytes returns one worker's share of the memory for keys.
+func (c *cleaner) mapBytes() int64 {
+	return cmp.Or(max(c.e.tuned.cleanMap.Load(), 0), c.e.opts.CleanMapBytes) / c.threads()
+}
+
+// startWorkers starts the workers that are not running, once in each clean interval. A worker ends when no log is due.
+func (c *cleaner) startWorkers() {
+	now := c.e.env.Clock.Now()
+	if now.Sub(c.started) < cmp.Or(time.Duration(max(c.e.tuned.cleanInterval.Load(), 0)), c.e.opts.CleanInterval) {
+		return
+	}
+	c.started = now
+	for range c.threads() - c.running.Load() {
+		c.running.Add(1)
+		c.e.compact.workers.Go(c.work)
+	}
+}
+
+func (c *cleaner) work() {
+	defer c.running.Add(-1)
+	for c.e.usable() == nil && c.running.Load() <= c.threads() {
+		c.rounds.RLock()
+		more, err := c.round(true)
+		c.rounds.RUnlock()
+		if err != nil || !more {
+			c.e.compact.report("compact by key", err)
+			return
+		}
+	}
+}
+
+// Clean compacts by key all logs that are due. The engine also does this in the background, at every CleanInterval.
+func (e *Engine) Clean() error {
+	c := &e.compact.cleaner
+	c.rounds.Lock()
+	defer c.rounds.Unlock()
+	for {
+		more, err := c.round(false)
+		if err != nil || !more {
+			return err
+		}
+	}
+}
+
+// round cleans the dirtiest logs that are due. more is false if there were none.
+func (c *cleaner) round(background bool) (more bool, err error) {
+	due, waiting, err := c.due(c.e.all())
+	if err == nil && waiting {
+		if err = c.e.sealActive(); err == nil {
+			due, _, err = c.due(c.e.all())
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	backlog := int64(0)
+	for i := range due {
+		backlog += due[i].dirty
+	}
+	c.backlog.Store(backlog)
+	if len(due) == 0 {
+		return false, nil
+	}
+	j := newJob(c.e, jobClean, background)
+	if due, err = c.claim(j, due); err != nil || len(due) == 0 {
+		return false, err
+	}
+	defer c.release(due)
+	var moves []move
+	for i := range due {
+		some, err := j.clean(&due[i])
+		if errors.Is(err, ErrCorrupt) {
+			c.e.compact.report("compact by key", c.e.compact.noteDamage(due[i].l.id, err))
+			continue // noteDamage excludes the log from compaction
+		}
+		if err != nil {
+			return false, err
+		}
+		moves = append(moves, some...)
+	}
+	sortByClass(moves)
+	return len(moves) > 0, j.copy(moves)
+}
+
+// claim claims a worker's share of the logs that are due, as far as they fit into a sorted file and into its memory. It returns their
+// current state: another job may have moved their runs since they were found.
+func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
+	e := c.e
+	e.compact.planning.lock()
+	defer e.compact.planning.unlock()
+	claimed := c.claims()
+	var logs []*Log
+	var bytes, memory int64
+	for i := range due {
+		d := &due[i]
+		size := d.clean + d.dirty
+		if _, busy := claimed[d.l.id]; busy || min(bytes+size, e.opts.SortedFileBytes) > e.disk.available(j.floor(d.cfg.class())) {
+			continue
+		}
+		bytes += size
+		memory += d.mapBytes(e)
+		if len(logs) > 0 && (bytes > e.opts.SortedFileBytes || memory > c.mapBytes() || len(logs)*int(c.threads()) >= len(due)) {
+			break
+		}
+		logs = append(logs, d.l)
+	}
+	due, _, err := c.due(logs)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range due {
+		d := &due[i]
+		c.claimed[d.l.id] = d.runs[len(d.runs)-1].last + 1
+	}
+	return due, err
+}
+
+func (c *cleaner) release(parts []dirtyPart) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range parts {
+		delete(c.claimed, parts[i].l.id)
+	}
+}
+
+func (c *cleaner) claims() map[tp]offset {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.claimed)
+}

@@ -1,0 +1,158 @@
+package log
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Planning turns the files of a step into the runs to write.
+
+// move is a run to write to a sorted file, and the files that it is copied from.
+type move struct {
+	sortedRun
+	from  map[uint32]bool
+	bytes int64
+	class retentionClass
+	// filter returns what is copied of a batch. If filter is nil, all batches are copied.
+	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
+	skipBelow offset // batches that end below it are not copied
+	sameFile  bool   // it has to be in the same file as the one before
+}
+
+func (m *move) extend(r *run) {
+	m.last = r.last
+	m.runOrigin = r.runOrigin
+	m.from[r.file] = true
+	m.bytes += r.bytes
+}
+
+// retentionClass groups logs whose records live for a similar time. A sorted file holds one class, so it tends to die as a whole.
+type retentionClass int
+
+const (
+	classInternal retentionClass = iota
+	classCompacted
+	classUnlimited
+	classBySize
+	classByTime // and above: one class for each factor of four in retention time
+)
+
+func (c *LogConfig) class() retentionClass {
+	switch {
+	case c.Internal:
+		return classInternal
+	case c.Compact:
+		return classCompacted
+	case c.Delete && c.RetentionBytes >= 0:
+		return classBySize
+	case c.Delete && c.RetentionTime >= 0:
+		return classByTime + retentionClass(bits.Len64(uint64(c.RetentionTime/time.Minute))/2)
+	}
+	return classUnlimited
+}
+
+func sortByClass(moves []move) {
+	slices.SortStableFunc(moves, func(a, b move) int { return cmp.Compare(a.class, b.class) })
+}
+
+// maxExpiryWait is how long reclamation waits for the remaining records of a file to expire. Partitions with equal retention delete
+// their segments at different moments; without the wait, most records would be copied just before their deletion.
+const maxExpiryWait = time.Hour
+
+// sourceLog is a log's state at the time of planning.
+type sourceLog struct {
+	cfg         *LogConfig
+	incarnation uint64
+	end         offset
+	movable     bool // it exists and has no known corruption
+}
+
+func (c *compactor) sourceLog(id tp) sourceLog {
+	l := c.e.lookup(id)
+	if l == nil || c.isCorrupt(l) {
+		return sourceLog{cfg: &noConfig}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	intact := !slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.last >= l.start })
+	return sourceLog{l.cfg, l.incarnation, l.written, l.dead == nil && l.created && intact}
+}
+
+// expiresSoon reports whether a run is among the next that retention deletes.
+func (l *sourceLog) expiresSoon(r *run, now time.Time) bool {
+	age := now.UnixMilli() - millis(r.maxTime)
+	byTime := l.cfg.RetentionTime >= 0 && age > l.cfg.RetentionTime.Milliseconds()/4*3
+	bytesToEnd := float64(r.bytes) / float64(r.last-r.base+1) * float64(l.end-r.base) // if records have similar sizes
+	bySize := l.cfg.RetentionBytes >= 0 && bytesToEnd > float64(l.cfg.RetentionBytes)/4*3
+	return l.cfg.Delete && (byTime || bySize)
+}
+
+// plan returns the runs to write for a step. It joins adjacent runs of a log. The caller holds compactor.planning.
+func (c *compactor) plan(s step) ([]move, error) {
+	files := map[uint32]*fileInfo{}
+	for _, f := range s.files {
+		files[f.id] = f
+	}
+	claimed := c.cleaner.claims() // before the runs are read: a pass that ends in between has replaced them
+	runs, err := c.e.index.runsIn(files)
+	if err != nil {
+		return nil, c.e.indexDamage(err)
+	}
+	now := c.e.env.Clock.Now()
+	logs := map[tp]sourceLog{}
+	pinned := map[uint32]bool{}
+	expiring := map[uint32]int64{}
+	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
+		l, ok := logs[r.log]
+		if !ok {
+			l = c.sourceLog(r.log)
+			logs[r.log] = l
+		}
+		if l.expiresSoon(&r.run, now) {
+			expiring[r.file] += r.bytes
+		}
+		stays := !l.movable || r.base < claimed[r.log]
+		pinned[r.file] = pinned[r.file] || stays
+		return stays
+	})
+	limits := c.e.opts.fileLimits()
+	low := c.e.disk.low.Load()
+	runs = slices.DeleteFunc(runs, func(r sourceRun) bool {
+		f := files[r.file]
+		switch {
+		case s.kind == jobSort:
+			return r.bytes >= limits.runBytes && (pinned[f.id] || !limits.smallFrames(f))
+		case s.kind == jobReclaim && !low && worthWaiting(f, expiring[f.id], now):
+			return true
+		}
+		return pinned[f.id] // copying the other runs would free nothing
+	})
+	return joinRuns(runs, logs, c.e.opts.SortedFileBytes), nil
+}
+
+// worthWaiting reports whether to leave a file to retention. A file that is nearly empty is cheap enough to copy in any case.
+func worthWaiting(f *fileInfo, expiring int64, now time.Time) bool {
+	return expiring > f.live/2 && f.live > f.end/16 && now.Sub(time.Unix(int64(f.deletedAt), 0)) < maxExpiryWait
+}
+
+func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (moves []move) {
+	for i := range runs {
+		r := &runs[i]
+		if n := len(moves); n > 0 {
+			if m := &moves[n-1]; m.log == r.log && m.last+1 == r.after && m.cleaned == r.cleaned && m.bytes+r.bytes <= maxBytes {
+				m.extend(&r.run)
+				continue
+			}
+		}
+		l := logs[r.log]
+		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, from: map[uint32]bool{}, class: l.cfg.class()}
+		m.extend(&r.run)
+		moves = append(moves, m)
+	}
+	sortByClass(moves)
+	return moves
+}

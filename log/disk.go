@@ -1,0 +1,170 @@
+package log
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Free space and the reserve. As the disk fills up, writers stop in this order:
+//
+//	free space below    stops
+//	the reserve         producers, replication of their records, sorting
+//	5/8 of it           compaction by key of user topics
+//	1/2                 internal topics and transaction markers
+//	1/8                 reclamation, compaction by key of internal topics
+//
+// The rest is for control records, the index and the cluster metadata. A file takes at most 1/4 of the reserve, so reclamation can copy
+// the live records of any file even after the coordinators have used their share. If the reserve is larger than the default, the
+// fractions refer to the default.
+
+// The limits above, in eighths of the reserve.
+const (
+	cleanerFloor     = 5
+	coordinatorFloor = 4
+	reclaimFloor     = 1
+)
+
+// DiskState describes the file system of a data directory as of the last check.
+type DiskState struct {
+	Free, Total int64
+	Reserve     int64 // 0: none
+	Low         bool  // close to the reserve: reclamation is not throttled
+	Full        bool  // below the reserve: producers are rejected
+	Exhausted   bool  // writes to internal topics and transaction markers are rejected too
+}
+
+// floor returns the free space that a writer with the given limit must leave.
+func (s DiskState) floor(eighths int64) int64 {
+	return min(s.Reserve, DefaultReserve(uint64(s.Total))) * eighths / 8
+}
+
+// diskMonitor tracks the free space.
+type diskMonitor struct {
+	e                    *Engine
+	free, total          atomic.Int64
+	low, full, exhausted atomic.Bool
+	headroom             atomic.Int64 // free space above the reserve
+	allocated            atomic.Int64 // promised to sorted files that are being written
+	mu                   sync.Mutex   // serializes check
+}
+
+// Disk returns the state of the directory's file system.
+func (e *Engine) Disk() DiskState {
+	d := &e.disk
+	total := d.total.Load()
+	return DiskState{
+		Free: d.free.Load(), Total: total, Reserve: e.opts.reserve(uint64(total)),
+		Low: d.low.Load(), Full: d.full.Load(), Exhausted: d.exhausted.Load(),
+	}
+}
+
+func (o *Options) reserve(total uint64) int64 {
+	if o.ReserveBytes == 0 {
+		return DefaultReserve(total)
+	}
+	return max(o.ReserveBytes, 0)
+}
+
+// fitFilesToReserve lowers the default file sizes to a quarter of the default reserve.
+func (o *Options) fitFilesToReserve() {
+	_, total, err := o.Env.FS.Usage(o.Directory.Path())
+	if err != nil || o.ReserveBytes < 0 {
+		return // diskMonitor.check reports the error
+	}
+	limit := DefaultReserve(total) / 4
+	if o.FileBytes == DefaultFileBytes {
+		o.FileBytes = min(o.FileBytes, limit)
+	}
+	if o.SortedFileBytes == DefaultSortedFile {
+		o.SortedFileBytes = min(o.SortedFileBytes, limit)
+	}
+}
+
+// check measures the free space and updates the state.
+func (d *diskMonitor) check() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.e
+	free, total, err := e.fs.Usage(e.dir)
+	if err != nil {
+		e.trouble("check free disk space", err)
+		return
+	}
+	d.free.Store(int64(min(free, math.MaxInt64)))
+	d.total.Store(int64(min(total, math.MaxInt64)))
+	s := e.Disk()
+	if _, err := e.files.allowSpares(s.Free/2 >= max(s.Reserve, DefaultReserve(total))); err != nil {
+		e.trouble("remove spare WAL files", err)
+	}
+	headroom := s.Free - s.Reserve
+	d.headroom.Store(headroom)
+	e.flow.limitQueued(headroom)
+	d.low.Store(headroom < max(DefaultReserve(total), s.Total/20))
+	d.set(headroom < 0, s.Free < s.floor(coordinatorFloor), free)
+}
+
+func (d *diskMonitor) set(full, exhausted bool, free uint64) {
+	wasExhausted := d.exhausted.Swap(exhausted)
+	wasFull := d.full.Swap(full)
+	if wasFull != full || wasExhausted != exhausted {
+		d.e.flow.wakeAll() // appends that wait for a seal must fail now: there may be no seal while the disk is full
+	}
+	if report := d.e.opts.Events.Full; report != nil && wasFull != full {
+		report(full, free)
+	}
+}
+
+// limit lowers the size of a preallocation, or of the writes between two checks, so that they reach little into the reserve.
+func (d *diskMonitor) limit(bytes int64) int64 {
+	return min(bytes, max(d.headroom.Load()/2, firstReserve))
+}
+
+// available returns how much a background job may write if it has to leave floor bytes free.
+func (d *diskMonitor) available(floor int64) int64 {
+	return d.free.Load() - d.allocated.Load() - floor
+}
+
+// allocate sets space aside for a sorted file, until release is called.
+func (d *diskMonitor) allocate(bytes, floor int64) error {
+	d.check()
+	if d.free.Load()-d.allocated.Add(bytes) < floor {
+		d.release(bytes)
+		return storage(ErrFull)
+	}
+	return nil
+}
+
+func (d *diskMonitor) release(bytes int64) { d.allocated.Add(-bytes) }
+
+// admits returns why an append is not possible, or nil. privileged is the result of usesReserve.
+func (d *diskMonitor) admits(privileged bool) error {
+	if d.full.Load() && (!privileged || d.exhausted.Load()) {
+		return storage(ErrFull)
+	}
+	return d.e.usable()
+}
+
+// usesReserve reports whether an append is accepted on a full disk: coordinator state and transaction markers, on leaders and on
+// followers. Without them groups could neither join nor commit, and open transactions would block read_committed consumers.
+func (a *Append) usesReserve(l *Log) bool {
+	if a.Origin == OriginClient && !a.Follower {
+		return false
+	}
+	for rest := a.Data; len(rest) > 0; {
+		b, tail, err := kafkaproto.NextBatch(rest)
+		if err != nil || !b.IsControl() {
+			return isInternal(l)
+		}
+		rest = tail
+	}
+	return true
+}
+
+func isInternal(l *Log) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cfg.Internal
+}

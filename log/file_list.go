@@ -1,0 +1,100 @@
+package log
+
+import (
+	"encoding/binary"
+	"slices"
+	"sort"
+)
+
+// fileLists holds what the first frame of the next WAL file says about the other files. Appends wait while that frame is built, so the
+// lists are kept in their encoded form. fileTable.mu guards them.
+type fileLists struct {
+	encoded [fileSorted + 1][]byte // by kind: records of equal size that end with a fileEnd, ordered by file number
+	removed []uint32               // files that the active WAL file may list, and that were removed since
+	counts  [fileLinked + 1]int    // of all files in the table
+}
+
+const fileEndLen = 4 + 4
+
+// replace sets the record of a file. An empty record removes it.
+func (l *fileLists) replace(f *file, record []byte) {
+	size := fileEndLen
+	if f.kind == fileSorted {
+		size += controlHeaderLen
+	}
+	list := l.encoded[f.kind]
+	idAt := func(pos int) uint32 { return binary.BigEndian.Uint32(list[pos+size-fileEndLen:]) }
+	from := size * sort.Search(len(list)/size, func(i int) bool { return idAt(i*size) >= f.id })
+	to := from
+	if from < len(list) && idAt(from) == f.id {
+		to += size
+	}
+	l.encoded[f.kind] = slices.Replace(list, from, to, record...)
+}
+
+// list makes the next WAL files list a full WAL file or a valid sorted file.
+func (t *fileTable) list(id, end uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.byID[id]
+	if f == nil {
+		return
+	}
+	f.listed = true
+	f.end = int64(end)
+	record := appendSorted(nil, fileEnd{id, end})
+	if f.kind == fileWAL {
+		record = record[controlHeaderLen:]
+	}
+	t.lists.replace(f, record)
+}
+
+// unlist removes sorted files that are about to be unlinked from the list in the next WAL files.
+func (t *fileTable) unlist(ids []uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range ids {
+		if f := t.byID[id]; f != nil && f.kind == fileSorted {
+			t.lists.replace(f, nil)
+		}
+	}
+}
+
+// remove takes a file out of the table. The lock is held.
+func (t *fileTable) remove(f *file) {
+	delete(t.byID, f.id)
+	t.lists.counts[f.kind]--
+	if f.listed {
+		t.lists.replace(f, nil)
+		t.lists.removed = append(t.lists.removed, f.id)
+	}
+}
+
+// appendFirstFrame appends the payload of a new WAL file's first frame. Once that file exists, the caller passes removed to dropRemoved.
+func (t *fileTable) appendFirstFrame(dst []byte, end *walEnd) (payload []byte, removed int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	wal := t.lists.encoded[fileWAL]
+	dst = appendControlHeader(dst, ctlEnd, tp{}, walEndLen+len(wal))
+	dst = end.append(dst, wal)
+	return append(dst, t.lists.encoded[fileSorted]...), len(t.lists.removed)
+}
+
+func (t *fileTable) dropRemoved(n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lists.removed = t.lists.removed[n:]
+}
+
+// withRemoved returns ids, followed by the files that the active WAL file may list though they are gone.
+func (t *fileTable) withRemoved(ids []uint32) []uint32 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Concat(ids, t.lists.removed)
+}
+
+func (t *fileTable) count(kind fileKind) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.lists.counts[kind]
+}

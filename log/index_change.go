@@ -1,0 +1,345 @@
+package log
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+)
+
+// indexChange collects the changes of the index that are ingested together: those of a WAL file or of a sorted file.
+type indexChange struct {
+	s     *sealer
+	f     *file               // the WAL file that is sealed, nil for a sorted file
+	sets  map[byte][]keyValue // by the key's first byte
+	dels  []keyRange
+	arena arena
+	// entries are those of f, in the order of their logs.
+	entries  []logEntries
+	infos    map[uint32]*fileInfo // of the files that change
+	unlinked []uint32             // files that the change removes from the index
+	contents []byte               // the extents of f
+	growth   map[tp]int64         // see indexWrite
+	deleted  map[tp]bool          // logs of which the change removes everything that the index has
+}
+
+// newChange returns an empty change of the index.
+func (s *sealer) newChange() *indexChange {
+	return &indexChange{s: s, sets: map[byte][]keyValue{}, deleted: map[tp]bool{}, infos: map[uint32]*fileInfo{}, growth: map[tp]int64{}}
+}
+
+// info returns a file's info for modification, nil if there is none. It is a copy: the catalog must not change before the index has.
+func (b *indexChange) info(id uint32) *fileInfo {
+	if info := b.infos[id]; info != nil {
+		return info
+	}
+	b.s.mu.Lock()
+	defer b.s.mu.Unlock()
+	if old := b.s.catalog.infos[id]; old != nil {
+		own := *old
+		b.infos[id] = &own
+	}
+	return b.infos[id]
+}
+
+// updateCatalog is called when the index has the change. sealer.mu is held.
+func (b *indexChange) updateCatalog() {
+	for _, id := range slices.Sorted(maps.Keys(b.infos)) {
+		b.s.catalog.put(b.infos[id])
+	}
+	for _, id := range b.unlinked {
+		b.s.catalog.remove(id)
+	}
+}
+
+// markDeleted starts the deletion deadline of a file that keeps bytes of a log which the index no longer points to. Internal topics are
+// exempt: nearly every WAL file has an outdated offset commit, so all data would be written twice.
+func (b *indexChange) markDeleted(id tp, file uint32) {
+	info := b.info(file)
+	if info == nil || info.deletedAt != 0 {
+		return
+	}
+	if l := b.s.e.lookup(id); l == nil || !isInternal(l) {
+		info.deletedAt = uint32(max(b.s.e.env.Clock.Now().Unix(), 1))
+	}
+}
+
+// countRun adds a run to the sizes of its file and its log (sign +1), or subtracts it (-1).
+func (b *indexChange) countRun(id tp, r *run, sign int) {
+	b.growth[id] += int64(sign) * r.bytes
+	if info := b.info(r.file); info != nil {
+		info.live += int64(sign) * r.bytes
+		info.runs += sign
+	}
+}
+
+// buildChange collects everything that the index must change to seal a file.
+func (s *sealer) buildChange(f *file, captures []*capture) (*indexChange, error) {
+	b := s.newChange()
+	b.f = f
+	s.mu.Lock()
+	deletions, holes := s.deletes[f.id], s.holes[f.id]
+	b.unlinked = slices.Collect(maps.Keys(s.catalog.unlinked))
+	s.mu.Unlock()
+	b.infos[f.id] = &fileInfo{id: f.id, end: f.end, sequence: f.sequence, deletions: deletions, place: f.id}
+	for i := range captures {
+		if err := b.addCapture(captures[i]); err != nil {
+			return nil, err
+		}
+	}
+	for _, h := range holes {
+		b.set(offsetKey(nil, keyHole, h.log, h.hole.last), h.hole.encode())
+	}
+	b.set(fileKey(keyContents, f.id), b.contents)
+	b.setFiles()
+	state := engineState{sealed: f.id, end: f.end, sequence: f.sequence}
+	if newest := max(s.e.sync.position().file(), s.newestNamed); newest > f.id {
+		state.newest = newest
+	}
+	kv := s.engineKey(state)
+	b.set(kv.key, kv.value)
+	return b, nil
+}
+
+// nameNewest stores the number of the newest WAL file in the index.
+func (s *sealer) nameNewest(state engineState, newest uint32) error {
+	state.newest, s.newestNamed = newest, newest
+	return s.e.index.ingest(&indexWrite{sets: []keyValue{s.engineKey(state)}})
+}
+
+func (s *sealer) engineKey(state engineState) keyValue {
+	state.version, state.directory = s.e.opts.Directory.indexVersion(), s.e.opts.Directory.ID()
+	state.hasDeltas = s.e.index.hasDeltas.Load()
+	return keyValue{[]byte{keyEngine}, state.encode()}
+}
+
+func (b *indexChange) set(k, v []byte) { b.sets[k[0]] = append(b.sets[k[0]], keyValue{k, v}) }
+
+func (b *indexChange) del(start, end []byte) {
+	if string(start) < string(end) {
+		b.dels = append(b.dels, keyRange{start, end})
+	}
+}
+
+// setFiles writes the info of each file that changed, and removes the files that were unlinked.
+func (b *indexChange) setFiles() {
+	for id, info := range b.infos {
+		b.set(fileKey(keyFile, id), info.encode(nil))
+		b.set(fileKey(keyStats, id), info.fileStats.encode())
+	}
+	for _, id := range b.unlinked {
+		for _, kind := range []byte{keyFile, keyStats, keyContents} {
+			b.set(fileKey(kind, id), nil)
+		}
+	}
+}
+
+// addCapture turns what the file did to a log into keys.
+func (b *indexChange) addCapture(c *capture) error {
+	id := c.log.id
+	if err := b.removeVoid(c); err != nil {
+		return err
+	}
+	if c.changes.dropped {
+		b.markDeleted(id, b.f.id)
+	}
+	if c.meta == nil {
+		return nil
+	}
+	b.set(logKey(nil, keyMeta, id), c.meta)
+	if c.changes.started {
+		b.del(logKey(nil, keySegment, id), afterLog(nil, keySegment, id))
+		if c.cut != nil {
+			b.set(logKey(nil, keySegment, id), c.cut.encode(binary.BigEndian.AppendUint64(nil, uint64(c.start))))
+		}
+	}
+	if c.changes.tiered {
+		b.del(logKey(nil, keyTiered, id), afterLog(nil, keyTiered, id))
+		if c.tiered != nil {
+			b.set(logKey(nil, keyTiered, id), c.tiered.encode())
+		}
+	}
+	if c.state != nil {
+		b.setState(id, c.state, c.delta)
+	}
+	for i := range c.aborted {
+		a := &c.aborted[i]
+		b.set(offsetKey(nil, keyAborted, id, a.Last), encodeAborted(nil, a))
+	}
+	// Entries in older files are in the index already. If a truncation shortened one, trimRun looks it up in the index again,
+	// because compaction may have copied it to another file meanwhile. Entries below the start are dead. They must not get into the
+	// index: a later truncation would remove their run and not them.
+	entries := c.entries
+	for len(entries) > 0 && (entries[0].file != b.f.id || entries[0].last < c.start) {
+		entries = entries[1:]
+	}
+	var r run
+	for i := range entries {
+		r.add(&entries[i])
+	}
+	b.entries = append(b.entries, logEntries{id, entries})
+	b.addRun(id, &r)
+	if info := b.info(b.f.id); info != nil && len(entries) > 0 {
+		info.frames += int64(len(entries))
+		info.payload += r.bytes
+		b.contents = extent{id, r.base, r.last}.append(b.contents)
+	}
+	return nil
+}
+
+func (b *indexChange) setEntry(id tp, e *entry) {
+	key := b.arena.keep(offsetKey(b.arena.room(logKeyLen+8), keyEntry, id, e.last))
+	b.set(key, b.arena.keep(e.encode(b.arena.room(maxEntryLen))))
+}
+
+func (b *indexChange) addRun(id tp, r *run) {
+	if r.bytes == 0 {
+		return
+	}
+	b.set(offsetKey(nil, keyRun, id, r.last), r.encode(nil))
+	b.countRun(id, r, +1)
+}
+
+// removeVoid removes what the file made void: everything of a deleted log, what is below a log's new start, and what was truncated.
+func (b *indexChange) removeVoid(c *capture) error {
+	ch, id := &c.changes, c.log.id
+	if !ch.deleted && !ch.started && ch.truncated < 0 || b.deleted[id] {
+		return nil // nothing is void, or the capture of the log's deletion has removed everything already
+	}
+	oldStart, err := b.s.e.index.logStart(id)
+	if err != nil {
+		return err
+	}
+	upTo := offset(math.MaxInt64)
+	if !ch.deleted && ch.truncated < 0 {
+		upTo = c.start
+	}
+	err = b.s.e.index.runs(id, 0, upTo, func(r *run) (bool, error) {
+		cutOff := ch.truncated >= 0 && r.last >= ch.truncated
+		below := ch.started && r.base < c.start
+		if !ch.deleted && !below && !cutOff {
+			return true, nil
+		}
+		b.countRun(id, r, -1)
+		if ch.deleted || cutOff || c.start != oldStart {
+			b.markDeleted(id, r.file)
+		}
+		if ch.deleted || cutOff && r.base >= ch.truncated || below && r.last < c.start {
+			return true, nil
+		}
+		return true, b.trimRun(c, r)
+	})
+	if err != nil {
+		return err
+	}
+	switch {
+	case ch.deleted:
+		b.deleted[id] = true
+		for _, kind := range logKeyKinds {
+			b.del(logKey(nil, kind, id), afterLog(nil, kind, id))
+		}
+		return nil
+	case ch.started:
+		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
+			b.del(logKey(nil, kind, id), offsetKey(nil, kind, id, c.start))
+		}
+	}
+	if ch.truncated >= 0 {
+		for _, kind := range []byte{keyAborted, keyEntry, keyHole, keyRun} {
+			b.del(offsetKey(nil, kind, id, ch.truncated), afterLog(nil, kind, id))
+		}
+	}
+	return nil
+}
+
+// trimRun writes what a truncation or a new start left of a run in an older file.
+func (b *indexChange) trimRun(c *capture, r *run) error {
+	upTo := r.last + 1
+	if c.changes.truncated >= 0 {
+		upTo = min(upTo, c.changes.truncated)
+	}
+	from := max(r.base, c.start)
+	var left run
+	err := b.s.e.index.entries(c.log.id, from, upTo, func(e *entry) (bool, error) {
+		if e.file != r.file {
+			return true, nil
+		}
+		if e.last >= upTo {
+			k, err := b.cutEntry(c, e, upTo)
+			if err != nil || k.length == 0 || k.last < from {
+				return false, err
+			}
+			b.setEntry(c.log.id, k)
+			e = k
+		}
+		left.add(e)
+		return true, nil
+	})
+	left.runOrigin = r.runOrigin
+	b.addRun(c.log.id, &left)
+	return err
+}
+
+// cutEntry returns the part of an entry below to. The log has computed it already, but if compaction has copied the entry to another
+// file since, it is computed again.
+func (b *indexChange) cutEntry(c *capture, e *entry, to offset) (*entry, error) {
+	for i := range c.entries {
+		if k := &c.entries[i]; k.file == e.file && k.pos == e.pos && k.last < to {
+			return k, nil
+		}
+	}
+	k, err := b.s.e.shorten(e, to)
+	return &k.entry, err
+}
+
+// write sorts the keys and joins ranges that overlap, as an sstable requires. If a key was set twice, the later value wins.
+func (b *indexChange) write() *indexWrite {
+	n := 0
+	for _, sets := range b.sets {
+		n += len(sets)
+	}
+	w := &indexWrite{sets: make([]keyValue, 0, n), entries: b.entries, growth: b.growth}
+	byKey := func(a, c keyValue) int { return bytes.Compare(a.key, c.key) }
+	for _, kind := range slices.Sorted(maps.Keys(b.sets)) {
+		sets := b.sets[kind]
+		if !slices.IsSortedFunc(sets, byKey) {
+			slices.SortStableFunc(sets, byKey)
+		}
+		for _, kv := range sets {
+			if n := len(w.sets); n > 0 && bytes.Equal(w.sets[n-1].key, kv.key) {
+				w.sets[n-1] = kv
+				continue
+			}
+			w.sets = append(w.sets, kv)
+		}
+	}
+	slices.SortFunc(b.dels, func(a, c keyRange) int { return bytes.Compare(a.start, c.start) })
+	for _, d := range b.dels {
+		if n := len(w.dels); n > 0 && bytes.Compare(d.start, w.dels[n-1].end) <= 0 {
+			if bytes.Compare(d.end, w.dels[n-1].end) > 0 {
+				w.dels[n-1].end = d.end
+			}
+			continue
+		}
+		w.dels = append(w.dels, d)
+	}
+	return w
+}
+
+// arena stores many small byte slices in large blocks, to save an allocation for each.
+type arena struct{ free []byte }
+
+// room returns an empty slice with a capacity of n bytes. The next keep stores it.
+func (a *arena) room(n int) []byte {
+	if cap(a.free) < n {
+		a.free = make([]byte, 0, max(64<<10, n))
+	}
+	return a.free[:0:n]
+}
+
+// keep stores b, which was appended to the slice that room returned last.
+func (a *arena) keep(b []byte) []byte {
+	a.free = a.free[len(b):cap(a.free)][:0]
+	return b[:len(b):len(b)]
+}

@@ -1,0 +1,156 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// The index keys that serve background jobs: the statistics and the contents of each file. Releases up to 8e9ee6e neither write nor
+// read them, so both may be missing.
+
+// fileStats supplements fileInfo.
+type fileStats struct {
+	frames, payload int64  // live data frames of a WAL file when it was sealed, and the bytes of their batches
+	deletedAt       uint32 // since when the file contains deleted records, in seconds since 1970; 0: it has none
+}
+
+func (s *fileStats) encode() []byte {
+	b := binary.AppendUvarint(nil, uint64(s.frames))
+	b = binary.AppendUvarint(b, uint64(s.payload))
+	return binary.AppendUvarint(b, uint64(s.deletedAt))
+}
+
+func (s *fileStats) decode(v []byte) error {
+	r := reader{b: v}
+	*s = fileStats{frames: int64(r.uint()), payload: int64(r.uint()), deletedAt: uint32(r.uint())}
+	if r.bad {
+		return errIndex
+	}
+	return nil
+}
+
+// extent is a range of offsets of a log.
+type extent struct {
+	log         tp
+	first, last offset
+}
+
+func (x extent) append(b []byte) []byte {
+	b = logKey(b, keyRun, x.log)
+	b = binary.AppendUvarint(b, uint64(x.first))
+	return binary.AppendUvarint(b, uint64(x.last-x.first))
+}
+
+func decodeExtents(v []byte, each func(extent)) error {
+	for len(v) > 0 {
+		id, err := decodeLogKey(v)
+		if err != nil {
+			return err
+		}
+		r := reader{b: v[logKeyLen:]}
+		x := extent{log: id, first: offset(r.uint())}
+		x.last = x.first + offset(r.uint())
+		if r.bad {
+			return errIndex
+		}
+		each(x)
+		v = r.b
+	}
+	return nil
+}
+
+// extents returns ranges that cover all runs of some files, ordered by log and offset.
+func (x *index) extents(files map[uint32]*fileInfo) (all []extent, err error) {
+	for _, id := range slices.Sorted(maps.Keys(files)) {
+		v, err := x.get(fileKey(keyContents, id))
+		if err != nil {
+			return nil, err
+		}
+		if v == nil {
+			return x.searchExtents(files)
+		}
+		if err := decodeExtents(v, func(e extent) { all = append(all, e) }); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(all, func(a, b extent) int {
+		if a.log != b.log {
+			return a.log.Compare(b.log)
+		}
+		return int(a.first - b.first)
+	})
+	return all, nil
+}
+
+// searchExtents is extents for files of older releases. It scans all runs.
+func (x *index) searchExtents(files map[uint32]*fileInfo) (all []extent, err error) {
+	err = x.allRuns(func(id tp, r *run) (bool, error) {
+		if files[r.file] != nil {
+			all = append(all, extent{id, r.base, r.last})
+		}
+		return true, nil
+	})
+	return all, err
+}
+
+// sourceRun is a run of a file that is to be copied.
+type sourceRun struct {
+	run
+	log   tp
+	after offset // where the previous run of the log ends, 0 if there is none
+}
+
+// runsIn returns the runs of some files, ordered by log and offset, from one snapshot of the index.
+func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error) {
+	extents, err := x.extents(files)
+	if err != nil {
+		return nil, err
+	}
+	it, err := x.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range extents {
+		if n := len(runs); n > 0 && runs[n-1].log == e.log {
+			e.first = max(e.first, runs[n-1].last+1) // extents may overlap
+		}
+		if runs, err = appendRuns(runs, it, e, files); err != nil {
+			break
+		}
+	}
+	return runs, errors.Join(err, it.Close())
+}
+
+// appendRuns appends the runs that end within an extent and belong to one of the files.
+func appendRuns(runs []sourceRun, it *pebble.Iterator, e extent, files map[uint32]*fileInfo) (_ []sourceRun, err error) {
+	it.SetBounds(logKey(nil, keyRun, e.log), offsetKey(nil, keyRun, e.log, e.last+1))
+	from := offsetKey(nil, keyRun, e.log, e.first)
+	last := offset(-1)
+	if it.SeekLT(from) {
+		_, last, err = decodeOffsetKey(it.Key())
+	}
+	if err := errors.Join(err, it.Error()); err != nil {
+		return nil, err
+	}
+	for ok := it.SeekGE(from); ok; ok = it.Next() {
+		r := sourceRun{log: e.log, after: last + 1}
+		if _, last, err = decodeOffsetKey(it.Key()); err != nil {
+			return nil, err
+		}
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return nil, err
+		}
+		if err := r.decode(last, v); err != nil {
+			return nil, err
+		}
+		if files[r.file] != nil {
+			runs = append(runs, r)
+		}
+	}
+	return runs, it.Error()
+}

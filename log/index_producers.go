@@ -1,0 +1,107 @@
+package log
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// A log remembers a producer for a day after its last write. Writing all of them to the index with every WAL file would make departed
+// producers as expensive as active ones. So a large table is stored as a base (keyState) and a delta (keyDelta) with the leader epochs
+// and the producers that have written since. Any other change of the table, or a large delta, writes a new base.
+//
+// Releases up to 8e9ee6e would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
+// makes those releases rebuild the index.
+
+// minProducersForDelta is the size from which a producer table is stored with a delta.
+const minProducersForDelta = 64
+
+// snapshot encodes the state for the index. Every result must be stored, in order.
+func (s *logState) snapshot() (encoded []byte, delta bool) {
+	t := s.table
+	if t == nil {
+		return s.encode(), false
+	}
+	if t.changed != nil && len(t.changed) <= len(t.byID)/2 {
+		return s.encodeWith(t.changed), true
+	}
+	t.changed = nil
+	if len(t.byID) >= minProducersForDelta {
+		t.changed = map[kafkaproto.ProducerID]*producer{}
+	}
+	return s.encode(), false
+}
+
+// setState stores the result of snapshot.
+func (b *indexChange) setState(id tp, encoded []byte, delta bool) {
+	deltas := &b.s.e.index.hasDeltas
+	if delta {
+		deltas.Store(true)
+		b.set(logKey(nil, keyDelta, id), encoded)
+		return
+	}
+	b.set(logKey(nil, keyState, id), encoded)
+	if deltas.Load() {
+		b.set(logKey(nil, keyDelta, id), nil)
+	}
+}
+
+// state reads the leader epochs and the producers of a log.
+func (x *index) state(id tp) (*logState, error) {
+	s := &logState{}
+	v, err := x.get(logKey(nil, keyState, id))
+	if err != nil || v == nil {
+		return s, err
+	}
+	if err := s.decode(v); err != nil || !x.hasDeltas.Load() {
+		return s, err
+	}
+	if v, err = x.get(logKey(nil, keyDelta, id)); err != nil || v == nil {
+		return s, err
+	}
+	var delta logState
+	if err := delta.decode(v); err != nil {
+		return nil, err
+	}
+	if s.table == nil {
+		return nil, errState
+	}
+	s.epochs = delta.epochs
+	t, newer := s.table, delta.producers()
+	maps.Copy(t.byID, newer.byID)
+	t.open = slices.DeleteFunc(t.open, func(o openTxn) bool { return newer.byID[o.producer] != nil })
+	t.open = append(t.open, newer.open...)
+	slices.SortFunc(t.open, func(a, b openTxn) int { return int(a.first - b.first) })
+	return s, nil
+}
+
+// mergeDeltas replaces every base and its delta by a new base. It follows the last seal.
+func (s *sealer) mergeDeltas() error {
+	x := s.e.index
+	if !x.hasDeltas.Load() {
+		return nil
+	}
+	b := s.newChange()
+	err := x.scan([]byte{keyDelta}, []byte{keyDelta + 1}, func(k, _ []byte) (bool, error) {
+		id, err := decodeLogKey(k)
+		if err != nil {
+			return false, err
+		}
+		state, err := x.state(id)
+		if err == nil {
+			b.setState(id, state.encode(), false)
+		}
+		return true, err
+	})
+	if err != nil {
+		return err
+	}
+	state, err := x.engineState()
+	if err != nil {
+		return err
+	}
+	state.hasDeltas = false
+	b.set([]byte{keyEngine}, state.encode())
+	return x.ingest(b.write())
+}

@@ -1,0 +1,156 @@
+package log
+
+import "time"
+
+// The picker chooses the next step of background copying. It is a pure function of the catalog and a few numbers, and looks only at the
+// heads of the catalog's queues.
+
+// jobKind is the purpose of a step.
+type jobKind uint8
+
+const (
+	jobNone    jobKind = iota
+	jobReclaim         // copy the live records out of files with many dead bytes
+	jobPurge           // the same for files whose deleted records approach the deletion deadline
+	jobSort            // make the records of each log contiguous
+	jobMerge           // combine small files
+	jobClean           // compaction by key, which picks logs instead of files (clean.go)
+)
+
+const (
+	// maxStepFiles is the maximum number of source files of a step.
+	maxStepFiles = 32
+	// maxDeadPercent is the ratio of dead to live bytes in a directory above which files are reclaimed that are mostly live.
+	maxDeadPercent = 15
+)
+
+// schedule says which job has priority in each turn. Reclamation gets most turns, and those that another job has no use for.
+var schedule = [...]jobKind{jobReclaim, jobReclaim, jobPurge, jobReclaim, jobSort, jobReclaim, jobMerge}
+
+// step is a bounded unit of work.
+type step struct {
+	kind  jobKind
+	files []*fileInfo
+	bytes int64 // live in files
+}
+
+func (s *step) add(f *fileInfo) {
+	s.files = append(s.files, f)
+	s.bytes += f.live
+}
+
+// picker holds the inputs of a decision.
+type picker struct {
+	catalog     *catalog
+	turn        int       // number of steps so far
+	purgeBefore time.Time // files with deletions up to this time must be rewritten
+	lowSpace    bool
+	// A step ends at about these sizes.
+	reclaimBytes, sortBytes int64
+	// Free space with and without the part of the reserve that reclamation may use. No step exceeds it.
+	reclaimSpace, sortSpace int64
+}
+
+// pick returns the next step. Its kind is jobNone if there is nothing to do.
+func (p *picker) pick() step {
+	first := schedule[p.turn%len(schedule)]
+	if p.lowSpace && first != jobPurge {
+		first = jobReclaim
+	}
+	for _, kind := range [...]jobKind{first, jobReclaim, jobPurge, jobSort, jobMerge} {
+		var s step
+		switch kind {
+		case jobReclaim:
+			s = p.reclaim()
+		case jobPurge:
+			s = p.purge()
+		case jobSort:
+			s = p.sort()
+		case jobMerge:
+			s = p.merge()
+		}
+		if len(s.files) > 0 {
+			s.kind = kind
+			return s
+		}
+	}
+	return step{}
+}
+
+// needsSpace reports whether it pays to copy more bytes than that frees.
+func (p *picker) needsSpace() bool {
+	return p.lowSpace || p.catalog.dead*100 > p.catalog.live*maxDeadPercent
+}
+
+// reclaim takes the emptiest files first: they free the most space for each byte copied.
+func (p *picker) reclaim() (s step) {
+	for f := range p.catalog.files(p.catalog.reclaimable) {
+		if f.deadBytes() <= f.live && !p.needsSpace() || !p.extend(&s, f) {
+			break
+		}
+	}
+	return s
+}
+
+func (p *picker) purge() (s step) {
+	c := p.catalog
+	for f := range c.files(c.deleted[:c.deleted.countUpTo(p.purgeBefore)]) {
+		if _, postponed := c.retryAt[f.id]; !postponed && !p.extend(&s, f) {
+			break
+		}
+	}
+	return s
+}
+
+// extend adds a file to a step if there is space for its copy. It returns false when the step is complete.
+func (p *picker) extend(s *step, f *fileInfo) bool {
+	if len(s.files) > 0 && s.bytes+f.live > p.reclaimBytes {
+		return false
+	}
+	if s.bytes+f.live <= p.reclaimSpace {
+		s.add(f)
+	}
+	return len(s.files) < maxStepFiles
+}
+
+// sort takes the oldest fragmented files, as soon as there are enough to give each log a run of the target size or to fill a step.
+func (p *picker) sort() (s step) {
+	runs := 0
+	for f := range p.catalog.files(p.catalog.fragmented) {
+		if s.bytes+f.live > p.sortSpace {
+			break
+		}
+		s.add(f)
+		runs = max(runs, f.runs)
+		if s.bytes/int64(runs) >= p.catalog.limits.runBytes || s.bytes >= p.sortBytes || len(s.files) == maxStepFiles {
+			return s
+		}
+	}
+	return step{}
+}
+
+// merge takes a full step of small files, if their records fit into one file of each retention class. So the number of files falls.
+func (p *picker) merge() (s step) {
+	if len(p.catalog.small) < maxStepFiles {
+		return s
+	}
+	for f := range p.catalog.files(p.catalog.small[:maxStepFiles]) {
+		s.add(f)
+	}
+	if s.bytes > min(p.sortSpace, p.reclaimBytes) {
+		return step{}
+	}
+	return s
+}
+
+// backlogs returns the live bytes that reclamation and sorting have yet to copy.
+func (p *picker) backlogs() (reclaim, sort int64) {
+	reclaim = p.catalog.mostlyDeadLive
+	if p.needsSpace() {
+		reclaim = p.catalog.reclaimableLive
+	}
+	if p.catalog.fragmentedLive > p.sortSpace || len(p.sort().files) > 0 {
+		sort = p.catalog.fragmentedLive
+	}
+	return reclaim, sort
+}

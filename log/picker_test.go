@@ -1,0 +1,56 @@
+package log
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestPicker(t *testing.T) {
+	t.Parallel()
+	c := newCatalog(fileLimits{runBytes: 64, deadBytes: 10})
+	for id, live := range []int64{1000, 1000, 1000, 1000, 800, 400, 100} {
+		c.put(&fileInfo{id: uint32(id), kind: fileSorted, total: 1000, live: live, runs: 1})
+	}
+	c.put(&fileInfo{id: 7, kind: fileSorted, total: 1000, live: 999, runs: 1, fileStats: fileStats{deletedAt: 50}})
+	c.put(&fileInfo{id: 8, end: 500, live: 500, runs: 10})
+	c.put(&fileInfo{id: 9, end: 500, live: 500, runs: 10})
+	p := picker{catalog: &c, purgeBefore: time.Unix(50, 0), reclaimBytes: 1000, sortBytes: 2000, reclaimSpace: 5000, sortSpace: 5000}
+	expect := func(what string, kind jobKind, want ...uint32) {
+		t.Helper()
+		s := p.pick()
+		var got []uint32
+		for _, f := range s.files {
+			got = append(got, f.id)
+		}
+		if s.kind != kind || !slices.Equal(got, want) {
+			t.Errorf("%s: job %d with files %v, want %d with %v", what, s.kind, got, kind, want)
+		}
+	}
+	expect("emptiest first, up to the step size", jobReclaim, 6, 5)
+	p.turn = 2
+	expect("purging is not starved", jobPurge, 7)
+	p.turn = 4
+	expect("sorting is not starved", jobSort, 8, 9)
+	p.lowSpace = true
+	p.sortSpace = 0
+	p.reclaimSpace = 200
+	expect("a step fits the free space", jobReclaim, 6)
+	p.reclaimSpace = 900
+	c.markUnlinked(5)
+	c.remove(6)
+	expect("a mostly live file when space is low", jobReclaim, 4)
+	c.postpone(4, time.Unix(100, 0))
+	expect("postponed", jobNone)
+	c.resume(time.Unix(101, 0))
+	expect("resumed", jobReclaim, 4)
+	p.lowSpace = false
+	expect("little dead space overall", jobNone)
+	var small []uint32
+	for id := range uint32(maxStepFiles) {
+		c.put(&fileInfo{id: 10 + id, kind: fileSorted, total: 5, live: 5, runs: 1})
+		small = append(small, 10+id)
+	}
+	p.sortSpace = 500
+	expect("small files", jobMerge, small...)
+}

@@ -1,0 +1,391 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+)
+
+// How deletions reach the index, and files without live records leave the disk.
+//
+// The index learns of a deletion when the WAL file with its control record is sealed. An idle or full directory never fills that file,
+// so the unlinker seals it early if that is worthwhile. The writer reports each deletion as it applies the record, and the unlinker
+// remembers it until its file is sealed. So no interleaving, and no failed attempt, can leave a deletion unnoticed.
+
+const (
+	// checkpointLogs is how many logs' state goes into one record group, so that frames stay small.
+	checkpointLogs = 256
+	// maxSweepInterval is the longest time between two calls of sweep.
+	maxSweepInterval = time.Hour
+	// checkpointBytesPerSecond limits how often large checkpoints are written while space is plentiful.
+	checkpointBytesPerSecond = 1 << 20
+)
+
+type unlinker struct {
+	e *Engine
+
+	mu       sync.Mutex
+	reported []deletion
+
+	running fifoLock // guards the fields below
+	// The deletions that the index does not have yet.
+	newest    uint32           // WAL file with the last of them, 0 if there are none
+	dead      map[uint32]int64 // their bytes, by the file that holds the records
+	uncounted bool             // dead is incomplete
+
+	swept          time.Time
+	nextCheckpoint time.Time
+}
+
+// deletion says that a control record in a WAL file has deleted offsets of a log.
+type deletion struct {
+	extent
+	file     uint32
+	unsealed int64 // bytes of the deleted records that were not in the index
+}
+
+func (u *unlinker) init(e *Engine) {
+	u.e = e
+	u.running = newFIFOLock()
+	u.dead = map[uint32]int64{}
+	u.swept = e.env.Clock.Now()
+}
+
+// noteDeletion is called before a log drops the offsets from first up to end. The log's lock is held.
+func (u *unlinker) noteDeletion(l *Log, first, end offset) {
+	if first >= end {
+		return
+	}
+	d := deletion{extent: extent{l.id, first, end - 1}, file: l.touched}
+	entries := l.unsealed.entries
+	for i := search(entries, first); i < len(entries) && entries[i].base < end; i++ {
+		d.unsealed += int64(entries[i].length)
+		l.changes.dropped = l.changes.dropped || entries[i].file == l.touched
+	}
+	if u.e.write.at.Load() == 0 {
+		return // recovery seals all files that it replays
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.reported = append(u.reported, d)
+}
+
+// run unlinks the files without live records.
+func (u *unlinker) run() error {
+	u.running.lock()
+	defer u.running.unlock()
+	return errors.Join(u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
+}
+
+// runThrottled is run for background work. It also enforces the deletion deadline for files that are not in the index.
+func (u *unlinker) runThrottled() error {
+	u.running.lock()
+	defer u.running.unlock()
+	now := u.e.env.Clock.Now()
+	err := errors.Join(u.sealDeletions(), u.sweep(now))
+	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() {
+		return err
+	}
+	return errors.Join(err, u.unlinkDead())
+}
+
+func (u *unlinker) sweepInterval() time.Duration {
+	return min(u.e.opts.DeletionDeadline/8, maxSweepInterval)
+}
+
+// sweep periodically removes the spares, which are full of deleted records, and seals the active file if it has a deletion or was a spare.
+func (u *unlinker) sweep(now time.Time) error {
+	if now.Sub(u.swept) < u.sweepInterval() {
+		return nil
+	}
+	_, err := u.e.files.allowSpares(false) // until the next check of the disk
+	if err == nil && (u.newest != 0 || u.e.write.recycled.Load()) {
+		err = u.e.sealActive()
+	}
+	if err == nil {
+		u.swept = now
+	}
+	return err
+}
+
+// sealDeletions seals the active file if its deletions free enough space.
+func (u *unlinker) sealDeletions() error {
+	u.mu.Lock()
+	reported := u.reported
+	u.reported = nil
+	u.mu.Unlock()
+	sealed, behind := u.e.seal.progress()
+	if u.newest <= sealed {
+		u.newest = 0
+		u.uncounted = false
+		clear(u.dead)
+	}
+	for _, d := range reported {
+		if d.file > sealed {
+			u.newest = d.file
+			u.uncounted = u.uncounted || behind || u.count(d) != nil // the seal reports an error of the index
+		}
+	}
+	if u.newest == 0 || !u.uncounted && !u.e.Full() && !u.worthSealing() {
+		return nil
+	}
+	if u.newest < position(u.e.write.at.Load()).file() {
+		return u.e.seal.wait(u.newest)
+	}
+	return u.e.sealActive()
+}
+
+// count adds a deletion to dead. For a part of a run it assumes records of equal size.
+func (u *unlinker) count(d deletion) error {
+	u.dead[d.file] += d.unsealed
+	return u.e.index.runs(d.log, d.first, d.last+1, func(r *run) (bool, error) {
+		share := float64(min(r.last, d.last)-max(r.base, d.first)+1) / float64(r.last-r.base+1)
+		if r.last <= d.last {
+			share = 1
+		}
+		u.dead[r.file] += int64(share * float64(r.bytes))
+		return true, nil
+	})
+}
+
+// worthSealing reports whether the deletions empty a file, or amount to a WAL file or to 5% of the live bytes.
+func (u *unlinker) worthSealing() bool {
+	s, o := &u.e.seal, &u.e.opts
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	total := int64(0)
+	for id, dead := range u.dead {
+		if f := s.catalog.infos[id]; f != nil && f.live > 0 && dead >= f.live {
+			return true
+		}
+		total += dead
+	}
+	return total >= min(o.FileBytes, max(o.CompactDeadBytes, s.catalog.live/20))
+}
+
+// sealActive begins a new WAL file, even if the active one is not full, and waits until everything before it is sealed.
+func (e *Engine) sealActive() error {
+	before := position(e.write.at.Load()).file()
+	e.write.rotateNow.Store(true)
+	if err := e.waitWritten(item{lazy: true}); err != nil {
+		return err
+	}
+	return e.seal.wait(before)
+}
+
+// unlinkDead unlinks sealed files without live records.
+//
+// Such a file may still have control records that a rebuild of the index needs: the creation or deletion of logs, epochs, producers. So
+// checkpoint first writes this state to the active file, with a record for each file that is about to be unlinked. Only when this is
+// durable, the files are unlinked. If the process ends in between, a rebuild skips the files that are still there
+// (replay.excludeUnlinking).
+func (u *unlinker) unlinkDead() error {
+	e := u.e
+	dead, deletions := e.seal.dead()
+	dead = e.seal.removable(dead)
+	referenced := u.referenced(dead)
+	dead = slices.DeleteFunc(dead, func(id uint32) bool { return referenced[id] })
+	dead = e.seal.removable(dead)
+	if len(dead) == 0 {
+		return nil
+	}
+	if err := e.linked.markDead(dead); err != nil {
+		return err
+	}
+	// The table of an import names its logs for ever, so there must always be a roster that says which are gone.
+	if err := u.checkpoint(dead, deletions || e.opts.Directory.Imported()); err != nil {
+		return err
+	}
+	for _, id := range dead {
+		if err := e.files.retire(id); err != nil {
+			return err
+		}
+		e.seal.noteUnlinked(id)
+		e.counts.unlinks.Add(1)
+		if e.opts.Events.Unlinked != nil {
+			e.opts.Events.Unlinked(id)
+		}
+	}
+	defer e.disk.check()
+	return e.files.syncRetired()
+}
+
+// checkpoint writes the state that dead files may be the last to have, and waits until it is durable.
+func (u *unlinker) checkpoint(dead []uint32, deletions bool) error {
+	e := u.e
+	newest := e.seal.newestPlace(dead)
+	var logs []*Log
+	for _, l := range e.all() {
+		l.mu.Lock()
+		if l.dead == nil && l.created && l.checkpoint <= newest {
+			logs = append(logs, l)
+		}
+		l.mu.Unlock()
+	}
+	size := 0
+	for part := range slices.Chunk(logs, checkpointLogs) {
+		build := func() []byte {
+			body := checkpointAll(part)
+			size += len(body)
+			return body
+		}
+		if err := e.waitWritten(item{build: build}); err != nil {
+			return err
+		}
+	}
+	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
+	err := e.waitWritten(item{build: func() []byte {
+		var body []byte
+		if deletions {
+			body = appendControl(body, ctlRoster, tp{}, e.roster())
+		}
+		for _, id := range e.files.withRemoved(dead) {
+			body = appendControl(body, ctlUnlink, tp{}, binary.BigEndian.AppendUint32(nil, id))
+		}
+		// From this record on, no new WAL file may name them. The record may be in an older file than the one that is newest when they
+		// are unlinked, and a start would then report them as missing.
+		e.files.unlist(dead)
+		return body
+	}})
+	if err != nil {
+		return err
+	}
+	return e.sync.wait(position(e.write.at.Load()))
+}
+
+func (e *Engine) roster() []byte {
+	var body []byte
+	for _, l := range e.all() {
+		l.mu.Lock()
+		if l.dead == nil && l.created {
+			body = appendRoster(body, l.id)
+		}
+		l.mu.Unlock()
+	}
+	return body
+}
+
+// checkpointAll builds the checkpoints of some logs. The writer calls it when everything before this record is published. Nothing may
+// be applied between building the record and writing it, or the checkpoint would not be the state at its place in the WAL.
+func checkpointAll(logs []*Log) []byte {
+	var body []byte
+	for _, l := range logs {
+		cp, ok := l.checkpointNow()
+		if ok {
+			body = appendControl(body, ctlCheckpoint, l.id, cp.encode())
+			if cp.tiered != nil {
+				body = appendTiered(body, l.id, cp.tiered)
+			}
+			if cp.cut != nil {
+				body = appendStart(body, l.id, cp.meta.start, cp.cut)
+			}
+		}
+	}
+	return body
+}
+
+func (l *Log) checkpointNow() (checkpoint, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dead != nil || !l.created {
+		return checkpoint{}, false
+	}
+	if err := l.load(); err != nil {
+		l.e.fail(err) // without the checkpoint, the log's state would be lost when the files are unlinked
+		return checkpoint{}, false
+	}
+	bound := l.unsealed.indexedUpTo(l.sealed)
+	cp := checkpoint{meta: l.meta(), state: l.state.encode(), cut: l.rare().cutSegment, tiered: l.rare().tiered}
+	err := l.e.index.scan(offsetKey(nil, keyAborted, l.id, l.start), offsetKey(nil, keyAborted, l.id, bound), func(k, v []byte) (bool, error) {
+		_, last, err := decodeOffsetKey(k)
+		if err != nil {
+			return false, err
+		}
+		a, err := decodeAborted(last, v)
+		cp.aborted = append(cp.aborted, a)
+		return true, err
+	})
+	if err != nil {
+		l.e.fail(l.e.indexDamage(err))
+		return cp, false
+	}
+	for _, a := range l.state.producers().aborted {
+		if a.Last >= bound {
+			cp.aborted = append(cp.aborted, a)
+		}
+	}
+	return cp, true
+}
+
+// dead returns the files without live records, and whether any of them has a record of a log's deletion.
+func (s *sealer) dead() (ids []uint32, deletions bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for f := range s.catalog.files(s.catalog.empty) {
+		ids = append(ids, f.id)
+		deletions = deletions || f.deletions
+	}
+	return ids, deletions
+}
+
+// removable returns those dead files that can be unlinked.
+//
+// The exception: a sorted file in which compaction by key has left no record. Its table says that the records in older files are void,
+// and a rebuild of the index needs that as long as there is an older file. Such a file has only its table, so it takes little space.
+func (s *sealer) removable(dead []uint32) []uint32 {
+	if len(dead) == 0 {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	going := setOf(dead)
+	oldest := uint32(math.MaxUint32) // of the files that stay
+	for f := range s.catalog.files(s.catalog.present) {
+		if !going[f.id] {
+			oldest = f.id
+			break
+		}
+	}
+	return slices.DeleteFunc(dead, func(id uint32) bool {
+		info := s.catalog.infos[id]
+		return info.kind == fileSorted && info.total == 0 && id > oldest
+	})
+}
+
+func (s *sealer) noteUnlinked(id uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.catalog.markUnlinked(id)
+}
+
+func setOf(ids []uint32) map[uint32]bool {
+	set := make(map[uint32]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
+}
+
+// referenced returns those files that entries in memory point into. A truncation that shortens an entry of an old file keeps the rest
+// in memory until the WAL file with the truncation is sealed. So the old file must not be unlinked before, though the index may say
+// that it is dead.
+func (u *unlinker) referenced(files []uint32) map[uint32]bool {
+	out := map[uint32]bool{}
+	if len(files) == 0 {
+		return out
+	}
+	asked, newest := setOf(files), slices.Max(files)
+	for _, l := range u.e.all() {
+		l.mu.Lock()
+		for _, x := range l.unsealed.upTo(newest) {
+			if asked[x.file] {
+				out[x.file] = true
+			}
+		}
+		l.mu.Unlock()
+	}
+	return out
+}
