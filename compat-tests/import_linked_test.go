@@ -85,7 +85,7 @@ func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
 	s.bus.flags = nil
 	s.bus.start()
 	s.awaitFirstCheck()
-	s.doctorSays("retention frees their room after `streambus import finish`")
+	s.doctorSays("retention frees their space after `streambus import finish`")
 	noError(t, takeRoom(filepath.Join(disk, "theirs"), 64<<10))
 	named := regexp.MustCompile("disk is full.*streambus import finish")
 	eventually(t, time.Minute, "the log names the command", func() bool { return named.MatchString(s.bus.logText()) })

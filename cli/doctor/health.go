@@ -75,7 +75,7 @@ func reportFindings(r *health.Report) (list []Finding) {
 			continue
 		}
 		var objects []string
-		for _, o := range f.Objects[:min(len(f.Objects), mostNamed)] {
+		for _, o := range f.Objects[:min(len(f.Objects), maxNamed)] {
 			objects = append(objects, o.String())
 		}
 		finding := Finding{Subject: healthSubject, Severity: Warning, What: f.Summary + " (" + f.Check + ")", Do: f.NextStep}

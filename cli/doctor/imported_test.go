@@ -15,7 +15,7 @@ func TestImportedSegmentsAreToldOf(t *testing.T) {
 		words    string
 	}{
 		{[]int64{9, 4, 3 << 20, 0, 1}, Warning, "4 of 9 segments imported from Apache Kafka are not checked yet (3 MiB)"},
-		{[]int64{9, 4, 3 << 20, 1, 1}, Problem, "1 of 9 segments imported from Apache Kafka have damaged records"},
+		{[]int64{9, 4, 3 << 20, 1, 1}, Problem, "1 of 9 segments imported from Apache Kafka have corrupt records"},
 		{[]int64{9, 0, 0, 0, 1}, OK, "streambus import finish"},
 	} {
 		c := withOffsets(t)

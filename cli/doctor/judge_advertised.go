@@ -21,8 +21,8 @@ func (a *advertised) subject() string {
 	return fmt.Sprintf("broker %d, advertised as %s (bootstrap %s)", a.member.ID, a.member, a.start)
 }
 
-// mostAhead is how far the timestamp of a record may be in the future. Beyond it, a clock is probably wrong.
-const mostAhead = time.Minute
+// maxClockSkew is how far the timestamp of a record may be in the future. Beyond it, a clock is probably wrong.
+const maxClockSkew = time.Minute
 
 // advertisedFindings judges what a client finds at an advertised address.
 func advertisedFindings(a *advertised, now time.Time) []Finding {
@@ -58,8 +58,8 @@ func (a *advertised) findings(now time.Time) []Finding {
 }
 
 func fencedFinding() Finding {
-	return Finding{Severity: Warning, What: "this broker is registered but fenced", Why: "no client is sent there, and it leads nothing",
-		Do: "start it; if it runs, see its log for why its heartbeats don't reach the controller"}
+	return Finding{Severity: Warning, What: "this broker is registered but fenced", Why: "it is left out of Metadata responses and leads no partitions",
+		Do: "start the broker; if it is running, check its log for failed heartbeats"}
 }
 
 // secured compares the protocol of the advertised address with that of the bootstrap address. A client uses the same protocol for both, and
@@ -67,16 +67,16 @@ func fencedFinding() Finding {
 func (a *advertised) secured(now time.Time) []Finding {
 	start, seen := a.start.Answer.TLS, a.seen.Answer.TLS
 	if (start == nil) != (seen == nil) {
-		one, other := "plain text", "TLS"
+		one, other := "plaintext", "TLS"
 		if seen == nil {
 			one, other = other, one
 		}
-		return []Finding{{Severity: Problem, What: fmt.Sprintf("the bootstrap address speaks %s, the advertised one %s", one, other),
-			Why: "a client speaks to both in the same way, so one of them fails",
-			Do:  "advertise for each listener the port of that same listener: " + a.advise()}}
+		return []Finding{{Severity: Problem, What: fmt.Sprintf("the bootstrap address uses %s, the advertised one %s", one, other),
+			Why: "a client uses one security protocol for both, so one connection fails",
+			Do:  "advertise each listener's own port: " + a.advise()}}
 	}
 	if seen == nil || a.seen.Host == a.start.Host && a.seen.Port == a.start.Port {
-		return nil // its certificate has been judged
+		return nil // the broker's certificate has been judged
 	}
 	var list []Finding
 	for _, f := range certificateFindings(a.seen.Answer, now) {
@@ -94,13 +94,13 @@ func (a *advertised) misleading() (Finding, bool) {
 	ip = ip.Unmap()
 	switch {
 	case a.member.Host == "" || a.member.Port < 1 || a.member.Port > 65535:
-		f.What = fmt.Sprintf("it advertises %q, which is no address", a.member)
-		f.Why = "after bootstrap, clients connect to the advertised address and to no other"
+		f.What = fmt.Sprintf("the broker advertises %q, which is not a valid address", a.member)
+		f.Why = "after bootstrap, clients connect only to advertised addresses"
 	case err == nil && ip.IsUnspecified():
-		f.What = fmt.Sprintf("it advertises %s, which is no address to connect to", a.member)
+		f.What = fmt.Sprintf("the broker advertises %s, which is a wildcard address", a.member)
 		f.Why = a.member.Host + " means \"all interfaces\" when listening; a client that connects there reaches its own machine or nothing"
 	case isLoopback(a.member.Host, ip) && !isHere(a.start):
-		f.What = fmt.Sprintf("it was reached at %s but tells clients to connect to %s", a.start, a.member)
+		f.What = fmt.Sprintf("the broker was reached at %s but tells clients to connect to %s", a.start, a.member)
 		f.Why = "on every other machine " + a.member.Host + " is that machine itself: clients bootstrap fine, then fail to connect, or reach another broker"
 	default:
 		return Finding{}, false
@@ -126,12 +126,12 @@ func isHere(e *Endpoint) bool {
 // unreached returns the finding for an advertised address that accepts no connection.
 func (a *advertised) unreached() *Finding {
 	e := a.seen
-	f := &Finding{Severity: Problem, Why: "after bootstrap, clients connect to the advertised address and to no other", Do: a.advise()}
+	f := &Finding{Severity: Problem, Why: "after bootstrap, clients connect only to advertised addresses", Do: a.advise()}
 	if e.Lookup.Failure != None {
-		f.What = fmt.Sprintf("it advertises the name %q, which does not resolve here (%s)", a.member.Host, e.Lookup.Failure)
+		f.What = fmt.Sprintf("the broker advertises the name %q, which does not resolve here (%s)", a.member.Host, e.Lookup.Failure)
 		if hint := nameHint(a.member.Host); strings.HasPrefix(hint, "a name") || strings.HasPrefix(hint, "this is") {
 			f.Why += "; " + hint
-			f.Do += "; if clients inside of that network need the old name, give the broker two listeners, one for each side"
+			f.Do += "; if clients inside that network need the old name, give the broker two listeners, one for each side"
 		}
 		return f
 	}
@@ -142,12 +142,12 @@ func (a *advertised) unreached() *Finding {
 	for _, d := range e.Dials {
 		whats = append(whats, dialWhat(netip.AddrPortFrom(d.Addr, uint16(e.Port)).String(), d))
 	}
-	f.What = fmt.Sprintf("it was reached at %s but advertises %s, where no client gets through from here: %s", a.start, a.member, strings.Join(whats, "; "))
+	f.What = fmt.Sprintf("the broker was reached at %s but advertises %s, which is unreachable from here: %s", a.start, a.member, strings.Join(whats, "; "))
 	f.Why += a.whyUnreached()
 	if a.start.String() == e.String() {
-		f.Do = "it answered at this same address a moment ago: see whether it is overloaded or limits connections (max.connections)"
+		f.Do = "the broker responded at this address a moment ago: check whether it is overloaded or limits connections (max.connections)"
 	} else if !a.alone {
-		f.Do = "start the broker if it does not run; if it does, " + f.Do
+		f.Do = "start the broker; if it is running, " + f.Do
 	}
 	return f
 }
@@ -156,9 +156,9 @@ func (a *advertised) unreached() *Finding {
 func (a *advertised) whyUnreached() string {
 	switch {
 	case a.member.Host == a.start.Host && int(a.member.Port) != a.start.Port:
-		return "; the host is right, the port is not: a port that a container publishes or a balancer forwards under another number must be advertised by that number"
+		return "; the host is right, the port is not: advertise the port that the container publishes or the load balancer exposes"
 	case allPrivate(a.seen.Lookup.Addrs) && !allPrivate(a.start.Lookup.Addrs):
-		return "; the advertised address is a private one, known only inside of its network"
+		return "; the advertised address is private, and reachable only inside its network"
 	}
 	return ""
 }
@@ -185,7 +185,7 @@ func (a *advertised) foreign(now time.Time) ([]Finding, bool) {
 		}
 	}
 	if len(list) == 0 {
-		list = append(list, Finding{Severity: Problem, What: "it gives no metadata", Why: "clients ask for it first", Do: a.advise()})
+		list = append(list, Finding{Severity: Problem, What: "the broker returns no metadata", Why: "clients need metadata to bootstrap", Do: a.advise()})
 	}
 	return list, true
 }
@@ -198,17 +198,17 @@ func (a *advertised) identity(now time.Time) []Finding {
 		return []Finding{{Severity: Problem, What: fmt.Sprintf("the advertised address leads to another cluster: %s, not %s", view.ClusterID, a.cluster),
 			Why: "clients that bootstrap here read and write there, or fail with errors about unknown topics", Do: a.advise()}}
 	case id.Checked && !id.Match:
-		return []Finding{{Severity: Problem, What: fmt.Sprintf("who answers there is not broker %d", a.member.ID),
-			Why: "clients get NOT_LEADER_OR_FOLLOWER for what broker " + fmt.Sprint(a.member.ID) + " leads, and never get through",
-			Do:  a.advise() + "; a load balancer in front of several brokers can't stand for one of them"}}
+		return []Finding{{Severity: Problem, What: fmt.Sprintf("the broker at this address is not broker %d", a.member.ID),
+			Why: "clients get NOT_LEADER_OR_FOLLOWER for the partitions that broker " + fmt.Sprint(a.member.ID) + " leads",
+			Do:  a.advise() + "; do not advertise a load balancer that serves several brokers"}}
 	case id.Checked:
 		list = append(list, Finding{Severity: OK, What: fmt.Sprintf("broker %d of this cluster answers there", a.member.ID)})
 	default:
-		list = append(list, Finding{Severity: OK, What: "a broker of this cluster answers there; it offers no way to ask for its node id"})
+		list = append(list, Finding{Severity: OK, What: "a broker of this cluster answers there; its node id could not be verified"})
 	}
-	if ahead := id.Newest.Sub(now); !id.Newest.IsZero() && ahead > mostAhead {
-		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("it has records from %s in the future", ahead.Round(time.Second)),
-			Why: "retention and searches by time go by it: the clock of a producer or a broker is ahead, or this machine's is behind",
+	if ahead := id.Newest.Sub(now); !id.Newest.IsZero() && ahead > maxClockSkew {
+		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("record timestamps are %s in the future", ahead.Round(time.Second)),
+			Why: "retention and offset lookups depend on timestamps: the clock of a producer or a broker is ahead, or this machine's is behind",
 			Do:  "synchronise the clocks (NTP) of brokers, producers and this machine"})
 	}
 	return list
@@ -217,7 +217,7 @@ func (a *advertised) identity(now time.Time) []Finding {
 // advise names the setting to change, and its new value.
 func (a *advertised) advise() string {
 	to := "HOST:PORT"
-	what := fmt.Sprintf("; HOST:PORT is where clients reach broker %d alone", a.member.ID)
+	what := fmt.Sprintf("; HOST:PORT must lead only to broker %d", a.member.ID)
 	if a.alone {
 		to, what = a.start.String(), ""
 	}
@@ -277,7 +277,7 @@ func sharedFindings(list []*advertised) []Finding {
 		key := a.start.String() + " " + a.member.String()
 		if other, ok := first[key]; ok && other.member.ID != a.member.ID && !a.member.Fenced && !other.member.Fenced {
 			out = append(out, Finding{Subject: a.subject(), Severity: Problem, What: fmt.Sprintf("brokers %d and %d advertise the same address", other.member.ID, a.member.ID),
-				Why: "one of them is never reached, and what it leads can't be written or read", Do: a.advise()})
+				Why: "one of them is unreachable, and the partitions it leads are unavailable", Do: a.advise()})
 			continue
 		}
 		first[key] = a

@@ -16,7 +16,7 @@ func answerFindings(e *Endpoint, now time.Time) []Finding {
 		}
 	}
 	if a.Kind != Broker {
-		return append(list, strangerFinding(e))
+		return append(list, notKafkaFinding(e))
 	}
 	if a.TLS == nil && a.Client.TLS {
 		list = append(list, plainTextFinding(a))
@@ -30,30 +30,30 @@ func answerFindings(e *Endpoint, now time.Time) []Finding {
 	}
 	if a.View == nil && a.Failure != "" {
 		list = append(list, Finding{
-			Severity: Problem, What: "it answers ApiVersions, but not Metadata: " + a.Failure,
-			Why: "without metadata no client learns where topics are",
-			Do:  "see the broker's log for this connection: authentication it wants in a way not seen here, limits (max.connections), or a proxy that lets only some requests through",
+			Severity: Problem, What: "ApiVersions succeeds, but Metadata fails: " + a.Failure,
+			Why: "clients cannot find partition leaders without metadata",
+			Do:  "check the broker's log for authentication failures and connection limits (max.connections), and check for a proxy that filters requests",
 		})
 	}
 	return list
 }
 
-func strangerFinding(e *Endpoint) Finding {
+func notKafkaFinding(e *Endpoint) Finding {
 	f := Finding{Severity: Problem, Why: "a Kafka client needs a Kafka broker's client listener"}
 	switch e.Answer.Kind {
 	case HTTP:
-		f.What = fmt.Sprintf("port %d is an HTTP server's, not a Kafka broker's", e.Port)
-		f.Do = "use the broker's client port (9092 unless it was changed), not that of a console, REST proxy, schema registry or health check"
+		f.What = fmt.Sprintf("port %d is an HTTP server, not a Kafka broker", e.Port)
+		f.Do = "use the broker's client port (9092 by default), not that of a console, REST proxy, schema registry or health check"
 	case Closes:
-		f.What = "the connection is accepted, then closed without an answer"
-		f.Do = "a port published by a container or a load balancer accepts even if nobody listens behind it: check that the broker " +
-			"runs and listens on 0.0.0.0 inside of its container; else the port is another service's or one between brokers, or the broker turns this address away (max.connections.per.ip): see its log"
+		f.What = "the connection is accepted, then closed without a response"
+		f.Do = "a port published by a container or a load balancer accepts connections even without a backend: check that the broker " +
+			"runs and listens on 0.0.0.0 inside its container; otherwise the port belongs to another service or an internal listener, or the broker rejects this address (max.connections.per.ip): see its log"
 	case Silent:
-		f.What = "the connection is accepted, but no request is answered"
-		f.Do = "the port is another service's, or the broker is stuck: see its log, and whether it is up to starting"
+		f.What = "the connection is accepted, but requests time out"
+		f.Do = "the port belongs to another service, or the broker is starting or hung: check its log"
 	default:
-		f.What = fmt.Sprintf("what answers is not Kafka: it says %q", e.Answer.First)
-		f.Do = "use the port of the broker's client listener, 9092 unless it was changed"
+		f.What = fmt.Sprintf("the server is not Kafka: it sent %q", e.Answer.First)
+		f.Do = "use the port of the broker's client listener, 9092 by default"
 	}
 	return f
 }

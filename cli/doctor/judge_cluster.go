@@ -19,12 +19,12 @@ func viewFindings(v *View) []Finding {
 		list = append(list, controllerFinding(v))
 	}
 	if len(v.Brokers) == 0 {
-		list = append(list, Finding{Severity: Problem, What: "it knows of no broker, not even itself", Why: "clients have nowhere to go",
+		list = append(list, Finding{Severity: Problem, What: "the Metadata response lists no brokers", Why: "clients have no broker to connect to",
 			Do: "wait until the broker has registered with its controller; see its log if that takes longer than seconds"})
 	}
 	if v.LeftOut > 0 {
-		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%s more are not looked at", count(v.LeftOut, "broker")),
-			Why: "what is wrong with them is not seen here", Do: "give their addresses with -b"})
+		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%s were skipped", count(v.LeftOut, "broker")),
+			Why: "their state is unknown", Do: "give their addresses with -b"})
 	}
 	return append(list, leaderFindings(v)...)
 }
@@ -36,7 +36,7 @@ func controllerFinding(v *View) Finding {
 		}
 	}
 	f := Finding{Severity: Warning, What: fmt.Sprintf("the controller (%d) is not among the brokers", v.Controller),
-		Why: "creating and changing topics is sent there by some clients", Do: "see the brokers' logs for the election of a controller"}
+		Why: "some clients send admin requests to the controller", Do: "see the brokers' logs for the election of a controller"}
 	if v.Controller < 0 {
 		f.What = "no controller is known"
 	}
@@ -47,12 +47,12 @@ func leaderFindings(v *View) []Finding {
 	var list []Finding
 	if v.NoLeader > 0 {
 		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%d of %s without a leader: %s", v.NoLeader, count(v.Partitions, "partition"), named(v.Leaderless, v.NoLeader)),
-			Why: "nothing can be written to or read from them until there is one",
+			Why: "they can be neither written nor read",
 			Do:  "start the brokers that hold their in-sync replicas; `topic describe` shows which"})
 	}
 	if v.NumLost > 0 {
 		list = append(list, Finding{Severity: Problem, What: fmt.Sprintf("%s led by a broker that is not in the list: %s", count(v.NumLost, "partition"), named(v.Lost, v.NumLost)),
-			Why: "clients don't know where to send requests for them", Do: "see whether that broker has this listener (it must be in its advertised.listeners too), and whether it runs"})
+			Why: "clients don't know where to send requests for them", Do: "check that the broker has this listener (it must be in its advertised.listeners too) and is running"})
 	}
 	if len(list) == 0 {
 		list = append(list, Finding{Severity: OK, What: fmt.Sprintf("%s, each with a leader", count(v.Partitions, "partition"))})
@@ -60,8 +60,8 @@ func leaderFindings(v *View) []Finding {
 	if v.NumLagging > 0 {
 		list = append(list, Finding{Severity: Warning, What: fmt.Sprintf("%d of %s under-replicated: %s; replicas that are not in sync are on %s %s",
 			v.NumLagging, count(v.Partitions, "partition"), named(v.Lagging, v.NumLagging), plural(len(v.Behind), "broker"), ids(v.Behind)),
-			Why: "fewer failures are survived, and writes with acks=all are refused once fewer are in sync than min.insync.replicas",
-			Do:  "start those brokers if they don't run, and see their logs if they do; `cluster describe --partitions` shows all"})
+			Why: "fault tolerance is reduced, and acks=all writes are rejected if the ISR falls below min.insync.replicas",
+			Do:  "start those brokers, or check their logs; `cluster describe --partitions` shows all"})
 	}
 	return list
 }
@@ -69,7 +69,7 @@ func leaderFindings(v *View) []Finding {
 // ids lists the first few of some brokers.
 func ids(list []int32) string {
 	var names []string
-	for _, id := range list[:min(len(list), mostNamed)] {
+	for _, id := range list[:min(len(list), maxNamed)] {
 		names = append(names, strconv.Itoa(int(id)))
 	}
 	return named(names, len(list))
@@ -105,5 +105,5 @@ func clusterFindings(starts []*Endpoint) []Finding {
 		parts[i] = fmt.Sprintf("%s is cluster %s", strings.Join(byID[id], " and "), id)
 	}
 	return []Finding{{Subject: "cluster", Severity: Problem, What: "the bootstrap addresses belong to different clusters: " + strings.Join(parts, ", "),
-		Why: "a client ends up in one of them by chance", Do: "give addresses of one cluster only"}}
+		Why: "a client connects to one of them at random", Do: "give addresses of one cluster only"}}
 }

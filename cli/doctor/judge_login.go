@@ -15,27 +15,27 @@ func loginFinding(a *Answer) Finding {
 	}
 	switch s.State {
 	case LoggedIn:
-		return Finding{Severity: OK, What: fmt.Sprintf("%s has logged in with %s", who, c.Mechanism)}
+		return Finding{Severity: OK, What: fmt.Sprintf("%s authenticated with %s", who, c.Mechanism)}
 	case NoMechanism:
-		return Finding{Severity: Problem, What: fmt.Sprintf("it does not let anybody log in with %s; enabled are: %s", c.Mechanism, enabled),
+		return Finding{Severity: Problem, What: fmt.Sprintf("SASL mechanism %s is not enabled; enabled mechanisms: %s", c.Mechanism, enabled),
 			Why: "the broker closes the connection", Do: "set sasl.mechanism to an enabled one, or add this one to the broker's sasl.enabled.mechanisms"}
 	case LoginUnasked:
-		return Finding{Severity: Problem, What: "the client is set up to log in, but this listener has no login",
-			Why: "the broker refuses the attempt (ILLEGAL_SASL_STATE), and the client gives up",
-			Do:  fmt.Sprintf("set security.protocol=%s (here: no --sasl flags); or use a listener with a login", a.protocol())}
+		return Finding{Severity: Problem, What: "the client is configured for SASL, but this listener is not",
+			Why: "authentication fails with ILLEGAL_SASL_STATE",
+			Do:  fmt.Sprintf("set security.protocol=%s (here: no --sasl flags); or use a SASL listener", a.protocol())}
 	case LoginRefused:
-		f := Finding{Severity: Problem, What: fmt.Sprintf("it refuses the login of %s with %s: %s", who, c.Mechanism, s.Err)}
+		f := Finding{Severity: Problem, What: fmt.Sprintf("authentication failed for %s with %s: %s", who, c.Mechanism, s.Err)}
 		f.Why, f.Do = refusedBecause(c.Mechanism)
 		return f
 	}
 	f := Finding{
-		Severity: Problem, What: "it wants a login (SASL) before anything else; mechanisms: " + enabled,
-		Why: "a client without credentials is disconnected at its first request, so the rest could not be looked at",
+		Severity: Problem, What: "the listener requires SASL authentication; mechanisms: " + enabled,
+		Why: "a client without credentials is disconnected at its first request, so the remaining checks were skipped",
 		Do: fmt.Sprintf("set security.protocol=%s, sasl.mechanism to one of these and sasl.jaas.config (here: --sasl-mechanism, --sasl-user and --sasl-password-file); "+
-			"or use a listener without a login", a.protocol()),
+			"or use a listener without SASL", a.protocol()),
 	}
 	if c.Mechanism != "" {
-		f.What += "; it was not tried, because the client would not get so far"
+		f.What += "; authentication was not attempted because TLS fails first"
 		f.Do = "solve the problem with TLS first"
 	}
 	return f
@@ -50,9 +50,9 @@ func refusedBecause(mechanism string) (why, do string) {
 		return "the ticket has expired or is not for the broker's principal and key, the clocks differ, or no rule maps the client's principal",
 			"run kinit again; the broker's log has the reason"
 	case "OAUTHBEARER":
-		return "the token has expired, or is not of the issuer, for the audience or with a key that the broker expects",
+		return "the token has expired, or has the wrong issuer, audience or signing key",
 			"get a new token, and compare its claims with the broker's sasl.oauthbearer.* properties"
 	}
-	return "the password is wrong, there is no such user, or he has no password for this mechanism",
-		"check them; streambus user list, as an administrator, shows who has a password for which mechanism"
+	return "the password is wrong, there is no such user, or the user has no credential for this mechanism",
+		"check the credentials; streambus user list shows each user's mechanisms"
 }

@@ -27,21 +27,21 @@ func lookupFinding(e *Endpoint) Finding {
 	l := e.Lookup
 	switch {
 	case e.Port < 1 || e.Port > 65535:
-		return Finding{Severity: Problem, What: fmt.Sprintf("%d is no port", e.Port), Why: "a TCP port lies between 1 and 65535",
-			Do: "give the port of the broker's client listener, 9092 unless it was changed"}
+		return Finding{Severity: Problem, What: fmt.Sprintf("%d is not a valid port", e.Port), Why: "a TCP port is between 1 and 65535",
+			Do: "give the port of the broker's client listener, 9092 by default"}
 	case l.Literal:
-		return Finding{Severity: OK, What: e.Host + " is an address, no name to resolve"}
+		return Finding{Severity: OK, What: e.Host + " is an IP address"}
 	case l.Failure == None:
 		return Finding{Severity: OK, What: fmt.Sprintf("%s resolves to %s", e.Host, addresses(l.Addrs))}
 	}
-	f := Finding{Severity: Problem, Why: "without an address nobody can connect"}
+	f := Finding{Severity: Problem, Why: "clients cannot connect without an address"}
 	switch l.Failure {
 	case NotFound:
 		f.What = fmt.Sprintf("the name %q does not resolve: %s", e.Host, l.Err)
 		f.Do = "check the spelling; " + nameHint(e.Host)
 	case TimedOut:
-		f.What = fmt.Sprintf("no answer from the name server about %q: %s", e.Host, l.Err)
-		f.Do = "check this machine's DNS settings (/etc/resolv.conf) and its way to the name server"
+		f.What = fmt.Sprintf("DNS lookup timed out for %q: %s", e.Host, l.Err)
+		f.Do = "check this machine's DNS settings (/etc/resolv.conf) and its route to the name server"
 	default:
 		f.What = fmt.Sprintf("the name %q could not be resolved: %s", e.Host, l.Err)
 		f.Do = "check this machine's DNS settings"
@@ -53,11 +53,11 @@ func lookupFinding(e *Endpoint) Finding {
 func nameHint(host string) string {
 	switch {
 	case strings.HasSuffix(host, ".svc") || strings.Contains(host, ".svc.") || strings.HasSuffix(host, ".cluster.local"):
-		return "this is a name of a Kubernetes service, known only inside of its cluster"
+		return "this is a name of a Kubernetes service, known only inside its cluster"
 	case !strings.Contains(host, "."):
-		return "a name without a dot is often that of a container or a pod, known only inside of its network"
+		return "a name without a dot is often that of a container or a pod, known only inside its network"
 	}
-	return "ask whoever runs the broker for the name that is known where the client runs"
+	return "ask the operator for a name that resolves in the client's network"
 }
 
 // addresses lists them with their families.
@@ -99,27 +99,27 @@ func dialFinding(d Dial, port int, reached bool) Finding {
 	if d.Failure == None {
 		return Finding{Severity: OK, What: fmt.Sprintf("connected to %s in %s", at, d.Took.Round(time.Microsecond))}
 	}
-	f := Finding{Severity: Problem, What: dialWhat(at, d), Why: "the connection is where everything starts", Do: dialDo(d, port)}
+	f := Finding{Severity: Problem, What: dialWhat(at, d), Why: "clients cannot bootstrap from this address", Do: dialDo(d, port)}
 	if !reached {
 		return f
 	}
 	if d.Failure == Unreachable && !d.Addr.Is4() {
-		return Finding{Severity: OK, What: fmt.Sprintf("no way to %s from here: this machine has no IPv6; other addresses of the name answer", at)}
+		return Finding{Severity: OK, What: fmt.Sprintf("no route to %s from here: this machine has no IPv6; other addresses of the name answer", at)}
 	}
 	f.Severity = Warning
 	f.Why = "another address of the same name answers, but a client that tries only the first, or this one first, fails or is slow"
-	f.Do += "; or take this address out of the name's records, or give the one that answers"
+	f.Do += "; or remove this address from DNS, or use the working one"
 	return f
 }
 
 func dialWhat(at string, d Dial) string {
 	switch d.Failure {
 	case Refused:
-		return "connection to " + at + " refused: the host is there, but nothing listens on that port"
+		return "connection to " + at + " refused: the host is reachable, but nothing listens on that port"
 	case TimedOut:
-		return "no answer from " + at + " in time: something on the way drops the packets, or no host has that address"
+		return "connection to " + at + " timed out: a firewall drops the packets, or no host has that address"
 	case Unreachable:
-		return "no way to " + at + " from here (unreachable)"
+		return "no route to " + at + " from here (unreachable)"
 	}
 	return "connection to " + at + " failed: " + d.Err
 }

@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// mostSilent is the time without contact after which a voter counts as silent.
-const mostSilent = 10 * time.Second
+// maxVoterSilence is the time without contact after which a voter counts as silent.
+const maxVoterSilence = 10 * time.Second
 
 // quorumFinding judges the metadata quorum as one broker describes it.
 func quorumFinding(q *Quorum) Finding {
-	const why = "without a majority of the voters no topic is made or changed and no partition gets another leader"
+	const why = "without a majority of the voters topics cannot be created or changed, and leaders cannot fail over"
 	switch {
 	case q.Code == codeNotAuthorized:
-		return Finding{Severity: Warning, What: "who is not logged in may not see the metadata quorum", Why: "whether it has a majority is not seen here",
+		return Finding{Severity: Warning, What: "not authorized to describe the metadata quorum", Why: "the state of the quorum is unknown",
 			Do: "`cluster describe` with credentials shows it"}
 	case q.Code != 0 || q.Leader < 0:
 		what := "the metadata quorum has no leader that this broker knows of"
 		if q.Code != 0 {
 			what += ": " + errorName(q.Code)
 		}
-		return Finding{Severity: Problem, What: what, Why: why, Do: "start the controllers that are down, until more than half of the voters run and reach one another; their logs say who is missing"}
+		return Finding{Severity: Problem, What: what, Why: why, Do: "start or reconnect a majority of the voters; their logs name the unreachable ones"}
 	}
 	silent := q.silent()
 	if len(silent) == 0 {
 		return Finding{Severity: OK, What: fmt.Sprintf("metadata quorum: %s, led by node %d", count(len(q.Voters), "voter"), q.Leader)}
 	}
-	f := Finding{Severity: Warning, What: fmt.Sprintf("%d of %s of the metadata quorum not heard by its leader, node %d: %s", len(silent), count(len(q.Voters), "voter"), q.Leader, strings.Join(silent, ", ")),
-		Why: why + "; the more are away, the fewer may fail", Do: "start the nodes that are named, or see their logs for why they don't reach the leader"}
+	f := Finding{Severity: Warning, What: fmt.Sprintf("%d of %s of the metadata quorum not responding to its leader, node %d: %s", len(silent), count(len(q.Voters), "voter"), q.Leader, strings.Join(silent, ", ")),
+		Why: why + "; fault tolerance is reduced", Do: "start these nodes, or check their logs for connection errors"}
 	if 2*(len(q.Voters)-len(silent)) <= len(q.Voters) {
 		f.Severity = Problem
 	}
@@ -49,7 +49,7 @@ func (q *Quorum) silent() []string {
 		case v.ID == q.Leader:
 		case v.Heard.IsZero():
 			list = append(list, fmt.Sprintf("node %d (never)", v.ID))
-		case now.Sub(v.Heard) > mostSilent:
+		case now.Sub(v.Heard) > maxVoterSilence:
 			list = append(list, fmt.Sprintf("node %d (for %s)", v.ID, now.Sub(v.Heard).Round(time.Second)))
 		}
 	}

@@ -42,12 +42,12 @@ func TestAdvertisedAddressesAreJudgedByWhereTheBootstrapAddressLies(t *testing.T
 		"any address":               {here, at("0.0.0.0", "0.0.0.0", 9092, None), Problem, []string{"all interfaces", "PLAINTEXT://localhost:29092"}},
 		"any IPv6 address":          {here, at("::", "::", 9092, None), Problem, []string{"all interfaces"}},
 		"mapped any address":        {here, at("::ffff:0.0.0.0", "::ffff:0.0.0.0", 9092, None), Problem, []string{"all interfaces"}},
-		"no host":                   {public, unknown(""), Problem, []string{"is no address"}},
+		"no host":                   {public, unknown(""), Problem, []string{"not a valid address"}},
 		"a container's name":        {here, unknown("kafka"), Problem, []string{"container", "two listeners"}},
 		"a pod's name":              {here, unknown("kafka-0.kafka.ns.svc.cluster.local"), Problem, []string{"Kubernetes"}},
 		"a name nobody knows":       {public, unknown("kafka.internal.example"), Problem, []string{"does not resolve here"}},
 		"a port that is not open":   {here, at("localhost", "127.0.0.1", 9092, Refused), Problem, []string{"the host is right, the port is not", "PLAINTEXT://localhost:29092"}},
-		"a private address":         {public, at("10.0.0.5", "10.0.0.5", 9092, TimedOut), Problem, []string{"private", "no answer"}},
+		"a private address":         {public, at("10.0.0.5", "10.0.0.5", 9092, TimedOut), Problem, []string{"private", "timed out"}},
 		"an unreachable network":    {public, at("172.17.0.2", "172.17.0.2", 9092, Unreachable), Problem, []string{"private", "unreachable"}},
 		"gone since":                {public, at("kafka.example.com", "203.0.113.5", 9092, Refused), Problem, []string{"a moment ago"}},
 		"a private one that serves": {public, at("10.0.0.5", "10.0.0.5", 9092, None), OK, nil},
@@ -74,8 +74,8 @@ func TestWhoAnswersIsComparedWithWhoWasAdvertised(t *testing.T) {
 		what     string
 	}{
 		"it is":           {"c", Identity{Checked: true, Match: true}, OK, "broker 1 of this cluster answers there"},
-		"it is not":       {"c", Identity{Checked: true}, Problem, "who answers there is not broker 1"},
-		"it can't tell":   {"c", Identity{}, OK, "offers no way to ask"},
+		"it is not":       {"c", Identity{Checked: true}, Problem, "the broker at this address is not broker 1"},
+		"it can't tell":   {"c", Identity{}, OK, "could not be verified"},
 		"another cluster": {"d", Identity{Checked: true, Match: true}, Problem, "another cluster: d, not c"},
 		"clocks agree":    {"c", Identity{Checked: true, Match: true, Newest: noon.Add(time.Second)}, OK, "broker 1"},
 		"a clock ahead":   {"c", Identity{Checked: true, Match: true, Newest: noon.Add(2 * time.Hour)}, Warning, "2h0m0s in the future"},
@@ -99,10 +99,10 @@ func TestTheAdvertisedAddressMustBeSecuredAsTheBootstrapAddressIs(t *testing.T) 
 	}{
 		"neither":          {nil, nil, ""},
 		"both":             {good, good, ""},
-		"only advertised":  {nil, good, "the bootstrap address speaks plain text, the advertised one TLS"},
-		"only bootstrap":   {good, nil, "the bootstrap address speaks TLS, the advertised one plain text"},
-		"another's name":   {good, &TLS{NotAfter: noon.Add(time.Hour), Names: []string{"x"}, NameErr: "is not b"}, "its certificate is for x: is not b"},
-		"another, expired": {good, &TLS{NotAfter: noon.Add(-time.Hour)}, "its certificate expired"},
+		"only advertised":  {nil, good, "the bootstrap address uses plaintext, the advertised one TLS"},
+		"only bootstrap":   {good, nil, "the bootstrap address uses TLS, the advertised one plaintext"},
+		"another's name":   {good, &TLS{NotAfter: noon.Add(time.Hour), Names: []string{"x"}, NameErr: "is not b"}, "the broker's certificate is for x: is not b"},
+		"another, expired": {good, &TLS{NotAfter: noon.Add(-time.Hour)}, "the broker's certificate expired"},
 	} {
 		start, seen := at("a", "10.0.0.1", 9092, None), at("b", "10.0.0.2", 9092, None)
 		start.Answer.TLS, seen.Answer.TLS = c.start, c.seen

@@ -20,8 +20,8 @@ func (a *Answer) protocol() string {
 
 func plainTextFinding(a *Answer) Finding {
 	return Finding{
-		Severity: Problem, What: "the client is set up for TLS, but this listener speaks plain text",
-		Why: "the broker takes the client's first bytes for a request of 369 MB and closes the connection",
+		Severity: Problem, What: "the client is configured for TLS, but this listener uses plaintext",
+		Why: "the broker reads the TLS handshake as a request of 369 MB and closes the connection",
 		Do:  fmt.Sprintf("set security.protocol=%s (here: no --tls flags); or use a listener with TLS", a.protocol()),
 	}
 }
@@ -30,9 +30,9 @@ func tlsFindings(a *Answer, now time.Time) []Finding {
 	var list []Finding
 	if !a.Client.TLS {
 		list = append(list, Finding{
-			Severity: Problem, What: "this listener speaks TLS, but the client is set up for plain text",
-			Why: "such a client gets closed connections or waits forever; one that is set up for TLS has no problem",
-			Do: "set security.protocol=SSL (SASL_SSL if it wants a login too), and the authority's certificate as truststore (here: --tls, --tls-ca FILE); " +
+			Severity: Problem, What: "this listener uses TLS, but the client is configured for plaintext",
+			Why: "such a client gets closed connections or waits forever; one that is configured for TLS has no problem",
+			Do: "set security.protocol=SSL (SASL_SSL with SASL), and add the CA certificate to the truststore (here: --tls, --tls-ca FILE); " +
 				"or use a listener without TLS",
 		})
 	}
@@ -46,23 +46,23 @@ func tlsFindings(a *Answer, now time.Time) []Finding {
 var refusals = []struct{ alert, what, do string }{
 	{"expired certificate", "the broker says that the client's certificate has expired", "renew the client's certificate; if it is new, check the broker's clock"},
 	{"revoked certificate", "the broker says that the client's certificate was revoked", "give the client another certificate"},
-	{"", "the broker does not accept the client's certificate", "put the authority that has signed it into the broker's truststore (ssl.truststore.location), or give the client a " +
-		"certificate of an authority that is there"},
+	{"", "the broker does not accept the client's certificate", "add the issuing CA to the broker's truststore (ssl.truststore.location), or give the client a " +
+		"certificate from a trusted CA"},
 }
 
 // handshakeFinding says why a handshake failed.
 func handshakeFinding(a *Answer) Finding {
 	t := a.TLS
-	f := Finding{Severity: Problem, Why: "nothing is answered before the handshake is done"}
+	f := Finding{Severity: Problem, Why: "no request can be sent without a TLS handshake"}
 	switch {
 	case t.Unsuitable != "":
-		f.What = "it wants a certificate of the client, but none like the client's: " + t.Unsuitable
-		f.Do = "give the client a certificate of an authority in the broker's truststore (ssl.truststore.location there)"
+		f.What = "the client certificate does not match the broker's certificate request: " + t.Unsuitable
+		f.Do = "give the client a certificate from a CA in the broker's truststore (ssl.truststore.location there)"
 	case strings.Contains(t.Err, "protocol version"):
 		f.What = "the client and the listener have no version of TLS in common: " + t.Err
-		f.Do = "let the listener speak TLSv1.2 or TLSv1.3 (ssl.enabled.protocols)"
+		f.Do = "enable TLSv1.2 or TLSv1.3 (ssl.enabled.protocols)"
 	case t.Asked && !a.Client.Certificate:
-		f.What = "it wants a certificate of the client, which has none: " + t.Err
+		f.What = "the broker requires a client certificate, but none is configured: " + t.Err
 		f.Do = "give the client a keystore with a certificate that the broker trusts (here: --tls-cert and --tls-key); ssl.client.auth=required asks for it"
 	case t.Asked:
 		for _, r := range refusals {
@@ -89,18 +89,18 @@ func certificateFindings(a *Answer, now time.Time) []Finding {
 	date := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 	switch {
 	case !t.NotAfter.IsZero() && now.After(t.NotAfter):
-		list = append(list, Finding{Severity: bad, What: "its certificate expired at " + date(t.NotAfter),
-			Why: "every client that verifies it refuses", Do: "renew the certificate; if the date is wrong, check this machine's clock"})
+		list = append(list, Finding{Severity: bad, What: "the broker's certificate expired at " + date(t.NotAfter),
+			Why: "clients that verify certificates reject it", Do: "renew the certificate; if the date is wrong, check this machine's clock"})
 	case now.Before(t.NotBefore):
-		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("its certificate is valid only from %s on, and here it is %s", date(t.NotBefore), date(now)),
-			Why: "every client that verifies it refuses", Do: "check this machine's clock, and that of the one where the certificate was made"})
+		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("the broker's certificate is valid only from %s on, and here it is %s", date(t.NotBefore), date(now)),
+			Why: "clients that verify certificates reject it", Do: "check this machine's clock, and the issuer's"})
 	}
 	if t.NameErr != "" {
 		names := strings.Join(t.Names, ", ")
 		if names == "" {
 			names = "no host at all"
 		}
-		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("its certificate is for %s: %s", names, t.NameErr),
+		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("the broker's certificate is for %s: %s", names, t.NameErr),
 			Why: "clients compare the name they connect to with the certificate's",
 			Do:  "add the name to the certificate's subject alternative names, or connect by a name it has"})
 	}
@@ -108,29 +108,29 @@ func certificateFindings(a *Answer, now time.Time) []Finding {
 		list = append(list, trustFinding(a, bad))
 	}
 	if len(list) == 0 && !t.NotAfter.IsZero() {
-		list = append(list, Finding{Severity: OK, What: "its certificate is good until " + date(t.NotAfter)})
+		list = append(list, Finding{Severity: OK, What: "the broker's certificate is valid until " + date(t.NotAfter)})
 	}
 	return list
 }
 
 func trustFinding(a *Answer, bad Severity) Finding {
-	f := Finding{Severity: bad, What: "the client does not trust its certificate: ", Why: "the client refuses to go on",
-		Do: "give the client the certificate of the authority that signed it (ssl.truststore.location; here: --tls-ca FILE)"}
+	f := Finding{Severity: bad, What: "the client does not trust its certificate: ", Why: "the client aborts the TLS handshake",
+		Do: "give the client the issuing CA's certificate (ssl.truststore.location; here: --tls-ca FILE)"}
 	if !a.Client.TLS {
-		f.Severity, f.What, f.Why = Warning, "this machine does not trust its certificate: ", "a client without a truststore of its own refuses it"
+		f.Severity, f.What, f.Why = Warning, "this machine does not trust its certificate: ", "a client without a truststore of its own rejects it"
 	}
 	switch a.TLS.Trust {
 	case UnknownAuthority:
-		f.What += "an authority has signed it that is not among the trusted ones"
+		f.What += "it is signed by an untrusted CA"
 	case SelfSigned:
-		f.What += "it has signed itself"
-		f.Do = "give the client this very certificate to trust (ssl.truststore.location; here: --tls-ca FILE), or the broker one of an authority"
+		f.What += "it is self-signed"
+		f.Do = "add this certificate to the client's truststore (ssl.truststore.location; here: --tls-ca FILE), or give the broker a CA-signed certificate"
 	case ExpiredAuthority:
-		f.What += "the certificate of an authority above it has expired or is not valid yet"
-		f.Do = "renew the authority's certificate; if its dates are right, check this machine's clock"
+		f.What += "a CA certificate in its chain has expired or is not valid yet"
+		f.Do = "renew the CA certificate; if its dates are right, check this machine's clock"
 	case NotForServers:
-		f.What += "it is not made for servers"
-		f.Do = "make it anew with the extended key usage serverAuth"
+		f.What += "it is not valid for server authentication"
+		f.Do = "reissue it with the extended key usage serverAuth"
 	default:
 		f.What += a.TLS.TrustErr
 	}

@@ -16,8 +16,8 @@ var needs = []struct {
 	severity Severity
 	without  string
 }{
-	{[]int16{0}, Problem, "nothing can be written"},
-	{[]int16{1, 2}, Problem, "nothing can be read"},
+	{[]int16{0}, Problem, "producers fail"},
+	{[]int16{1, 2}, Problem, "consumers fail"},
 	{[]int16{22}, Warning, "producers with enable.idempotence, which is Java's default, fail"},
 	{[]int16{8, 9, 10, 11, 12, 13, 14}, Warning, "consumer groups don't work; consumers must name their partitions"},
 	{[]int16{24, 25, 26, 28}, Warning, "transactions, and Kafka Streams' exactly-once, don't work"},
@@ -28,15 +28,15 @@ var needs = []struct {
 func versionFindings(a *Answer) []Finding {
 	v := a.Versions
 	if v.Code != 0 {
-		return []Finding{{Severity: Problem, What: "it answers ApiVersions with " + errorName(v.Code),
-			Why: "no client can agree on versions with it", Do: "see the broker's log"}}
+		return []Finding{{Severity: Problem, What: "ApiVersions returns " + errorName(v.Code),
+			Why: "clients cannot negotiate API versions", Do: "see the broker's log"}}
 	}
 	if _, ok := v.Ranges[keyMetadata]; !ok {
 		return []Finding{notForClients(v)}
 	}
 	list := []Finding{{Severity: OK, What: versionsText(a)}}
 	if a.OnlyOld {
-		list = append(list, Finding{Severity: Warning, What: "it gives no answer to the newest ApiVersions, only to version 0",
+		list = append(list, Finding{Severity: Warning, What: "the broker responds only to version 0 of ApiVersions",
 			Why: "Kafka answers UNSUPPORTED_VERSION with the range it knows; new clients that count on that must reconnect or fail",
 			Do:  "use a broker or proxy from after Kafka 0.10, or a client whose version can be set"})
 	}
@@ -48,8 +48,8 @@ func notForClients(v *Versions) Finding {
 	const vote, registration = 52, 62
 	_, votes := v.Ranges[vote]
 	_, registers := v.Ranges[registration]
-	f := Finding{Severity: Problem, What: "it speaks Kafka's protocol but does not serve Metadata",
-		Why: "clients ask for metadata first", Do: "use the client listener's port"}
+	f := Finding{Severity: Problem, What: "the listener uses the Kafka protocol but does not support Metadata",
+		Why: "clients need metadata to bootstrap", Do: "use the client listener's port"}
 	if votes || registers {
 		f.What = "this is the listener of a KRaft controller, not of a broker"
 		f.Do = "use the port of a broker's client listener (listeners without those in controller.listener.names)"
@@ -113,11 +113,11 @@ func missing(v *Versions) []Finding {
 		if len(names) == 0 {
 			continue
 		}
-		do := "nothing if you don't need it; else use a broker or a release that serves it"
+		do := "if clients need it, use a broker that supports it"
 		if n.severity == Problem {
-			do = "use a listener that is for clients, or a broker that serves it"
+			do = "use a listener that is for clients, or a broker that supports it"
 		}
-		list = append(list, Finding{Severity: n.severity, What: "not served: " + strings.Join(names, ", "), Why: n.without, Do: do})
+		list = append(list, Finding{Severity: n.severity, What: "not supported: " + strings.Join(names, ", "), Why: n.without, Do: do})
 	}
 	return append(list, disjoint(v)...)
 }
@@ -137,7 +137,7 @@ func disjoint(v *Versions) []Finding {
 	if len(names) == 0 {
 		return nil
 	}
-	return []Finding{{Severity: Warning, What: "versions that no client of today speaks: " + strings.Join(names, ", "),
+	return []Finding{{Severity: Warning, What: "API versions that current clients do not support: " + strings.Join(names, ", "),
 		Why: "these requests can't be sent", Do: "use a newer client"}}
 }
 

@@ -28,7 +28,7 @@ type CheckedListener struct {
 	Findings  []Finding
 }
 
-// CheckListeners examines the addresses that brokers advertise, for somebody inside of the cluster who knows them. It stands for no client in
+// CheckListeners examines the addresses that brokers advertise, for somebody inside the cluster who knows them. It stands for no client in
 // particular: TLS, certificates of clients and logins are as the listeners want them. The error is that of the context.
 func CheckListeners(ctx context.Context, o Options, cluster string, list []Listener) ([]CheckedListener, error) {
 	p, err := o.prober()
@@ -52,7 +52,7 @@ func (p *prober) listener(ctx context.Context, cluster string, l Listener) Check
 	if f, bad := a.misleading(); bad {
 		return CheckedListener{Listener: l, Findings: []Finding{f}}
 	}
-	// A broker's log and its audit log note who speaks plain text to TLS, or goes on without a login. Neither is needed here.
+	// A broker's log and its audit log note who uses plaintext to TLS, or goes on without a login. Neither is needed here.
 	probe := *p
 	probe.client.TLS = l.encrypted()
 	a.seen = probe.endpoint(ctx, l.Host, int(l.Port), &expected{cluster: cluster, node: id, known: true})
@@ -75,7 +75,7 @@ func (a *advertised) findingsOf(l Listener, now time.Time) []Finding {
 		return list
 	}
 	if l.encrypted() && answer.TLS != nil && answer.TLS.Err != "" && answer.TLS.Asked {
-		list = append(list, Finding{Severity: OK, What: "it speaks TLS, and wants a certificate of each client"})
+		list = append(list, Finding{Severity: OK, What: "the listener uses TLS and requires a client certificate"})
 		if !answer.TLS.NotAfter.IsZero() { // TLS 1.3 has shown its own before that
 			list = append(list, certificateFindings(answer.ofPrivateAuthority(), now)...)
 		}
@@ -85,12 +85,12 @@ func (a *advertised) findingsOf(l Listener, now time.Time) []Finding {
 		return append(list, answerFindings(e, now)...)
 	}
 	if l.encrypted() != (answer.TLS != nil) {
-		speaks := "plain text"
+		speaks := "plaintext"
 		if answer.TLS != nil {
 			speaks = "TLS"
 		}
-		return append(list, Finding{Severity: Problem, What: fmt.Sprintf("the broker has %s there, but what answers speaks %s", l.Protocol, speaks),
-			Why: "clients that are set up for this listener can't talk to it", Do: a.advise()})
+		return append(list, Finding{Severity: Problem, What: fmt.Sprintf("the listener is registered as %s, but the server uses %s", l.Protocol, speaks),
+			Why: "clients that are configured for this listener can't talk to it", Do: a.advise()})
 	}
 	if answer.TLS != nil {
 		list = append(list, certificateFindings(answer.ofPrivateAuthority(), now)...)

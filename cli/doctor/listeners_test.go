@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// From inside of a cluster, what a listener wants of its clients is no problem. What keeps all of them away is one.
+// From inside a cluster, what a listener wants of its clients is no problem. What keeps all of them away is one.
 func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
 	ca, cert := authority(t, "ours", "127.0.0.1")
 	_, elsewhere := authority(t, "ours", "kafka.test")
@@ -17,15 +17,15 @@ func TestListenersAreJudgedByWhatTheyAreFor(t *testing.T) {
 		severity     Severity // the worst one
 		words        string
 	}{
-		"plain text":                {plain, "PLAINTEXT", OK, "connected to"},
-		"a private authority":       {cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()[0], "SSL", OK, "its certificate is good until"},
-		"certificates of clients":   {cluster(t, kfake.TLS(trusting(t, server(t, cert), ca))).ListenAddrs()[0], "SSL", OK, "wants a certificate of each client\nits certificate is good until"},
+		"plaintext":                 {plain, "PLAINTEXT", OK, "connected to"},
+		"a private authority":       {cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()[0], "SSL", OK, "the broker's certificate is valid until"},
+		"certificates of clients":   {cluster(t, kfake.TLS(trusting(t, server(t, cert), ca))).ListenAddrs()[0], "SSL", OK, "requires a client certificate\nthe broker's certificate is valid until"},
 		"a login":                   {listen(t, loginFirst), "SASL_PLAINTEXT", OK, "connected to"},
-		"a certificate of another":  {cluster(t, kfake.TLS(server(t, elsewhere))).ListenAddrs()[0], "SSL", Problem, "its certificate is for kafka.test"},
-		"another listener's port":   {plain, "SSL", Problem, "the broker has SSL there, but what answers speaks plain text"},
+		"a certificate of another":  {cluster(t, kfake.TLS(server(t, elsewhere))).ListenAddrs()[0], "SSL", Problem, "the broker's certificate is for kafka.test"},
+		"another listener's port":   {plain, "SSL", Problem, "registered as SSL, but the server uses plaintext"},
 		"nothing":                   {dead(t), "PLAINTEXT", Problem, "refused"},
 		"a broker that is away":     {"away", "PLAINTEXT", Warning, "fenced"},
-		"all interfaces of nowhere": {"0.0.0.0:1", "PLAINTEXT", Problem, "no address to connect to"},
+		"all interfaces of nowhere": {"0.0.0.0:1", "PLAINTEXT", Problem, "wildcard address"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			host, port := split(c.at)

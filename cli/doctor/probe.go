@@ -16,16 +16,16 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// mostAddresses limits the addresses of one name that are tried, mostAtOnce the endpoints that are examined at the same time.
+// maxAddresses limits the addresses of one name that are tried, maxAtOnce the endpoints that are examined at the same time.
 const (
-	mostAddresses = 16
-	mostAtOnce    = 16
+	maxAddresses = 16
+	maxAtOnce    = 16
 )
 
 // prober makes the observations. It uses the network only through its functions, which tests replace.
 type prober struct {
 	client  Client
-	tls     *tls.Config    // of the client; nil: it speaks plain text
+	tls     *tls.Config    // of the client; nil: it uses plaintext
 	login   sasl.Mechanism // nil: it does not log in
 	timeout time.Duration  // of each step
 	resolve func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -54,7 +54,7 @@ func (p *prober) endpoint(ctx context.Context, host string, port int, who *expec
 	if port < 1 || port > 65535 {
 		return e
 	}
-	e.Dials = make([]Dial, min(len(e.Lookup.Addrs), mostAddresses))
+	e.Dials = make([]Dial, min(len(e.Lookup.Addrs), maxAddresses))
 	var wg sync.WaitGroup
 	for i := range e.Dials {
 		wg.Go(func() { e.Dials[i] = p.try(ctx, e.Lookup.Addrs[i], port) })
@@ -137,7 +137,7 @@ func dialFailure(err error) Failure {
 // each runs fn for 0 to n-1, several at the same time.
 func each(n int, fn func(i int)) {
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, mostAtOnce)
+	slots := make(chan struct{}, maxAtOnce)
 	for i := range n {
 		slots <- struct{}{}
 		wg.Go(func() {

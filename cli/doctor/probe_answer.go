@@ -132,7 +132,7 @@ func (s *session) greet(a *Answer) *conn {
 
 func kindOf(err error) Kind {
 	switch {
-	case errors.Is(err, errSilent):
+	case errors.Is(err, errTimeout):
 		return Silent
 	case errors.Is(err, errClosed):
 		return Closes
@@ -141,7 +141,7 @@ func kindOf(err error) Kind {
 }
 
 // isQuiet says that nothing came at all, so that another way of speaking may be answered.
-func isQuiet(err error) bool { return errors.Is(err, errClosed) || errors.Is(err, errSilent) }
+func isQuiet(err error) bool { return errors.Is(err, errClosed) || errors.Is(err, errTimeout) }
 
 const (
 	keyListOffsets     = 2
@@ -217,7 +217,7 @@ func (c *conn) apiVersions(version int16, who *expected) (*kmsg.ApiVersionsRespo
 		resp.Version = 0 // a version that isn't served is refused in the oldest form
 	}
 	if err := resp.ReadFrom(body); err != nil {
-		return nil, errStranger
+		return nil, errNotKafka
 	}
 	return resp, nil
 }

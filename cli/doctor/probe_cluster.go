@@ -14,9 +14,9 @@ import (
 
 // Bounds of what is remembered of a cluster of any size.
 const (
-	mostBrokers = 1000
-	mostNamed   = 5  // partitions named in one finding
-	mostLed     = 20 // partitions asked of one broker
+	maxBrokers = 1000
+	maxNamed   = 5  // partitions named in one finding
+	maxLed     = 20 // partitions asked of one broker
 )
 
 // view asks for Metadata and, where it is served, DescribeCluster.
@@ -24,7 +24,7 @@ func (c *conn) view(a *Answer) error {
 	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
 	version, ok := a.Versions.best(keyMetadata, req.MaxVersion())
 	if !ok {
-		return fmt.Errorf("no version of Metadata is known to both sides")
+		return fmt.Errorf("no common Metadata version")
 	}
 	req.Version, req.AllowAutoTopicCreation = version, false
 	if err := c.ask(req, resp); err != nil {
@@ -40,7 +40,7 @@ func (c *conn) view(a *Answer) error {
 	if resp.ClusterID != nil {
 		v.ClusterID = *resp.ClusterID
 	}
-	for _, b := range resp.Brokers[:min(len(resp.Brokers), mostBrokers)] {
+	for _, b := range resp.Brokers[:min(len(resp.Brokers), maxBrokers)] {
 		v.Brokers = append(v.Brokers, Member{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: deref(b.Rack)})
 	}
 	v.LeftOut = len(resp.Brokers) - len(v.Brokers)
@@ -76,7 +76,7 @@ func (v *View) addPartitions(resp *kmsg.MetadataResponse) {
 				v.Leaderless, v.NoLeader = remember(v.Leaderless, name), v.NoLeader+1
 			case !known[p.Leader]:
 				v.Lost, v.NumLost = remember(v.Lost, name), v.NumLost+1
-			case len(v.Led[p.Leader]) < mostLed && p.ErrorCode == 0:
+			case len(v.Led[p.Leader]) < maxLed && p.ErrorCode == 0:
 				v.Led[p.Leader] = append(v.Led[p.Leader], Partition{topic, p.Partition})
 			}
 		}
@@ -89,14 +89,14 @@ func (v *View) addLagging(name string, replicas, inSync []int32) {
 	}
 	v.Lagging, v.NumLagging = remember(v.Lagging, name), v.NumLagging+1
 	for _, id := range replicas {
-		if !slices.Contains(inSync, id) && !slices.Contains(v.Behind, id) && len(v.Behind) < mostBrokers {
+		if !slices.Contains(inSync, id) && !slices.Contains(v.Behind, id) && len(v.Behind) < maxBrokers {
 			v.Behind = append(v.Behind, id)
 		}
 	}
 }
 
 func remember(list []string, name string) []string {
-	if len(list) < mostNamed {
+	if len(list) < maxNamed {
 		list = append(list, name)
 	}
 	return list
@@ -118,7 +118,7 @@ func (c *conn) addFenced(a *Answer, v *View) {
 	}
 	for _, b := range resp.Brokers {
 		known := slices.ContainsFunc(v.Brokers, func(m Member) bool { return m.ID == b.NodeID })
-		if !known && len(v.Brokers) < mostBrokers {
+		if !known && len(v.Brokers) < maxBrokers {
 			v.Brokers = append(v.Brokers, Member{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: deref(b.Rack), Fenced: b.IsFenced})
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// codeIllegalState answers a SASL handshake on a listener without a login.
+// codeIllegalState answers a SASL handshake on a listener without SASL.
 const codeIllegalState = 34
 
-// asConfigured reports whether the client gets so far that it would send its password: the listener speaks TLS if the client does, and has a
+// asConfigured reports whether the client gets so far that it would send its password: the listener uses TLS if the client does, and has a
 // certificate that the client accepts.
 func (a *Answer) asConfigured(now time.Time) bool {
 	if a.TLS == nil || !a.Client.TLS {
@@ -59,7 +59,7 @@ func (s *session) logIn(a *Answer, c *conn) *conn {
 func (s *session) authenticate(a *Answer, c *conn) error {
 	version, ok := a.Versions.best(keyAuthenticate, kmsg.NewPtrSASLAuthenticateRequest().MaxVersion())
 	if !ok {
-		return errors.New("the broker does not know SaslAuthenticate")
+		return errors.New("the broker does not support SaslAuthenticate")
 	}
 	session, message, err := s.login.Authenticate(s.ctx, s.place.host)
 	for done := false; (!done || len(message) > 0) && err == nil; { // GSSAPI ends with a message from the client

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// greetTLS tries ApiVersions inside of TLS. If TLS is spoken, a.TLS is set, whether or not it comes to an answer.
+// greetTLS tries ApiVersions inside TLS. If TLS is spoken, a.TLS is set, whether or not it comes to an answer.
 func (s *session) greetTLS(a *Answer) *conn {
 	raw, err := s.connect(s.ctx, s.place.addr, s.place.port)
 	if err != nil {

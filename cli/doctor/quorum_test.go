@@ -31,13 +31,13 @@ func TestTheQuorumIsJudgedByWhomItsLeaderHears(t *testing.T) {
 		"all heard":      {heard(0, time.Second, 9*time.Second), OK, "metadata quorum: 3 voters, led by node 1"},
 		"alone":          {heard(0), OK, "1 voter,"},
 		"no times told":  {untimed, OK, "3 voters"},
-		"one for a hour": {heard(0, time.Hour, 0), Warning, "1 of 3 voters of the metadata quorum not heard by its leader, node 1: node 2 (for 1h0m0s)"},
+		"one for a hour": {heard(0, time.Hour, 0), Warning, "1 of 3 voters of the metadata quorum not responding to its leader, node 1: node 2 (for 1h0m0s)"},
 		"one never":      {heard(0, 0, -1), Warning, "node 3 (never)"},
 		"one of two":     {heard(0, -1), Problem, "1 of 2 voters"},
 		"two of three":   {heard(0, -1, time.Hour), Problem, "2 of 3 voters"},
 		"no leader":      {&Quorum{Leader: -1}, Problem, "has no leader"},
 		"refused":        {&Quorum{Leader: -1, Code: codeNotLeader}, Problem, "has no leader that this broker knows of: NOT_LEADER"},
-		"no rights":      {&Quorum{Leader: -1, Code: codeNotAuthorized}, Warning, "not logged in"},
+		"no rights":      {&Quorum{Leader: -1, Code: codeNotAuthorized}, Warning, "not authorized"},
 	} {
 		f := quorumFinding(c.q)
 		if f.Severity != c.severity || !strings.Contains(f.What, c.words) || (f.Severity != OK) != (f.Why != "" && f.Do != "") {
@@ -70,7 +70,7 @@ func TestTheQuorumIsAskedForWhereItIsServed(t *testing.T) {
 		resp.Topics = append(resp.Topics, topic)
 		return resp, nil, true
 	})
-	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "1 of 2 voters of the metadata quorum not heard by its leader, node 5: node 6 (never)")
+	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "1 of 2 voters of the metadata quorum not responding to its leader, node 5: node 6 (never)")
 }
 
 func TestReplicasThatAreNotInSyncAreAWarning(t *testing.T) {

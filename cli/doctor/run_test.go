@@ -110,7 +110,7 @@ func TestAnAdvertisedAddressOfAnotherBrokerIsFound(t *testing.T) {
 				m.Brokers[0].Port, m.Brokers[1].Port = m.Brokers[1].Port, m.Brokers[0].Port
 			})
 			r := examine(t, world{}.options(c.ListenAddrs()[0]))
-			finds(t, r, Problem, "who answers there is not broker 1", "advertised.listeners=PLAINTEXT://HOST:PORT")
+			finds(t, r, Problem, "the broker at this address is not broker 1", "advertised.listeners=PLAINTEXT://HOST:PORT")
 			if r.Brokers[0].Answers != "another broker" || r.Brokers[1].Answers != "another broker" {
 				t.Errorf("%s", table(r))
 			}
@@ -143,7 +143,7 @@ func TestVersionsAreAgreedOnAndMissingAPIsNamed(t *testing.T) {
 	oldVersions(c, 2)
 	r := examine(t, world{}.options(c.ListenAddrs()...))
 	finds(t, r, OK, "ApiVersions agreed on version 2")
-	finds(t, r, Problem, "Produce (0)", "nothing can be written")
+	finds(t, r, Problem, "Produce (0)", "producers fail")
 	finds(t, r, Warning, "FindCoordinator (10)", "consumer groups don't work")
 }
 
@@ -156,13 +156,13 @@ func TestTwoBrokersOfOneAddressAreAProblem(t *testing.T) {
 func TestOnlySoManyBrokersAreLookedAt(t *testing.T) {
 	c := cluster(t)
 	advertise(c, func(m *kmsg.MetadataResponse) {
-		for i := range mostBrokers + 4 {
+		for i := range maxBrokers + 4 {
 			m.Brokers = append(m.Brokers, kmsg.MetadataResponseBroker{NodeID: int32(i + 1), Host: "nowhere", Port: 1})
 		}
 	})
 	r := examine(t, world{}.options(c.ListenAddrs()[0]))
-	finds(t, r, Warning, "5 brokers more are not looked at")
-	if len(r.Brokers) != mostBrokers {
+	finds(t, r, Warning, "5 brokers were skipped")
+	if len(r.Brokers) != maxBrokers {
 		t.Errorf("%d brokers", len(r.Brokers))
 	}
 }
@@ -209,7 +209,7 @@ func TestHTTPIsRecognised(t *testing.T) {
 	defer s.Close()
 	o := world{}.options(s.Listener.Addr().String())
 	o.Timeout = 500 * time.Millisecond
-	finds(t, examine(t, o), Problem, "is an HTTP server's")
+	finds(t, examine(t, o), Problem, "is an HTTP server")
 }
 
 func TestTLSIsRecognisedAndLookedBehind(t *testing.T) {
@@ -220,16 +220,16 @@ func TestTLSIsRecognisedAndLookedBehind(t *testing.T) {
 	o := world{}.options(s.Listener.Addr().String())
 	o.Timeout = 500 * time.Millisecond
 	r := examine(t, o)
-	finds(t, r, Problem, "speaks TLS", "security.protocol=SSL")
-	finds(t, r, Problem, "an HTTP server's")
+	finds(t, r, Problem, "uses TLS", "security.protocol=SSL")
+	finds(t, r, Problem, "an HTTP server")
 	c := cluster(t, kfake.TLS(&tls.Config{Certificates: s.TLS.Certificates}))
 	r = examine(t, world{names: map[string][]string{"other.test": {"127.0.0.1"}}}.options(c.ListenAddrs()[0], "other.test:"+c.ListenAddrs()[0][len("127.0.0.1:"):]))
-	finds(t, r, Problem, "speaks TLS")
+	finds(t, r, Problem, "uses TLS")
 	finds(t, r, Warning, "does not trust its certificate")
-	finds(t, r, Problem, "its certificate is for example.com")
+	finds(t, r, Problem, "the broker's certificate is for example.com")
 	finds(t, r, OK, "broker 0 of this cluster answers there")
 	w := world{now: time.Now().AddDate(200, 0, 0)}
-	finds(t, examine(t, w.options(c.ListenAddrs()[0])), Problem, "its certificate expired")
+	finds(t, examine(t, w.options(c.ListenAddrs()[0])), Problem, "the broker's certificate expired")
 }
 
 func TestTLSThatWantsACertificateIsRecognised(t *testing.T) {
@@ -239,17 +239,17 @@ func TestTLSThatWantsACertificateIsRecognised(t *testing.T) {
 		cfg := &tls.Config{Certificates: s.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert, MaxVersion: version}
 		c := cluster(t, kfake.TLS(cfg))
 		r := examine(t, world{}.options(c.ListenAddrs()[0]))
-		finds(t, r, Problem, "speaks TLS")
-		finds(t, r, Problem, "certificate of the client", "keystore")
+		finds(t, r, Problem, "uses TLS")
+		finds(t, r, Problem, "client certificate", "keystore")
 	}
 }
 
 func TestALoginIsAskedFor(t *testing.T) {
 	at := listen(t, loginFirst)
 	r := examine(t, world{}.options(at))
-	finds(t, r, Problem, "wants a login (SASL)", "PLAIN, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT")
+	finds(t, r, Problem, "requires SASL authentication", "PLAIN, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT")
 	c := cluster(t, kfake.EnableSASL())
-	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "wants a login (SASL)")
+	finds(t, examine(t, world{}.options(c.ListenAddrs()[0])), Problem, "requires SASL authentication")
 }
 
 // loginFirst answers as Kafka does on a SASL listener: versions and handshakes, and hangs up on everything else.
@@ -315,12 +315,12 @@ func TestWhatIsNoBrokerIsNamed(t *testing.T) {
 		serve func(net.Conn)
 		words []string
 	}{
-		"closes at once":    {func(net.Conn) {}, []string{"closed without an answer", "container"}},
-		"closes after all":  {func(c net.Conn) { _, _, _, _ = readRequest(c) }, []string{"closed without an answer"}},
-		"never answers":     {func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, []string{"no request is answered"}},
+		"closes at once":    {func(net.Conn) {}, []string{"closed without a response", "container"}},
+		"closes after all":  {func(c net.Conn) { _, _, _, _ = readRequest(c) }, []string{"closed without a response"}},
+		"never answers":     {func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, []string{"requests time out"}},
 		"greets":            {func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-OpenSSH\r\n"); _, _ = io.Copy(io.Discard, c) }, []string{"not Kafka", `"SSH-2.0-OpenSSH`}},
 		"answers others":    {func(c net.Conn) { _, _ = c.Write([]byte{0, 0, 0, 6, 9, 9, 9, 9, 0, 0}); _, _ = io.Copy(io.Discard, c) }, []string{"not Kafka"}},
-		"claims and stops":  {func(c net.Conn) { _, _ = c.Write([]byte{3, 0, 0, 0, 0, 0, 0, 1}) }, []string{"closed without an answer"}},
+		"claims and stops":  {func(c net.Conn) { _, _ = c.Write([]byte{3, 0, 0, 0, 0, 0, 0, 1}) }, []string{"closed without a response"}},
 		"sends half a body": {halfBody, []string{"not Kafka"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -347,12 +347,12 @@ func TestFailuresToConnectAreToldApart(t *testing.T) {
 		words []string
 	}{
 		"refused":     {gone, nil, []string{"refused", "nothing listens", "docker run -p"}},
-		"timeout":     {"192.0.2.9:9092", os.ErrDeadlineExceeded, []string{"no answer from 192.0.2.9:9092", "firewall"}},
+		"timeout":     {"192.0.2.9:9092", os.ErrDeadlineExceeded, []string{"192.0.2.9:9092 timed out", "firewall"}},
 		"unreachable": {"192.0.2.9:9092", syscall.EHOSTUNREACH, []string{"unreachable", "routes"}},
 		"else":        {"192.0.2.9:9092", errors.New("odd"), []string{"failed", "odd"}},
 		"no name":     {"broker.invalid:9092", nil, []string{"does not resolve", "spelling"}},
 		"pod":         {"kafka-0.kafka.svc.cluster.local", nil, []string{"Kubernetes"}},
-		"no port":     {"192.0.2.9:x", nil, []string{"no port"}},
+		"not a valid port":     {"192.0.2.9:x", nil, []string{"not a valid port"}},
 	} {
 		r := examine(t, world{fails: map[string]error{"192.0.2.9": c.err}}.options(c.at))
 		finds(t, r, Problem, c.words...)

@@ -59,8 +59,8 @@ func TestAClientWithTheRightSettingsHasNoProblem(t *testing.T) {
 	o.TLS = cli.TLS{CA: ca, Cert: cert, Key: cert}
 	o.SASL = cli.SASL{Mechanism: "SCRAM-SHA-512", User: "alice", Password: "secret"}
 	r := examine(t, o)
-	finds(t, r, OK, "its certificate is good until")
-	finds(t, r, OK, "the user alice has logged in with SCRAM-SHA-512")
+	finds(t, r, OK, "the broker's certificate is valid until")
+	finds(t, r, OK, "the user alice authenticated with SCRAM-SHA-512")
 	finds(t, r, OK, "broker 0 of this cluster answers there")
 	if !r.Healthy() || r.Warnings > 0 {
 		t.Errorf("%s", table(r))
@@ -86,18 +86,18 @@ func TestTheReasonOfAFailedHandshakeIsNamed(t *testing.T) {
 		now    time.Time
 		words  []string
 	}{
-		"another authority":        {good, cli.TLS{CA: otherCA}, time.Time{}, []string{"does not trust its certificate", "not among the trusted ones", "--tls-ca"}},
-		"the system's authorities": {good, cli.TLS{Enabled: true}, time.Time{}, []string{"does not trust its certificate", "not among the trusted ones"}},
-		"expired":                  {good, cli.TLS{CA: ca}, days(20), []string{"its certificate expired at"}},
-		"not valid yet":            {good, cli.TLS{CA: ca}, days(-2), []string{"its certificate is valid only from"}},
-		"another name":             {good, cli.TLS{CA: ca, ServerName: "kafka.test"}, time.Time{}, []string{"its certificate is for 127.0.0.1", "kafka.test"}},
-		"no certificate, TLS 1.2":  {strict(tls.VersionTLS12), cli.TLS{CA: ca}, time.Time{}, []string{"wants a certificate of the client, which has none", "keystore"}},
-		"no certificate, TLS 1.3":  {strict(tls.VersionTLS13), cli.TLS{CA: ca}, time.Time{}, []string{"wants a certificate of the client, which has none", "keystore"}},
-		"another's certificate":    {strict(0), cli.TLS{CA: ca, Cert: otherCert, Key: otherCert}, time.Time{}, []string{"none like the client's", "truststore"}},
+		"another authority":        {good, cli.TLS{CA: otherCA}, time.Time{}, []string{"does not trust its certificate", "untrusted CA", "--tls-ca"}},
+		"the system's authorities": {good, cli.TLS{Enabled: true}, time.Time{}, []string{"does not trust its certificate", "untrusted CA"}},
+		"expired":                  {good, cli.TLS{CA: ca}, days(20), []string{"the broker's certificate expired at"}},
+		"not valid yet":            {good, cli.TLS{CA: ca}, days(-2), []string{"the broker's certificate is valid only from"}},
+		"another name":             {good, cli.TLS{CA: ca, ServerName: "kafka.test"}, time.Time{}, []string{"the broker's certificate is for 127.0.0.1", "kafka.test"}},
+		"no certificate, TLS 1.2":  {strict(tls.VersionTLS12), cli.TLS{CA: ca}, time.Time{}, []string{"requires a client certificate", "keystore"}},
+		"no certificate, TLS 1.3":  {strict(tls.VersionTLS13), cli.TLS{CA: ca}, time.Time{}, []string{"requires a client certificate", "keystore"}},
+		"another's certificate":    {strict(0), cli.TLS{CA: ca, Cert: otherCert, Key: otherCert}, time.Time{}, []string{"does not match", "truststore"}},
 		"an impostor's":            {strict(0), cli.TLS{CA: ca, Cert: impostor, Key: impostor}, time.Time{}, []string{"does not accept the client's certificate", "unknown certificate authority"}},
 		"old versions":             {cluster(t, kfake.TLS(old)).ListenAddrs()[0], cli.TLS{CA: ca}, time.Time{}, []string{"no version of TLS in common"}},
-		"a client for plain text":  {good, cli.TLS{}, time.Time{}, []string{"speaks TLS, but the client is set up for plain text", "security.protocol=SSL"}},
-		"a listener without TLS":   {logins(t, codeIllegalState, nil, ""), cli.TLS{CA: ca}, time.Time{}, []string{"set up for TLS, but this listener speaks plain text", "security.protocol=PLAINTEXT"}},
+		"a client for plaintext":   {good, cli.TLS{}, time.Time{}, []string{"uses TLS, but the client is configured for plaintext", "security.protocol=SSL"}},
+		"a listener without TLS":   {logins(t, codeIllegalState, nil, ""), cli.TLS{CA: ca}, time.Time{}, []string{"configured for TLS, but this listener uses plaintext", "security.protocol=PLAINTEXT"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := world{now: c.now}.options(c.at)
@@ -116,7 +116,7 @@ func TestAClientThatVerifiesNothingIsOnlyWarned(t *testing.T) {
 	o := world{}.options(cluster(t, kfake.TLS(server(t, cert))).ListenAddrs()...)
 	o.TLS = cli.TLS{Insecure: true}
 	r := examine(t, o)
-	finds(t, r, Warning, "its certificate is for kafka.test")
+	finds(t, r, Warning, "the broker's certificate is for kafka.test")
 	finds(t, r, Warning, "does not trust its certificate")
 	if !r.Healthy() {
 		t.Errorf("%s", table(r))
@@ -169,13 +169,13 @@ func TestTheReasonOfAFailedLoginIsNamed(t *testing.T) {
 		client cli.SASL
 		words  []string
 	}{
-		"another mechanism":   {logins(t, 33, both, ""), alice("SCRAM-SHA-256"), []string{"log in with SCRAM-SHA-256; enabled are: PLAIN, SCRAM-SHA-512", "sasl.mechanism"}},
-		"wrong password":      {logins(t, 0, both, "Authentication failed: Invalid username or password"), alice("PLAIN"), []string{"refuses the login of the user alice with PLAIN: Authentication failed", "the password is wrong"}},
-		"closed without word": {fake, alice("PLAIN"), []string{"refuses the login of the user alice with PLAIN: closed the connection"}},
-		"wrong SCRAM":         {logins(t, 0, both, "no"), alice("SCRAM-SHA-512"), []string{"with SCRAM-SHA-512: no", "no password for this mechanism"}},
-		"token":               {logins(t, 0, both, "expired"), cli.SASL{Mechanism: "OAUTHBEARER", Password: "x"}, []string{"refuses the login of the client with OAUTHBEARER: expired", "token has expired"}},
-		"no login there":      {logins(t, codeIllegalState, nil, ""), alice("PLAIN"), []string{"this listener has no login", "security.protocol=PLAINTEXT"}},
-		"no credentials":      {fake, cli.SASL{}, []string{"it wants a login (SASL)", "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT"}},
+		"another mechanism":   {logins(t, 33, both, ""), alice("SCRAM-SHA-256"), []string{"SCRAM-SHA-256 is not enabled; enabled mechanisms: PLAIN, SCRAM-SHA-512", "sasl.mechanism"}},
+		"wrong password":      {logins(t, 0, both, "Authentication failed: Invalid username or password"), alice("PLAIN"), []string{"authentication failed for the user alice with PLAIN: Authentication failed", "the password is wrong"}},
+		"closed without word": {fake, alice("PLAIN"), []string{"authentication failed for the user alice with PLAIN: closed the connection"}},
+		"wrong SCRAM":         {logins(t, 0, both, "no"), alice("SCRAM-SHA-512"), []string{"with SCRAM-SHA-512: no", "no credential for this mechanism"}},
+		"token":               {logins(t, 0, both, "expired"), cli.SASL{Mechanism: "OAUTHBEARER", Password: "x"}, []string{"authentication failed for the client with OAUTHBEARER: expired", "token has expired"}},
+		"no login there":      {logins(t, codeIllegalState, nil, ""), alice("PLAIN"), []string{"but this listener is not", "security.protocol=PLAINTEXT"}},
+		"no credentials":      {fake, cli.SASL{}, []string{"requires SASL authentication", "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := world{}.options(c.at)
@@ -199,15 +199,15 @@ func TestAPasswordIsNotSentToWhomTheClientWouldNotTrust(t *testing.T) {
 		at     string
 		client cli.TLS
 	}{
-		"another authority":          {secured, cli.TLS{CA: otherCA}},
-		"another name":               {secured, cli.TLS{CA: ca, ServerName: "kafka.test"}},
-		"TLS nobody asked for":       {secured, cli.TLS{}},
-		"plain text in place of TLS": {plain, cli.TLS{CA: ca}},
+		"another authority":         {secured, cli.TLS{CA: otherCA}},
+		"another name":              {secured, cli.TLS{CA: ca, ServerName: "kafka.test"}},
+		"TLS nobody asked for":      {secured, cli.TLS{}},
+		"plaintext in place of TLS": {plain, cli.TLS{CA: ca}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			options := world{}.options(o.at)
 			options.TLS, options.SASL = o.client, cli.SASL{User: "alice", Password: "secret"}
-			if out := table(examine(t, options)); !strings.Contains(out, "it was not tried") || strings.Contains(out, "the password was sent") {
+			if out := table(examine(t, options)); !strings.Contains(out, "was not attempted") || strings.Contains(out, "the password was sent") {
 				t.Error(out)
 			}
 		})

@@ -59,7 +59,7 @@ const (
 	Stranger Kind = "not Kafka"
 )
 
-// Client is how the client is set up that the examination stands for. The zero value speaks plain text and does not log in.
+// Client is how the client is set up that the examination stands for. The zero value uses plaintext and does not log in.
 type Client struct {
 	TLS         bool
 	Insecure    bool   // it verifies no certificate
@@ -74,7 +74,7 @@ type Answer struct {
 	From     netip.Addr
 	Kind     Kind
 	First    []byte    // what a stranger said first
-	TLS      *TLS      // nil: plain text
+	TLS      *TLS      // nil: plaintext
 	OnlyOld  bool      // it had no answer to the newest ApiVersions, but to version 0
 	Versions *Versions // nil unless Kind is Broker
 	SASL     *SASL     // nil unless requests are refused before a login, or the client tried to log in

@@ -68,5 +68,5 @@ func TestRefusalsOfServicesAreWarnings(t *testing.T) {
 	})
 	r := examine(t, world{}.options(c.ListenAddrs()[0]))
 	finds(t, r, Warning, "COORDINATOR_NOT_AVAILABLE")
-	finds(t, r, Warning, "DescribeConfigs answers CLUSTER_AUTHORIZATION_FAILED")
+	finds(t, r, Warning, "DescribeConfigs returns CLUSTER_AUTHORIZATION_FAILED")
 }

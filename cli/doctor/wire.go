@@ -14,14 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// largestFrame limits an answer. Metadata of a large cluster has some megabytes. Text or a TLS record, read as a length, gives more than this
+// maxFrameBytes limits an answer. Metadata of a large cluster has some megabytes. Text or a TLS record, read as a length, gives more than this
 // limit.
-const largestFrame = 64 << 20
+const maxFrameBytes = 64 << 20
 
 var (
-	errClosed   = errors.New("closed the connection without an answer")
-	errSilent   = errors.New("no answer in time")
-	errStranger = errors.New("what came is no Kafka answer")
+	errClosed   = errors.New("closed the connection without a response")
+	errTimeout  = errors.New("request timed out")
+	errNotKafka = errors.New("not a Kafka response")
 )
 
 // conn is one connection with one request at a time.
@@ -45,7 +45,7 @@ func (c *conn) ask(req kmsg.Request, resp kmsg.Response) error {
 		body = r.Src
 	}
 	if err := resp.ReadFrom(body); err != nil {
-		return fmt.Errorf("%w: %s version %d: %w", errStranger, kmsg.NameForKey(req.Key()), req.GetVersion(), err)
+		return fmt.Errorf("%w: %s version %d: %w", errNotKafka, kmsg.NameForKey(req.Key()), req.GetVersion(), err)
 	}
 	return nil
 }
@@ -66,16 +66,16 @@ func (c *conn) roundTrip(req kmsg.Request) ([]byte, error) {
 		return nil, wireError(err)
 	}
 	size := int32(binary.BigEndian.Uint32(head[:4]))
-	if size < 4 || size > largestFrame {
+	if size < 4 || size > maxFrameBytes {
 		c.first = append(bytes.Clone(head[:4]), c.more()...)
-		return nil, errStranger
+		return nil, errNotKafka
 	}
 	if _, err := io.ReadFull(c, head[4:]); err != nil {
 		return nil, wireError(err)
 	}
 	if int32(binary.BigEndian.Uint32(head[4:])) != c.correlation {
 		c.first = bytes.Clone(head[:])
-		return nil, errStranger
+		return nil, errNotKafka
 	}
 	var body bytes.Buffer // grows with the bytes that arrive, not with the size that the answer claims
 	if _, err := io.CopyN(&body, c, int64(size-4)); err != nil {
@@ -94,7 +94,7 @@ func (c *conn) more() []byte {
 
 func wireError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return errSilent
+		return errTimeout
 	}
 	return fmt.Errorf("%w (%w)", errClosed, err)
 }
