@@ -27,7 +27,7 @@ problem. The command is read-only.`,
 	}
 	a.brokers(c)
 	a.security(c)
-	c.Flags().DurationVar(&a.timeout, "timeout", doctor.DefaultTimeout, "timeout for each check")
+	timeout := c.Flags().Duration("timeout", doctor.DefaultTimeout, "timeout for each check")
 	format := a.read(c)
 	c.RunE = func(*cobra.Command, []string) error {
 		f, err := format()
@@ -37,7 +37,7 @@ problem. The command is read-only.`,
 		ctx, stop := interruptible()
 		defer stop()
 		t := a.target()
-		report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, SASL: t.SASL, Timeout: t.Timeout})
+		report, err := doctor.Run(ctx, doctor.Options{Bootstrap: t.Bootstrap, TLS: t.TLS, SASL: t.SASL, Timeout: *timeout})
 		if err != nil {
 			return err
 		}
