@@ -89,10 +89,10 @@ func TestPartitionsInTroubleAreCounted(t *testing.T) {
 	if n := d.Nodes[2]; n.ID != 3 || n.State != nodeMissing || n.Replicas != 3 || d.Nodes[0].Leaders != 2 {
 		t.Errorf("%+v", d.Nodes)
 	}
-	golden(t, strings.SplitAfter(table(t, d), "BYTES\n")[1], `
-	1     -        -     -      up       2        4         -
-	2     -        -     -      up       1        3         -
-	3     -        -     -      missing  0        3         -
+	golden(t, strings.SplitAfter(table(t, d), "VERSION\n")[1], `
+	1     -        -     -      up       2        4         -      -     -     -
+	2     -        -     -      up       1        3         -      -     -     -
+	3     -        -     -      missing  0        3         -      -     -     -
 
 	TOPIC  PARTITION  LEADER  REPLICAS  ISR  MIN-ISR  TROUBLE
 	t      1          2       1,2,3     2    2        under min ISR, under-replicated, not led by preferred replica
