@@ -15,6 +15,7 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 		for _, e := range c.Restored.Events() {
 			d.emit(e)
 		}
+		mintTimeline(d, c)
 		return c.Restored.ClusterID(), nil
 	}
 	d.emit(&ClusterCreated{ClusterID: id})
@@ -29,6 +30,7 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 	for _, u := range c.Users {
 		d.emit(&u)
 	}
+	mintTimeline(d, c)
 	return id, nil
 }
 

@@ -22,6 +22,8 @@ type CreateCluster struct {
 	Users []ScramSet
 	// Restored is what the cluster had in its backup; nil: it is a new one. It stays on the node that creates the cluster, too.
 	Restored *Image
+	// Imported is set if Restored comes from Apache Kafka. It is not encoded.
+	Imported bool
 }
 
 // TakeOver is the first command that a new leader gives to its machine. It restarts the sessions of all unfenced brokers.

@@ -111,7 +111,7 @@ func (d linkDecision) turnTopics(from LinkState, c *AlterLink) error {
 	switch to := l.State; {
 	case from == to, from == "" && (to == LinkFollowing || to == LinkLeading), from == LinkPromoting && to == LinkLeading, from == LinkLeading && to == "":
 	case from == LinkFollowing && to == "":
-		d.eachMirror(l, func(t *Topic) { d.emit(&TopicDeleted{ID: t.ID}) })
+		d.eachMirror(l, func(t *Topic) { emitTopicDeleted(d.decision, t.ID) })
 	case from == LinkFollowing && to == LinkPromoting:
 		return d.promote(l)
 	case to == LinkLeading:
@@ -144,7 +144,7 @@ func (d linkDecision) promote(l *Link) error {
 	epoch, err := epochAbove(d.img.HighestLeaderEpoch(), MirrorEpochGap)
 	d.eachMirror(l, func(t *Topic) {
 		if t.Name == kafkaproto.TransactionsTopic {
-			d.emit(&TopicDeleted{ID: t.ID})
+			emitTopicDeleted(d.decision, t.ID)
 		} else {
 			d.turn(t, Origin{PromotedAt: epoch}, epoch)
 		}

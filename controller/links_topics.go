@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"strconv"
+
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -70,7 +72,7 @@ func (d linkDecision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) 
 	ring, answers := newRing(d.img, c.Seed), make([]MirrorTopicAnswer, len(c.Topics))
 	for i := range c.Topics {
 		before, img := len(d.events), d.img
-		if answers[i].Err = d.mirrorTopic(l, &c.Topics[i], ring); answers[i].Err == nil {
+		if answers[i].Err = d.mirrorTopic(l, &c.Topics[i], ring, c.Seed); answers[i].Err == nil {
 			answers[i].Err = d.applyEmitted()
 		}
 		if answers[i].Err != nil {
@@ -80,7 +82,7 @@ func (d linkDecision) mirrorTopics(c MirrorTopics) ([]MirrorTopicAnswer, error) 
 	return answers, nil
 }
 
-func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring) error {
+func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring, generation uint64) error {
 	t, exists := d.img.Topic(m.Name)
 	switch {
 	case exists && t.ID == m.ID && t.MirroredBy() == m.Origin.Link:
@@ -88,7 +90,7 @@ func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring) error {
 	case len(m.Epochs) == 0:
 		return kafkaproto.ErrUnknownTopicOrPartition
 	case exists && t.Internal && l.Paired: // the coordinators of a standby have nothing of their own
-		d.emit(&TopicDeleted{ID: t.ID})
+		emitTopicDeleted(d.decision, t.ID)
 		if err := d.applyEmitted(); err != nil {
 			return err
 		}
@@ -99,6 +101,7 @@ func (d linkDecision) mirrorTopic(l *Link, m *MirrorTopic, ring *ring) error {
 		return err
 	}
 	d.emit(&OriginChanged{m.ID, m.Origin})
+	d.emit(timelineRecord(m.ID.String(), "generation", strconv.FormatUint(generation, 16)))
 	return setFirstEpochs(d.events[first:], m.Epochs)
 }
 

@@ -22,6 +22,8 @@ type RestoreOptions struct {
 	// ProducerID is the first that is given out. It is above all that were ever given out: logs would take the first records of a producer whose id
 	// they know for repeated ones.
 	ProducerID int64
+	// ForkedAt is the restore point at which a new timeline begins. 0 continues the current timeline.
+	ForkedAt kafkaproto.Timestamp
 }
 
 // Restored returns the image with which a cluster begins whose nodes were all restored from a backup of img. Each replica has all records, and nobody
@@ -56,6 +58,9 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 		case *ProducerIDsAllocated:
 			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next+restoredProducerIDs)}
 		}
+	}
+	if o.ForkedAt != 0 {
+		events = append(events, forkEvents(img.Timeline(), o.ForkedAt)...)
 	}
 	out, _, err := NewImage().Replay(events)
 	return out, err

@@ -25,7 +25,7 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 		}
 		deleted[t.ID] = true
 		answers[i].Name, answers[i].ID = t.Name, t.ID
-		d.emit(&TopicDeleted{ID: t.ID})
+		emitTopicDeleted(d, t.ID)
 	}
 	return answers
 }

@@ -223,7 +223,9 @@ func (d *driver) takeOver(term uint64) {
 
 // createCluster returns the command that creates the cluster, with the id that the operator has set, if any.
 func (q *Quorum) createCluster() controller.Command {
-	return controller.CreateCluster{Given: q.options.ClusterID, Users: q.options.Users, Restored: q.options.Restored}.Randomize(q.options.Env.Rand.Read)
+	return controller.CreateCluster{
+		Given: q.options.ClusterID, Users: q.options.Users, Restored: q.options.Restored, Imported: q.options.Imported != nil,
+	}.Randomize(q.options.Env.Rand.Read)
 }
 
 // decide starts a round with a command and the others that wait.

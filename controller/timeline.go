@@ -1,0 +1,83 @@
+package controller
+
+import (
+	"encoding/hex"
+	"strconv"
+	"strings"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// Cluster id, topic id and leader epoch do not identify a history: all three repeat after a restore, a second import, or a bootstrap with a
+// configured cluster id. Each of these starts a new timeline, which has its own prefix in the object store. A mirror repeats the id of a single
+// topic, so it gets a random generation for the same purpose.
+
+// timelineConfig is the resource kind of the records, which every release replays. The resource name is empty, or the id of a mirrored topic.
+const timelineConfig ConfigKind = 120
+
+// InitialTimeline is the timeline of a cluster that has a random id, or was created before timelines existed.
+const InitialTimeline = "initial"
+
+// Timeline identifies one history of a cluster.
+type Timeline struct {
+	ID        string
+	Ancestors []string             // the timelines that it was restored from, parent first
+	ForkedAt  kafkaproto.Timestamp // the restore point in the parent; 0 without one
+}
+
+// Timeline returns the cluster's timeline.
+func (img *Image) Timeline() Timeline {
+	records := img.Config(timelineConfig, "")
+	t := Timeline{ID: records["id"], Ancestors: strings.Fields(records["ancestors"])}
+	if t.ID == "" {
+		t.ID = InitialTimeline
+	}
+	at, _ := strconv.ParseInt(records["forked"], 10, 64)
+	t.ForkedAt = kafkaproto.Timestamp(at)
+	return t
+}
+
+// Generation distinguishes successive mirrors of one topic. It is 0 for a topic that no link has created.
+func (img *Image) Generation(id kafkaproto.TopicID) uint64 {
+	text, ok := img.Config(timelineConfig, id.String())["generation"]
+	if !ok {
+		return 0
+	}
+	generation, _ := strconv.ParseUint(text, 16, 64)
+	return generation
+}
+
+func timelineRecord(resource, key, value string) Event {
+	return &ConfigChanged{Resource: ConfigResource{timelineConfig, resource}, Key: key, Value: &value}
+}
+
+// pendingTimeline is the id in a restored image. The nodes are restored separately and need identical images, so the first leader mints the id.
+const pendingTimeline = "pending"
+
+// forkEvents turn an image into that of a child timeline.
+func forkEvents(parent Timeline, at kafkaproto.Timestamp) []Event {
+	return []Event{
+		timelineRecord("", "id", pendingTimeline),
+		timelineRecord("", "ancestors", strings.Join(append([]string{parent.ID}, parent.Ancestors...), " ")),
+		timelineRecord("", "forked", strconv.FormatInt(int64(at), 10)),
+	}
+}
+
+// mintTimeline starts a timeline if the new cluster's id may have been used before. A metadata-only restore continues its timeline.
+func mintTimeline(d *decision, c CreateCluster) {
+	forks := c.Given != ""
+	if c.Restored != nil {
+		forks = c.Imported || c.Restored.Timeline().ID == pendingTimeline
+	}
+	if forks {
+		d.emit(timelineRecord("", "id", hex.EncodeToString(c.ID[:4])+hex.EncodeToString(c.ID[12:])))
+	}
+}
+
+// emitTopicDeleted deletes a topic together with its generation.
+func emitTopicDeleted(d *decision, id kafkaproto.TopicID) {
+	d.emit(&TopicDeleted{ID: id})
+	if d.img.Generation(id) != 0 {
+		d.emit(&ConfigChanged{Resource: ConfigResource{timelineConfig, id.String()}, Key: "generation"})
+	}
+}
