@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,20 +12,29 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
 )
 
 // Catalog is what a store has of a cluster's backup.
 type Catalog struct {
 	Cluster  string
-	store    *objstore.Store
-	key      *Key
-	rounds   map[kafkaproto.Timestamp]*roundOf
-	times    []kafkaproto.Timestamp // of rounds, in order
-	metadata []kafkaproto.Timestamp // in order
-	images   map[kafkaproto.Timestamp]*controller.Image
-	bytes    int64
+	Timeline string
+	// Progress, if set, is called with the bytes that planning reads, possibly concurrently.
+	Progress func(bytes int64)
+
+	root       string
+	unreadable sync.Map         // names of chunks whose tables are
+	tiered     map[string]int64 // sizes of tiered objects by name below a root; see listTiered
+	store      *objstore.Store
+	key        *Key
+	rounds     map[kafkaproto.Timestamp]*roundOf
+	times      []kafkaproto.Timestamp // of rounds, in order
+	metadata   []kafkaproto.Timestamp // in order
+	images     map[kafkaproto.Timestamp]*controller.Image
+	bytes      int64
 }
 
 // roundOf has the whole rounds of one moment, by node.
@@ -35,22 +45,18 @@ var ErrNoBackup = errors.New("the store has no backup")
 
 // Open lists a cluster's backup. An empty cluster stands for the only one in the store.
 func Open(ctx context.Context, s *objstore.Store, cluster string, k *Key) (*Catalog, error) {
-	if cluster == "" {
-		ids, err := Clusters(ctx, s)
-		switch {
-		case err != nil:
-			return nil, err
-		case len(ids) == 0:
-			return nil, fmt.Errorf("%w: %s", ErrNoBackup, s)
-		case len(ids) > 1:
-			return nil, fmt.Errorf("%s has backups of %d clusters (%v): name one with --cluster", s, len(ids), ids)
-		}
-		cluster = ids[0]
-	}
-	c := &Catalog{
-		Cluster: cluster, store: s, key: k, rounds: map[kafkaproto.Timestamp]*roundOf{}, images: map[kafkaproto.Timestamp]*controller.Image{},
-	}
-	for o, err := range s.List(ctx, cluster+folder) {
+	return OpenTimeline(ctx, s, Selection{Cluster: cluster}, k)
+}
+
+func newCatalog(s *objstore.Store, root string, k *Key) *Catalog {
+	c := &Catalog{root: root, store: s, key: k, rounds: map[kafkaproto.Timestamp]*roundOf{}, images: map[kafkaproto.Timestamp]*controller.Image{}}
+	c.Cluster, c.Timeline = timeline.ParseRoot(root)
+	return c
+}
+
+func openRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Catalog, error) {
+	c := newCatalog(s, root, k)
+	for o, err := range s.List(ctx, root+folder) {
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +64,7 @@ func Open(ctx context.Context, s *objstore.Store, cluster string, k *Key) (*Cata
 	}
 	c.dropHalf()
 	if len(c.times) == 0 || len(c.metadata) == 0 {
-		return nil, fmt.Errorf("%w of cluster %s: %s", ErrNoBackup, cluster, s)
+		return nil, fmt.Errorf("%w of cluster %s, timeline %s: %s", ErrNoBackup, c.Cluster, c.Timeline, s)
 	}
 	return c, nil
 }
@@ -80,11 +86,11 @@ func (c *Catalog) dropHalf() {
 
 func (c *Catalog) add(o objstore.Object) {
 	c.bytes += o.Size
-	if at, ok := parseMetadata(c.Cluster, o.Name); ok {
+	if at, ok := parseMetadata(c.root, o.Name); ok {
 		c.metadata = append(c.metadata, at)
 		return
 	}
-	id, ok := parseChunk(c.Cluster, o)
+	id, ok := parseChunk(c.root, o)
 	if !ok {
 		return
 	}
@@ -102,6 +108,8 @@ type Point struct {
 	image *controller.Image
 }
 
+func (p Point) timestamp() kafkaproto.Timestamp { return kafkaproto.Timestamp(p.At.UnixMilli()) }
+
 // Point returns the newest one that is not after a time, zero for any. All nodes that were alive then have a whole round.
 func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
 	for _, at := range slices.Backward(c.times) {
@@ -115,6 +123,9 @@ func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
 		if image != nil && c.whole(at, image) {
 			return Point{timeOf(at), image}, nil
 		}
+	}
+	if upTo.IsZero() {
+		return Point{}, fmt.Errorf("%w: no round of %s includes every live broker", ErrNoBackup, c.root)
 	}
 	return Point{}, fmt.Errorf("%w from before %s", ErrNoBackup, upTo.Format(time.RFC3339))
 }
@@ -145,7 +156,7 @@ func (c *Catalog) image(ctx context.Context, at kafkaproto.Timestamp) (*controll
 	if img, ok := c.images[at]; ok {
 		return img, nil
 	}
-	name := c.Cluster + metadataFolder + timeName(at)
+	name := c.root + metadataFolder + timeName(at)
 	data, err := c.get(ctx, name, -1)
 	if err != nil {
 		return nil, err
@@ -172,7 +183,7 @@ func (c *Catalog) getFrom(ctx context.Context, name string, from int64) ([]byte,
 
 // head reads the beginning of a chunk, with its table.
 func (c *Catalog) head(ctx context.Context, id chunkID) (chunk []byte, pieces []piece, err error) {
-	chunk, err = c.get(ctx, id.name, min(headBytes, id.size))
+	chunk, err = c.get(ctx, id.name, headBytes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -194,20 +205,51 @@ func (c *Catalog) head(ctx context.Context, id chunkID) (chunk []byte, pieces []
 // readers is how many requests a restore has on their way.
 const readers = 32
 
-// tables reads the tables of some chunks at the same time.
-func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([][]piece, error) {
-	out, errs := make([][]piece, len(chunks)), make([]error, len(chunks))
+// table is the head of a chunk.
+type table struct {
+	pieces   []piece
+	previous kafkaproto.Timestamp
+	err      error // the chunk is unreadable
+}
+
+// unreadable tells errors about an object itself from failures of the store, which a retry may cure.
+func unreadable(err error) bool {
+	return slices.ContainsFunc([]error{ErrDamaged, ErrKey, ErrNewer, tier.ErrDamaged, objstore.ErrNotFound, objstore.ErrRange},
+		func(target error) bool { return errors.Is(err, target) })
+}
+
+func previousOf(chunk []byte) kafkaproto.Timestamp {
+	return kafkaproto.Timestamp(binary.BigEndian.Uint64(chunk[previousAt:]))
+}
+
+// tables reads the tables of chunks concurrently. It fails only if the store does.
+func (c *Catalog) tables(ctx context.Context, chunks []chunkID) ([]table, error) {
+	out := make([]table, len(chunks))
 	room := make(chan struct{}, readers)
 	var all sync.WaitGroup
 	for i, id := range chunks {
 		room <- struct{}{}
 		all.Go(func() {
 			defer func() { <-room }()
-			_, out[i], errs[i] = c.head(ctx, id)
+			chunk, pieces, err := c.head(ctx, id)
+			out[i] = table{pieces: pieces, err: err}
+			if err == nil {
+				out[i].previous = previousOf(chunk)
+			} else if unreadable(err) {
+				c.unreadable.Store(id.name, true)
+			}
+			if c.Progress != nil {
+				c.Progress(int64(len(chunk)))
+			}
 		})
 	}
 	all.Wait()
-	return out, errors.Join(errs...)
+	for _, t := range out {
+		if t.err != nil && !unreadable(t.err) {
+			return nil, t.err
+		}
+	}
+	return out, nil
 }
 
 // at returns the chunks of one moment.

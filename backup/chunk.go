@@ -47,10 +47,6 @@ type piece struct {
 	Sum      uint32 // CRC32C of these bytes
 }
 
-func (p *piece) log() kafkaproto.TopicPartition {
-	return kafkaproto.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-}
-
 var pieceSize = binary.Size(piece{})
 
 // builder collects the pieces of a chunk.

@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
@@ -23,6 +24,7 @@ type copying struct {
 	ctx      context.Context
 	from, to *objstore.Store
 	there    map[string]int64 // what the other store has, with sizes
+	handled  map[string]bool
 	done     func(bytes int64)
 	found    Copied
 }
@@ -30,7 +32,7 @@ type copying struct {
 // Copy brings what is new in a store to another one: what tiered topics have there, and the backups. What an object refers to is copied before it, so that
 // the copy is whole at any moment. Nothing is deleted.
 func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64)) (Copied, error) {
-	c := &copying{ctx: ctx, from: from, to: to, there: map[string]int64{}, done: done}
+	c := &copying{ctx: ctx, from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
 	for o, err := range to.List(ctx, "") {
 		if err != nil {
 			return c.found, err
@@ -44,10 +46,12 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 		}
 		switch {
 		case path.Base(o.Name) == tier.ManifestName:
-			err = c.log(o.Name)
+			err = c.mutable(o.Name)
 		case strings.HasSuffix(o.Name, lastSuffix), strings.Contains(o.Name, metadataFolder), strings.HasPrefix(o.Name, clustersFolder):
 			last = append(last, o.Name)
-		case strings.Contains(o.Name, dataFolder):
+		case strings.HasPrefix(o.Name, timeline.Folder):
+			err = c.mutable(o.Name)
+		case strings.Contains(o.Name, dataFolder), strings.Contains(o.Name, "/"+tier.LogFolder): // retired timelines have no manifests
 			err = c.object(o.Name)
 		}
 		if err != nil {
@@ -64,6 +68,10 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 
 // object copies an object that never changes. One that was deleted meanwhile is left out.
 func (c *copying) object(name string) error {
+	if c.handled[name] {
+		return nil
+	}
+	c.handled[name] = true
 	if _, ok := c.there[name]; ok {
 		c.found.Present++
 		return nil
@@ -87,17 +95,17 @@ func (c *copying) count(bytes int) {
 	c.done(int64(bytes))
 }
 
-// log copies the objects of a log and then its manifest, as it was before them. One that was deleted meanwhile is left out.
-func (c *copying) log(manifest string) error {
-	data, err := read(c.ctx, c.from, manifest)
+// mutable copies a timeline descriptor, or a manifest after the objects that it names. One that was deleted meanwhile is left out.
+func (c *copying) mutable(name string) error {
+	data, err := read(c.ctx, c.from, name)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	for o, err := range c.from.List(c.ctx, strings.TrimSuffix(manifest, tier.ManifestName)) {
-		if err == nil && o.Name != manifest {
+	for o, err := range c.from.List(c.ctx, strings.TrimSuffix(name, tier.ManifestName)) {
+		if err == nil && o.Name != name && path.Base(name) == tier.ManifestName {
 			err = c.object(o.Name)
 		}
 		if err != nil {
@@ -105,9 +113,9 @@ func (c *copying) log(manifest string) error {
 		}
 	}
 	replaces := objstore.Absent
-	if _, ok := c.there[manifest]; ok {
+	if _, ok := c.there[name]; ok {
 		var old bytes.Buffer
-		o, err := c.to.Get(c.ctx, manifest, 0, -1, &old)
+		o, err := c.to.Get(c.ctx, name, 0, -1, &old)
 		if err != nil {
 			return err
 		}
@@ -117,7 +125,7 @@ func (c *copying) log(manifest string) error {
 		}
 		replaces = o.Version
 	}
-	if _, err := c.to.Put(c.ctx, manifest, bytes.NewReader(data), replaces); err != nil {
+	if _, err := c.to.Put(c.ctx, name, bytes.NewReader(data), replaces); err != nil {
 		return err
 	}
 	c.count(len(data))

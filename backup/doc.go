@@ -1,10 +1,11 @@
-// Package backup keeps a cluster in an object store, and makes it anew from there.
+// Package backup backs a cluster up to an object store, and restores it.
 //
-// At each full interval of the wall clock (10 s) every node puts one round: what the logs that it leads have committed since the round before, cut
-// into chunks. The active controller adds the metadata. A restore takes the newest moment for which all living nodes have a whole round, and writes
-// data directories that start as the cluster was then. It needs no running cluster.
+// At each multiple of the backup interval, every node uploads one round: the records that its partitions have committed since the previous round,
+// in chunks. The active controller adds the metadata. Tiered records are not copied again; the round pins the manifest that lists them. A time for
+// which every live broker has a complete round is a restore point.
 //
-// What tiered topics have in the store already is not copied: their pieces begin where it ends.
+// A restore only reads the store and needs no running cluster. It plans where every record of the point is, fails if any is missing, and writes
+// data directories. The cluster that starts from them gets a new timeline, so it never modifies the original's objects.
 //
-// Read chunk.go first, then writer.go and plan.go. docs/format.md shows the bytes. Package node runs a Writer; the command line restores.
+// Read chunk.go and kinds.go first, then round.go for writing, and plan.go and history.go for reading. docs/format describes the bytes.
 package backup

@@ -42,8 +42,62 @@ func (c *Catalog) needed(logs map[kafkaproto.TopicPartition]*history, at kafkapr
 	return out
 }
 
-// eachPiece reads chunks in order, and calls take with the batches of each piece that is wanted. Some chunks are on their way while one is taken in.
-func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, wants func(chunkID, *piece) bool, progress func(int64), take func(kafkaproto.TopicPartition, []byte) error) error {
+// pieceReader says which pieces eachPiece reads, and receives them.
+type pieceReader struct {
+	wants    func(chunkID, *piece) bool
+	take     func(kafkaproto.TopicPartition, []byte) error
+	skip     func(error)       // receives the errors of corrupt data; nil makes them fatal
+	progress func(bytes int64) // may be nil
+}
+
+// deliver passes on the pieces of one chunk.
+func (r pieceReader) deliver(id chunkID, a arrived) error {
+	if a.err != nil {
+		return r.failed(id, a.err)
+	}
+	for i := range a.pieces {
+		batches, err := a.pieces[i].batches(a.data)
+		if err != nil {
+			err = r.failed(id, err)
+		} else {
+			err = r.take(a.pieces[i].log(), batches)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if r.progress != nil {
+		r.progress(int64(len(a.data)))
+	}
+	return nil
+}
+
+func (r pieceReader) failed(id chunkID, err error) error {
+	return skipCorrupt(r.skip, fmt.Errorf("%s: %w", id.name, err))
+}
+
+// skipCorrupt passes an error about corrupt data to skip, or makes it ErrGaps if skip is nil. It returns other errors unchanged.
+func skipCorrupt(skip func(error), err error) error {
+	switch {
+	case !unreadable(err):
+		return err
+	case skip == nil:
+		return fmt.Errorf("%w; choose another time with --to, or pass --accept-gaps: %w", ErrGaps, err)
+	}
+	skip(err)
+	return nil
+}
+
+// recordIn returns the skip function of a restore.
+func recordIn(gaps *[]string, accept bool) func(error) {
+	if !accept {
+		return nil
+	}
+	return func(err error) { *gaps = append(*gaps, err.Error()) }
+}
+
+// eachPiece reads chunks in order, prefetching the next ones.
+func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	order, room := make(chan coming, readers), make(chan struct{}, mostComing)
@@ -58,7 +112,7 @@ func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, wants func(ch
 				}
 			}
 			next := coming{id, make(chan arrived, 1)}
-			go func() { next.result <- c.fetch(ctx, id, wants) }()
+			go func() { next.result <- c.fetch(ctx, id, r.wants) }()
 			select {
 			case order <- next:
 			case <-ctx.Done():
@@ -71,17 +125,8 @@ func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, wants func(ch
 		for range next.id.weight() {
 			<-room
 		}
-		for i := 0; i < len(a.pieces) && a.err == nil; i++ {
-			var batches []byte
-			if batches, a.err = a.pieces[i].batches(a.data); a.err == nil {
-				a.err = take(a.pieces[i].log(), batches)
-			}
-		}
-		if a.err != nil {
-			return fmt.Errorf("%s: %w", next.id.name, a.err)
-		}
-		if progress != nil {
-			progress(int64(len(a.data)))
+		if err := r.deliver(next.id, a); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
@@ -89,6 +134,9 @@ func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, wants func(ch
 
 // fetch reads a chunk, but no more than its table if nothing else is wanted.
 func (c *Catalog) fetch(ctx context.Context, id chunkID, wants func(chunkID, *piece) bool) (a arrived) {
+	if _, ok := c.unreadable.Load(id.name); ok {
+		return a // the plan has accounted for it
+	}
 	chunk, all, err := c.head(ctx, id)
 	if err == nil {
 		all = slices.DeleteFunc(all, func(p piece) bool { return !wants(id, &p) })
@@ -122,20 +170,25 @@ func (r *restore) fill(ctx context.Context) error {
 	decide := func(id kafkaproto.TopicPartition, batches []byte) error {
 		return r.outcomes.addAll(id, batches, r.logs[id].end)
 	}
-	err := r.c.eachPiece(ctx, chunks[:last], func(id chunkID, p *piece) bool { return own(id, p) || decides(id, p) }, r.o.Progress,
-		func(id kafkaproto.TopicPartition, batches []byte) error {
+	skip := recordIn(&r.found.Gaps, r.o.AcceptGaps)
+	err := r.c.eachPiece(ctx, chunks[:last], pieceReader{
+		skip:     skip,
+		progress: r.o.Progress,
+		wants:    func(id chunkID, p *piece) bool { return own(id, p) || decides(id, p) },
+		take: func(id kafkaproto.TopicPartition, batches []byte) error {
 			if r.logs[id].topic == kafkaproto.TransactionsTopic {
 				if err := decide(id, batches); err != nil {
 					return err
 				}
 			}
 			return r.append(id, batches)
-		})
+		},
+	})
 	if err == nil {
-		err = r.c.eachPiece(ctx, chunks[last:], decides, nil, decide)
+		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: decides, take: decide, skip: skip})
 	}
 	if err == nil {
-		err = r.c.eachPiece(ctx, chunks[last:], own, r.o.Progress, r.append)
+		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: own, take: r.append, skip: skip, progress: r.o.Progress})
 	}
 	return err
 }

@@ -2,28 +2,31 @@ package backup
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier"
 )
 
 // rank orders the pieces of one log. Two nodes may have had the log in the same round, one after the other.
 type rank struct {
 	at    kafkaproto.Timestamp
 	epoch kafkaproto.LeaderEpoch
+	node  int32 // follows from the epoch
+	kind  kind
 	seq   int
 	from  kafkaproto.Offset
 }
 
-func rankOf(id chunkID, p *piece) rank { return rank{id.at, p.Epoch, id.seq, p.From} }
+func rankOf(id chunkID, p *piece) rank {
+	return rank{id.at, p.Epoch, id.node, p.kind(), id.seq, p.From}
+}
 
 func (a rank) compare(b rank) int {
-	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.seq, b.seq), cmp.Compare(a.from, b.from))
+	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.kind, b.kind), cmp.Compare(a.seq, b.seq), cmp.Compare(a.from, b.from))
 }
 
 // history is what a restore knows of one log. Its pieces are not kept: there may be one for each ten seconds of a day.
@@ -41,6 +44,15 @@ type history struct {
 	seen, known bool                   // any piece; the oldest that is needed
 	epoch       kafkaproto.LeaderEpoch // of the newest piece
 	from        kafkaproto.Offset      // of the oldest piece so far
+
+	newest     kafkaproto.Timestamp // round of the newest piece
+	node       int32                // that wrote it
+	incomplete bool                 // that node could not read the log to its end
+	state      piece                // the kindState piece beside it, if any
+	stateAt    kafkaproto.Timestamp
+	copyEnd    *rank          // up to here the records come from a periodic full copy
+	ignored    []rank         // see outOfOrder
+	manifest   *tier.Manifest // the tiered objects, without pages; nil: none
 }
 
 // current tells whether the pieces are as new as the metadata. Each leader has a piece of its log in its first round. If there is none, the log had just got
@@ -49,67 +61,20 @@ func (h *history) current(p *controller.Partition) bool {
 	return p.Leader == controller.NoLeader || h.seen && h.epoch >= p.LeaderEpoch
 }
 
-// settled returns the newest point, not after p, at which no log had just got another leader, with the plan for all logs. If there is none among the last
-// ones, it is p.
-func (c *Catalog) settled(ctx context.Context, p Point) (Point, map[kafkaproto.TopicPartition]*history, error) {
-	first, planned := p, map[kafkaproto.TopicPartition]*history(nil)
-	for range mostTries {
-		logs, err := c.plan(ctx, p, func(*controller.Topic) bool { return true })
-		if err != nil {
-			return p, nil, err
-		}
-		if planned == nil {
-			planned = logs
-		}
-		current := true
-		for id, h := range logs {
-			part, ok := p.image.Partition(id)
-			current = current && (!ok || h.current(part))
-		}
-		if current {
-			return p, logs, nil
-		}
-		if p, err = c.Point(ctx, p.At.Add(-time.Millisecond)); errors.Is(err, ErrNoBackup) {
-			break
-		} else if err != nil {
-			return p, nil, err
-		}
+// mismatch returns how the pieces disagree with the metadata, or "".
+func (h *history) mismatch(id kafkaproto.TopicPartition, image *controller.Image) string {
+	p, _ := image.Partition(id)
+	switch {
+	case !h.seen, h.state.From != 0 && uint64(h.state.From) != image.Generation(id.Topic):
+		return "the backup has nothing of it; it had no leader, or was new"
+	case h.incomplete:
+		return fmt.Sprintf("records from offset %d on are missing: its leader could not read them", h.end)
+	case !h.current(p):
+		return fmt.Sprintf("records from offset %d on may be missing: its new leader had not backed it up yet", h.end)
+	case h.tiered && strings.EqualFold(image.Config(controller.TopicConfig, h.topic)["remote.storage.enable"], "false"):
+		return fmt.Sprintf("records below offset %d are missing: tiering was being disabled", h.begin)
 	}
-	return first, planned, nil
-}
-
-// mostTries is how many points a restore looks at.
-const mostTries = 6
-
-// plan finds out about all logs that existed at a point. It reads tables from the newest on, until it knows where each log begins.
-func (c *Catalog) plan(ctx context.Context, p Point, wants func(topic *controller.Topic) bool) (map[kafkaproto.TopicPartition]*history, error) {
-	logs := map[kafkaproto.TopicPartition]*history{}
-	for t := range p.image.Topics() {
-		if !wants(t) {
-			continue
-		}
-		for i := range t.Partitions {
-			logs[kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(i)}] = &history{topic: t.Name}
-		}
-	}
-	missing := len(logs)
-	at := kafkaproto.Timestamp(p.At.UnixMilli())
-	last, _ := slices.BinarySearch(c.times, at)
-	for i := last; i >= 0 && missing > 0; {
-		var chunks []chunkID
-		for ; i >= 0 && len(chunks) < 4*readers; i-- {
-			chunks = append(chunks, c.at(c.times[i])...)
-		}
-		tables, err := c.tables(ctx, chunks)
-		if err != nil {
-			return nil, err
-		}
-		missing -= collect(logs, at, chunks, tables)
-	}
-	for id, h := range logs {
-		h.finish(id)
-	}
-	return logs, nil
+	return ""
 }
 
 // collect takes in the pieces of some chunks, all older than those before. at is the restore's time. It returns how many logs are known now.
@@ -121,7 +86,7 @@ func collect(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestam
 	var all []ranked
 	for i := range chunks {
 		for j := range tables[i] {
-			if h := logs[tables[i][j].log()]; h != nil && !h.known {
+			if h := logs[tables[i][j].log()]; h != nil && !h.known && tables[i][j].kind() < kindSummary {
 				all = append(all, ranked{rankOf(chunks[i], &tables[i][j]), &tables[i][j]})
 			}
 		}
@@ -137,45 +102,91 @@ func collect(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestam
 
 // add takes in a piece that is older than those before. It returns true if no older one is needed.
 func (h *history) add(id kafkaproto.TopicPartition, r rank, p *piece, at kafkaproto.Timestamp) bool {
-	if !h.seen {
-		h.seen, h.epoch, h.start, h.end, h.from = true, p.Epoch, p.Start, p.Next, p.Next
-		if r.at == at {
-			h.end = p.Cut
-		}
+	switch {
+	case h.outOfOrder(r):
+		h.ignored = append(h.ignored, r)
+	case r.kind == kindIncomplete && !h.seen:
+		h.incomplete = true
+	case r.kind == kindState && !h.seen:
+		h.state = *p
+		h.stateAt = r.at
+	case r.kind == kindCopyEnd && h.copyEnd == nil:
+		h.copyEnd = &r
+		h.extend(id, r, p, at)
+	case h.inChain(r):
+		h.extend(id, r, p, at)
 	}
-	if !h.tiered && p.Tiered >= 0 && p.Tiered <= h.end {
-		h.begin, h.tiered = p.Tiered, true // older ones are lower
-	}
-	if p.Next < h.from && p.Next < h.end && h.from > h.begin {
-		h.missing(id, max(p.Next, h.begin), h.from)
-	}
-	h.first, h.from = r, min(h.from, p.From)
-	h.known = p.Whole || h.tiered && p.From <= h.begin
 	return h.known
 }
 
-func (h *history) missing(id kafkaproto.TopicPartition, from, to kafkaproto.Offset) {
-	h.gaps = append(h.gaps, fmt.Sprintf("%s-%d (%s): offsets %d to %d are missing", h.topic, id.Partition, id.Topic, from, to-1))
+// outOfOrder reports whether a former leader's piece would be read after its successor's in the same round: a restore reads chunks in the order
+// of nodes. The successor continues from an earlier round, so the piece is not needed.
+func (h *history) outOfOrder(r rank) bool {
+	return h.seen && r.at == h.first.at && r.epoch < h.first.epoch && r.node > h.first.node
 }
 
-// finish completes what is known when there are no more pieces.
+// inChain reports whether a piece is part of the newest finished full copy, or a data piece after it.
+func (h *history) inChain(r rank) bool {
+	if h.copyEnd != nil && r.compare(*h.copyEnd) < 0 {
+		return r.kind == kindCopy && r.epoch == h.copyEnd.epoch
+	}
+	return r.kind == kindData
+}
+
+// extend prepends a piece to the chain.
+func (h *history) extend(id kafkaproto.TopicPartition, r rank, p *piece, at kafkaproto.Timestamp) {
+	isNewest := !h.seen
+	if isNewest {
+		h.seen = true
+		h.epoch = p.Epoch
+		h.newest = r.at
+		h.node = r.node
+		h.from = p.Next
+		h.end = p.Next
+		if r.at == at {
+			h.end = p.Cut
+		}
+		if h.stateAt != r.at || h.state.Epoch != p.Epoch {
+			h.state = piece{}
+		}
+	}
+	h.start = max(h.start, p.Start) // a new leader may still have records that its predecessor had deleted
+	if (isNewest || p.Whole) && p.Tiered > max(h.start, h.begin) && p.Tiered <= h.end {
+		h.begin = p.Tiered
+		h.tiered = true
+	}
+	if p.Next < h.end {
+		h.missing(id, max(p.Next, h.start, h.begin), h.from)
+	}
+	h.first = r
+	h.from = min(h.from, p.From)
+	h.known = p.Whole || h.from <= min(max(h.start, h.begin), h.end)
+}
+
+func (h *history) name(id kafkaproto.TopicPartition) string {
+	return fmt.Sprintf("%s-%d (%s)", h.topic, id.Partition, id.Topic)
+}
+
+// missing records a gap, unless the range is empty.
+func (h *history) missing(id kafkaproto.TopicPartition, from, to kafkaproto.Offset) {
+	if from < to {
+		h.gaps = append(h.gaps, fmt.Sprintf("%s: offsets %d to %d are missing", h.name(id), from, to-1))
+	}
+}
+
+// finish completes the history when there are no more pieces.
 func (h *history) finish(id kafkaproto.TopicPartition) {
-	switch {
-	case !h.seen:
-		h.gaps = []string{fmt.Sprintf("%s-%d (%s): the backup has nothing of it; it had no leader, or was new", h.topic, id.Partition, id.Topic)}
-		return
-	case !h.known && h.from > max(h.start, h.begin):
+	if !h.known {
 		h.missing(id, max(h.start, h.begin), h.from)
 	}
 	if !h.tiered {
 		h.begin = h.from
 	}
-	h.begin = max(h.begin, min(h.from, h.end))
 }
 
-// needs tells whether a piece has something of the log.
+// needs reports whether a piece has records of the restored log.
 func (h *history) needs(r rank, p *piece) bool {
-	return h.seen && r.compare(h.first) >= 0 && p.Next > h.begin && p.From < h.end
+	return h.seen && h.inChain(r) && r.compare(h.first) >= 0 && p.Next > h.begin && p.From < h.end && !slices.Contains(h.ignored, r)
 }
 
 // trim returns the batches of a piece that belong to the log, of which it has everything below next already.

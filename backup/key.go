@@ -15,6 +15,17 @@ import (
 type Key struct {
 	aead             cipher.AEAD
 	allowUnencrypted bool
+	previous         *Key
+}
+
+// WithPrevious returns a key that also reads objects that were encrypted with old, from before a key rotation.
+func (k *Key) WithPrevious(old *Key) *Key {
+	if k == nil {
+		return old
+	}
+	both := *k
+	both.previous = k.previous.WithPrevious(old)
+	return &both
 }
 
 // AllowUnencrypted returns a key that also reads unencrypted objects, for a backup that began without a key. Nothing authenticates those
@@ -23,7 +34,7 @@ func (k *Key) AllowUnencrypted() *Key {
 	if k == nil {
 		return nil
 	}
-	return &Key{aead: k.aead, allowUnencrypted: true}
+	return &Key{aead: k.aead, allowUnencrypted: true, previous: k.previous}
 }
 
 // ErrKey: the backup was written with another key, with one while none is given, or without one while one is given.
@@ -96,8 +107,11 @@ func (k *Key) open(mark byte, b []byte) ([]byte, error) {
 	}
 	n := k.aead.NonceSize()
 	out, err := k.aead.Open(nil, b[:n], b[n:], nil)
+	if err != nil && k.previous != nil {
+		return k.previous.open(mark, b)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrKey, err)
+		return nil, fmt.Errorf("%w: %w; the object is corrupt, or needs an earlier key (--old-key-file)", ErrKey, err)
 	}
 	return out, nil
 }

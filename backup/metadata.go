@@ -11,7 +11,6 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/objstore"
 )
 
 const metadataMagic = "SBUSMET1"
@@ -28,8 +27,9 @@ func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at ka
 	if err != nil {
 		return err
 	}
-	if err := w.put(ctx, w.cluster+metadataFolder+timeName(at), data); errors.Is(err, errOther) {
-		return nil // the controller before was at it, too
+	if err := w.put(ctx, w.root+metadataFolder+timeName(at), data); errors.Is(err, errOther) {
+		w.metadataAt = at // the previous controller has written this round's
+		return nil
 	} else if err != nil {
 		return err
 	}
@@ -68,39 +68,4 @@ func decodeMetadata(data []byte, k *Key) (*controller.Image, error) {
 		return nil, fmt.Errorf("%w: the sum of the metadata does not match", ErrDamaged)
 	}
 	return controller.ReadSnapshot(bytes.NewReader(body[:end]))
-}
-
-// sweepPause is how often the active controller deletes what no restore needs any more.
-const sweepPause = time.Hour
-
-// sweep deletes rounds and metadata that are too old.
-func (w *Writer) sweep(ctx context.Context) error {
-	now := w.o.Env.Clock.Now()
-	if !w.o.Leads() || now.Sub(w.sweptAt) < sweepPause {
-		return nil
-	}
-	// A restore to the oldest moment needs rounds that are older by what Whole says, and the metadata before.
-	oldest := kafkaproto.Timestamp(now.Add(-w.o.Keep - w.o.Whole - 2*metadataPause).UnixMilli())
-	for _, folder := range []string{dataFolder, metadataFolder} {
-		old := func(o objstore.Object) bool {
-			c, ok := parseChunk(w.cluster, o)
-			if at, isMetadata := parseMetadata(w.cluster, o.Name); isMetadata {
-				return at < oldest
-			}
-			return ok && c.at < oldest
-		}
-		for o, err := range w.o.Store.List(ctx, w.cluster+folder) {
-			if err != nil {
-				return err
-			}
-			if !old(o) {
-				break // names are in the order of time
-			}
-			if err := w.o.Store.Delete(ctx, o.Name); err != nil {
-				return err
-			}
-		}
-	}
-	w.sweptAt = now
-	return nil
 }

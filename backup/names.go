@@ -3,20 +3,22 @@ package backup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
 
-// Where things lie:
+// Object names, where ROOT is the prefix of a timeline:
 //
-//	backups/CLUSTER                          says that the cluster has a backup
-//	CLUSTER/backup/data/TIME-NODE-SEQ        a chunk of a node's round
-//	CLUSTER/backup/data/TIME-NODE-SEQ.end    its last chunk: without it the round is not whole, and does not count
-//	CLUSTER/backup/metadata/TIME             the metadata, when it has changed
+//	backups/ROOT                          says that the cluster has a backup
+//	ROOT/backup/data/TIME-NODE-SEQ        a chunk of a node's round
+//	ROOT/backup/data/TIME-NODE-SEQ.end    its last chunk: without it the round is not whole, and does not count
+//	ROOT/backup/metadata/TIME             the metadata, when it has changed
 //
 // TIME is in milliseconds, with 13 digits, so names are listed in the order of time.
 const (
@@ -24,13 +26,13 @@ const (
 	dataFolder     = folder + "data/"
 	metadataFolder = folder + "metadata/"
 	lastSuffix     = ".end"
-	clustersFolder = "backups/"
+	clustersFolder = timeline.BackupsFolder
 )
 
 func timeName(at kafkaproto.Timestamp) string { return fmt.Sprintf("%013d", int64(at)) }
 
-func chunkName(cluster string, at kafkaproto.Timestamp, node int32, seq int, last bool) string {
-	name := fmt.Sprintf("%s%s%s-%d-%06d", cluster, dataFolder, timeName(at), node, seq)
+func chunkName(root string, at kafkaproto.Timestamp, node int32, seq int, last bool) string {
+	name := fmt.Sprintf("%s%s%s-%d-%06d", root, dataFolder, timeName(at), node, seq)
 	if last {
 		name += lastSuffix
 	}
@@ -47,8 +49,8 @@ type chunkID struct {
 	size int64
 }
 
-func parseChunk(cluster string, o objstore.Object) (c chunkID, ok bool) {
-	name, ok := strings.CutPrefix(o.Name, cluster+dataFolder)
+func parseChunk(root string, o objstore.Object) (c chunkID, ok bool) {
+	name, ok := strings.CutPrefix(o.Name, root+dataFolder)
 	if !ok {
 		return c, false
 	}
@@ -64,8 +66,8 @@ func parseChunk(cluster string, o objstore.Object) (c chunkID, ok bool) {
 	return c, err1 == nil && err2 == nil && err3 == nil
 }
 
-func parseMetadata(cluster string, name string) (at kafkaproto.Timestamp, ok bool) {
-	name, ok = strings.CutPrefix(name, cluster+metadataFolder)
+func parseMetadata(root string, name string) (at kafkaproto.Timestamp, ok bool) {
+	name, ok = strings.CutPrefix(name, root+metadataFolder)
 	n, err := strconv.ParseInt(name, 10, 64)
 	return kafkaproto.Timestamp(n), ok && err == nil
 }
@@ -74,11 +76,13 @@ func timeOf(t kafkaproto.Timestamp) time.Time { return time.UnixMilli(int64(t)) 
 
 // Clusters returns the ids of the clusters that have backups in the store.
 func Clusters(ctx context.Context, s *objstore.Store) (ids []string, err error) {
-	for o, err := range s.List(ctx, clustersFolder) {
-		if err != nil {
-			return nil, err
+	roots, err := timeline.Roots(ctx, s, clustersFolder, "")
+	for _, root := range roots {
+		if id, _ := timeline.ParseRoot(root); !slices.Contains(ids, id) {
+			ids = append(ids, id)
 		}
-		ids = append(ids, strings.TrimPrefix(o.Name, clustersFolder))
 	}
-	return ids, nil
+	return ids, err
 }
+
+func millis(d time.Duration) kafkaproto.Timestamp { return kafkaproto.Timestamp(d.Milliseconds()) }

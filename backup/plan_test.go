@@ -51,6 +51,12 @@ func put(t *testing.T, text string) placed {
 		switch name {
 		case "whole":
 			p.Whole = true
+		case "copy":
+			p.setKind(kindCopy)
+		case "copied":
+			p.setKind(kindCopyEnd)
+		case "node":
+			p.id.node = int32(n)
 		case "cut":
 			p.Cut = kafkaproto.Offset(n)
 		case "tiered":
@@ -78,6 +84,11 @@ func TestALogIsPutTogetherFromItsParts(t *testing.T) {
 		{"all of it has objects", "10 9-9 whole tiered=9", "9-9 tiered:"},
 		{"objects beyond the cut don't count", "10 0-5 whole; 30 5-9 cut=7 tiered=8", "0-7: 0-5 5-9"},
 		{"deleted records", "10 7-7 whole start=7", "7-7:"},
+		{"tiering was disabled", "10 0-5 whole; 20 5-9 tiered=5; 30 9-12", "0-12: 0-5 5-9 9-12"},
+		{"unfinished full copy", "10 0-5 whole; 20 5-9; 20 0-3 whole copy; 30 9-12", "0-12: 0-5 5-9 9-12"},
+		{"finished full copy", "10 4-5; 10 0-3 whole copy; 20 5-9; 20 3-9 copy; 20 9-9 copied; 30 9-12", "0-12: 0-3 3-9 9-12"},
+		{"former leader is read last", "10 0-5 whole node=2; 20 5-9 epoch=1 node=1; 20 0-6 whole node=2", "0-9: 0-5 5-9"},
+		{"lost records have expired", "20 5-9 start=6", "5-9: 5-9"},
 		{"a hole", "10 0-5 whole; 20 6-9", "0-9: 0-5 6-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 5 to 5 are missing"},
 		{"the beginning is lost", "20 5-9", "5-9: 5-9 !t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 0 to 4 are missing"},
 	} {

@@ -2,6 +2,9 @@ package backup
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -35,7 +38,32 @@ func (w *Writer) findPositions(ctx context.Context, all []led, at kafkaproto.Tim
 		if err != nil {
 			return err
 		}
+		// A chain must not cross a corrupt round, or one with another key. The logs that are still unknown there get a full copy.
+		if bad := slices.IndexFunc(tables, func(t table) bool { return t.err != nil }); bad >= 0 {
+			chunks = chunks[:slices.IndexFunc(chunks, func(id chunkID) bool { return id.at == chunks[bad].at })]
+			i = -1
+		}
 		w.takePositions(unknown, chunks, tables)
+	}
+	return nil
+}
+
+// checkLast forgets all positions if the store lacks part of the last round, as when it has been unmounted or emptied. Otherwise every later
+// restore point would build on pieces that are not there.
+func (w *Writer) checkLast(ctx context.Context) error {
+	names := w.written
+	if w.metadataAt != 0 && w.metadataAt == w.last {
+		names = append(slices.Clip(names), w.root+metadataFolder+timeName(w.metadataAt))
+	}
+	for _, name := range names {
+		_, err := w.o.Store.Get(ctx, name, 0, 1, io.Discard)
+		if unreadable(err) {
+			w.failed(fmt.Errorf("the store has lost the previous backup round; starting a full backup: %w", err))
+			*w = Writer{o: w.o, root: w.root, at: map[kafkaproto.TopicPartition]position{}, trustedFrom: w.last + 1}
+			return nil
+		} else if err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -50,7 +78,7 @@ func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
 		return err
 	}
 	for _, t := range c.times {
-		if t < at && c.rounds[t].nodes[w.o.NodeID] != nil {
+		if c.rounds[t].nodes[w.o.NodeID] != nil {
 			w.last = t
 		}
 	}
@@ -59,14 +87,14 @@ func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
 
 // recent lists the whole rounds of the last hour.
 func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog, error) {
-	c := &Catalog{Cluster: w.cluster, store: w.o.Store, key: w.o.Key, rounds: map[kafkaproto.Timestamp]*roundOf{}}
-	oldest := max(0, at-kafkaproto.Timestamp((tellPause+2*w.o.Interval+time.Minute).Milliseconds()))
+	c := newCatalog(w.o.Store, w.root, w.o.Key)
+	oldest := max(w.trustedFrom, at-kafkaproto.Timestamp((tellPause+2*w.o.Interval+time.Minute).Milliseconds()))
 	for _, prefix := range timePrefixes(oldest, at) {
-		for o, err := range w.o.Store.List(ctx, w.cluster+dataFolder+prefix) {
+		for o, err := range w.o.Store.List(ctx, w.root+dataFolder+prefix) {
 			if err != nil {
 				return nil, err
 			}
-			if id, ok := parseChunk(w.cluster, o); ok && id.at >= oldest {
+			if id, ok := parseChunk(w.root, o); ok && id.at >= oldest && id.at < at {
 				c.add(o)
 			}
 		}
@@ -76,14 +104,19 @@ func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog,
 }
 
 // takePositions takes the newest pieces of logs from some tables.
-func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunks []chunkID, tables [][]piece) {
+func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunks []chunkID, tables []table) {
 	newest := map[kafkaproto.TopicPartition]rank{}
 	found := map[kafkaproto.TopicPartition]*piece{}
+	sameGeneration := map[kafkaproto.TopicPartition]kafkaproto.Timestamp{} // the newest round that confirms it
 	for i := range chunks {
-		for j := range tables[i] {
-			p := &tables[i][j]
+		for j := range tables[i].pieces {
+			p := &tables[i].pieces[j]
 			r := rankOf(chunks[i], p)
-			if unknown[p.log()] != nil && (found[p.log()] == nil || r.compare(newest[p.log()]) > 0) {
+			l := unknown[p.log()]
+			if l != nil && p.kind() == kindState && uint64(p.From) == l.Generation {
+				sameGeneration[p.log()] = max(sameGeneration[p.log()], r.at)
+			}
+			if l != nil && p.kind() == kindData && (found[p.log()] == nil || r.compare(newest[p.log()]) > 0) {
 				newest[p.log()], found[p.log()] = r, p
 			}
 		}
@@ -91,9 +124,13 @@ func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunk
 	for id, p := range found {
 		l := unknown[id]
 		delete(unknown, id)
+		if l.Generation != 0 && sameGeneration[id] < newest[id].at {
+			continue // an earlier mirror of the topic had the same leader epochs
+		}
 		end, err := l.p.EpochEnd(kafkaproto.NoLeaderEpoch, p.Epoch)
 		if err == nil && end.Epoch == p.Epoch && end.End >= p.Next || p.Next == 0 {
-			w.at[id] = position{epoch: l.Epoch, next: p.Next, seen: newest[id].at, whole: p.Since} // with a piece in this round: see history.current
+			// told is 0, so the log gets a piece in this round: see history.current.
+			w.at[id] = position{epoch: l.Epoch, generation: l.Generation, next: p.Next, tiered: p.Tiered, seen: newest[id].at, whole: p.Since}
 		}
 	}
 }

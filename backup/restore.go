@@ -14,8 +14,10 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
 )
 
@@ -28,6 +30,12 @@ type Target struct {
 	Dirs []string
 	// Progress is called with the bytes that have come.
 	Progress func(bytes int64)
+	// Planned, if set, is called with the restore point before any records are copied.
+	Planned func(at time.Time)
+	// AcceptGaps restores what the backup has and lists the rest in Restored.Gaps. Otherwise gaps are ErrGaps.
+	AcceptGaps bool
+	// DryRun stops after planning.
+	DryRun bool
 }
 
 // Restored is what a restore has done.
@@ -64,6 +72,7 @@ type restoredLog struct {
 	log     *log.Log
 	next    kafkaproto.Offset
 	begun   bool
+	origin  controller.Origin
 	commits *commits                                       // of __consumer_offsets
 	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
 }
@@ -74,23 +83,36 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	if _, ok := p.image.Broker(o.NodeID); !ok && o.Broker {
 		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one that it had", c.Cluster, o.NodeID)
 	}
-	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil {
+	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil && !o.DryRun {
 		return Restored{}, err
 	}
-	p, logs, err := c.settled(ctx, p)
+	pl, err := c.settled(ctx, p, allTopics)
 	if err != nil {
 		return Restored{}, err
 	}
-	r := &restore{c: c, o: o, at: kafkaproto.Timestamp(p.At.UnixMilli()), logs: logs, open: map[kafkaproto.TopicPartition]*restoredLog{}}
-	r.outcomes, r.found.At = newOutcomes(r.at), p.At
+	p = pl.Point
+	r := &restore{
+		c: c, o: o, at: p.timestamp(), logs: pl.logs, open: map[kafkaproto.TopicPartition]*restoredLog{},
+		outcomes: newOutcomes(p.timestamp()), found: Restored{At: p.At, Gaps: pl.gaps},
+	}
+	if len(pl.gaps) > 0 && !o.AcceptGaps {
+		return r.found, gapsError(pl.gaps)
+	}
+	if o.Planned != nil {
+		o.Planned(p.At)
+	}
+	if o.DryRun {
+		return r.found, nil
+	}
 	if r.image, err = p.image.Restored(controller.RestoreOptions{
-		Directory: func(node int32) [16]byte { return r.directory(node, 0) }, ProducerID: producerIDs(c.Cluster, r.at) + 1<<39, // above those of newProducerID
+		ForkedAt:  r.at,
+		Directory: func(node int32) [16]byte { return r.directory(node, 0) }, ProducerID: producerIDs(c.root, r.at) + 1<<39, // above those of newProducerID
 	}); err != nil {
 		return r.found, err
 	}
 	err = r.openDirectories()
 	if err == nil {
-		err = r.run(ctx)
+		err = r.run(ctx, p)
 	}
 	for _, e := range r.engines {
 		err = errors.Join(err, e.Close())
@@ -138,7 +160,7 @@ func empty(f env.FS, dirs []string) (err error) {
 
 // directory is the id of a node's data directory. It follows from the restore, so that each node knows those of the others.
 func (r *restore) directory(node int32, n int) (id [16]byte) {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d", r.c.Cluster, r.at, node, n))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d", r.c.root, r.at, node, n))
 	copy(id[:], sum[:])
 	id[0] &= 0x7f // so that its text does not begin with '-'
 	return id
@@ -166,10 +188,8 @@ func (r *restore) openDirectories() error {
 	return nil
 }
 
-func (r *restore) run(ctx context.Context) (err error) {
-	r.carrier, err = carrier.New(carrier.Options{
-		Env: r.o.Env, Store: r.c.store, ClusterID: r.c.Cluster, Dir: filepath.Join(r.o.Dirs[0], "cold"), Limits: carrier.Limits{Readers: readers},
-	})
+func (r *restore) run(ctx context.Context, p Point) (err error) {
+	r.carrier, err = r.c.openCarrier(p, r.o.Env, filepath.Join(r.o.Dirs[0], "cold"))
 	if err != nil {
 		return err
 	}
@@ -223,32 +243,47 @@ func (r *restore) createLogs(ctx context.Context) error {
 // begin has a log begin where its parts do.
 func (r *restore) begin(ctx context.Context, l *log.Log) error {
 	h := r.logs[l.ID()]
-	defer func() { r.found.Gaps = append(r.found.Gaps, h.gaps...) }()
 	out := &restoredLog{history: h, id: l.ID(), log: l, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
 	r.open[l.ID()] = out
 	if h.topic == kafkaproto.OffsetsTopic {
 		out.commits = newCommits()
 	}
-	if !h.tiered {
+	if t, _ := r.image.TopicByID(l.ID().Topic); t.Origin != nil {
+		out.origin = *t.Origin
+	}
+	if h.manifest == nil {
 		return nil
 	}
-	s, err := r.carrier.StateAt(ctx, l.ID(), h.begin)
-	if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) || err == nil && s.End != h.begin {
-		if h.start < h.begin { // those objects were deleted since
-			h.missing(l.ID(), h.start, h.begin)
-		}
-		return nil
-	}
+	s, err := r.carrier.StateOf(ctx, h.manifest)
 	if err != nil {
+		return skipCorrupt(recordIn(&r.found.Gaps, r.o.AcceptGaps), fmt.Errorf("%s: offsets %d to %d: %w", h.name(l.ID()), h.start, h.begin-1, err))
+	}
+	if err := r.writeSeed(*h.manifest, s.Epochs); err != nil {
 		return err
 	}
-	s.Start = min(max(s.Start, h.start), s.End)
 	if err := log.Carry(l).Adopt(s.Tiered, s.Epochs, s.Producers); err != nil {
 		return err
 	}
 	out.begun = true
 	r.found.Tiered++
 	return nil
+}
+
+// writeSeed leaves the manifest with which the log begins in the new timeline.
+func (r *restore) writeSeed(m tier.Manifest, epochs []log.EpochStart) error {
+	for _, e := range epochs {
+		m.Epochs = append(m.Epochs, tier.EpochStart(e))
+	}
+	name := timeline.SeedPath(r.o.Dirs[0], m.Log)
+	if err := r.o.Env.FS.MkdirAll(filepath.Dir(name)); err != nil {
+		return err
+	}
+	return r.o.Env.FS.WriteFileAtomic(name, m.Encode())
+}
+
+// mirrored reports whether a link has copied a batch. Its transaction was decided by the source's coordinators, not by this cluster's.
+func (l *restoredLog) mirrored(b kafkaproto.Batch) bool {
+	return l.origin.Link != "" || b.PartitionLeaderEpoch() < l.origin.PromotedAt
 }
 
 func (l *restoredLog) place() place { return place{l.topic, int32(l.id.Partition)} }
@@ -276,7 +311,7 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if b.IsControl() {
+		if b.IsControl() && !l.mirrored(b) {
 			if err := o.correct(l.place(), b, l.markers[b.ProducerID()]); err != nil {
 				return 0, err
 			}
@@ -295,8 +330,28 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 	return n, err
 }
 
-// settle ends what would stay open in a log, and moves its start.
+// settle completes a log. A mirror must stay a prefix of its source, so nothing is appended to it.
 func (r *restore) settle(l *restoredLog) error {
+	if !l.begun && l.begin > 0 { // its records were all deleted
+		if err := l.log.AdvanceStart(l.begin); err != nil {
+			return err
+		}
+		l.next = l.begin
+		l.begun = true
+	}
+	if l.origin.Link == "" {
+		if err := r.reconcile(l); err != nil {
+			return err
+		}
+	}
+	if l.start > l.log.Ends().Start {
+		return l.log.AdvanceStart(min(l.start, l.next))
+	}
+	return nil
+}
+
+// reconcile appends the markers and coordinator records that make a log consistent with the others.
+func (r *restore) reconcile(l *restoredLog) error {
 	part, _ := r.image.Partition(l.id)
 	add := func(b kafkaproto.Batch) error {
 		b.SetBaseOffset(l.next)
@@ -304,12 +359,6 @@ func (r *restore) settle(l *restoredLog) error {
 		l.end = b.NextOffset()
 		_, err := l.append(nil, b)
 		return err
-	}
-	if !l.begun && l.begin > 0 { // its records were all deleted
-		if err := l.log.AdvanceStart(l.begin); err != nil {
-			return err
-		}
-		l.next, l.begun = l.begin, true
 	}
 	for _, p := range l.log.Producers() {
 		if p.TxnStart < 0 {
@@ -332,19 +381,11 @@ func (r *restore) settle(l *restoredLog) error {
 	if err == nil && len(records) > 0 {
 		err = add(r.batch(records))
 	}
-	if err != nil {
-		return err
+	if err == nil && l.log.Ends().Next < l.end { // the last records are an accepted gap; their offsets must not be used again
+		l.next = l.end - 1
+		err = add(leaderChange(r.at))
 	}
-	if l.tiered {
-		// It begins a leader epoch here. So the leader does not take back what the store has from after the restore's time.
-		if err := add(leaderChange(r.at)); err != nil {
-			return err
-		}
-	}
-	if l.start > l.log.Ends().Start {
-		return l.log.AdvanceStart(min(l.start, l.next))
-	}
-	return nil
+	return err
 }
 
 // end returns where a partition ends.
@@ -365,7 +406,7 @@ const reservedIDs = 1 << 20
 
 // newProducerID returns a function that gives out producer ids for a partition of __transaction_state, below those that brokers will get.
 func (r *restore) newProducerID(log kafkaproto.TopicPartition) func() int64 {
-	next := producerIDs(r.c.Cluster, r.at) + int64(log.Partition)*reservedIDs
+	next := producerIDs(r.c.root, r.at) + int64(log.Partition)*reservedIDs
 	return func() int64 {
 		next++
 		return next

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/log"
 )
 
@@ -33,7 +33,12 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 	if d.ClusterID() != c.Cluster {
 		return Restored{}, fmt.Errorf("%s belongs to cluster %s, and the backup to %s", dir, d.ClusterID(), c.Cluster)
 	}
-	image, err := p.image.Restored(controller.RestoreOptions{ProducerID: producerIDs(c.Cluster, kafkaproto.Timestamp(p.At.UnixMilli()))})
+	if own, err := timeline.OfDirectory(o.Env.FS, dir); err != nil {
+		return Restored{}, err
+	} else if own != c.Timeline {
+		return Restored{}, fmt.Errorf("%s belongs to timeline %s, and the backup to %s", dir, own, c.Timeline)
+	}
+	image, err := p.image.Restored(controller.RestoreOptions{ProducerID: producerIDs(c.root, p.timestamp())})
 	if err == nil && !dryRun {
 		err = writeImage(o.Env.FS, dir, image)
 	}

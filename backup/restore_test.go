@@ -1,38 +1,26 @@
 package backup
 
 import (
+	"slices"
 	"testing"
 
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/objstore"
-	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier"
 )
 
-func TestARestoreNamesObjectsThatAreGone(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+func TestUnpinnedManifestIsReconstructed(t *testing.T) {
+	t.Parallel()
+	object := func(first, next kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) tier.Object {
+		return tier.Object{Name: tier.Name{First: first, Epoch: epoch}, Next: next}
 	}
-	e := env.Env{Clock: env.System().Clock, Rand: env.System().Rand, FS: env.NewMem()}
-	d, err := log.OpenDirectory(e, "data", 1)
-	must(err)
-	engine, err := log.Open(log.Options{Directory: d, Env: e, FlushPolicy: log.FlushNever, ReserveBytes: -1})
-	must(err)
-	l, err := engine.CreateLog(kafkaproto.TopicPartition{}, log.LogConfig{})
-	must(err)
-	c, err := carrier.New(carrier.Options{Env: e, Store: objstore.NewMem(e.Clock).Store("", objstore.Options{Env: e, Attempts: 1}), ClusterID: "C", Dir: "data/cold"})
-	must(err)
-	h := plainHistory(30, []placed{put(t, "10 0-5 whole"), put(t, "20 5-9 tiered=5 start=2")})
-	r := &restore{carrier: c, logs: map[kafkaproto.TopicPartition]*history{l.ID(): h}, open: map[kafkaproto.TopicPartition]*restoredLog{}}
-	must(r.begin(t.Context(), l))
-	if want := "t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 2 to 4 are missing"; len(r.found.Gaps) != 1 || r.found.Gaps[0] != want {
-		t.Errorf("%q, want %q", r.found.Gaps, want)
+	h := plainHistory(30, []placed{put(t, "20 20-29 tiered=20 start=2 epoch=2")})
+	current := []tier.Object{object(10, 15, 2), object(15, 25, 3)}
+	dropped := []tier.Dropped{{Object: object(5, 10, 1)}, {Object: object(10, 18, 1)}, {Object: object(15, 20, 2)}}
+	got := h.reconstruct(kafkaproto.TopicPartition{}, current, dropped)
+	if want := []tier.Object{object(5, 10, 1), object(10, 15, 2), object(15, 20, 2)}; !slices.Equal(got, want) {
+		t.Errorf("objects %v, want %v", got, want)
 	}
-	c.Close()
-	must(engine.Close())
-	must(d.Close())
+	if want := []string{"t-0 (AAAAAAAAAAAAAAAAAAAAAA): offsets 2 to 4 are missing"}; !slices.Equal(h.gaps, want) {
+		t.Errorf("gaps %q, want %q", h.gaps, want)
+	}
 }

@@ -2,12 +2,16 @@ package backup
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sort"
 	"time"
 )
 
 // Summary says what a backup has.
 type Summary struct {
 	Cluster    string    `json:"cluster"`
+	Timeline   string    `json:"timeline"`
 	Oldest     time.Time `json:"oldest"` // moment to which the cluster can be restored
 	Newest     time.Time `json:"newest"`
 	Moments    int       `json:"moments"`
@@ -24,22 +28,55 @@ func (c *Catalog) Summary(ctx context.Context) (Summary, error) {
 		return Summary{}, err
 	}
 	s := Summary{
-		Cluster: c.Cluster, Newest: newest.At, Bytes: c.bytes, Topics: newest.image.NumTopics(), Partitions: newest.image.NumPartitions(),
+		Cluster: c.Cluster, Timeline: c.Timeline, Newest: newest.At, Bytes: c.bytes, Topics: newest.image.NumTopics(), Partitions: newest.image.NumPartitions(),
 	}
 	for range newest.image.Brokers() {
 		s.Brokers++
 	}
-	for _, at := range c.times {
+	points, err := c.retained(ctx, newest)
+	if err != nil {
+		return s, err
+	}
+	s.Oldest = points[0].At
+	s.Moments = len(points)
+	return s, nil
+}
+
+// retained returns the restore points up to newest, oldest first. It omits rounds that remain only as the base of later ones, and those with
+// another key.
+func (c *Catalog) retained(ctx context.Context, newest Point) ([]Point, error) {
+	last, _, err := c.summaryAt(ctx, newest.timestamp())
+	if err != nil {
+		return nil, err
+	}
+	var points []Point
+	for _, at := range slices.Backward(c.times) {
 		image, err := c.image(ctx, at)
-		if err != nil {
-			return s, err
+		if len(points) > 0 && (errors.Is(err, ErrKey) || last.retention > 0 && at < newest.timestamp()-last.retention) {
+			break
+		} else if err != nil {
+			return nil, err
 		}
-		if image == nil || !c.whole(at, image) {
-			continue
-		}
-		if s.Moments++; s.Moments == 1 {
-			s.Oldest = timeOf(at)
+		if image != nil && c.whole(at, image) {
+			points = append(points, Point{timeOf(at), image})
 		}
 	}
-	return s, nil
+	slices.Reverse(points)
+	first := sort.Search(len(points)-1, func(i int) bool {
+		ok := true
+		if err == nil {
+			ok, err = c.hasBase(ctx, points[i])
+		}
+		return ok
+	})
+	return points[first:], err
+}
+
+// hasBase reports whether the rounds that a point builds on have not been swept.
+func (c *Catalog) hasBase(ctx context.Context, p Point) (bool, error) {
+	if s, ok, err := c.summaryAt(ctx, p.timestamp()); ok || err != nil {
+		return s.oldest >= c.times[0], err
+	}
+	pl, err := c.plan(ctx, p, allTopics)
+	return err == nil && len(pl.gaps) == 0, err
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/tier/carrier"
 )
 
 // Topic is a topic as a backup has it.
@@ -16,9 +16,16 @@ type Topic struct {
 	Name       string
 	Partitions int
 	Configs    map[string]string // its own
+	Replicas   int
+
+	// AcceptGaps makes Plan and Read list missing records in Gaps. Otherwise they fail with ErrGaps.
+	AcceptGaps bool
+	Gaps       []string
+	At         time.Time // set by Plan; it may be a little before the requested point
 
 	c     *Catalog
 	point Point
+	plan  *plan
 	found *controller.Topic
 }
 
@@ -28,41 +35,71 @@ func (c *Catalog) Topic(p Point, name string) (*Topic, error) {
 	if !ok {
 		return nil, fmt.Errorf("cluster %s had no topic %q at %s", c.Cluster, name, p.At)
 	}
-	return &Topic{Name: name, Partitions: len(t.Partitions), Configs: maps.Clone(p.image.Config(controller.TopicConfig, name)), c: c, point: p, found: t}, nil
+	return &Topic{
+		Name: name, Partitions: len(t.Partitions), Configs: maps.Clone(p.image.Config(controller.TopicConfig, name)), Replicas: t.ReplicationFactor(),
+		c: c, point: p, found: t,
+	}, nil
+}
+
+// Plan locates the topic's records, so that gaps are known before anything is written. Read calls it if needed.
+func (t *Topic) Plan(ctx context.Context) error {
+	pl, err := t.c.settled(ctx, t.point, func(other *controller.Topic) bool { return other.ID == t.found.ID })
+	if err != nil {
+		return err
+	}
+	if len(pl.logs) == 0 {
+		pl.gaps = append(pl.gaps, t.Name+": the topic was new, and had not been backed up yet")
+	}
+	t.At = pl.At
+	t.Gaps = pl.gaps
+	if len(t.Gaps) > 0 && !t.AcceptGaps {
+		return gapsError(t.Gaps)
+	}
+	t.plan = pl
+	return nil
 }
 
 // Read calls emit with all records that consumers with read_committed could have read then, each partition's in order. dir is an empty directory for what is
 // in between.
 func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(partition int32, r kafkaproto.Record) error) error {
-	logs, err := t.c.plan(ctx, t.point, func(other *controller.Topic) bool { return other == t.found })
-	if err != nil {
-		return err
+	if t.plan == nil {
+		if err := t.Plan(ctx); err != nil {
+			return err
+		}
 	}
-	tiered, err := carrier.New(carrier.Options{Env: e, Store: t.c.store, ClusterID: t.c.Cluster, Dir: dir, Limits: carrier.Limits{Readers: readers}})
+	tiered, err := t.c.openCarrier(t.point, e, dir)
 	if err != nil {
 		return err
 	}
 	defer tiered.Close()
+	logs := t.plan.logs
+	skip := recordIn(&t.Gaps, t.AcceptGaps)
 	readers := make([]committedReader, t.Partitions)
-	for i := range readers {
-		id := kafkaproto.TopicPartition{Topic: t.found.ID, Partition: kafkaproto.PartitionID(i)}
-		h, r := logs[id], &readers[i]
+	for id, h := range logs {
+		r := &readers[id.Partition]
 		r.start = h.start
-		r.emit = func(rec kafkaproto.Record) error { return emit(int32(i), rec) }
-		if !h.tiered {
+		r.emit = func(rec kafkaproto.Record) error { return emit(int32(id.Partition), rec) }
+		if h.manifest == nil {
 			continue
 		}
-		below := *h
-		below.end = h.begin
-		err := tiered.EachObject(ctx, id, h.start, h.begin, func(batches []byte) error { return r.take(&below, batches) })
-		if err != nil {
-			return err
+		for _, o := range h.manifest.Objects {
+			batches, err := tiered.Batches(ctx, h.manifest.Log, &o)
+			if err != nil {
+				err = skipCorrupt(skip, err)
+			} else {
+				err = r.take(&history{end: o.Next}, batches)
+			}
+			if err != nil {
+				return err
+			}
 		}
 	}
-	wants := func(id chunkID, p *piece) bool { return logs[p.log()] != nil && logs[p.log()].needs(rankOf(id, p), p) }
-	chunks := t.c.needed(logs, kafkaproto.Timestamp(t.point.At.UnixMilli()))
-	return t.c.eachPiece(ctx, chunks, wants, nil, func(id kafkaproto.TopicPartition, batches []byte) error {
-		return readers[id.Partition].take(logs[id], batches)
+	return t.c.eachPiece(ctx, t.c.needed(logs, t.plan.timestamp()), pieceReader{
+		wants: func(id chunkID, p *piece) bool { return logs[p.log()] != nil && logs[p.log()].needs(rankOf(id, p), p) },
+		take: func(id kafkaproto.TopicPartition, batches []byte) error {
+			return readers[id.Partition].take(logs[id], batches)
+		},
+		skip: skip,
 	})
 }
 
@@ -142,6 +179,9 @@ func (r *committedReader) release() error {
 		err := kafkaproto.Records(r.waiting[n].Batch, func(rec kafkaproto.Record) error {
 			if rec.Offset < r.start {
 				return nil
+			}
+			if b := r.waiting[n]; b.TimestampType() == kafkaproto.LogAppendTime {
+				rec.Timestamp = b.MaxTimestamp()
 			}
 			return r.emit(rec)
 		})

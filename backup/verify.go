@@ -3,15 +3,17 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
 )
 
 // Verified is what Verify has found.
@@ -23,21 +25,39 @@ type Verified struct {
 
 // verification looks at the chunks of a backup.
 type verification struct {
-	c    *Catalog
-	ctx  context.Context
-	deep bool
-	read func(int64)
+	c     *Catalog
+	ctx   context.Context
+	deep  bool
+	read  func(int64)
+	pages sync.Map // names of the pages that pinned has checked
 
-	mu    sync.Mutex
-	found Verified
-	first kafkaproto.Timestamp // of all rounds: older ones were deleted
+	mu     sync.Mutex
+	found  Verified
+	oldest Point // that is retained; zero if there is none
 }
 
 // VerifyAll verifies the backups of all clusters in a store.
 func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read func(bytes int64)) (all Verified, err error) {
-	ids, err := Clusters(ctx, s)
-	for _, id := range ids {
-		c, err := Open(ctx, s, id, k)
+	roots, err := timeline.Roots(ctx, s, clustersFolder, "")
+	if err != nil {
+		return all, err
+	}
+	for o, err := range s.List(ctx, "") {
+		if err != nil {
+			return all, err
+		}
+		if root, _, ok := strings.Cut(o.Name, dataFolder); ok && !slices.Contains(roots, root) {
+			roots = append(roots, root)
+			all.Problems = append(all.Problems, clustersFolder+root+": it is missing")
+		}
+	}
+	for _, root := range roots {
+		if d, err := timeline.Read(ctx, s, root); err != nil {
+			all.Problems = append(all.Problems, err.Error())
+		} else if d.Retired {
+			continue
+		}
+		c, err := openRoot(ctx, s, root, k)
 		if errors.Is(err, ErrNoBackup) {
 			all.Problems = append(all.Problems, err.Error())
 			continue
@@ -45,27 +65,30 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 		if err != nil {
 			return all, err
 		}
+		c.Progress = read
 		v, err := c.Verify(ctx, deep, read)
 		if err != nil {
 			return all, err
 		}
-		all.Chunks, all.Bytes, all.Problems = all.Chunks+v.Chunks, all.Bytes+v.Bytes, append(all.Problems, v.Problems...)
+		all.Chunks += v.Chunks
+		all.Bytes += v.Bytes
+		all.Problems = append(all.Problems, v.Problems...)
 	}
-	return all, err
+	return all, nil
 }
 
-// Verify looks whether all that belongs to the backup is there, and as long as it was. With deep it reads everything, and checks every CRC. read is called
-// with the bytes of each chunk that was looked at. The cluster may go on meanwhile.
+// Verify plans a restore to the newest and the oldest point, and checks that every chunk exists with the right size. With deep it also verifies
+// all checksums, and that the objects of every pinned manifest exist. read is called with the size of each chunk. The cluster may be running.
 func (c *Catalog) Verify(ctx context.Context, deep bool, read func(bytes int64)) (Verified, error) {
-	v := &verification{c: c, ctx: ctx, deep: deep, read: read, first: c.times[0]}
+	v := &verification{c: c, ctx: ctx, deep: deep, read: read}
+	if err := v.plans(); err != nil {
+		v.problem("%v", err)
+	}
 	room := make(chan struct{}, readers)
 	var running sync.WaitGroup
 	for _, at := range c.times {
-		for node, chunks := range c.rounds[at].nodes {
-			for i, id := range chunks {
-				if i > 0 && id.seq != chunks[i-1].seq+1 || i == 0 && id.seq != 0 {
-					v.problem("%s: it is missing", strings.TrimSuffix(chunkName(c.Cluster, at, node, id.seq-1, false), lastSuffix))
-				}
+		for _, chunks := range c.rounds[at].nodes {
+			for _, id := range chunks {
 				room <- struct{}{}
 				running.Go(func() {
 					defer func() { <-room }()
@@ -109,14 +132,17 @@ func (v *verification) chunk(id chunkID) error {
 	if size != id.size {
 		return fmt.Errorf("%w: it has %d bytes of %d", ErrDamaged, id.size, size)
 	}
-	if previous := kafkaproto.Timestamp(binary.BigEndian.Uint64(chunk[previousAt:])); previous >= v.first {
-		if r := v.c.rounds[previous]; r == nil || r.nodes[id.node] == nil {
-			v.problem("%s: it, or its last part, is missing", strings.TrimSuffix(chunkName(v.c.Cluster, previous, id.node, 0, false), "-000000"))
+	if b := v.c.brokenBefore(id, table{previous: previousOf(chunk)}); b.why != "" {
+		v.problem("%s", b.why)
+	}
+	if n := len(pieces); n > 0 && pieces[n-1].kind() == kindSummary && v.retains(id) {
+		if _, found := slices.BinarySearch(v.c.metadata, pieces[n-1].Since); !found && pieces[n-1].Since != 0 {
+			v.problem("%s: it is missing", v.c.root+metadataFolder+timeName(pieces[n-1].Since))
 		}
 	}
 	if v.deep {
 		if chunk, err = v.c.get(v.ctx, id.name, -1); err == nil {
-			err = checkPieces(v.c.key, chunk, pieces)
+			err = v.pieces(id, chunk, pieces)
 		}
 		if err != nil {
 			return err
@@ -129,13 +155,16 @@ func (v *verification) chunk(id chunkID) error {
 	return nil
 }
 
-func checkPieces(k *Key, chunk []byte, pieces []piece) error {
-	data, err := decodeData(k, chunk)
+func (v *verification) pieces(id chunkID, chunk []byte, pieces []piece) error {
+	data, err := decodeData(v.c.key, chunk)
 	if err != nil {
 		return err
 	}
 	for i := range pieces {
 		rest, err := pieces[i].batches(data)
+		if err == nil && len(rest) > 0 && pieces[i].kind() == kindState && v.retains(id) {
+			err = v.pinned(rest)
+		}
 		for err == nil && len(rest) > 0 {
 			var b kafkaproto.Batch
 			if b, rest, err = kafkaproto.NextBatch(rest); err == nil {
@@ -147,4 +176,62 @@ func checkPieces(k *Key, chunk []byte, pieces []piece) error {
 		}
 	}
 	return nil
+}
+
+// plans reports the gaps that restores would have.
+func (v *verification) plans() error {
+	c := v.c
+	image, err := c.image(v.ctx, c.metadata[len(c.metadata)-1])
+	if err != nil || len(slices.Collect(image.Brokers())) == 0 {
+		return err // a cluster of controllers has no restore points
+	}
+	newest, err := c.Point(v.ctx, time.Time{})
+	if err != nil {
+		return err
+	}
+	points, err := c.retained(v.ctx, newest)
+	if err == nil {
+		err = c.listTiered(v.ctx, newest.lineage())
+	}
+	if err != nil {
+		return err
+	}
+	v.oldest = points[0]
+	last, err := c.settled(v.ctx, newest, allTopics)
+	if err != nil {
+		return err
+	}
+	first, err := c.plan(v.ctx, v.oldest, allTopics)
+	if err != nil {
+		return err
+	}
+	for _, pl := range []*plan{first, last} {
+		for _, gap := range pl.gaps {
+			v.problem("restore of %s to %s: %s", c.root, pl.At.Format(time.RFC3339), gap)
+		}
+	}
+	return nil
+}
+
+func (v *verification) retains(id chunkID) bool {
+	return v.oldest.image != nil && id.at >= v.oldest.timestamp()
+}
+
+// pinned checks that the objects of a pinned manifest exist. carrier.Verify checks their content.
+func (v *verification) pinned(data []byte) error {
+	m, err := decodePinned(data)
+	if err != nil {
+		return err
+	}
+	m.Pages = slices.DeleteFunc(m.Pages, func(p tier.PageRef) bool { // many manifests share a page
+		_, checked := v.pages.LoadOrStore(p.Name, true)
+		return checked
+	})
+	objects, err := v.oldest.lineage().Objects(v.ctx, v.c.store, m)
+	for _, o := range objects {
+		if !v.c.hasObject(m.Log, o) {
+			v.problem("%s/%s%s: it is missing or truncated, and restore points need it", v.c.root, tier.LogPrefix(m.Log), o.Name)
+		}
+	}
+	return err
 }

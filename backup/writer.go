@@ -5,16 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"hash/fnv"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/tier"
 )
 
 // Options of a Writer. All but Partitions, Key and Events are required.
@@ -34,6 +34,8 @@ type Options struct {
 
 // Events tell telemetry what happens. Each may be nil; none may block.
 type Events struct {
+	// Started: the writer has begun to run.
+	Started func(at time.Time)
 	// Done: a whole round is in the store.
 	Done func(at time.Time, bytes int64)
 	// Failed: a round is not in the store, or old ones could not be deleted. The next round has what it lacks.
@@ -42,11 +44,13 @@ type Events struct {
 
 // Writer puts the rounds of one node.
 type Writer struct {
-	o       Options
-	cluster string
-	at      map[kafkaproto.TopicPartition]position
-	known   bool                 // the cluster's marker is there
-	last    kafkaproto.Timestamp // the last whole round, 0: none
+	o           Options
+	root        string               // of the timeline
+	trustedFrom kafkaproto.Timestamp // earlier rounds are not continued
+	written     []string             // chunks of the last round
+	at          map[kafkaproto.TopicPartition]position
+	known       bool                 // the cluster's marker is there
+	last        kafkaproto.Timestamp // the last whole round, 0: none
 
 	metadata   uint64 // index of the image that was put last
 	metadataAt kafkaproto.Timestamp
@@ -60,6 +64,15 @@ type position struct {
 	seen  kafkaproto.Timestamp // of the last round in which next was the high watermark
 	whole kafkaproto.Timestamp // when the log was last put from its beginning
 	told  kafkaproto.Timestamp // of the last round with a piece of it
+
+	generation         uint64
+	start, tiered, cut kafkaproto.Offset // of that piece
+
+	pinned   *tier.Manifest
+	pinnedAt kafkaproto.Timestamp
+
+	copyBegan kafkaproto.Timestamp // of the periodic full copy in progress, 0: none
+	copyNext  kafkaproto.Offset
 }
 
 // NewWriter returns a Writer. Run it on a goroutine of its own.
@@ -69,20 +82,31 @@ func NewWriter(o Options) *Writer {
 
 // Run puts a round at each full interval of the wall clock, until ctx ends.
 func (w *Writer) Run(ctx context.Context) {
+	if f := w.o.Events.Started; f != nil {
+		f(w.o.Env.Clock.Now())
+	}
 	var took time.Duration
 	for {
 		next := w.next(w.o.Env.Clock.Now(), took)
-		t := w.o.Env.Clock.NewTimer(next.Sub(w.o.Env.Clock.Now()))
-		select {
-		case <-t.C():
-		case <-ctx.Done():
-			t.Stop()
+		if !w.sleep(ctx, next.Sub(w.o.Env.Clock.Now())) {
 			return
 		}
 		if err := w.round(ctx, kafkaproto.Timestamp(next.UnixMilli())); err != nil && ctx.Err() == nil {
 			w.failed(err)
 		}
 		took = w.o.Env.Clock.Now().Sub(next)
+	}
+}
+
+// sleep returns false if ctx ends first.
+func (w *Writer) sleep(ctx context.Context, d time.Duration) bool {
+	t := w.o.Env.Clock.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C():
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -117,6 +141,7 @@ type led struct {
 
 // round puts what is new since the last one.
 func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
+	leads := w.o.Leads()
 	image := w.o.Image()
 	var all []led
 	if w.o.Partitions != nil {
@@ -126,7 +151,10 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 			}
 		}
 	}
-	w.cluster = image.ClusterID()
+	w.root = timeline.Root(image.ClusterID(), image.Timeline().ID)
+	if err := w.checkLast(ctx); err != nil {
+		return err
+	}
 	if err := w.findLast(ctx, at); err != nil {
 		return err
 	}
@@ -135,56 +163,36 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	}
 	r := round{w: w, ctx: ctx, at: at, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
 	r.chunk.previous = w.last
-	for _, l := range all {
-		if err := r.add(l); err != nil {
-			return fmt.Errorf("log %s of %s: %w", l.p.ID(), l.p.TopicName(), err)
+	for i := range all {
+		if err := r.add(&all[i]); err != nil {
+			return fmt.Errorf("%s-%d: %w", all[i].p.TopicName(), all[i].p.ID().Partition, err)
 		}
 	}
-	if w.o.Leads() {
-		if err := w.putMetadata(ctx, image, at); err != nil {
-			return err
-		}
-	}
-	if err := r.put(true); err != nil {
+	if err := r.refresh(all); err != nil {
 		return err
 	}
-	w.at, w.last = r.positions, at
+	var metadata kafkaproto.Timestamp
+	if leads {
+		if err := w.putMetadata(ctx, image, at); err != nil {
+			r.failures = errors.Join(r.failures, err)
+		} else {
+			metadata = w.metadataAt
+		}
+	}
+	if err := r.finish(metadata); err != nil {
+		return err
+	}
+	w.at = r.positions
+	w.last = at
+	w.written = r.names
+	if r.failures != nil {
+		return r.failures
+	}
 	if f := w.o.Events.Done; f != nil {
 		f(timeOf(at), r.bytes)
 	}
 	return w.sweep(ctx)
 }
-
-// round collects what one round puts.
-type round struct {
-	w         *Writer
-	ctx       context.Context
-	at        kafkaproto.Timestamp
-	positions map[kafkaproto.TopicPartition]position
-	chunk     builder
-	seq       int
-	bytes     int64
-}
-
-// due returns from where on a log has to be put, and whether that is its beginning.
-func (r *round) due(l led) (from kafkaproto.Offset, whole bool) {
-	id := l.p.ID()
-	old, known := r.w.at[id]
-	begin := max(l.Start, l.Local, l.Tiered)
-	if known && old.epoch == l.Epoch && old.next <= l.High && old.next >= begin && r.at < r.w.expires(id, old.whole) && !r.overtaken(l) {
-		return old.next, false
-	}
-	return begin, true
-}
-
-// overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
-// would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
-func (r *round) overtaken(l led) bool {
-	old := r.w.at[l.p.ID()]
-	return old.next < l.High && partition.MayHaveExpired(l.p, old.next, old.seen)
-}
-
-var errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
 
 // expires is when a log is put anew. That differs from log to log, so that not all are put in the same round.
 func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestamp) kafkaproto.Timestamp {
@@ -194,123 +202,13 @@ func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestam
 	return whole + kafkaproto.Timestamp(ms*3/4+int64(h.Sum32())%(ms/4+1))
 }
 
-// add adds the pieces of one log.
-func (r *round) add(l led) error {
-	id := l.p.ID()
-	from, whole := r.due(l)
-	next := position{epoch: l.Epoch, next: l.High, seen: r.at, whole: r.w.at[id].whole, told: r.at}
-	if whole {
-		next.whole = r.at
-	}
-	idle := l.High <= from && !whole
-	if told := r.w.at[id].told; idle && r.at-told < kafkaproto.Timestamp(tellPause.Milliseconds()) {
-		next.told = told
-		r.positions[id] = next
-		return nil
-	}
-	r.positions[id] = next
-	cut := newCutter(r.at, l.p.TopicName())
-	p := piece{
-		Topic: id.Topic, Partition: id.Partition, Epoch: l.Epoch, Start: l.Start, From: from, Next: from, Cut: from, Tiered: l.Tiered, Whole: whole, Since: next.whole,
-	}
-	var cursor log.Cursor
-	for p.Next < l.High {
-		p.Position = uint32(len(r.chunk.data))
-		more, err := r.read(l, &p, cut, &cursor)
-		if err != nil {
-			r.chunk.data = r.chunk.data[:p.Position]
-			if _, lost := partition.SpanOf(l.p); lost != nil && p.From == from {
-				delete(r.positions, id) // another node leads now, and puts it
-				return nil
-			}
-			return err // part of the log may be put: this round must not count
-		}
-		p.Cut = cut.end(p.Next)
-		r.addPiece(&p)
-		p.Whole, p.From = false, p.Next
-		if !more {
-			break
-		}
-		if err := r.put(false); err != nil {
-			return err
-		}
-	}
-	if !whole && r.overtaken(l) { // while it was being read
-		return errOvertaken
-	}
-	if p.Whole || idle { // it is empty, all of it is in the tier, or a new leader shall find out how far it is
-		p.Position = uint32(len(r.chunk.data))
-		r.addPiece(&p)
-	}
-	return nil
-}
-
-func (r *round) addPiece(p *piece) {
-	data := r.chunk.data[p.Position:]
-	p.Length, p.Sum = uint32(len(data)), crc32.Checksum(data, castagnoli)
-	r.chunk.pieces = append(r.chunk.pieces, *p)
-}
-
-// read appends batches to the chunk until it is full or the log ends. It returns whether there are more.
-func (r *round) read(l led, p *piece, cut *cutter, cursor *log.Cursor) (more bool, err error) {
-	for p.Next < l.High {
-		room := chunkBytes - len(r.chunk.data)
-		if room <= 0 {
-			return true, nil
-		}
-		read, err := l.p.ReadLog(l.Epoch, p.Next, min(room, 1<<20), cursor)
-		if err != nil {
-			return false, err
-		}
-		from := len(r.chunk.data)
-		r.chunk.data, err = read.Append(r.chunk.data)
-		read.Release()
-		if err != nil {
-			return false, err
-		}
-		if len(r.chunk.data) == from {
-			p.Next = l.High // only offsets without records follow
-			break
-		}
-		for rest := r.chunk.data[from:]; len(rest) > 0; {
-			b, tail, err := kafkaproto.NextBatch(rest)
-			if err != nil {
-				return false, err
-			}
-			if b.BaseOffset() >= l.High { // not committed when the round began
-				r.chunk.data = r.chunk.data[:len(r.chunk.data)-len(rest)]
-				p.Next = l.High
-				break
-			}
-			cut.add(b)
-			p.Next, rest = b.NextOffset(), tail
-		}
-	}
-	return false, nil
-}
-
-// put puts the chunk that was collected. The last one of a round is put even if it is empty: it says that the round is whole.
-func (r *round) put(last bool) error {
-	data, err := r.chunk.encode(r.w.o.Key)
-	if err != nil {
-		return err
-	}
-	name := chunkName(r.w.cluster, r.at, r.w.o.NodeID, r.seq, last)
-	if err := r.w.put(r.ctx, name, data); err != nil {
-		return err
-	}
-	r.seq, r.bytes = r.seq+1, r.bytes+int64(len(data))
-	r.chunk.pieces, r.chunk.data = nil, r.chunk.data[:0]
-	return nil
-}
-
 // errOther: another process of this node has put something else under the same name. The next round has another one.
 var errOther = errors.New("the clock was set back: there is another object of that time")
 
 // put creates an object. One that is there may have been made by an earlier try.
 func (w *Writer) put(ctx context.Context, name string, data []byte) error {
 	if !w.known {
-		_, err := w.o.Store.Put(ctx, clustersFolder+w.cluster, bytes.NewReader([]byte{'\n'}), objstore.Absent)
+		_, err := w.o.Store.Put(ctx, clustersFolder+w.root, bytes.NewReader([]byte{'\n'}), objstore.Absent)
 		if err != nil && !errors.Is(err, objstore.ErrConflict) {
 			return err
 		}

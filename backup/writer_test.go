@@ -53,7 +53,7 @@ func TestANewTopicIsNotLookedForInTheBackup(t *testing.T) {
 		return objstore.Fault{}
 	})
 	w := NewWriter(Options{Store: bucket.Store("", objstore.Options{Env: env.System(), Attempts: 1}), Interval: 10 * time.Second})
-	w.cluster = "C"
+	w.root = "C"
 	for epoch, looks := range []bool{false, true} {
 		lists = 0
 		all := []led{{new(partition.Partition), partition.Span{Epoch: kafkaproto.LeaderEpoch(epoch), High: 5}}}

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"sync"
 	"time"
 
@@ -29,6 +31,8 @@ type CopiedHeader struct {
 type Filler struct {
 	client  *kgo.Client
 	topic   string
+	large   *kgo.Client        // for large records
+	configs *map[string]string // applied by Close; a pointer keeps Filler comparable
 	mu      sync.Mutex
 	failed  error
 	records int64
@@ -37,39 +41,79 @@ type Filler struct {
 
 // CreateAndFill creates a topic, with properties of its own, and returns a Filler for it. It is an error if the topic exists.
 func CreateAndFill(ctx context.Context, t Target, topic string, partitions int, configs map[string]string) (*Filler, error) {
-	client, err := t.Connect(ctx, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1<<20),
-		kgo.RecordDeliveryTimeout(time.Minute), kgo.MaxBufferedRecords(100_000), kgo.MaxBufferedBytes(64<<20))
-	if err != nil {
-		return nil, err
-	}
-	own := map[string]*string{}
-	for name, value := range configs {
-		own[name] = &value
-	}
+	return CreateAndFillReplicated(ctx, t, topic, partitions, -1, configs)
+}
+
+// maxCopiedBatch bounds a batch, and so a record before compression. It is just below the default of socket.request.max.bytes.
+const maxCopiedBatch = 99 << 20
+
+// fillConfigs apply while a topic is filled, so that it accepts every record that it once held, with its timestamp.
+var fillConfigs = map[string]string{
+	"max.message.bytes":               strconv.Itoa(math.MaxInt32),
+	"message.timestamp.type":          "CreateTime",
+	"message.timestamp.before.max.ms": strconv.FormatInt(math.MaxInt64, 10),
+	"message.timestamp.after.max.ms":  strconv.FormatInt(math.MaxInt64, 10),
+}
+
+// CreateAndFillReplicated is CreateAndFill with a replication factor; -1 is the cluster's default.
+func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partitions int, replicas int16, configs map[string]string) (*Filler, error) {
 	if partitions > math.MaxInt32 {
 		return nil, fmt.Errorf("%d partitions", partitions)
 	}
-	if _, err := kadm.NewClient(client).CreateTopic(ctx, int32(partitions), -1, own, topic); err != nil {
-		client.Close()
+	f := &Filler{topic: topic, configs: &configs}
+	own := map[string]*string{}
+	for _, layer := range []map[string]string{configs, fillConfigs} {
+		for name, value := range layer {
+			own[name] = &value
+		}
+	}
+	connect := func(batchBytes int32) (*kgo.Client, error) {
+		// No delivery timeout: the client would measure it from each record's old timestamp.
+		return t.Connect(ctx, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batchBytes),
+			kgo.RecordRetries(30), kgo.MaxBufferedRecords(100_000), kgo.MaxBufferedBytes(maxCopiedBatch))
+	}
+	var err error
+	if f.client, err = connect(2 * largeRecord); err != nil {
+		return nil, err
+	}
+	if f.large, err = connect(maxCopiedBatch); err != nil {
+		f.client.Close()
+		return nil, err
+	}
+	if _, err := kadm.NewClient(f.client).CreateTopic(ctx, int32(partitions), replicas, own, topic); err != nil {
+		f.client.Close()
+		f.large.Close()
 		return nil, fmt.Errorf("create topic %s: %w", topic, err)
 	}
-	return &Filler{client: client, topic: topic}, nil
+	return f, nil
 }
+
+// largeRecord is the size from which a record is sent in a batch of its own. Other batches stay small enough for any consumer.
+const largeRecord = 500_000
 
 // Write writes a record. It waits while too many are on their way. The error may be that of an earlier record.
 func (f *Filler) Write(ctx context.Context, r CopiedRecord) error {
 	out := &kgo.Record{Partition: r.Partition, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
+	size := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + 2
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
 	}
-	f.client.Produce(ctx, out, func(r *kgo.Record, err error) {
+	done := func(r *kgo.Record, err error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if err != nil && f.failed == nil {
 			f.failed = err
 		}
 		f.records, f.bytes = f.records+1, f.bytes+int64(len(r.Key)+len(r.Value))
-	})
+	}
+	if size < largeRecord {
+		f.client.Produce(ctx, out, done)
+	} else if err := f.client.Flush(ctx); err != nil {
+		return err
+	} else {
+		done(out, f.large.ProduceSync(ctx, out).FirstErr())
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failed
@@ -82,13 +126,34 @@ func (f *Filler) Written() (records, bytes int64) {
 	return f.records, f.bytes
 }
 
-// Close waits until all records are acknowledged.
+// Close waits until all records are acknowledged, and then gives the topic its final configs.
 func (f *Filler) Close(ctx context.Context) error {
 	defer f.client.Close()
-	if err := f.client.Flush(ctx); err != nil {
+	defer f.large.Close()
+	if err := errors.Join(f.client.Flush(ctx), f.applyConfigs(ctx)); err != nil {
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failed
+}
+
+// applyConfigs reverts fillConfigs.
+func (f *Filler) applyConfigs(ctx context.Context) error {
+	var changes []kadm.AlterConfig
+	for name := range fillConfigs {
+		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
+		if value, ok := (*f.configs)[name]; ok {
+			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
+		}
+		changes = append(changes, change)
+	}
+	responses, err := kadm.NewClient(f.client).AlterTopicConfigs(ctx, changes, f.topic)
+	for _, r := range responses {
+		err = errors.Join(err, r.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("set the configs of topic %s: %w", f.topic, err)
+	}
+	return nil
 }

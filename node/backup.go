@@ -36,7 +36,8 @@ func backUp(n *Node) {
 func deleteDelay(n *Node) time.Duration {
 	d := n.o.Config.Duration("remote.log.delete.delay.ms")
 	if n.o.Config.Bool("backup.enable") {
-		d = max(d, n.o.Config.Duration("backup.retention.ms"))
+		retention := n.o.Config.Duration("backup.retention.ms")
+		d = max(d, retention, d+retention) // the sum may overflow
 	}
 	return d
 }

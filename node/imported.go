@@ -21,11 +21,11 @@ func openImport(n *Node) error {
 
 // firstImage returns the metadata of a restore or an import, if the cluster has not begun with it yet.
 func firstImage(n *Node) (*controller.Image, *quorum.KafkaEnd, error) {
-	if n.kafka.imported == nil {
-		image, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+	image, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
+	if image != nil || err != nil || n.kafka.imported == nil {
 		return image, nil, err
 	}
-	image, err := n.kafka.imported.Image()
+	image, err = n.kafka.imported.Image()
 	if image == nil {
 		return nil, nil, err
 	}
@@ -35,8 +35,8 @@ func firstImage(n *Node) (*controller.Image, *quorum.KafkaEnd, error) {
 
 // removeFirstImage notes that the cluster has begun.
 func removeFirstImage(n *Node) error {
-	if n.kafka.imported == nil {
-		return backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0])
+	if err := backup.RemoveImage(n.o.Env.FS, n.settings.dirs[0]); err != nil || n.kafka.imported == nil {
+		return err
 	}
 	return n.kafka.imported.Joined()
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -62,7 +62,11 @@ func openStore(ctx context.Context, n *Node) error {
 		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
 		n.running.Go(func() { probeAgain(n, store) })
 	}
+	if err := timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, n.quorum.Image().Timeline().ID); err != nil {
+		return err
+	}
 	n.objects.store = store
+	maintainStore(n)
 	return nil
 }
 
@@ -83,36 +87,17 @@ func openCarrier(ctx context.Context, n *Node) error {
 			cache = min(cache, int64(total/20))
 		}
 	}
+	own := n.quorum.Image().Timeline()
 	var err error
 	n.objects.carrier, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
+		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.dirs[0].path, BackedUp: c.Bool("backup.enable"),
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
 		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(),
 	})
-	if err == nil {
-		n.running.Go(func() { sweepStore(n) })
-	}
 	return err
-}
-
-// sweepInterval is how often the active controller looks for what topics have left in the store.
-const sweepInterval = 24 * time.Hour
-
-func sweepStore(n *Node) {
-	for sleep(n.ending, n.o.Env.Clock, sweepInterval) {
-		if !isActiveController(n) {
-			continue
-		}
-		err := n.objects.carrier.Sweep(n.ending, func(id kafkaproto.TopicID) bool {
-			_, ok := n.quorum.Image().TopicByID(id)
-			return ok
-		})
-		if err != nil && n.ending.Err() == nil {
-			n.log.Warn("cannot delete orphaned objects from the object store, retrying in a day", "error", err)
-		}
-	}
 }
 
 // probeAgain looks at the store until it answers. If it then turns out that the store must not be used, the node ends: nothing else would keep two

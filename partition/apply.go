@@ -182,6 +182,7 @@ func (s *step) settings(t *controller.Topic, old *hosted) *topic {
 		return old.settings
 	}
 	settings := s.newSettings(t.Name)
+	settings.generation = s.next.Generation(t.ID)
 	settings.held = s.next.BackStep() != ""
 	if old != nil {
 		settings.traffic = old.settings.traffic
@@ -331,7 +332,7 @@ func (s *step) delete() {
 		part, known := s.next.Partition(p.id)
 		// With backups Carrier.Sweep deletes what the store has, as a restore may need it yet.
 		if c := s.m.carrier; c != nil && !known && !s.all && p.tiering.Load() != nil && !s.m.config.Bool("backup.enable") {
-			defer c.Forget(p.id, math.MaxInt32)
+			defer c.Forget(storageID(p), math.MaxInt32)
 		}
 		if known {
 			p.retire(notLeader, leaderHint{part.Leader, part.LeaderEpoch})

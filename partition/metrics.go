@@ -137,6 +137,8 @@ func storeTraffic(h *hosted) *StoreTraffic {
 			has := t.lead.Stock()
 			s.Objects, s.Bytes = s.Objects+has.Objects, s.Bytes+has.Bytes
 			s.WaitingSegments, s.WaitingBytes = s.WaitingSegments+has.WaitingSegments, s.WaitingBytes+has.WaitingBytes
+			s.Unavailable += has.Unavailable
+			s.Failing += has.Failing
 		}
 	}
 	return s

@@ -99,7 +99,7 @@ func (p *Partition) lead(a replication.Decided) {
 	old.stop()
 	n.notify()
 	p.logMoved() // the ends may have moved since they were read above, and that was reported to the old epoch
-	carry(p, len(a.ISR) == 1 && len(a.Replicas) > 1)
+	carry(p, len(a.ISR), len(a.Replicas))
 }
 
 // reassign applies a change of the replicas or the ISR within the leader epoch that this node leads already. It returns false for any
@@ -152,7 +152,7 @@ func (p *Partition) become(why error, leader leaderHint, f *following) {
 	old.stop()
 	n.notify()
 	p.dropUnverified(why)
-	carry(p, false)
+	carry(p, 0, 0)
 }
 
 // configure applies new settings of the topic.
@@ -161,7 +161,7 @@ func (p *Partition) configure(t *topic) {
 	p.mu.Lock()
 	moved := p.unavailable == nil && p.leader.Configure(t.rules)
 	p.unlockAndNotify(moved)
-	carry(p, false)
+	carry(p, 0, 0)
 }
 
 // logMoved is the engine's callback: the log was written, flushed, cut at its start, or has failed.

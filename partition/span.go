@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier"
 )
 
 // Span is what a log has at one moment, as a backup needs to know it.
@@ -14,13 +15,29 @@ type Span struct {
 	Local  kafkaproto.Offset // the first one on this disk
 	Tiered kafkaproto.Offset // up to here an object store has the log, -1: it has nothing
 	High   kafkaproto.Offset // high watermark
+
+	Generation uint64         // controller.Image.Generation
+	Manifest   *tier.Manifest // ends at Tiered; nil if the log has none, or it has not been read
 }
 
 // SpanOf returns that of a partition that this node leads, else an error.
 func SpanOf(p *Partition) (Span, error) {
-	v := p.snapshot(kafkaproto.NoLeaderEpoch)
+	topic := p.topic.Load()
 	ends := p.log().Ends()
-	return Span{Epoch: v.metadataLeader.epoch, Start: ends.Start, Local: ends.Local, Tiered: tieredEnd(p.log()), High: v.high}, v.err
+	s := Span{Start: ends.Start, Local: ends.Local, Tiered: tieredEnd(p.log()), Generation: topic.generation}
+	if t := p.tiering.Load(); t != nil {
+		if m := t.lead.Manifest(); m != nil && m.Next() > s.Start {
+			s.Manifest = m
+			s.Tiered = m.Next()
+			s.Start = max(s.Start, m.Start)
+		} else if m != nil {
+			s.Tiered = kafkaproto.NoOffset
+		}
+	}
+	v := p.snapshot(kafkaproto.NoLeaderEpoch)
+	s.Epoch = v.metadataLeader.epoch
+	s.High = max(v.high, s.Start, s.Local, s.Tiered) // a new leader's high watermark may lag
+	return s, v.err
 }
 
 // MayHaveExpired is log.Carried.MayHaveExpired for the partition's log.

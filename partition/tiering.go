@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
@@ -22,17 +23,17 @@ type tiering struct {
 	patience time.Duration
 }
 
-// storePatience is how long a new leader that may lack committed records waits for the store, which may have them. That is so after an unclean election:
-// then this node alone is in the ISR. If the store does not answer in time, the leader goes on without those records. A leader without any records waits
-// until the store answers, unless the topic is new: its disk may be a new one, and what it began at offset 0 would be held against all that the store has.
+// storePatience is how long appends wait for the store on a new leader that may lack committed records, as after an unclean election. The leader
+// then continues without those records. There is no limit for the only in-sync replica if its log is empty and has no tiering state: its disk
+// may have been replaced, and appending at offset 0 would discard everything in the store.
 const storePatience = 10 * time.Second
 
 // tieredSegment bounds the segments of tiered logs, which are what is uploaded and deleted as one.
 const tieredSegment = 64 << 20
 
-// carry begins, changes or ends the uploading, after the leadership or the topic's settings have changed. alone says that this node alone is in the ISR,
-// and there are other replicas. Manager.applying is held.
-func carry(p *Partition, alone bool) {
+// carry starts, reconfigures or stops uploading after a change of leadership or topic settings. inSync and replicas are the sizes of the ISR and
+// the replica set if this node has just been elected, else 0. Manager.applying is held.
+func carry(p *Partition, inSync, replicas int) {
 	c, settings := p.manager.carrier, p.topic.Load().tiering()
 	epoch, err := p.Epoch()
 	wanted := c != nil && err == nil && settings != nil
@@ -52,10 +53,11 @@ func carry(p *Partition, alone bool) {
 		return
 	}
 	t := &tiering{p: p, epoch: epoch}
-	switch {
-	case epoch > 0 && p.log().Ends().Next == 0:
+	_, recorded := log.Carry(p.log()).Tiered()
+	switch empty := epoch > 0 && p.log().Ends().Next == 0; {
+	case empty && inSync == 1 && !recorded:
 		t.patience = math.MaxInt64
-	case alone:
+	case empty, inSync == 1 && replicas > 1:
 		t.patience = p.manager.elapsed() + storePatience
 	}
 	t.lead = c.Lead(t, epoch, *settings)
@@ -66,7 +68,7 @@ func carry(p *Partition, alone bool) {
 // untier gives up what the store has of a log whose topic is not tiered any more. The leader deletes it.
 func untier(p *Partition, leads bool) {
 	if epoch, _ := p.Epoch(); leads && p.manager.carrier != nil {
-		p.manager.carrier.Forget(p.id, epoch) // at once: if the topic is tiered again, Carrier.Lead has to know of it
+		p.manager.carrier.Forget(storageID(p), epoch) // at once: if the topic is tiered again, Carrier.Lead has to know of it
 	}
 	go func() { // it waits for the disk
 		p.role.RLock()
@@ -81,7 +83,7 @@ func (t *topic) tiering() *carrier.Settings {
 	if !c.Tiering.Enable {
 		return nil
 	}
-	s := &carrier.Settings{Copy: !c.Tiering.CopyDisable, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1}
+	s := &carrier.Settings{Copy: !c.Tiering.CopyDisable, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1, Generation: t.generation}
 	if c.CleanupDelete {
 		s.Retention, s.LocalRetention = tier.Retention{Time: c.Retention, Bytes: c.RetentionBytes}, c.Tiering.LocalRetention
 	}
@@ -157,7 +159,21 @@ type storeChecker struct{ m *Manager }
 // CheckStored implements log.StoreChecker.
 func (s storeChecker) CheckStored(l *log.Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset)) {
 	p, err := s.m.Partition(l.ID())
-	s.m.carrier.Check(l, from, to, err == nil && p.tiering.Load() != nil, done)
+	if err != nil {
+		done(from)
+		return
+	}
+	t := p.tiering.Load()
+	if t != nil && t.lead.Err() != nil {
+		done(from)
+		return
+	}
+	s.m.carrier.CheckAs(l, storageID(p), from, to, t != nil, done)
+}
+
+// storageID returns the id under which the partition is tiered.
+func storageID(p *Partition) kafkaproto.TopicPartition {
+	return timeline.StorageID(p.id, p.topic.Load().generation)
 }
 
 // readCold reads what only the store has. If that is on its way, the answer is empty, and the waiters fire when it has come.
@@ -250,7 +266,7 @@ func (r *round) adopt(now time.Time, f *following) {
 	at, err := r.askOffset(f, EarliestLocalTimestamp)
 	var s carrier.State
 	if err == nil {
-		s, err = c.StateAt(r.ctx, f.p.id, at)
+		s, err = c.StateAt(r.ctx, storageID(f.p), at)
 	}
 	if err == nil {
 		err = f.change(func() error {

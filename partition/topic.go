@@ -26,6 +26,7 @@ type topic struct {
 
 	mirror     bool                   // only a link writes to it; see mirror.go
 	promotedAt kafkaproto.LeaderEpoch // controller.Origin.PromotedAt
+	generation uint64                 // controller.Image.Generation
 
 	throttledIn, throttledOut replicaNames // throttled as a follower, and as a leader
 

@@ -1,17 +1,20 @@
 package telemetry
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/internal/env"
 )
 
 type backupMetrics struct {
 	bytes, failures prometheus.Counter
 	last            *atomic.Int64 // Unix time of the last whole round in seconds, 0: none
+	started         *atomic.Int64 // Unix time at which the writer started, 0: backups are off
 }
 
 func newBackupMetrics(r *prometheus.Registry) backupMetrics {
@@ -19,16 +22,32 @@ func newBackupMetrics(r *prometheus.Registry) backupMetrics {
 		bytes:    counter(r, "streambus_backup_bytes_total", "Bytes uploaded to the backup by this node."),
 		failures: counter(r, "streambus_backup_failures_total", "Backup rounds that failed."),
 		last:     new(atomic.Int64),
+		started:  new(atomic.Int64),
 	}
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "streambus_backup_last_timestamp_seconds", Help: "Unix time up to which this node's backup is complete; 0 without a backup.",
 	}, func() float64 { return float64(m.last.Load()) }))
+	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "streambus_backup_age_seconds", Help: "Time since this node's last complete backup round, or since its start if there is none; 0 if backups are off.",
+	}, func() float64 { return m.age().Seconds() }))
 	return m
 }
+
+func (m backupMetrics) age() time.Duration {
+	since := cmp.Or(m.last.Load(), m.started.Load())
+	if since == 0 {
+		return 0
+	}
+	return env.System().Clock.Now().Sub(time.Unix(since, 0))
+}
+
+// BackupAge returns the time since the last complete backup round, or since the start if there is none. It is 0 if backups are off.
+func (m *Metrics) BackupAge() time.Duration { return m.backup.age() }
 
 // BackupEvents returns the handlers of the backup's events.
 func (m *Metrics) BackupEvents() backup.Events {
 	return backup.Events{
+		Started: func(at time.Time) { m.backup.started.Store(at.Unix()) },
 		Done: func(at time.Time, bytes int64) {
 			m.backup.last.Store(at.Unix())
 			m.backup.bytes.Add(float64(bytes))

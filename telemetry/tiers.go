@@ -33,14 +33,27 @@ var waitingBytes = family{
 	name: "streambus_tier_waiting_bytes", kind: "gauge", help: "Bytes of closed segments waiting for upload.",
 }
 
-// waitingForStore is how many bytes are to be uploaded.
-func waitingForStore(traffic []partition.TopicTraffic) (sum int64) {
+var unavailableTiered = family{
+	name: "streambus_tier_unavailable_partitions", kind: "gauge", help: "Partitions led here whose manifest is missing, corrupt or behind what was uploaded.",
+}
+
+var failingTiered = family{
+	name: "streambus_tier_failing_partitions", kind: "gauge", help: "Partitions led here with a failed object store request that is being retried.",
+}
+
+// appendTierGauges appends the gauges that sum over all tiered topics.
+func appendTierGauges(dst []byte, traffic []partition.TopicTraffic) []byte {
+	var sum carrier.Stock
 	for i := range traffic {
 		if s := traffic[i].Store; s != nil {
-			sum += int64(s.WaitingBytes)
+			sum.WaitingBytes += s.WaitingBytes
+			sum.Unavailable += s.Unavailable
+			sum.Failing += s.Failing
 		}
 	}
-	return sum
+	dst = waitingBytes.sample(waitingBytes.header(dst), int64(sum.WaitingBytes))
+	dst = unavailableTiered.sample(unavailableTiered.header(dst), int64(sum.Unavailable))
+	return failingTiered.sample(failingTiered.header(dst), int64(sum.Failing))
 }
 
 // StoreRequest observes the requests to the object store.

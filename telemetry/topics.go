@@ -40,7 +40,7 @@ func (*topicTraffic) families() (all []*family) {
 	for i := range topicRows {
 		all = append(all, &topicRows[i].family)
 	}
-	return append(all, &waitingBytes)
+	return append(all, &waitingBytes, &unavailableTiered, &failingTiered)
 }
 
 func (c *topicTraffic) read() reading { return trafficReading{c, c.traffic()} }
@@ -64,7 +64,7 @@ func (t trafficReading) write(dst []byte, own *selection) []byte {
 	for _, r := range topicRows {
 		dst = labels.write(dst, &r.family, func(i int) (float64, bool) { return float64(*r.of(&topics[i])), true })
 	}
-	return waitingBytes.sample(waitingBytes.header(dst), waitingForStore(t.all))
+	return appendTierGauges(dst, t.all)
 }
 
 // sumOthers returns the selected topics, and the sum of the others.

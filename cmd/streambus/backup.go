@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,7 +26,7 @@ there, with or without the cluster.`,
 		Example: `  streambus backup list 's3://bucket/prefix?region=eu-west-1'
   streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties`,
 	}
-	c.AddCommand(newBackupList(a), newBackupRestore(a), newBackupVerify(a), newBackupCopy(a))
+	c.AddCommand(newBackupList(a), newBackupRestore(a), newBackupVerify(a), newBackupCopy(a), newBackupRetire(a))
 	group(c)
 	return c
 }
@@ -31,16 +34,23 @@ there, with or without the cluster.`,
 // backupKey are the flags that say how a backup is decrypted.
 type backupKey struct {
 	file             string
+	oldFiles         []string
 	allowUnencrypted bool
 }
 
 func (k *backupKey) add(c *cobra.Command, usagePrefix string) {
 	c.Flags().StringVar(&k.file, "key-file", "", usagePrefix+"the file that backup.key.file named")
+	c.Flags().StringArrayVar(&k.oldFiles, "old-key-file", nil, usagePrefix+"a key file from before a rotation (repeatable)")
 	c.Flags().BoolVar(&k.allowUnencrypted, "allow-unencrypted", false, usagePrefix+"with a key, also trust objects written before the key was set")
 }
 
 func (k *backupKey) read() (*backup.Key, error) {
 	key, err := backup.ReadKey(k.file)
+	for _, file := range k.oldFiles {
+		old, oldErr := backup.ReadKey(file)
+		key = key.WithPrevious(old)
+		err = errors.Join(err, oldErr)
+	}
 	if k.allowUnencrypted {
 		key = key.AllowUnencrypted()
 	}
@@ -49,17 +59,18 @@ func (k *backupKey) read() (*backup.Key, error) {
 
 // backupSource are the flags that say which backup is meant.
 type backupSource struct {
-	cluster string
-	key     backupKey
+	backup.Selection
+	key backupKey
 }
 
 func (s *backupSource) add(c *cobra.Command) {
-	c.Flags().StringVar(&s.cluster, "cluster", "", "the cluster's id, if the store has backups of several")
+	c.Flags().StringVar(&s.Cluster, "cluster", "", "the cluster's id, if the store has backups of several")
+	c.Flags().StringVar(&s.Timeline, "timeline", "", "the timeline's id, as shown by backup list")
 	s.key.add(c, "")
 }
 
 func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, error) {
-	store, err := objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4, MaxInFlight: 64})
+	store, err := openBackupStore(url)
 	if err != nil {
 		return nil, err
 	}
@@ -67,37 +78,81 @@ func (s *backupSource) open(ctx context.Context, url string) (*backup.Catalog, e
 	if err != nil {
 		return nil, err
 	}
-	return backup.Open(ctx, store, s.cluster, key)
+	return backup.OpenTimeline(ctx, store, s.Selection, key)
+}
+
+func openBackupStore(url string) (*objstore.Store, error) {
+	return objstore.Open(url, objstore.Options{Env: env.System(), Attempts: 4, MaxInFlight: 64})
 }
 
 func newBackupList(a *app) *cobra.Command {
 	var src backupSource
 	c := &cobra.Command{
 		Use:     "list URL",
-		Short:   "Show between which times a cluster can be restored",
+		Short:   "Show the timelines and restore points of a backup",
 		Example: "  streambus backup list 's3://bucket/prefix?region=eu-west-1'",
 		Args:    takes(1, 1),
 	}
 	src.add(c)
 	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
-		catalog, err := src.open(ctx, args[0])
+		store, err := openBackupStore(args[0])
 		if err != nil {
 			return nil, err
 		}
+		timelines, err := backup.Timelines(ctx, store, src.Cluster)
+		if err != nil {
+			return nil, err
+		}
+		catalog, err := src.open(ctx, args[0])
+		if errors.Is(err, backup.ErrAmbiguous) {
+			return &listedBackup{Timelines: timelines}, nil
+		} else if err != nil {
+			return nil, err
+		}
+		bar := a.progress("B", 0)
+		defer bar.Done()
+		catalog.Progress = bar.Add
 		s, err := catalog.Summary(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return &listedBackup{s}, nil
+		return &listedBackup{&s, timelines}, nil
 	})
 }
 
-type listedBackup struct{ backup.Summary }
+type listedBackup struct {
+	*backup.Summary                   // nil if a timeline must be chosen
+	Timelines       []backup.Timeline `json:"timelines"`
+}
 
-// WriteTable prints a line for each thing.
+// WriteTable prints the selected timeline's summary, and then all timelines.
 func (l *listedBackup) WriteTable(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "cluster    %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, beside what tiered topics have in the store\n",
-		l.Cluster, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), time.Since(l.Newest).Round(time.Second), l.Moments, l.Brokers, l.Topics, l.Partitions,
+	if l.Summary == nil {
+		fmt.Fprintln(w, "The backup has several timelines. Choose one with --timeline.")
+	} else if err := l.writeSummary(w); err != nil {
+		return err
+	}
+	format := func(t time.Time) string {
+		if t.IsZero() {
+			return "-"
+		}
+		return t.Local().Format(time.RFC3339)
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nTIMELINE\tPARENT\tFORKED AT\tFIRST ROUND\tLAST ROUND\tHEARTBEAT")
+	for _, t := range l.Timelines {
+		heartbeat := format(t.Heartbeat)
+		if t.Retired {
+			heartbeat = "retired"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", t.ID, cmp.Or(t.Parent, "-"), format(t.ForkedAt), format(t.Oldest), format(t.Newest), heartbeat)
+	}
+	return table.Flush()
+}
+
+func (l *listedBackup) writeSummary(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, beside what tiered topics have in the store\n",
+		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), time.Since(l.Newest).Round(time.Second), l.Moments, l.Brokers, l.Topics, l.Partitions,
 		cli.FormatBytes(l.Bytes))
 	return err
 }

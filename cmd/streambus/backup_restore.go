@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,37 +13,42 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/takeover/disk"
 )
 
 // restoring has the flags of backup restore.
 type restoring struct {
-	a        *app
-	src      backupSource
-	node     sourceFlags
-	to       string
-	topic    string
-	dry      bool
-	metadata bool
-	format   func() (cli.Format, error)
+	a          *app
+	src        backupSource
+	node       sourceFlags
+	to         string
+	topic      string
+	dry        bool
+	metadata   bool
+	acceptGaps bool
+	replicas   int16
+	format     func() (cli.Format, error)
 }
 
 func newBackupRestore(a *app) *cobra.Command {
 	r := &restoring{a: a}
 	c := &cobra.Command{
 		Use:   "restore URL",
-		Short: "Make a node's data directories anew from a backup, or one topic in a running cluster",
-		Long: `Writes the data directories of one node as they were at the newest moment of the backup, or at --to. Run it for each node of the
-cluster, with the flags or the server.properties that the node is served with, then start them all as usual. It needs no running
-cluster, and its directories must be empty. The nodes of the old cluster must not come back: both would write to the same place.
+		Short: "Restore a node's data directories, or one topic into a running cluster",
+		Long: `Restores the data directories of one node to the newest restore point, or to --to. Run it on each node with that node's
+configuration and empty directories, then start them all. The restored cluster gets a new timeline in the store, so it never
+modifies the original's backup or tiered data. If the backup lacks any data, the restore fails and lists the gaps.
 
-With --topic it writes what consumers could read of that topic then into a new topic of a running cluster.
-With --metadata it restores only the metadata, for nodes that have their logs and have lost the directory raft.`,
+With --topic it writes that topic's committed records into a new topic of a running cluster.
+With --metadata it restores only the metadata, for nodes that have their logs but have lost the raft directory.`,
 		Example: `  streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties
   streambus backup restore file:///mnt/backup --data-dir ./data --to 2026-05-01T12:00:00Z
   streambus backup restore file:///mnt/backup --topic orders:orders-before --to 3h -b broker1:9092`,
@@ -54,8 +60,10 @@ With --metadata it restores only the metadata, for nodes that have their logs an
 	f := c.Flags()
 	f.StringVar(&r.to, "to", "", "restore what was there at this time: 2006-01-02T15:04:05Z, or a duration ago as 3h")
 	f.StringVar(&r.topic, "topic", "", "restore this topic alone, into the cluster at --bootstrap: NAME, or NAME:NEW under another name")
-	f.BoolVar(&r.dry, "dry-run", false, "only say what would be restored")
+	f.BoolVar(&r.dry, "dry-run", false, "plan the restore and report gaps, but write nothing")
 	f.BoolVar(&r.metadata, "metadata", false, "restore only the newest metadata, beside the logs that the node has")
+	f.BoolVar(&r.acceptGaps, "accept-gaps", false, "restore even if data is missing from the backup")
+	f.Int16Var(&r.replicas, "replication-factor", 0, "with --topic: the new topic's replication factor (default: the original's)")
 	r.format = a.read(c)
 	c.RunE = r.run
 	return c
@@ -69,13 +77,15 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if r.metadata && (r.topic != "" || r.to != "") {
 		return usage(c, errors.New("--metadata goes with neither --topic nor --to: logs that older metadata lacks would be put in quarantine"))
 	}
+	if r.replicas != 0 && r.topic == "" {
+		return usage(c, errors.New("--replication-factor requires --topic"))
+	}
 	cfg, _, err := r.node.load(c)
 	if err != nil {
 		return err
 	}
-	var upTo time.Time
 	if r.to != "" {
-		if upTo, err = cli.ParseTime(r.to, time.Now()); err != nil {
+		if r.src.At, err = cli.ParseTime(r.to, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -84,11 +94,15 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if r.src.key.file == "" {
 		r.src.key.file = cfg.String("backup.key.file")
 	}
+	dirs, err := r.directories(cfg)
+	if err != nil {
+		return err
+	}
 	catalog, err := r.src.open(ctx, args[0])
 	if err != nil {
 		return err
 	}
-	point, err := catalog.Point(ctx, upTo)
+	point, err := catalog.Point(ctx, r.src.At)
 	if err != nil {
 		return err
 	}
@@ -96,7 +110,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if r.topic != "" {
 		result, err = r.restoreTopic(ctx, catalog, point)
 	} else {
-		result, err = r.restoreNode(ctx, catalog, point, cfg)
+		result, err = r.restoreNode(ctx, catalog, point, cfg, dirs)
 	}
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -104,19 +118,47 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	return cli.Print(r.a.out, f, result)
 }
 
-func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, point backup.Point, cfg *config.Config) (cli.Printable, error) {
-	target := backup.Target{Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: cfg.List("log.dirs")}
-	result := &restoredNode{Cluster: catalog.Cluster, Node: target.NodeID, At: point.At, Gaps: []string{}}
+// directories returns the node's data directories. With --metadata they exist, and determine the default timeline.
+func (r *restoring) directories(cfg *config.Config) ([]string, error) {
+	dirs := cfg.List("log.dirs")
+	if !r.metadata {
+		return dirs, nil
+	}
+	imported, err := disk.LayoutOf(env.System(), cfg).Open()
+	if imported != nil {
+		dirs = imported.Dirs
+		imported.Close()
+	}
+	if err == nil && r.src.Timeline == "" {
+		r.src.Timeline, err = timeline.OfDirectory(env.System().FS, dirs[0])
+	}
+	return dirs, err
+}
+
+func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, point backup.Point, cfg *config.Config, dirs []string) (cli.Printable, error) {
+	target := backup.Target{
+		Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: dirs,
+		AcceptGaps: r.acceptGaps, DryRun: r.dry,
+	}
+	result := &restoredNode{Cluster: catalog.Cluster, Timeline: catalog.Timeline, Node: target.NodeID, dry: r.dry, At: point.At, Gaps: []string{}}
 	if r.metadata {
+		if err := catalog.CheckMetadata(ctx, point); errors.Is(err, backup.ErrGaps) && r.acceptGaps {
+			result.Gaps = []string{"the newest metadata is missing; an older image is restored"}
+		} else if err != nil {
+			return nil, err
+		}
 		found, err := catalog.RestoreMetadata(point, target, r.dry)
 		result.Topics, result.Partitions, result.metadata = found.Topics, found.Partitions, !r.dry
 		return result, err
 	}
-	if r.dry {
-		return result, nil
+	if !r.a.forPrograms {
+		target.Planned = func(at time.Time) {
+			fmt.Fprintf(r.a.err, "restore every node with --timeline %s --to %s\n", catalog.Timeline, at.UTC().Format(time.RFC3339Nano))
+		}
 	}
 	bar := r.a.progress("B", 0)
 	target.Progress = bar.Add
+	catalog.Progress = bar.Add
 	began := time.Now()
 	found, err := catalog.Restore(ctx, point, target)
 	bar.Done()
@@ -135,44 +177,65 @@ func (r *restoring) restoreTopic(ctx context.Context, catalog *backup.Catalog, p
 	if err != nil {
 		return nil, err
 	}
-	result := &restoredTopic{Cluster: catalog.Cluster, Topic: from, As: name, At: point.At, Partitions: topic.Partitions, dry: r.dry}
+	bar := r.a.progress("B", 0)
+	defer bar.Done()
+	catalog.Progress = bar.Add
+	topic.AcceptGaps = r.acceptGaps
+	if err := topic.Plan(ctx); err != nil {
+		return nil, err
+	}
+	result := &restoredTopic{
+		Cluster: catalog.Cluster, Timeline: catalog.Timeline, Topic: from, As: name, At: topic.At, Partitions: topic.Partitions,
+		Gaps: append([]string{}, topic.Gaps...), dry: r.dry,
+	}
 	if r.dry {
 		return result, nil
-	}
-	w, err := cli.CreateAndFill(ctx, r.a.target(), name, topic.Partitions, topic.Configs)
-	if err != nil {
-		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "streambus-restore")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+	w, err := cli.CreateAndFillReplicated(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
+	if errors.Is(err, kerr.InvalidReplicationFactor) {
+		return nil, fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)
+	} else if err != nil {
+		return nil, err
+	}
 	err = topic.Read(ctx, env.System(), dir, func(partition int32, rec kafkaproto.Record) error {
 		out := cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
 		for _, h := range rec.Headers {
 			out.Headers = append(out.Headers, cli.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 		}
+		bar.Add(int64(len(rec.Key) + len(rec.Value)))
 		return w.Write(ctx, out)
 	})
-	err = errors.Join(err, w.Close(ctx))
+	if err = errors.Join(err, w.Close(ctx)); err != nil {
+		return nil, fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
+	}
 	result.Records, result.Bytes = w.Written()
-	return result, err
+	result.Gaps = append([]string{}, topic.Gaps...)
+	return result, nil
 }
 
 type restoredTopic struct {
 	Cluster    string    `json:"cluster"`
+	Timeline   string    `json:"timeline"`
 	Topic      string    `json:"topic"`
 	As         string    `json:"as"`
 	At         time.Time `json:"at"`
 	Partitions int       `json:"partitions"`
 	Records    int64     `json:"records"`
 	Bytes      int64     `json:"bytes"`
+	Gaps       []string  `json:"gaps"`
 	dry        bool
 }
 
-// WriteTable prints one line.
+// WriteTable prints the gaps, and then a summary.
 func (r *restoredTopic) WriteTable(w io.Writer) error {
+	for _, g := range r.Gaps {
+		fmt.Fprintln(w, g)
+	}
 	if r.dry {
 		_, err := fmt.Fprintf(w, "topic %s of cluster %s would be restored as it was at %s, as %s\n", r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As)
 		return err
@@ -184,6 +247,7 @@ func (r *restoredTopic) WriteTable(w io.Writer) error {
 
 type restoredNode struct {
 	Cluster    string    `json:"cluster"`
+	Timeline   string    `json:"timeline"`
 	Node       int32     `json:"node"`
 	At         time.Time `json:"at"`
 	Topics     int       `json:"topics"`
@@ -191,6 +255,7 @@ type restoredNode struct {
 	Bytes      int64     `json:"bytes"`
 	Tiered     int       `json:"tieredPartitions"`
 	Gaps       []string  `json:"gaps"`
+	dry        bool
 	took       time.Duration
 	metadata   bool // alone was restored
 }
@@ -205,7 +270,7 @@ func (r *restoredNode) WriteTable(w io.Writer) error {
 			r.Node, r.Cluster, r.At.Format(time.RFC3339), r.Topics)
 		return err
 	}
-	if r.took == 0 {
+	if r.dry {
 		_, err := fmt.Fprintf(w, "node %d of cluster %s would be restored as it was at %s\n", r.Node, r.Cluster, r.At.Format(time.RFC3339))
 		return err
 	}

@@ -35,6 +35,7 @@ var lines = map[string]int{
 	"txns":                3,
 	"controller":          3,
 	"balance":             3,
+	"internal/timeline":   3,
 	"tier":                3,
 	"groups/format":       2,
 	"log":                 2,

@@ -3,6 +3,7 @@ package carrier
 import (
 	"bytes"
 	"context"
+	"fmt"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier"
@@ -32,16 +33,9 @@ func (c *Carrier) EachObject(ctx context.Context, id kafkaproto.TopicPartition, 
 		if o == nil || o.First >= to {
 			return nil
 		}
-		var all bytes.Buffer
-		if _, err := c.o.Store.Get(ctx, c.path(id, o.Name.String()), 0, -1, &all); err != nil {
-			return err
-		}
-		f, err := tier.DecodeFooter(all.Bytes()[max(all.Len()-int(o.Footer), 0):])
+		batches, err := c.Batches(ctx, id, o)
 		if err == nil {
-			err = f.Check(0, all.Bytes()[:f.End])
-		}
-		if err == nil {
-			err = do(all.Bytes()[tier.HeaderSize:f.End])
+			err = do(batches)
 		}
 		if err != nil {
 			return err
@@ -49,4 +43,33 @@ func (c *Carrier) EachObject(ctx context.Context, id kafkaproto.TopicPartition, 
 		from = o.Next
 	}
 	return nil
+}
+
+// Batches downloads an object, verifies its checksums and returns its record batches. They may extend beyond o.Next.
+func (c *Carrier) Batches(ctx context.Context, id kafkaproto.TopicPartition, o *tier.Object) ([]byte, error) {
+	var data bytes.Buffer
+	if _, err := c.read(ctx, id, o.Name, 0, -1, &data); err != nil {
+		return nil, err
+	}
+	batches, err := batchesOf(data.Bytes())
+	if err != nil {
+		return nil, fmt.Errorf("%s%s: %w", tier.LogPrefix(id), o.Name, err)
+	}
+	return batches, nil
+}
+
+// batchesOf verifies the checksums of a whole object and returns its record batches.
+func batchesOf(object []byte) ([]byte, error) {
+	size, err := tier.FooterSize(object)
+	if err != nil {
+		return nil, err
+	}
+	f, err := tier.DecodeFooter(object[max(len(object)-size, 0):])
+	if err != nil {
+		return nil, err
+	}
+	if int(f.End)+size != len(object) {
+		return nil, fmt.Errorf("%w: it has %d bytes of %d", tier.ErrDamaged, len(object), int(f.End)+size)
+	}
+	return object[tier.HeaderSize:f.End], f.Check(0, object[:f.End])
 }

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"io"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -19,6 +21,13 @@ type Options struct {
 	Env       env.Env
 	Store     *objstore.Store
 	ClusterID string
+	// Timeline is where the carrier writes; empty means the initial timeline. It also reads the objects of Ancestors, parent first.
+	Timeline  string
+	Ancestors []string
+	// DataDir is the data directory in which a restore has left manifests. It may be empty.
+	DataDir string
+	// BackedUp makes Forget keep objects for DeleteDelay, because restore points refer to them.
+	BackedUp bool
 	// Dir is the folder for what was read, and CacheBytes how much it holds. It is emptied at the start.
 	Dir        string
 	CacheBytes int64
@@ -61,6 +70,8 @@ type Carrier struct {
 	copiers, readers, clerks pool
 	copyPace, readPace       pace
 	evenPace                 pace
+	lineage                  timeline.Lineage
+	inherited                memory[int] // index in lineage of recently read objects of ancestors
 	cache                    *cache
 	footers                  memory[*tier.Footer]
 	pages                    memory[*tier.Page]
@@ -83,6 +94,8 @@ func New(o Options) (*Carrier, error) {
 	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
 	c.footers.most = cmp.Or(o.IndexCacheBytes, memoryBytes)
 	c.pages.most = c.footers.most / 4
+	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)
+	c.inherited.most = mostFiles
 	var err error
 	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
 		return nil, err
@@ -148,9 +161,20 @@ func (c *Carrier) tend() {
 	}
 }
 
-// path is where an object of a log lies in the store.
+// path returns the name of an object in the carrier's own timeline. All writes and deletions use it.
 func (c *Carrier) path(id kafkaproto.TopicPartition, name string) string {
-	return c.o.ClusterID + "/" + tier.LogPrefix(id) + name
+	return c.lineage[0] + "/" + tier.LogPrefix(id) + name
+}
+
+// read reads a range of an object or page, which may belong to an ancestor.
+func (c *Carrier) read(ctx context.Context, id kafkaproto.TopicPartition, name tier.Name, from, length int64, w io.Writer) (objstore.Object, error) {
+	key := tier.LogPrefix(id) + name.String()
+	first, _ := c.inherited.get(key)
+	o, root, err := c.lineage[first:].Get(ctx, c.o.Store, key, from, length, w)
+	if err == nil && root > 0 {
+		c.inherited.put(key, first+root, 1)
+	}
+	return o, err
 }
 
 // pool runs functions, so many at once. It has no goroutine while there is nothing to do.

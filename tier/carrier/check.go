@@ -20,13 +20,18 @@ import (
 // below which the disk may give its records up: that of the first object that has not passed. But a store that does not answer for the very first one is believed:
 // the disk needs its room most then.
 func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
+	c.CheckAs(lg, lg.ID(), from, to, leads, done)
+}
+
+// CheckAs is Check for a log that is tiered under another id (see Settings.Generation).
+func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.copiers.run(func() {
-		passed, err := c.check(lg, from, to, leads && c.o.ReadBack)
+		passed, err := c.check(lg, id, from, to, leads && c.o.ReadBack)
 		if err != nil && c.ctx.Err() == nil {
 			if f := c.o.Events.Failed; f != nil {
 				f(lg.ID(), "check what the disk gives up", err)
 			}
-			if passed == from && !errors.Is(err, tier.ErrDamaged) {
+			if passed == from && !errors.Is(err, tier.ErrDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 				passed = to
 			}
 		}
@@ -35,11 +40,13 @@ func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, don
 }
 
 // check returns how far it got, also with an error.
-func (c *Carrier) check(lg *log.Log, from, to kafkaproto.Offset, whole bool) (kafkaproto.Offset, error) {
-	id := lg.ID()
+func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, whole bool) (kafkaproto.Offset, error) {
 	data, _, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
 		return from, err
+	}
+	if data == nil {
+		return from, fmt.Errorf("%w: %s is missing", tier.ErrDamaged, c.path(id, tier.ManifestName))
 	}
 	m, err := tier.DecodeManifest(data)
 	if err != nil {
@@ -117,7 +124,7 @@ func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, ver
 	if m.Agrees(localOf(lg)) < o.Next {
 		return errors.New("this replica does not have all of them")
 	}
-	d, err := c.draft(c.ctx, lg, o.Name, o.Next)
+	d, err := c.draft(c.ctx, lg, m.Log, o.Name, o.Next)
 	defer d.release()
 	if err != nil {
 		return err

@@ -27,12 +27,12 @@ type draft struct {
 }
 
 // draft reads what the disk has of an object's range. The caller releases the result, after an error too.
-func (c *Carrier) draft(ctx context.Context, lg *log.Log, name tier.Name, next kafkaproto.Offset) (d *draft, err error) {
-	d = &draft{c: c, ctx: ctx, path: c.path(lg.ID(), name.String())}
+func (c *Carrier) draft(ctx context.Context, lg *log.Log, id kafkaproto.TopicPartition, name tier.Name, next kafkaproto.Offset) (d *draft, err error) {
+	d = &draft{c: c, ctx: ctx, path: c.path(id, name.String())}
 	if d.reads, err = readRange(lg, max(name.First, lg.Ends().Local), next); err != nil {
 		return d, err
 	}
-	d.builder = tier.NewBuilder(tier.Header{Log: lg.ID(), First: name.First, Next: next, Incarnation: c.incarnation, Epoch: name.Epoch})
+	d.builder = tier.NewBuilder(tier.Header{Log: id, First: name.First, Next: next, Incarnation: c.incarnation, Epoch: name.Epoch})
 	for _, r := range d.reads {
 		for _, s := range r.Spans {
 			if err := c.evenPace.take(ctx, int64(s.Len)); err != nil {

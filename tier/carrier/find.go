@@ -12,6 +12,9 @@ import (
 
 // FindTime returns the first record below an offset that has this time or a later one, and false if the store has none. It waits for the store.
 func (l *Lead) FindTime(ctx context.Context, t kafkaproto.Timestamp, below kafkaproto.Offset) (found log.TimestampOffset, ok bool, err error) {
+	if err := l.Err(); err != nil {
+		return found, false, kafkaproto.ErrKafkaStorageError.With("%w", err)
+	}
 	view := l.view.Load()
 	if view == nil {
 		return found, false, kafkaproto.ErrOffsetNotAvailable.With("the manifest of log %s has not been read yet", l.id)
@@ -46,7 +49,7 @@ func (l *Lead) findTimeIn(ctx context.Context, o *tier.Object, t kafkaproto.Time
 	}
 	for at, end := range f.PartsOfTime(t, from, below) {
 		var data bytes.Buffer
-		if _, err := l.c.o.Store.Get(ctx, l.path(o.Name.String()), int64(at), int64(end-at), &data); err != nil {
+		if _, err := l.c.read(ctx, l.id, o.Name, int64(at), int64(end-at), &data); err != nil {
 			return found, false, err
 		}
 		if found, ok, err = firstSince(data.Bytes(), t, from, below); ok || err != nil {

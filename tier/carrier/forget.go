@@ -1,10 +1,12 @@
 package carrier
 
 import (
+	"bytes"
 	"strings"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
 
@@ -47,12 +49,18 @@ func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 
 // deleteLog deletes the manifest first, so that nothing is named that is not there.
 func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
-	data, _, err := c.get(c.ctx, id, tier.ManifestName)
+	data, version, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
 		return err
 	}
-	if m, err := tier.DecodeManifest(data); err == nil && m.Epoch > since {
+	m, err := tier.DecodeManifest(data)
+	switch {
+	case err == nil && m.Epoch > since:
 		return nil
+	case err == nil && c.o.BackedUp:
+		return c.dropAll(m, version, since)
+	case c.o.BackedUp:
+		return c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName))
 	}
 	if err := c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName)); err != nil {
 		return err
@@ -70,4 +78,21 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 		}
 	}
 	return nil
+}
+
+// dropAll empties a manifest and schedules its objects for deletion: by the next leader if the log is tiered again, else by Sweep.
+func (c *Carrier) dropAll(m *tier.Manifest, version objstore.Version, epoch kafkaproto.LeaderEpoch) error {
+	objects, err := c.lineage.Objects(c.ctx, c.o.Store, m)
+	if err != nil {
+		return err
+	}
+	for _, p := range m.Pages {
+		objects = append(objects, tier.Object{Name: p.Name, Next: p.Next, Size: p.Size})
+	}
+	empty := tier.Manifest{Log: m.Log, Incarnation: m.Incarnation, Epoch: epoch, Counter: m.Counter + 1, Start: m.Start, Dropped: m.Dropped}
+	for _, o := range objects {
+		empty.Dropped = append(empty.Dropped, tier.Dropped{Object: o, At: c.now()})
+	}
+	_, err = c.o.Store.Put(c.ctx, c.path(m.Log, tier.ManifestName), bytes.NewReader(empty.Encode()), version)
+	return err
 }

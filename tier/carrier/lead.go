@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier"
@@ -38,24 +39,29 @@ type Settings struct {
 	// CopyLag and CopyLagBytes: a segment is uploaded once its newest record is so old, or so many bytes follow it. 0 in either: at once.
 	CopyLag      time.Duration
 	CopyLagBytes int64
+	// Generation is controller.Image.Generation. It selects the id under which the log is stored, and cannot be reconfigured.
+	Generation uint64
 }
 
 // Lead uploads one log while this node leads it.
 type Lead struct {
 	c      *Carrier
 	src    Source
-	id     kafkaproto.TopicPartition
+	id     kafkaproto.TopicPartition // in the store
 	epoch  kafkaproto.LeaderEpoch
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	settings atomic.Pointer[Settings]
-	view     atomic.Pointer[tier.Manifest] // nil until the manifest was read
-	ready    atomic.Bool
-	unread   atomic.Pointer[error] // why the manifest could not be read so far
-	end      atomic.Int64          // of the log, when the manifest was read
-	loads    loads
-	waiting  atomic.Pointer[Stock] // nil: nothing
+	settings    atomic.Pointer[Settings]
+	view        atomic.Pointer[tier.Manifest] // nil until the manifest was read
+	ready       atomic.Bool
+	unread      atomic.Pointer[error] // why the manifest could not be read so far
+	end         atomic.Int64          // of the log, when the manifest was read
+	loads       loads
+	restarted   atomic.Bool           // a new machine has not been offered anything yet
+	unavailable atomic.Pointer[error] // see Err
+	retrying    atomic.Int32          // actions whose last attempt failed
+	waiting     atomic.Pointer[Stock] // nil: nothing
 
 	mu     sync.Mutex // guards the next ones
 	m      *tier.Machine
@@ -79,7 +85,7 @@ const objectBytes = 64 << 20
 
 // Lead begins to upload a log, in a leader epoch that has just begun. Close ends that.
 func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Lead {
-	l := &Lead{c: c, src: src, id: src.Log().ID(), epoch: epoch, tiered: kafkaproto.NoOffset, retained: c.o.Env.Clock.Now()}
+	l := &Lead{c: c, src: src, id: timeline.StorageID(src.Log().ID(), s.Generation), epoch: epoch, tiered: kafkaproto.NoOffset, retained: c.o.Env.Clock.Now()}
 	l.settings.Store(&s)
 	l.ctx, l.cancel = context.WithCancel(c.ctx)
 	c.mu.Lock()
@@ -109,7 +115,11 @@ func (l *Lead) begin() {
 		return
 	}
 	l.m = m
+	l.restarted.Store(true)
 	l.mu.Unlock()
+	if l.epoch == 0 && l.src.Log().Ends().Next == 0 && l.settings.Load().Copy {
+		l.noteTiered(m, 0) // after a restart, this tells a new partition from a replaced disk
+	}
 	l.do(m, actions)
 }
 
@@ -204,8 +214,10 @@ func (l *Lead) do(m *tier.Machine, actions []tier.Action) {
 		case tier.List:
 			l.carry(m, &l.c.clerks, "list", l.list)
 		case tier.Stop:
+			l.unavailable.Store(&a.Err)
+			l.src.Arrived()
 			if f := l.c.o.Events.Stopped; f != nil {
-				f(l.id, a.Err)
+				f(l.src.Log().ID(), a.Err)
 			}
 		}
 	}
@@ -216,7 +228,18 @@ var ErrMoved = errors.New("the log has changed")
 
 // carry calls do until it succeeds, and gives the machine the answer.
 func (l *Lead) carry(m *tier.Machine, p *pool, what string, do func() (tier.Input, error)) {
-	l.try(m, p, what, do, l.c.o.RetryPause)
+	failed := false
+	l.try(m, p, what, func() (tier.Input, error) {
+		in, err := do()
+		fails := err != nil && !errors.Is(err, ErrMoved)
+		if fails && !failed {
+			l.retrying.Add(1)
+		} else if failed && !fails {
+			l.retrying.Add(-1)
+		}
+		failed = fails
+		return in, err
+	}, l.c.o.RetryPause)
 }
 
 func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), pause time.Duration) {
@@ -236,7 +259,7 @@ func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input,
 				l.unread.Store(&err)
 			}
 			if f := l.c.o.Events.Failed; f != nil {
-				f(l.id, what, err)
+				f(l.src.Log().ID(), what, err)
 			}
 			l.c.o.Env.Clock.AfterFunc(pause, func() { l.try(m, p, what, do, min(2*pause, l.c.o.LongestPause)) })
 		}
@@ -291,7 +314,7 @@ func (l *Lead) tend() {
 		l.give(m, tier.StartMoved{Start: start})
 	}
 	s := l.settings.Load()
-	if s != l.by {
+	if l.restarted.Swap(false) || s != l.by {
 		l.by, l.stable = s, 0
 	}
 	if now := l.c.o.Env.Clock.Now(); now.Sub(l.retained) >= l.c.o.RetentionInterval {

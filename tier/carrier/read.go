@@ -57,6 +57,9 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 
 // find returns the object with an offset, or the next one behind it, and its footer. Both are nil while something is on its way.
 func (l *Lead) find(at kafkaproto.Offset) (*tier.Object, *tier.Footer, error) {
+	if err := l.Err(); err != nil {
+		return nil, nil, err
+	}
 	view := l.view.Load()
 	if view == nil {
 		if why := l.unread.Load(); why != nil {
@@ -233,7 +236,7 @@ func (l *Lead) fetch(o *tier.Object, f *tier.Footer, k *kept) error {
 		begin, end := int64(from)*tier.ChunkSize, min(int64(to)*tier.ChunkSize, int64(f.End))
 		err := l.c.readPace.take(l.ctx, end-begin)
 		if err == nil {
-			_, err = l.c.o.Store.Get(l.ctx, l.path(o.Name.String()), begin, end-begin, w)
+			_, err = l.c.read(l.ctx, l.id, o.Name, begin, end-begin, w)
 			err = errors.Join(err, w.finish())
 			t := l.src.Traffic()
 			if try(&t.Fetches, &t.FailedFetches, err) == nil {

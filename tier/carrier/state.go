@@ -36,6 +36,11 @@ func (c *Carrier) StateAt(ctx context.Context, id kafkaproto.TopicPartition, at 
 	return c.stateAt(ctx, id, m, at)
 }
 
+// StateOf returns the state of a log at the end of a manifest.
+func (c *Carrier) StateOf(ctx context.Context, m *tier.Manifest) (State, error) {
+	return c.stateAt(ctx, m.Log, m, m.Next())
+}
+
 func (c *Carrier) stateAt(ctx context.Context, id kafkaproto.TopicPartition, m *tier.Manifest, at kafkaproto.Offset) (State, error) {
 	o, err := c.object(ctx, id, m, at-1)
 	if err == nil && (o == nil || o.Next != at) {
@@ -79,7 +84,7 @@ func (l *Lead) takeBack(a tier.TakeBack) error {
 	return l.src.Adopt(s)
 }
 
-// get reads a manifest or a page; nil if there is none.
+// get reads an object of the own timeline; nil if there is none.
 func (c *Carrier) get(ctx context.Context, id kafkaproto.TopicPartition, name string) ([]byte, objstore.Version, error) {
 	var data bytes.Buffer
 	o, err := c.o.Store.Get(ctx, c.path(id, name), 0, tier.LongestManifest+1, &data)
@@ -108,15 +113,15 @@ func (c *Carrier) page(ctx context.Context, id kafkaproto.TopicPartition, ref *t
 	if p, ok := c.pages.get(key); ok {
 		return p, nil
 	}
-	data, _, err := c.get(ctx, id, ref.Name.String())
+	var data bytes.Buffer
+	if _, err := c.read(ctx, id, ref.Name, 0, tier.LongestManifest+1, &data); err != nil {
+		return nil, err
+	}
+	p, err := tier.DecodePage(data.Bytes(), ref)
 	if err != nil {
 		return nil, err
 	}
-	p, err := tier.DecodePage(data, ref)
-	if err != nil {
-		return nil, err
-	}
-	c.pages.put(key, p, int64(len(data)))
+	c.pages.put(key, p, int64(data.Len()))
 	return p, nil
 }
 
@@ -127,7 +132,7 @@ func (c *Carrier) footer(ctx context.Context, id kafkaproto.TopicPartition, o *t
 		return f, nil
 	}
 	var data bytes.Buffer
-	if _, err := c.o.Store.Get(ctx, key, int64(o.Size-o.Footer), int64(o.Footer), &data); err != nil {
+	if _, err := c.read(ctx, id, o.Name, int64(o.Size-o.Footer), int64(o.Footer), &data); err != nil {
 		return nil, err
 	}
 	f, err := tier.DecodeFooter(data.Bytes())

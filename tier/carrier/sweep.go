@@ -1,15 +1,20 @@
 package carrier
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier"
 )
 
 // goneName is a note that a topic does not exist any more, below its prefix. It says since when that is known.
@@ -23,7 +28,7 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 	if err != nil {
 		return err
 	}
-	prefix := c.o.ClusterID + "/log/"
+	prefix := c.lineage[0] + "/log/"
 	last, goes := "", false // the topic of the object before, and whether it is deleted
 	for o, err := range c.o.Store.List(ctx, prefix) {
 		if err != nil {
@@ -36,6 +41,11 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 			}
 			last = topic
 		}
+		if !goes && path.Base(rest) == tier.ManifestName && now.Sub(o.Modified) >= max(log.QuarantineTime, c.o.DeleteDelay) {
+			if err := c.deleteDropped(ctx, o); err != nil {
+				return err
+			}
+		}
 		if goes || rest == goneName && known(topic, exists) {
 			if err := c.o.Store.Delete(ctx, o.Name); err != nil {
 				return err
@@ -43,6 +53,33 @@ func (c *Carrier) Sweep(ctx context.Context, exists func(kafkaproto.TopicID) boo
 		}
 	}
 	return nil
+}
+
+// Sweep is Carrier.Sweep for a node without a Carrier, such as a dedicated controller.
+func Sweep(ctx context.Context, o Options, exists func(kafkaproto.TopicID) bool) error {
+	c := &Carrier{o: o, lineage: timeline.LineageOf(o.ClusterID, o.Timeline, nil)}
+	return c.Sweep(ctx, exists)
+}
+
+// deleteDropped deletes the objects of a log whose tiering was disabled, once its manifest is older than the delete delay.
+func (c *Carrier) deleteDropped(ctx context.Context, listed objstore.Object) error {
+	var data bytes.Buffer
+	current, err := c.o.Store.Get(ctx, listed.Name, 0, -1, &data)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	m, _ := tier.DecodeManifest(data.Bytes()) // Verify reports corrupt manifests
+	if m == nil || m.Next() > 0 || len(m.Dropped) == 0 || int64(c.now()-m.Dropped[len(m.Dropped)-1].At) < c.o.DeleteDelay.Milliseconds() {
+		return nil
+	}
+	for _, d := range m.Dropped {
+		if err := c.o.Store.Delete(ctx, c.path(m.Log, d.Name.String())); err != nil {
+			return err
+		}
+	}
+	m.Dropped = nil // releases inherited objects too; Counter stays, because it identifies a leader's writes
+	_, err = c.o.Store.Put(ctx, listed.Name, bytes.NewReader(m.Encode()), current.Version)
+	return err
 }
 
 func known(topic string, exists func(kafkaproto.TopicID) bool) bool {
@@ -65,7 +102,7 @@ func (c *Carrier) isGone(ctx context.Context, note, topic string, now time.Time,
 
 // storeTime returns the time by the store's clock, which ages are measured by.
 func (c *Carrier) storeTime(ctx context.Context) (now time.Time, err error) {
-	name := fmt.Sprintf("%s/time-%016x", c.o.ClusterID, c.o.Env.Rand.Uint64())
+	name := fmt.Sprintf("%s/time-%016x", c.lineage[0], c.o.Env.Rand.Uint64())
 	if _, err := c.o.Store.Put(ctx, name, strings.NewReader("x"), objstore.Absent); err != nil {
 		return now, err
 	}

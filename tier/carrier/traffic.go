@@ -29,6 +29,8 @@ func try(all, failed *atomic.Uint64, err error) error {
 type Stock struct {
 	Objects, Bytes                uint64
 	WaitingSegments, WaitingBytes uint64
+	// Unavailable counts logs for which Lead.Err is set, and Failing those with a request that is being retried.
+	Unavailable, Failing uint64
 }
 
 // Stock returns what was found a few seconds ago.
@@ -38,6 +40,12 @@ func (l *Lead) Stock() (s Stock) {
 	}
 	if view := l.view.Load(); view != nil {
 		s.Objects, s.Bytes = view.Count(), view.Bytes()
+	}
+	if l.Err() != nil {
+		s.Unavailable = 1
+	}
+	if l.retrying.Load() > 0 {
+		s.Failing = 1
 	}
 	return s
 }

@@ -15,16 +15,6 @@ import (
 
 func (l *Lead) path(name string) string { return l.c.path(l.id, name) }
 
-func (l *Lead) readManifest() (tier.Input, error) {
-	data, version, err := l.c.get(l.ctx, l.id, tier.ManifestName)
-	if err != nil {
-		return nil, err
-	}
-	local := localOf(l.src.Log())
-	l.end.Store(int64(local.End))
-	return tier.ManifestRead{Data: data, Version: string(version), Local: local}, nil
-}
-
 // localOf describes a log as it is now.
 func localOf(lg *log.Log) tier.Local {
 	ends := lg.Ends()
@@ -43,8 +33,9 @@ func epochsOf(lg *log.Log, below kafkaproto.Offset) []tier.EpochStart {
 }
 
 func (l *Lead) readPage(a tier.ReadPage) (tier.Input, error) {
-	data, _, err := l.c.get(l.ctx, l.id, a.Name.String())
-	return tier.PageRead{Name: a.Name, Data: data}, err
+	var data bytes.Buffer
+	_, err := l.c.read(l.ctx, l.id, a.Name, 0, tier.LongestManifest+1, &data)
+	return tier.PageRead{Name: a.Name, Data: data.Bytes()}, err
 }
 
 func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
@@ -118,7 +109,7 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	if ends := lg.Ends(); ends.Local >= a.Next || ends.Written < a.Next {
 		return nil, ErrMoved // its records were deleted, or cut off
 	}
-	d, err := l.c.draft(l.ctx, lg, a.Name, a.Next)
+	d, err := l.c.draft(l.ctx, lg, l.id, a.Name, a.Next)
 	defer d.release()
 	if err != nil {
 		return nil, err
@@ -138,7 +129,7 @@ func (l *Lead) upload(a tier.PutObject) (tier.Input, error) {
 	if err == nil {
 		l.src.Traffic().CopiedBytes.Add(uint64(o.Size))
 		if l.c.o.Events.Uploaded != nil {
-			l.c.o.Events.Uploaded(l.id, int64(o.Size))
+			l.c.o.Events.Uploaded(lg.ID(), int64(o.Size))
 		}
 	}
 	return tier.ObjectPut{Object: o, Epochs: d.epochs}, err

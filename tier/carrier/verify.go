@@ -2,15 +2,18 @@ package carrier
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -27,33 +30,44 @@ type Verified struct {
 // verifiers is how many logs are looked at side by side.
 const verifiers = 16
 
-// Verify looks whether all that manifests name is in the store, and as long as they say. With deep it reads everything, and checks every CRC. read is called
-// with the bytes of each object that was looked at. It changes nothing, and may run while the cluster does: what leaders delete meanwhile is no problem, as
-// they delete long after no manifest names it.
+// Verify checks that every log with objects has a manifest, and that every object in a manifest exists with the right size. With deep it also
+// verifies the checksums of all objects. read is called with the size of each. Verify changes nothing, and may run while the cluster does.
 func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes int64)) (Verified, error) {
 	v := verification{ctx: ctx, s: s, deep: deep, read: read}
-	room := make(chan struct{}, verifiers)
-	var running sync.WaitGroup
-	sizes := map[string]int64{} // of the log that is being listed; its manifest comes last
+	logs := map[string]map[string]int64{} // object sizes by log prefix and name
 	for o, err := range s.List(ctx, "") {
 		if err != nil {
-			running.Wait()
 			return v.found, err
 		}
-		if !strings.Contains(o.Name, "/"+tier.LogFolder) {
-			continue // not of a tiered log
-		}
-		prefix, isManifest := strings.CutSuffix(o.Name, tier.ManifestName)
-		if !isManifest {
-			sizes[o.Name] = o.Size
+		prefix, name := path.Split(o.Name)
+		if _, ok := tier.ParseName(name); !ok && name != tier.ManifestName || !strings.Contains(prefix, "/"+tier.LogFolder) {
 			continue
 		}
-		of := sizes
-		sizes = map[string]int64{}
+		if logs[prefix] == nil {
+			logs[prefix] = map[string]int64{}
+		}
+		logs[prefix][name] = o.Size
+	}
+	timelines := map[string]timeline.Descriptor{}
+	room := make(chan struct{}, verifiers)
+	var running sync.WaitGroup
+	for prefix, sizes := range logs {
+		root := prefix[:strings.LastIndex(prefix, "/"+tier.LogFolder)]
+		d, ok := timelines[root]
+		if !ok {
+			var err error
+			if d, err = timeline.Read(ctx, s, root); err != nil {
+				v.problem("%v", err)
+			}
+			timelines[root] = d
+		}
+		if d.Retired {
+			continue // its descendants check the objects that they reference
+		}
 		room <- struct{}{}
 		running.Go(func() {
 			defer func() { <-room }()
-			v.log(prefix, of)
+			v.log(d.Lineage(), prefix[len(root)+1:], sizes)
 		})
 	}
 	running.Wait()
@@ -77,41 +91,37 @@ func (v *verification) problem(format string, args ...any) {
 	v.found.Problems = append(v.found.Problems, fmt.Sprintf(format, args...))
 }
 
-func (v *verification) get(name string) ([]byte, error) {
-	var data bytes.Buffer
-	_, err := v.s.Get(v.ctx, name, 0, -1, &data)
-	return data.Bytes(), err
-}
-
-// log looks at the objects of one log. sizes are those that lie below its prefix.
-func (v *verification) log(prefix string, sizes map[string]int64) {
-	data, err := v.get(prefix + tier.ManifestName)
-	var m *tier.Manifest
-	if err == nil {
-		m, err = tier.DecodeManifest(data)
-	}
-	if err != nil {
-		v.problem("%s%s: %v", prefix, tier.ManifestName, err)
+// log checks one log. sizes has the objects that were listed below its prefix.
+func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]int64) {
+	delete(sizes, tier.ManifestName)
+	m, err := l.Manifest(v.ctx, v.s, prefix)
+	if errors.Is(err, objstore.ErrNotFound) {
+		if len(sizes) > 0 {
+			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logNamed(prefix), len(sizes))
+		}
 		return
 	}
-	objects := slices.Concat(m.Old, m.Objects)
-	for i := range m.Pages {
-		name := prefix + m.Pages[i].Name.String()
-		data, err := v.get(name)
-		var page *tier.Page
-		if err == nil {
-			page, err = tier.DecodePage(data, &m.Pages[i])
-		}
-		if err != nil {
-			v.problem("%s: records of %d objects up to offset %d are lost with it: %v", name, m.Pages[i].Objects, m.Pages[i].Next-1, err)
+	var objects []tier.Object
+	if err == nil {
+		objects, err = l.Objects(v.ctx, v.s, m)
+	}
+	if err != nil {
+		v.problem("%s/%s%s: %v", l[0], prefix, tier.ManifestName, err)
+		return
+	}
+	for _, p := range m.Pages {
+		delete(sizes, p.Name.String())
+	}
+	for i := range objects {
+		v.object(l, prefix, &objects[i], sizes)
+	}
+	for _, d := range m.Dropped { // restore points may refer to them
+		if !v.deep || d.Page {
 			continue
 		}
-		delete(sizes, name)
-		objects = append(objects, page.Objects...)
-	}
-	slices.SortFunc(objects, func(a, b tier.Object) int { return cmp.Compare(a.First, b.First) })
-	for i := range objects {
-		v.object(prefix, &objects[i], sizes)
+		if err := v.content(l, prefix+d.Name.String()); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			v.problem("%s/%s%s: %v", l[0], prefix, d.Name, err)
+		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -119,20 +129,27 @@ func (v *verification) log(prefix string, sizes map[string]int64) {
 	v.found.Unnamed += len(sizes)
 }
 
-func (v *verification) object(prefix string, o *tier.Object, sizes map[string]int64) {
-	name := prefix + o.Name.String()
-	size, there := sizes[name]
+func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object, sizes map[string]int64) {
+	name := o.Name.String()
+	size, listed := sizes[name]
 	delete(sizes, name)
-	lost := fmt.Sprintf("%s: offsets %d to %d of %s", name, o.First, o.Next-1, logNamed(prefix))
-	switch {
-	case !there:
-		v.problem("%s are lost: there is no such object", lost)
-	case size != int64(o.Size):
-		v.problem("%s are damaged: it has %d bytes of %d", lost, size, o.Size)
-	case v.deep:
-		if err := v.content(name, o); err != nil {
-			v.problem("%s are damaged: %v", lost, err)
-		}
+	var err error
+	if !listed { // inherited, or uploaded after the listing
+		var found objstore.Object
+		found, _, err = l.Get(v.ctx, v.s, prefix+name, 0, 1, io.Discard)
+		size = found.Size
+	}
+	if err == nil && size != int64(o.Size) {
+		err = fmt.Errorf("it has %d bytes of %d", size, o.Size)
+	}
+	if err == nil && v.deep {
+		err = v.content(l, prefix+name)
+	}
+	records := fmt.Sprintf("%s/%s%s: offsets %d to %d of %s", l[0], prefix, name, o.First, o.Next-1, logNamed(prefix))
+	if errors.Is(err, objstore.ErrNotFound) {
+		v.problem("%s are lost: there is no such object", records)
+	} else if err != nil {
+		v.problem("%s are damaged: %v", records, err)
 	}
 	v.read(int64(o.Size))
 	v.mu.Lock()
@@ -141,33 +158,23 @@ func (v *verification) object(prefix string, o *tier.Object, sizes map[string]in
 	v.found.Bytes += int64(o.Size)
 }
 
-// content reads an object and checks all of it.
-func (v *verification) content(name string, o *tier.Object) error {
-	data, err := v.get(name)
-	if err != nil {
+// content downloads an object and verifies all its checksums.
+func (v *verification) content(l timeline.Lineage, name string) error {
+	var data bytes.Buffer
+	if _, _, err := l.Get(v.ctx, v.s, name, 0, -1, &data); err != nil {
 		return err
 	}
-	if _, err := tier.DecodeHeader(data); err != nil {
+	if _, err := tier.DecodeHeader(data.Bytes()); err != nil {
 		return err
 	}
-	f, err := tier.DecodeFooter(data[len(data)-int(o.Footer):])
-	if err != nil {
-		return err
-	}
-	if err := f.Check(0, data[:f.End]); err != nil {
-		return err
-	}
-	for rest := data[tier.HeaderSize:f.End]; len(rest) > 0; {
-		b, tail, err := kafkaproto.NextBatch(rest)
-		if err == nil {
+	rest, err := batchesOf(data.Bytes())
+	for err == nil && len(rest) > 0 {
+		var b kafkaproto.Batch
+		if b, rest, err = kafkaproto.NextBatch(rest); err == nil {
 			err = b.CheckCRC()
 		}
-		if err != nil {
-			return err
-		}
-		rest = tail
 	}
-	return nil
+	return err
 }
 
 // logNamed names a log by the prefix of its objects, as the tools name topics: by id.

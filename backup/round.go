@@ -1,0 +1,302 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition"
+)
+
+// round collects the pieces that one node uploads for one restore point.
+//
+// Each log first gets a data piece with its new records. If the store has nothing to continue from, that piece is a full copy, and the round
+// takes as long as it needs: no complete restore point can exist before it ends. The periodic full copy only shortens the chain that a restore
+// reads, so it is spread over many rounds (see refresh). A log that cannot be read is marked incomplete and does not hold up the others.
+type round struct {
+	w         *Writer
+	ctx       context.Context
+	at        kafkaproto.Timestamp
+	positions map[kafkaproto.TopicPartition]position
+	chunk     builder
+	names     []string // of the uploaded chunks
+	bytes     int64    // uploaded
+	read      int64    // bytes of records
+	failures  error    // of logs that this node still leads
+}
+
+// begin is the first offset that the backup must copy. Earlier records are deleted or tiered.
+func (l led) begin() kafkaproto.Offset { return max(l.Start, l.Local, l.Tiered) }
+
+// piece returns an empty piece of the log.
+func (l led) piece(k kind, from kafkaproto.Offset) piece {
+	id := l.p.ID()
+	p := piece{Topic: id.Topic, Partition: id.Partition, Epoch: l.Epoch, Start: l.Start, From: from, Next: from, Cut: from, Tiered: l.Tiered}
+	p.setKind(k)
+	return p
+}
+
+// continues reports whether the earlier pieces and the records from old.next on add up to the log.
+func (l led) continues(old position) bool {
+	return old.epoch == l.Epoch && old.generation == l.Generation && old.next >= l.begin() && old.tiered <= l.begin() && !l.overtaken(old.next, old.seen)
+}
+
+// overtaken reports whether compaction may have removed tombstones or transaction markers that the backup does not have yet. A restore
+// would then bring back deleted keys and aborted records from the earlier pieces, so the log needs a full backup.
+func (l led) overtaken(next kafkaproto.Offset, seen kafkaproto.Timestamp) bool {
+	return next < l.High && partition.MayHaveExpired(l.p, next, seen)
+}
+
+var (
+	errOvertaken = errors.New("compaction has overtaken the backup; the next round copies the whole partition")
+	errRead      = errors.New("read failed")
+)
+
+// add adds the data pieces of one log, unless nothing about it has changed.
+func (r *round) add(l *led) error {
+	id := l.p.ID()
+	pos, known := r.w.at[id]
+	whole := !known || !l.continues(pos)
+	if whole {
+		pos = position{epoch: l.Epoch, generation: l.Generation, next: l.begin(), seen: r.at, whole: r.at}
+	}
+	l.High = max(l.High, pos.next) // a new leader's high watermark may lag
+	unchanged := !whole && pos.next == l.High && pos.start == l.Start && pos.tiered == l.Tiered && pos.pinned == l.Manifest
+	if unchanged && r.at-pos.told < millis(tellPause) && r.at < r.w.expires(id, pos.whole) {
+		pos.seen = r.at
+		r.positions[id] = pos
+		return nil
+	}
+	p := l.piece(kindData, pos.next)
+	p.Whole = whole
+	p.Since = pos.whole
+	err := r.copy(l, &p, newCutter(r.at, l.p.TopicName()), nil)
+	if err != nil && !errors.Is(err, errRead) {
+		return err
+	}
+	if !whole && l.overtaken(pos.next, pos.seen) { // while it was being read
+		return errOvertaken
+	}
+	r.addState(l, &pos)
+	pos.next = p.Next
+	pos.start = l.Start
+	pos.tiered = l.Tiered
+	pos.cut = p.Cut
+	if err != nil {
+		r.addIncomplete(l, err)
+		pos.told = 0
+	} else {
+		pos.seen = r.at
+		pos.told = r.at
+	}
+	if !p.Whole { // else the first piece of the full copy was never added
+		r.positions[id] = pos
+	}
+	return nil
+}
+
+func (r *round) addIncomplete(l *led, err error) {
+	r.addPiece(l.piece(kindIncomplete, l.High), len(r.chunk.data))
+	if now, lost := partition.SpanOf(l.p); lost == nil && now.Epoch == l.Epoch {
+		r.failures = errors.Join(r.failures, fmt.Errorf("%s-%d: %w", l.p.TopicName(), l.p.ID().Partition, err))
+	}
+}
+
+// addState adds the log's generation and pins its manifest, or refers to the round that has pinned it.
+func (r *round) addState(l *led, pos *position) {
+	start := len(r.chunk.data)
+	switch {
+	case l.Manifest == nil:
+		pos.pinnedAt = 0
+	case l.Manifest != pos.pinned || pos.pinnedAt < pos.whole:
+		r.chunk.data = append(r.chunk.data, encodePinned(l.Manifest)...)
+		pos.pinnedAt = r.at
+	}
+	pos.pinned = l.Manifest
+	if l.Manifest != nil || l.Generation != 0 {
+		p := l.piece(kindState, kafkaproto.Offset(l.Generation))
+		p.Since = pos.pinnedAt
+		r.addPiece(p, start)
+	}
+}
+
+// refresh advances the periodic full copies that are due, those in progress first. It uses half the interval, but always copies more than the
+// round's new records, so that each copy catches up with its log.
+func (r *round) refresh(all []led) error {
+	minimum := 2*r.read + readBytes
+	deadline := timeOf(r.at).Add(r.w.o.Interval / 2)
+	spent := func() bool { return r.read >= minimum && !r.w.o.Env.Clock.Now().Before(deadline) }
+	for _, inProgress := range []bool{true, false} {
+		for i := range all {
+			id := all[i].p.ID()
+			pos := r.positions[id]
+			if pos.told != r.at || pos.whole == r.at || (pos.copyBegan != 0) != inProgress || r.at < r.w.expires(id, pos.whole) || spent() {
+				continue
+			}
+			if err := r.refreshLog(all[i], &pos, spent); err != nil {
+				return err
+			}
+			r.positions[id] = pos
+		}
+	}
+	return nil
+}
+
+func (r *round) refreshLog(l led, pos *position, spent func() bool) error {
+	restart := pos.copyBegan == 0 || pos.copyNext < l.begin()
+	if !restart && l.overtaken(pos.copyNext, pos.copyBegan) {
+		restart = true
+		spent = nil // spread out, the copy would be overtaken again
+	}
+	if restart {
+		pos.copyBegan = r.at
+		pos.copyNext = l.begin()
+	}
+	p := l.piece(kindCopy, pos.copyNext)
+	p.Whole = restart
+	err := r.copy(&l, &p, nil, spent)
+	if errors.Is(err, errRead) || !restart && l.overtaken(pos.copyNext, pos.copyBegan) && err == nil {
+		if err != nil {
+			r.w.failed(fmt.Errorf("full copy of %s-%d: %w", l.p.TopicName(), p.log().Partition, err))
+		}
+		if p.Whole {
+			pos.copyBegan = 0
+		}
+		return nil
+	}
+	pos.copyNext = p.Next
+	if err == nil && p.Next >= l.High {
+		end := l.piece(kindCopyEnd, p.Next)
+		end.Cut = pos.cut
+		r.addPiece(end, len(r.chunk.data))
+		pos.whole = pos.copyBegan
+		pos.copyBegan = 0
+	}
+	return err
+}
+
+// copy adds pieces from p.Next up to the high watermark, or until spent, which may be nil, reports true. It leaves p empty at the offset that it
+// has reached. If retention overtakes it, it continues at the new log start offset. Errors of the log wrap errRead.
+func (r *round) copy(l *led, p *piece, cut *cutter, spent func() bool) error {
+	var cursor log.Cursor
+	for {
+		if len(r.chunk.data) >= chunkBytes {
+			if err := r.put(false); err != nil {
+				return err
+			}
+		}
+		start := len(r.chunk.data)
+		var err error
+		paused := false
+		for err == nil && p.Next < l.High && len(r.chunk.data) < chunkBytes && !paused {
+			err = r.readBatches(l, p, cut, &cursor)
+			paused = spent != nil && spent()
+		}
+		if err == nil || p.Next > p.From {
+			p.Cut = cut.end(p.Next)
+			r.addPiece(*p, start)
+			p.Whole = false
+			p.From = p.Next
+		}
+		if err == nil && (paused || p.Next >= l.High) {
+			return nil
+		}
+		if err == nil {
+			continue
+		}
+		now, lost := partition.SpanOf(l.p)
+		if lost != nil || now.Epoch != l.Epoch || now.Start <= p.Next {
+			return fmt.Errorf("%w at offset %d: %w", errRead, p.Next, err)
+		}
+		l.Start = min(now.Start, l.High)
+		l.Tiered = kafkaproto.NoOffset
+		l.Manifest = nil
+		since := p.Since
+		*p = l.piece(p.kind(), l.Start)
+		p.Whole = true
+		p.Since = since
+		cursor = log.Cursor{}
+	}
+}
+
+// addPiece adds a piece whose bytes are the chunk's data from start on.
+func (r *round) addPiece(p piece, start int) {
+	data := r.chunk.data[start:]
+	p.Position = uint32(start)
+	p.Length = uint32(len(data))
+	p.Sum = crc32.Checksum(data, castagnoli)
+	r.chunk.pieces = append(r.chunk.pieces, p)
+}
+
+// readBytes is the size of one read from a log.
+const readBytes = 1 << 20
+
+// readBatches appends the batches of one read to the chunk and advances p.Next. After an error both are unchanged.
+func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) error {
+	read, err := l.p.ReadLog(l.Epoch, p.Next, min(chunkBytes-len(r.chunk.data), readBytes), cursor)
+	if err != nil {
+		return err
+	}
+	data, err := read.Append(r.chunk.data)
+	read.Release()
+	if err != nil {
+		return err
+	}
+	next := l.High // if only offsets without records follow
+	for rest := data[len(r.chunk.data):]; len(rest) > 0; {
+		b, tail, err := kafkaproto.NextBatch(rest)
+		if err != nil {
+			return err
+		}
+		if b.BaseOffset() >= l.High { // not committed when the round began
+			data = data[:len(data)-len(rest)]
+			next = l.High
+			break
+		}
+		cut.add(b)
+		next = b.NextOffset()
+		rest = tail
+	}
+	r.read += int64(len(data) - len(r.chunk.data))
+	r.chunk.data = data
+	p.Next = next
+	return nil
+}
+
+// finish adds the round's summary and uploads the last chunk, which marks the round as complete.
+func (r *round) finish(metadata kafkaproto.Timestamp) error {
+	s := roundSummary{metadata: metadata, oldest: r.at, retention: millis(r.w.o.Keep)}
+	for _, pos := range r.positions {
+		s.oldest = min(s.oldest, pos.whole, cmp.Or(pos.pinnedAt, r.at))
+	}
+	r.addPiece(s.piece(), len(r.chunk.data))
+	return r.put(true)
+}
+
+// put uploads the collected chunk. Once a chunk is in the store, failures are retried, so that an outage does not restart a long round.
+func (r *round) put(last bool) error {
+	data, err := r.chunk.encode(r.w.o.Key)
+	if err != nil {
+		return err
+	}
+	name := chunkName(r.w.root, r.at, r.w.o.NodeID, len(r.names), last)
+	for {
+		err := r.w.put(r.ctx, name, data)
+		if err == nil {
+			break
+		}
+		if len(r.names) == 0 || errors.Is(err, errOther) || !r.w.sleep(r.ctx, r.w.o.Interval) {
+			return err
+		}
+		r.w.failed(err)
+	}
+	r.names = append(r.names, name)
+	r.bytes += int64(len(data))
+	r.chunk.pieces = nil
+	r.chunk.data = r.chunk.data[:0]
+	return nil
+}

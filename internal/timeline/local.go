@@ -1,0 +1,37 @@
+package timeline
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// idFile names the timeline of a data directory's logs, for a restore of lost metadata.
+const idFile = "timeline"
+
+// OfDirectory returns the timeline that a node's first data directory belongs to.
+func OfDirectory(f env.FS, dir string) (string, error) {
+	data, err := f.ReadFile(filepath.Join(dir, idFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return Initial, nil
+	}
+	return strings.TrimSpace(string(data)), err
+}
+
+// MarkDirectory records the timeline in a node's first data directory.
+func MarkDirectory(f env.FS, dir, id string) error {
+	if old, err := OfDirectory(f, dir); err != nil || old == id {
+		return err
+	}
+	return f.WriteFileAtomic(filepath.Join(dir, idFile), []byte(id+"\n"))
+}
+
+// SeedPath is where a restore leaves the first manifest of a tiered log. A restore never writes to the store, so the first leader uploads it.
+func SeedPath(dir string, id kafkaproto.TopicPartition) string {
+	return filepath.Join(dir, "restored.manifests", fmt.Sprintf("%x-%d", id.Topic[:], id.Partition))
+}

@@ -1,0 +1,153 @@
+// Package timeline lays out the histories of a cluster in an object store.
+//
+// Each timeline has a root prefix. A cluster writes and deletes only below its own root. Its manifests may also name objects that it has
+// inherited by a restore; object names are unique, so a reader tries the root of each ancestor in turn. The one exception is Collect, which
+// deletes the unreferenced objects of retired timelines.
+package timeline
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+)
+
+// Initial is controller.InitialTimeline. Its root is the bare cluster id.
+const Initial = "initial"
+
+// Root returns the prefix of a timeline's objects, without a trailing slash.
+func Root(cluster, id string) string {
+	if id == "" || id == Initial {
+		return cluster
+	}
+	return cluster + "." + id
+}
+
+var rootPattern = regexp.MustCompile(`^(.+)\.([0-9a-f]{16})$`)
+
+// ParseRoot is the inverse of Root.
+func ParseRoot(root string) (cluster, id string) {
+	if m := rootPattern.FindStringSubmatch(root); m != nil {
+		return m[1], m[2]
+	}
+	return root, Initial
+}
+
+// Lineage is the root of a timeline, followed by those of its ancestors.
+type Lineage []string
+
+// LineageOf returns the roots that a timeline reads.
+func LineageOf(cluster, id string, ancestors []string) Lineage {
+	l := Lineage{Root(cluster, id)}
+	for _, a := range ancestors {
+		l = append(l, Root(cluster, a))
+	}
+	return l
+}
+
+// Get reads an immutable object from the first root that has it, and returns the index of that root.
+func (l Lineage) Get(ctx context.Context, s *objstore.Store, name string, from, length int64, w io.Writer) (o objstore.Object, root int, err error) {
+	for root = range l {
+		o, err = s.Get(ctx, l[root]+"/"+name, from, length, w)
+		if !errors.Is(err, objstore.ErrNotFound) {
+			break
+		}
+	}
+	return o, root, err
+}
+
+// StorageID returns the id under which a log is tiered. It differs from the log's own if the topic has a generation.
+func StorageID(id kafkaproto.TopicPartition, generation uint64) kafkaproto.TopicPartition {
+	binary.BigEndian.PutUint64(id.Topic[8:], binary.BigEndian.Uint64(id.Topic[8:])^generation)
+	return id
+}
+
+// Folder holds one descriptor for each timeline, named by its root.
+const Folder = "timelines/"
+
+// HeartbeatInterval is how often a running cluster rewrites its descriptor.
+const HeartbeatInterval = time.Minute
+
+const descriptorVersion = 1
+
+// Descriptor tells the other users of a store about a timeline.
+type Descriptor struct {
+	Version     int       `json:"version"`
+	Cluster     string    `json:"cluster"`
+	ID          string    `json:"id"`
+	Ancestors   []string  `json:"ancestors,omitempty"` // parent first
+	ForkedAt    time.Time `json:"forkedAt,omitzero"`
+	Heartbeat   time.Time `json:"heartbeat"`
+	RetentionMs int64     `json:"retentionMs"` // backup.retention.ms
+	// Tiered lists the storage ids of a restored cluster's tiered topics in hex, so that Collect can tell a missing manifest from a deleted topic.
+	Tiered  []string `json:"tiered,omitempty"`
+	Retired bool     `json:"retired,omitempty"`
+}
+
+// Root returns the prefix of the timeline's objects.
+func (d Descriptor) Root() string { return Root(d.Cluster, d.ID) }
+
+// Lineage returns the roots that the timeline reads.
+func (d Descriptor) Lineage() Lineage { return LineageOf(d.Cluster, d.ID, d.Ancestors) }
+
+// ErrDescriptor reports a missing or invalid descriptor.
+var ErrDescriptor = errors.New("unusable timeline descriptor")
+
+// Read returns the descriptor of a root. An initial timeline needs none. Cluster and ID are set even after an error.
+func Read(ctx context.Context, s *objstore.Store, root string) (Descriptor, error) {
+	var bare, d Descriptor
+	bare.Cluster, bare.ID = ParseRoot(root)
+	var data bytes.Buffer
+	_, err := s.Get(ctx, Folder+root, 0, -1, &data)
+	switch missing := errors.Is(err, objstore.ErrNotFound); {
+	case missing && bare.ID == Initial:
+		return bare, nil
+	case missing:
+		return bare, fmt.Errorf("%s%s: %w: it is missing", Folder, root, ErrDescriptor)
+	case err != nil:
+		return bare, err
+	case json.Unmarshal(data.Bytes(), &d) != nil || d.Version != descriptorVersion || d.Root() != root:
+		return bare, fmt.Errorf("%s%s: %w: it is corrupt, or from a newer release", Folder, root, ErrDescriptor)
+	}
+	return d, nil
+}
+
+// Write creates or replaces a descriptor.
+func Write(ctx context.Context, s *objstore.Store, d Descriptor) error {
+	d.Version = descriptorVersion
+	data, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	old, err := s.Get(ctx, Folder+d.Root(), 0, -1, io.Discard)
+	if errors.Is(err, objstore.ErrNotFound) {
+		old.Version = objstore.Absent
+	} else if err != nil {
+		return err
+	}
+	_, err = s.Put(ctx, Folder+d.Root(), bytes.NewReader(data), old.Version)
+	return err
+}
+
+// Roots lists the roots that have an entry in a folder. An empty cluster matches all.
+func Roots(ctx context.Context, s *objstore.Store, folder, cluster string) (roots []string, err error) {
+	for o, err := range s.List(ctx, folder) {
+		if err != nil {
+			return nil, err
+		}
+		root := strings.TrimPrefix(o.Name, folder)
+		if owner, _ := ParseRoot(root); cluster == "" || owner == cluster {
+			roots = append(roots, root)
+		}
+	}
+	return roots, nil
+}

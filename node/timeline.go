@@ -1,0 +1,90 @@
+package node
+
+import (
+	"encoding/hex"
+	"errors"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier/carrier"
+)
+
+const (
+	// sweepInterval is how often the active controller deletes the objects of deleted topics and retired ancestors.
+	sweepInterval = 24 * time.Hour
+	// firstSweepDelay is short, so that nodes that restart daily sweep too.
+	firstSweepDelay = 10 * time.Minute
+)
+
+// whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
+func whileActiveController(n *Node, name string, delay, interval time.Duration, task func() error) {
+	for sleep(n.ending, n.o.Env.Clock, delay) {
+		delay = time.Second
+		if !isActiveController(n) {
+			continue
+		}
+		delay = interval
+		if err := task(); err != nil && n.ending.Err() == nil {
+			n.metrics.Retrying(name, err)
+			delay = interval / 10
+		}
+	}
+}
+
+// maintainStore starts the timeline's heartbeat and the sweep.
+func maintainStore(n *Node) {
+	n.running.Go(func() {
+		whileActiveController(n, "tiered_storage", time.Millisecond, timeline.HeartbeatInterval, func() error {
+			return timeline.Write(n.ending, n.objects.store, describeTimeline(n))
+		})
+	})
+	n.running.Go(func() {
+		whileActiveController(n, "tiered_storage", firstSweepDelay, sweepInterval, func() error { return sweepStore(n) })
+	})
+}
+
+func storageID(image *controller.Image, t *controller.Topic) kafkaproto.TopicID {
+	return timeline.StorageID(kafkaproto.TopicPartition{Topic: t.ID}, image.Generation(t.ID)).Topic
+}
+
+func describeTimeline(n *Node) timeline.Descriptor {
+	image := n.quorum.Image()
+	own := image.Timeline()
+	d := timeline.Descriptor{
+		Cluster: image.ClusterID(), ID: own.ID, Ancestors: own.Ancestors,
+		Heartbeat: n.o.Env.Clock.Now().UTC(), RetentionMs: n.o.Config.Duration("backup.retention.ms").Milliseconds(),
+	}
+	if len(own.Ancestors) == 0 {
+		return d
+	}
+	d.ForkedAt = time.UnixMilli(int64(own.ForkedAt)).UTC()
+	for t := range image.Topics() {
+		if c, err := n.o.Config.Topic(image.Config(controller.TopicConfig, t.Name)); err != nil || c.Tiering.Enable {
+			id := storageID(image, t)
+			d.Tiered = append(d.Tiered, hex.EncodeToString(id[:]))
+		}
+	}
+	return d
+}
+
+// sweepStore deletes the objects of deleted topics and of retired ancestors. Only a cluster with a backup of its own retires an ancestor.
+func sweepStore(n *Node) error {
+	image := n.quorum.Image()
+	exists := map[kafkaproto.TopicID]bool{}
+	for t := range image.Topics() {
+		exists[storageID(image, t)] = true
+		exists[t.ID] = true // releases without generations tier under this id
+	}
+	own := describeTimeline(n)
+	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
+		return err
+	}
+	retired, err := timeline.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
+	for _, id := range retired {
+		n.log.Info("retired a silent ancestor timeline", "timeline", id)
+	}
+	o := carrier.Options{Env: n.o.Env, Store: n.objects.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n)}
+	return errors.Join(err, carrier.Sweep(n.ending, o, func(id kafkaproto.TopicID) bool { return exists[id] }))
+}
