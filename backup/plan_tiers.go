@@ -88,11 +88,11 @@ func (c *Catalog) planTier(ctx context.Context, p Point, id kafkaproto.TopicPart
 	h.manifest = nil
 	pinned := m != nil && m.Next() == h.begin
 	if !pinned {
-		m, err = l.Manifest(ctx, c.store, tier.LogPrefix(timeline.StorageID(id, uint64(h.state.From))))
+		m, err = tier.LoadManifest(l.Own().Reader(ctx, c.store), tier.LogPrefix(timeline.StorageID(id, uint64(h.state.From))))
 	}
 	var objects []tier.Object
 	if err == nil {
-		objects, err = l.Objects(ctx, c.store, m)
+		objects, err = m.LoadObjects(l.Reader(ctx, c.store))
 	}
 	if unreadable(err) {
 		h.missing(id, h.start, h.begin)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/internal/timeline/gc"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -190,7 +191,7 @@ func Retire(ctx context.Context, s *objstore.Store, o RetireOptions) (deleted, k
 	if err != nil && !errors.Is(err, timeline.ErrDescriptor) {
 		return 0, 0, err
 	}
-	last, err := timeline.LastActive(ctx, s, d)
+	last, err := gc.LastActive(ctx, s, d)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -205,6 +206,6 @@ func Retire(ctx context.Context, s *objstore.Store, o RetireOptions) (deleted, k
 	if o.Progress == nil {
 		o.Progress = func(int64) {}
 	}
-	c, err := timeline.Collect(ctx, s, d, o.Progress)
+	c, err := gc.Collect(ctx, s, d, o.Progress)
 	return c.Deleted, c.Kept, err
 }

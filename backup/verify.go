@@ -135,7 +135,7 @@ func (v *verification) chunk(id chunkID) error {
 	if b := v.c.brokenBefore(id, table{previous: previousOf(chunk)}); b.why != "" {
 		v.problem("%s", b.why)
 	}
-	if n := len(pieces); n > 0 && pieces[n-1].kind() == kindSummary && v.retains(id) {
+	if n := len(pieces); n > 0 && pieces[n-1].kind() == kindSummary && (pieces[n-1].Since >= v.c.times[0] || v.retains(id)) {
 		if _, found := slices.BinarySearch(v.c.metadata, pieces[n-1].Since); !found && pieces[n-1].Since != 0 {
 			v.problem("%s: it is missing", v.c.root+metadataFolder+timeName(pieces[n-1].Since))
 		}
@@ -227,7 +227,7 @@ func (v *verification) pinned(data []byte) error {
 		_, checked := v.pages.LoadOrStore(p.Name, true)
 		return checked
 	})
-	objects, err := v.oldest.lineage().Objects(v.ctx, v.c.store, m)
+	objects, err := m.LoadObjects(v.oldest.lineage().Reader(v.ctx, v.c.store))
 	for _, o := range objects {
 		if !v.c.hasObject(m.Log, o) {
 			v.problem("%s/%s%s: it is missing or truncated, and restore points need it", v.c.root, tier.LogPrefix(m.Log), o.Name)

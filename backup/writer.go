@@ -104,7 +104,7 @@ func (w *Writer) sleep(ctx context.Context, d time.Duration) bool {
 	defer t.Stop()
 	select {
 	case <-t.C():
-		return true
+		return ctx.Err() == nil
 	case <-ctx.Done():
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/internal/timeline/gc"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -81,7 +82,7 @@ func sweepStore(n *Node) error {
 	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
 		return err
 	}
-	retired, err := timeline.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
+	retired, err := gc.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
 	for _, id := range retired {
 		n.log.Info("retired a silent ancestor timeline", "timeline", id)
 	}

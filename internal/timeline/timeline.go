@@ -1,7 +1,7 @@
 // Package timeline lays out the histories of a cluster in an object store.
 //
 // Each timeline has a root prefix. A cluster writes and deletes only below its own root. Its manifests may also name objects that it has
-// inherited by a restore; object names are unique, so a reader tries the root of each ancestor in turn. The one exception is Collect, which
+// inherited by a restore; object names are unique, so a reader tries the root of each ancestor in turn. The one exception is package gc, which
 // deletes the unreferenced objects of retired timelines.
 package timeline
 
@@ -65,6 +65,18 @@ func (l Lineage) Get(ctx context.Context, s *objstore.Store, name string, from, 
 	return o, root, err
 }
 
+// Own returns the lineage without ancestors. Manifests are never inherited, so they are read through it.
+func (l Lineage) Own() Lineage { return l[:1] }
+
+// Reader returns a function that reads whole objects.
+func (l Lineage) Reader(ctx context.Context, s *objstore.Store) func(name string) ([]byte, error) {
+	return func(name string) ([]byte, error) {
+		var data bytes.Buffer
+		_, _, err := l.Get(ctx, s, name, 0, -1, &data)
+		return data.Bytes(), err
+	}
+}
+
 // StorageID returns the id under which a log is tiered. It differs from the log's own if the topic has a generation.
 func StorageID(id kafkaproto.TopicPartition, generation uint64) kafkaproto.TopicPartition {
 	binary.BigEndian.PutUint64(id.Topic[8:], binary.BigEndian.Uint64(id.Topic[8:])^generation)
@@ -73,6 +85,9 @@ func StorageID(id kafkaproto.TopicPartition, generation uint64) kafkaproto.Topic
 
 // Folder holds one descriptor for each timeline, named by its root.
 const Folder = "timelines/"
+
+// BackupsFolder holds a marker for each timeline with a backup, written before its first round.
+const BackupsFolder = "backups/"
 
 // HeartbeatInterval is how often a running cluster rewrites its descriptor.
 const HeartbeatInterval = time.Minute
@@ -88,7 +103,7 @@ type Descriptor struct {
 	ForkedAt    time.Time `json:"forkedAt,omitzero"`
 	Heartbeat   time.Time `json:"heartbeat"`
 	RetentionMs int64     `json:"retentionMs"` // backup.retention.ms
-	// Tiered lists the storage ids of a restored cluster's tiered topics in hex, so that Collect can tell a missing manifest from a deleted topic.
+	// Tiered lists the storage ids of a restored cluster's tiered topics in hex, so that package gc can tell a missing manifest from a deleted topic.
 	Tiered  []string `json:"tiered,omitempty"`
 	Retired bool     `json:"retired,omitempty"`
 }

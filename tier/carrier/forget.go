@@ -82,7 +82,7 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 
 // dropAll empties a manifest and schedules its objects for deletion: by the next leader if the log is tiered again, else by Sweep.
 func (c *Carrier) dropAll(m *tier.Manifest, version objstore.Version, epoch kafkaproto.LeaderEpoch) error {
-	objects, err := c.lineage.Objects(c.ctx, c.o.Store, m)
+	objects, err := m.LoadObjects(c.lineage.Reader(c.ctx, c.o.Store))
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (v *verification) problem(format string, args ...any) {
 // log checks one log. sizes has the objects that were listed below its prefix.
 func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]int64) {
 	delete(sizes, tier.ManifestName)
-	m, err := l.Manifest(v.ctx, v.s, prefix)
+	m, err := tier.LoadManifest(l.Own().Reader(v.ctx, v.s), prefix)
 	if errors.Is(err, objstore.ErrNotFound) {
 		if len(sizes) > 0 {
 			v.problem("%s/%s%s: it is missing, although %s has %d objects", l[0], prefix, tier.ManifestName, logNamed(prefix), len(sizes))
@@ -103,7 +103,7 @@ func (v *verification) log(l timeline.Lineage, prefix string, sizes map[string]i
 	}
 	var objects []tier.Object
 	if err == nil {
-		objects, err = l.Objects(v.ctx, v.s, m)
+		objects, err = m.LoadObjects(l.Reader(v.ctx, v.s))
 	}
 	if err != nil {
 		v.problem("%s/%s%s: %v", l[0], prefix, tier.ManifestName, err)

@@ -1,7 +1,10 @@
-package timeline
+// Package gc deletes the objects of retired timelines, by mark and sweep over the manifests of their descendants.
+//
+// It never deletes from a timeline that is not retired, or an object that a descendant may need. The active controller calls CollectAncestors
+// daily, and `streambus backup retire` calls Collect. Start with Collect.
+package gc
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"path"
@@ -9,12 +12,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
 )
 
 // LastActive returns when a timeline last wrote to the store. Releases without heartbeats show only in their objects.
-func LastActive(ctx context.Context, s *objstore.Store, d Descriptor) (time.Time, error) {
+func LastActive(ctx context.Context, s *objstore.Store, d timeline.Descriptor) (time.Time, error) {
 	last := d.Heartbeat
 	for o, err := range s.List(ctx, d.Root()+"/") {
 		if err != nil {
@@ -32,16 +36,16 @@ const minSilence = 24 * time.Hour
 
 // CollectAncestors deletes the unreferenced objects of a timeline's retired ancestors. With retire it first retires those that have been silent
 // for the backup retention, and returns their ids.
-func CollectAncestors(ctx context.Context, s *objstore.Store, own Descriptor, retire bool) (retired []string, err error) {
+func CollectAncestors(ctx context.Context, s *objstore.Store, own timeline.Descriptor, retire bool) (retired []string, err error) {
 	for _, root := range own.Lineage()[1:] {
-		d, err := Read(ctx, s, root)
+		d, err := timeline.Read(ctx, s, root)
 		if err != nil {
 			return retired, err
 		}
 		silence := max(minSilence, time.Duration(max(own.RetentionMs, d.RetentionMs))*time.Millisecond)
 		if retire && !d.Retired && own.Heartbeat.Sub(d.Heartbeat) >= silence {
 			if d.Retired, err = superseded(ctx, s, d, own, silence); err == nil && d.Retired {
-				err = Write(ctx, s, d)
+				err = timeline.Write(ctx, s, d)
 			}
 			if err != nil {
 				return retired, err
@@ -61,19 +65,16 @@ func CollectAncestors(ctx context.Context, s *objstore.Store, own Descriptor, re
 
 // superseded reports whether an ancestor has been silent, and the own timeline has existed, for a duration. Without the second condition,
 // restoring an old backup would delete that backup at once.
-func superseded(ctx context.Context, s *objstore.Store, ancestor, own Descriptor, silence time.Duration) (bool, error) {
+func superseded(ctx context.Context, s *objstore.Store, ancestor, own timeline.Descriptor, silence time.Duration) (bool, error) {
 	last, err := LastActive(ctx, s, ancestor)
 	if err != nil || own.Heartbeat.Sub(last) < silence {
 		return false, err
 	}
-	for o, err := range s.List(ctx, BackupsFolder+own.Root()) {
+	for o, err := range s.List(ctx, timeline.BackupsFolder+own.Root()) {
 		return err == nil && own.Heartbeat.Sub(o.Modified) >= silence, err
 	}
 	return false, nil
 }
-
-// BackupsFolder holds a marker for each timeline with a backup, written before its first round.
-const BackupsFolder = "backups/"
 
 // Collected counts the objects of a retired timeline.
 type Collected struct {
@@ -83,7 +84,7 @@ type Collected struct {
 
 // Collect deletes the objects of a retired timeline, except the tiered objects that its descendants reference. It deletes nothing if a
 // descendant's references cannot be read.
-func Collect(ctx context.Context, s *objstore.Store, retired Descriptor, progress func(bytes int64)) (c Collected, err error) {
+func Collect(ctx context.Context, s *objstore.Store, retired timeline.Descriptor, progress func(bytes int64)) (c Collected, err error) {
 	var descendants []*references
 	prefix := retired.Root() + "/"
 	for o, err := range s.List(ctx, prefix) {
@@ -104,12 +105,12 @@ func Collect(ctx context.Context, s *objstore.Store, retired Descriptor, progres
 		c.Deleted++
 		progress(o.Size)
 	}
-	return c, s.Delete(ctx, BackupsFolder+retired.Root())
+	return c, s.Delete(ctx, timeline.BackupsFolder+retired.Root())
 }
 
 // references are the tiered objects that one timeline needs. Names are relative to a root.
 type references struct {
-	topics  map[string]bool // Descriptor.Tiered
+	topics  map[string]bool // timeline.Descriptor.Tiered
 	logs    map[string]bool // prefixes that have a manifest
 	objects map[string]bool
 }
@@ -123,8 +124,8 @@ func (r *references) needs(name string) bool {
 	return r.objects[name] || r.topics[topic] && !r.logs[prefix]
 }
 
-func descendantsOf(ctx context.Context, s *objstore.Store, ancestor Descriptor) (all []*references, err error) {
-	roots, err := Roots(ctx, s, Folder, ancestor.Cluster)
+func descendantsOf(ctx context.Context, s *objstore.Store, ancestor timeline.Descriptor) (all []*references, err error) {
+	roots, err := timeline.Roots(ctx, s, timeline.Folder, ancestor.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +143,7 @@ func descendantsOf(ctx context.Context, s *objstore.Store, ancestor Descriptor) 
 		}
 	}
 	for root, prefixes := range manifests {
-		d, err := Read(ctx, s, root)
+		d, err := timeline.Read(ctx, s, root)
 		if err != nil {
 			return nil, err
 		}
@@ -163,12 +164,12 @@ func descendantsOf(ctx context.Context, s *objstore.Store, ancestor Descriptor) 
 	return all, nil
 }
 
-func (r *references) add(ctx context.Context, s *objstore.Store, l Lineage, prefix string) error {
-	m, err := l.Manifest(ctx, s, prefix)
+func (r *references) add(ctx context.Context, s *objstore.Store, l timeline.Lineage, prefix string) error {
+	m, err := tier.LoadManifest(l.Own().Reader(ctx, s), prefix)
 	if err != nil {
 		return err
 	}
-	objects, err := l.Objects(ctx, s, m)
+	objects, err := m.LoadObjects(l.Reader(ctx, s))
 	if err != nil {
 		return err
 	}
@@ -183,30 +184,4 @@ func (r *references) add(ctx context.Context, s *objstore.Store, l Lineage, pref
 		r.objects[prefix+d.Name.String()] = true
 	}
 	return nil
-}
-
-// Manifest reads the timeline's own manifest of the log with that prefix. Manifests are never inherited.
-func (l Lineage) Manifest(ctx context.Context, s *objstore.Store, prefix string) (*tier.Manifest, error) {
-	var data bytes.Buffer
-	if _, err := s.Get(ctx, l[0]+"/"+prefix+tier.ManifestName, 0, -1, &data); err != nil {
-		return nil, err
-	}
-	return tier.DecodeManifest(data.Bytes())
-}
-
-// Objects returns the objects of a manifest in offset order, including those in its pages.
-func (l Lineage) Objects(ctx context.Context, s *objstore.Store, m *tier.Manifest) ([]tier.Object, error) {
-	objects := slices.Clone(m.Old)
-	for i := range m.Pages {
-		var data bytes.Buffer
-		if _, _, err := l.Get(ctx, s, tier.LogPrefix(m.Log)+m.Pages[i].Name.String(), 0, -1, &data); err != nil {
-			return nil, err
-		}
-		page, err := tier.DecodePage(data.Bytes(), &m.Pages[i])
-		if err != nil {
-			return nil, fmt.Errorf("page %s: %w", m.Pages[i].Name, err)
-		}
-		objects = append(objects, page.Objects...)
-	}
-	return append(objects, m.Objects...), nil
 }

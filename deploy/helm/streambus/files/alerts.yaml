@@ -50,8 +50,13 @@ groups:
         for: 5m
         annotations:
           summary: "A cluster link is lagging or stalled. Run streambus link describe for details"
+      - alert: StreambusTieredDataUnavailable
+        expr: "streambus_tier_unavailable_partitions > 0"
+        for: 1m
+        annotations:
+          summary: "The object store lacks records that were uploaded. Check its mount and remote.log.storage.url"
       - alert: StreambusBackupLate
-        expr: "time() - streambus_backup_last_timestamp_seconds > 300 and streambus_backup_last_timestamp_seconds > 0"
+        expr: "streambus_backup_age_seconds > 300"
         for: 5m
         annotations:
           summary: "The backup is behind. The node's log has the object store's error"
