@@ -223,7 +223,7 @@ chaos: build setup ## Run three nodes under fault injection (DURATION=1h, SEED=n
 
 .PHONY: soak
 soak: build ## Soak-test the storage of one node with repeated kills and restarts (DURATION=10m, SEED=n)
-	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='TestSoak$$' .
+	cd compat-tests && DURATION=$(or $(DURATION),10m) STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestSoak(OnASmallDisk)?$$' .
 
 .PHONY: clean
 clean: ## Remove build output (not ./data)

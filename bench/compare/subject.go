@@ -77,6 +77,7 @@ var measures = map[string]subject{
 		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
 	},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
+	withBudget:     {title: "StreamBus with a memory budget", command: streambusCommand("--set", "log.flush.policy=never", "--set", fmt.Sprint("node.memory.bytes=", budgetBytes))},
 	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
 	withAllTraces:  {title: "StreamBus with traces", command: tracingCommand("1")},
 	ourSecure:      {title: "StreamBus with TLS and logins", command: secureStreamBus},

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// TestEveryRowIsMeasured runs all rows at sizes that say nothing, without Kafka and without those that need its jars.
+// TestEveryRowIsMeasured runs all rows at sizes that say nothing, without Kafka and without those that need its jars or run Go benchmarks.
 func TestEveryRowIsMeasured(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the binary dozens of times")
@@ -27,7 +27,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 	p.pairs, p.size, p.kafka, p.rowTimeout = 1, 2_000_000, false, time.Minute
 	p.many, p.spread, p.rest, p.idle, p.quiet, p.warmUp = 50, 30, time.Millisecond, time.Millisecond, 20*time.Millisecond, 50*time.Millisecond
 	p.members = 5
-	rows := slices.DeleteFunc(allRows(), func(r row) bool { return strings.HasPrefix(r.name, "txn-") })
+	rows := slices.DeleteFunc(allRows(), func(r row) bool { return strings.HasPrefix(r.name, "txn-") || r.sides[ours] == engineSide })
 	var names []string
 	for _, r := range rows {
 		names = append(names, r.name)
@@ -223,11 +223,21 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 			t.Errorf("%+v", r.name)
 		}
 		seen[r.name] = true
-		others := []string{"", syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, tieringOff, withStore, withBucket, withLogins}
+		others := []string{"", engineSide, syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, tieringOff, withStore, withBucket, withLogins}
 		for _, side := range r.sides {
 			if _, ok := subjectOf(side); !ok && !slices.Contains(others, side) {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}
+	}
+}
+
+func TestBenchmarkValues(t *testing.T) {
+	const output = "goos: linux\nBenchmarkStorageColdRead-2 \t 1\t 900 ns/op\t 1.020 read-B/B\t 7 reads/MB\nPASS\n"
+	if v, err := benchmarkValues(output, []figure{{name: "read-B/B"}, {name: "reads/MB"}}); err != nil || v["read-B/B"] != 1.02 || v["reads/MB"] != 7 {
+		t.Errorf("got %v, %v", v, err)
+	}
+	if _, err := benchmarkValues(output, []figure{{name: "peak-MB"}}); err == nil {
+		t.Error("a missing metric was accepted")
 	}
 }
