@@ -2,6 +2,9 @@ package broker
 
 import "github.com/streambus/streambus/partition"
 
+// maxAssumedBacklogs is how many partitions of a new session are assumed to have a backlog.
+const maxAssumedBacklogs = 24
+
 // fetchRoom tracks how much fits into a fetch response during one pass over its partitions.
 type fetchRoom struct {
 	pool      *responsePool

@@ -117,6 +117,9 @@ func (f *fetch) answerNow() {
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
 	f.session.rouseFor(f.asker(), f.s.env.Clock, f.wait, f.s.limits.longestRest)
+	if f.session.image == nil { // the first pass
+		f.session.backlogged = min(len(f.session.partitions), maxAssumedBacklogs)
+	}
 	if f.session.image != image {
 		f.session.image = image
 		f.session.images++

@@ -296,7 +296,7 @@ func (w *responseWriter) add(r *request) error {
 	case r.chunks != nil:
 		r.sent = r.size
 		w.limit = r.responsePool().bufferAllowance(r.size, len(r.chunks))
-		w.chargeBuffer(r, min(r.size, w.limit))
+		w.chargeBuffer(r, 1<<(minBufferBits+bufferClass(min(r.size, w.limit))))
 		if w.limit == gatherBufferBytes {
 			w.grow(min(r.size, w.limit)) // in one step
 		}

@@ -32,7 +32,7 @@ const (
 
 	// Spans in a response, in addition to one for each partition.
 	minResponseSpans = 128
-	maxClientSpans   = 4096
+	maxClientSpans   = 3072
 	maxReplicaSpans  = 32768
 
 	// minBufferBytes is the write buffer that a response gets even from an exhausted pool.
@@ -40,7 +40,7 @@ const (
 	// gatherBufferBytes is the write buffer for many small spans: only spans in the same buffer can share a read.
 	gatherBufferBytes = 1 << maxBufferBits
 	// gatherPoolBytes is the pool usage up to which such buffers are granted. They only save CPU, and stalled consumers keep them.
-	gatherPoolBytes = 64 << 20
+	gatherPoolBytes = 96 << 20
 
 	// stalledResponseTimeout is the clients' default request.timeout.ms, after which they abandon a response anyway.
 	stalledResponseTimeout = 30 * time.Second
