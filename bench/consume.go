@@ -57,7 +57,7 @@ type consumeLane struct {
 	version                  int16
 	offsets                  map[int32]int64 // next offset of each partition; without partitions that have been read to their end
 	all                      []int32
-	req                      *kmsg.FetchRequest // the last request; its memory and that of the answer is reused
+	req                      *kmsg.FetchRequest // the last request; its memory and that of the response is reused
 	resp                     *kmsg.FetchResponse
 	records, bytes, requests atomic.Int64
 	histogram                *hdrhistogram.Histogram
@@ -97,7 +97,7 @@ func (l *consumeLoad) run(ctx context.Context, r *Result) error {
 	for _, lane := range l.lanes {
 		total.Merge(lane.histogram)
 	}
-	r.Latency = latency("fetch to its whole answer", total)
+	r.Latency = latency("fetch to its whole response", total)
 	r.Errors, r.FirstError = l.errors.read()
 	return errors.Join(err, l.errors.fatal())
 }
@@ -111,7 +111,7 @@ func (l *consumeLoad) launch() {
 	go func() { lanes.Wait(); close(l.ended) }()
 }
 
-// halt stops all lanes, also those that wait for an answer.
+// halt stops all lanes, also those that wait for a response.
 func (l *consumeLoad) halt() {
 	l.stopOnce.Do(func() { close(l.stop) })
 	l.close()
@@ -181,7 +181,7 @@ func (l *consumeLane) fetch() error {
 	return eachFetched(resp, l.take)
 }
 
-// ask sends one request. The answer is valid until the next call.
+// ask sends one request. The response is valid until the next call.
 func (l *consumeLane) ask() (*kmsg.FetchResponse, error) {
 	if l.req == nil {
 		l.req, l.resp = kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
@@ -190,7 +190,7 @@ func (l *consumeLane) ask() (*kmsg.FetchResponse, error) {
 	return l.resp, l.conn.call(l.req, l.resp)
 }
 
-// eachFetched calls take with each partition of an answer that has batches. It returns the first error of a partition.
+// eachFetched calls take with each partition of a response that has batches. It returns the first error of a partition.
 func eachFetched(resp *kmsg.FetchResponse, take func(p *kmsg.FetchResponseTopicPartition) error) error {
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return err
@@ -238,7 +238,7 @@ func (l *consumeLane) request() {
 func (l *consumeLane) take(p *kmsg.FetchResponseTopicPartition) error {
 	n, next := countRecords(p.RecordBatches)
 	if next < 0 {
-		return fmt.Errorf("partition %d: an answer of %d bytes holds no whole batch", p.Partition, len(p.RecordBatches))
+		return fmt.Errorf("partition %d: a response of %d bytes holds no whole batch", p.Partition, len(p.RecordBatches))
 	}
 	l.records.Add(n)
 	l.bytes.Add(int64(len(p.RecordBatches)))

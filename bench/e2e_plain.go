@@ -123,7 +123,7 @@ func (p *plainProducer) send(value []byte, answered bool, done func(error)) {
 	p.mu.Lock()
 	err := p.failed
 	if err == nil && answered {
-		p.waiting = append(p.waiting, done) // before the write, because the answer may come before it returns
+		p.waiting = append(p.waiting, done) // before the write, because the response may come before it returns
 	}
 	p.mu.Unlock()
 	if err == nil {
@@ -161,14 +161,14 @@ func (p *plainProducer) readAnswers() {
 		}
 		p.mu.Unlock()
 		if done == nil {
-			p.fail(errors.New("an answer to nothing"))
+			p.fail(errors.New("unexpected response"))
 			return
 		}
 		done(err)
 	}
 }
 
-// fail closes the connection and fails all requests that wait for an answer.
+// fail closes the connection and fails all requests that wait for a response.
 func (p *plainProducer) fail(err error) {
 	_ = p.conn.nc.Close()
 	p.mu.Lock()

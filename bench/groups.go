@@ -190,8 +190,8 @@ func (l *groupsLoad) measure(ctx, inner context.Context, all *sync.WaitGroup, r 
 	err := m.run(ctx, sum)
 	l.measured.Store(false)
 	r.Seconds, r.Broker, r.Driver = sum.Seconds, sum.Broker, sum.Driver
-	r.Heartbeat = l.beats.read("heartbeat to its answer")
-	r.Commit = l.commit.read("commit to its answer")
+	r.Heartbeat = l.beats.read("heartbeat to its response")
+	r.Commit = l.commit.read("commit to its response")
 	if r.Heartbeat != nil {
 		r.Heartbeats, r.HeartbeatsSec = r.Heartbeat.Count, float64(r.Heartbeat.Count)/r.Seconds
 	}

@@ -73,7 +73,7 @@ func (c *coordinators) find(ctx context.Context, groups []string) error {
 		one, ok := found[g]
 		switch {
 		case !ok:
-			return fmt.Errorf("no answer for group %s", g)
+			return fmt.Errorf("no response for group %s", g)
 		case one.Err != nil:
 			return one.Err
 		case at[one.NodeID] == "":

@@ -184,7 +184,7 @@ func (m *groupMember) leave() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	m.hangUp() // an answer may still be under way on the old one
+	m.hangUp() // a response may still be under way on the old one
 	req, resp := kmsg.NewPtrLeaveGroupRequest(), kmsg.NewPtrLeaveGroupResponse()
 	req.Group, req.MemberID = m.group, m.id
 	one := kmsg.NewLeaveGroupRequestMember()

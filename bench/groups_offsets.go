@@ -138,7 +138,7 @@ func (l *offsetsLoad) run(ctx context.Context) (*OffsetsResult, error) {
 	l.r.Groups, l.r.FindSeconds = l.o.Groups, time.Since(begun).Seconds()
 	l.spread(ctx, coords)
 	took := time.Since(begun)
-	l.r.Seconds, l.r.Latency, l.r.Requests = took.Seconds(), l.latency.read("request to its answer"), l.latency.count.Load()
+	l.r.Seconds, l.r.Latency, l.r.Requests = took.Seconds(), l.latency.read("request to its response"), l.latency.count.Load()
 	sum := &Result{Records: int64(l.r.Done)}
 	err = meter.read(sum, took)
 	l.r.Broker, l.r.Driver = sum.Broker, sum.Driver

@@ -41,7 +41,7 @@ type ProduceOptions struct {
 	RecordSize   int           // bytes of a record's value; default 100
 	BatchRecords int           // default 1000
 	Connections  int           // to each broker that leads a partition; default 1
-	InFlight     int           // requests without an answer on one connection; default 5
+	InFlight     int           // requests without a response on one connection; default 5
 	Acks         int16         // -1, 0 or 1
 	Compression  string        // none, gzip, snappy, lz4, zstd
 	Duration     time.Duration // of the measured part

@@ -102,7 +102,7 @@ func (l *produceLoad) connect(ctx context.Context, batch []byte) error {
 	return nil
 }
 
-// drainTimeout limits the wait for the last answers after the load has ended.
+// drainTimeout limits the wait for the last responses after the load has ended.
 const drainTimeout = 30 * time.Second
 
 func (l *produceLoad) run(ctx context.Context, r *Result) error {
@@ -129,7 +129,7 @@ func (l *produceLoad) launch() {
 	go func() { lanes.Wait(); close(l.ended) }()
 }
 
-// drain stops the writers and waits for the last answers.
+// drain stops the writers and waits for the last responses.
 func (l *produceLoad) drain() error {
 	l.halt()
 	if !l.launched {
@@ -141,7 +141,7 @@ func (l *produceLoad) drain() error {
 	case <-time.After(drainTimeout):
 		l.close()
 		<-l.ended
-		return fmt.Errorf("the last requests had no answer within %s", drainTimeout)
+		return fmt.Errorf("the last requests had no response within %s", drainTimeout)
 	}
 }
 

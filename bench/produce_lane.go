@@ -129,7 +129,7 @@ func (l *produceLane) write(n int) error {
 		l.due[(sent+i)%int64(len(l.due))].Store(at)
 		l.add(l.frames[(sent+i)%int64(len(l.frames))], int32(sent+i), small)
 	}
-	// Before the write, because the answer may come before the write returns.
+	// Before the write, because the response may come before the write returns.
 	l.sent.Add(int64(n))
 	err := l.flush(small)
 	if err == nil && l.load.o.Acks == 0 {
@@ -206,7 +206,7 @@ func (l *produceLane) readAll() {
 		if l.idle() {
 			return
 		}
-		if l.conn.rd.Buffered() == 0 { // wake the writer once for all answers that have arrived
+		if l.conn.rd.Buffered() == 0 { // wake the writer once for all responses that have arrived
 			select {
 			case l.wake <- struct{}{}:
 			default:
@@ -220,7 +220,7 @@ func (l *produceLane) idle() bool {
 	return l.done.Load() && l.sent.Load() == l.answered.Load()
 }
 
-// peekAnswer returns the next answer, beginning with its correlation id. It is valid until the next read.
+// peekAnswer returns the next response, beginning with its correlation id. It is valid until the next read.
 func (l *produceLane) peekAnswer() ([]byte, error) {
 	size, err := l.conn.rd.Peek(4)
 	if err != nil {
@@ -228,7 +228,7 @@ func (l *produceLane) peekAnswer() ([]byte, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(size)))
 	if n < 4 || 4+n > l.conn.rd.Size() {
-		return nil, fmt.Errorf("answer to Produce of %d bytes", n)
+		return nil, fmt.Errorf("response to Produce of %d bytes", n)
 	}
 	frame, err := l.conn.rd.Peek(4 + n)
 	if err != nil {
@@ -242,7 +242,7 @@ func (l *produceLane) take(body []byte) {
 	i := l.answered.Load()
 	due := l.due[i%int64(len(l.due))].Load()
 	if id := int32(binary.BigEndian.Uint32(body)); id != int32(i) {
-		l.fail(fmt.Errorf("answer to request %d instead of %d: out of order", id, int32(i)))
+		l.fail(fmt.Errorf("response to request %d instead of %d: out of order", id, int32(i)))
 	}
 	err := l.check(body)
 	l.answered.Add(1)

@@ -46,7 +46,7 @@ func (f produceFrame) appendHead(dst []byte, correlation int32) []byte {
 	return dst
 }
 
-// produceErrorAt is where an answer for one partition of one topic carries its error, counted from the correlation id:
+// produceErrorAt is where a response for one partition of one topic carries its error, counted from the correlation id:
 // nothing before it varies in length but the topic's name.
 func produceErrorAt(version int16, topic string) int {
 	if version >= 9 {
@@ -56,12 +56,12 @@ func produceErrorAt(version int16, topic string) int {
 	return 4 + 4 + 2 + len(topic) + 4 + 4
 }
 
-// produceError decodes an answer that is not a plain success.
+// produceError decodes a response that is not a plain success.
 func produceError(version int16, body []byte) error {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.SetVersion(version)
 	if err := decode(resp, body[4:]); err != nil {
-		return fmt.Errorf("answer to Produce: %w", err)
+		return fmt.Errorf("response to Produce: %w", err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {

@@ -196,8 +196,8 @@ func (l *readyLoad) again(err error) {
 	}
 }
 
-// errReady is an answer that no broker may give.
-var errReady = errors.New("wrong answer")
+// errReady is a response that no broker may give.
+var errReady = errors.New("wrong response")
 
 // metadataVersion is the newest version that names topics by name alone.
 const metadataVersion = 9
@@ -361,14 +361,14 @@ func askedOf(part []*readyPartition) asked {
 	return all
 }
 
-// take finds a partition of an answer. It is nil if the answer says to come again.
+// take finds a partition of a response. It is nil if the response says to come again.
 func (r *readyLane) take(a asked, id int32, code int16, what string) (*readyPartition, error) {
 	p := a[id]
 	if p == nil {
 		return nil, fmt.Errorf("%w: %s of partition %d, which was not asked for", errReady, what, id)
 	}
 	if err := kerr.ErrorForCode(code); err != nil {
-		// The rest of the answer counts all the same.
+		// The rest of the response counts all the same.
 		r.load.again(fmt.Errorf("%s of partition %d: %w", what, id, err))
 		return nil, nil
 	}
@@ -409,7 +409,7 @@ func (r *readyLane) list(part []*readyPartition) error {
 	return nil
 }
 
-// fetch asks for the last batches until it has them all: an answer holds as many as go into it.
+// fetch asks for the last batches until it has them all: a response holds as many as go into it.
 func (r *readyLane) fetch(part []*readyPartition) error {
 	for part = slices.Clone(part); len(part) > 0; {
 		n, err := r.fetchSome(part)
@@ -453,7 +453,7 @@ func (r *readyLane) fetchSome(part []*readyPartition) (done int, err error) {
 				return done, err
 			}
 			if p == nil || len(rp.RecordBatches) == 0 && p.end > 0 {
-				continue // the answer was full before
+				continue // the response was full before
 			}
 			if _, next := countRecords(rp.RecordBatches); p.end > 0 && next != p.end {
 				return done, fmt.Errorf("%w: partition %d ends at %d, and its last batch at %d", errReady, p.id, p.end, next)

@@ -83,7 +83,7 @@ func (s *sink) serve(c net.Conn) {
 	}
 }
 
-// answer appends the answer to one request.
+// answer appends the response to one request.
 func (s *sink) answer(dst, frame []byte) []byte {
 	key, version := int16(binary.BigEndian.Uint16(frame)), int16(binary.BigEndian.Uint16(frame[2:]))
 	req := kmsg.RequestForKey(key)

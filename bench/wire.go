@@ -18,7 +18,7 @@ import (
 // clientID identifies the driver in the logs of brokers.
 const clientID = "streambus-bench"
 
-// maxResponse limits the size of an answer.
+// maxResponse limits the size of a response.
 const maxResponse = 1 << 30
 
 var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID))
@@ -77,7 +77,7 @@ func (c *conn) version(key, limit int16) (int16, error) {
 	return min(newest, limit), nil
 }
 
-// call sends req, whose version is set, and reads its answer. Bytes in resp are valid until the next call.
+// call sends req, whose version is set, and reads its response. Bytes in resp are valid until the next call.
 func (c *conn) call(req kmsg.Request, resp kmsg.Response) error {
 	c.last++
 	c.out = formatter.AppendRequest(c.out[:0], req, c.last)
@@ -89,7 +89,7 @@ func (c *conn) call(req kmsg.Request, resp kmsg.Response) error {
 		return err
 	}
 	if id := int32(binary.BigEndian.Uint32(body)); id != c.last {
-		return fmt.Errorf("answer to request %d instead of %d", id, c.last)
+		return fmt.Errorf("response to request %d instead of %d", id, c.last)
 	}
 	resp.SetVersion(req.GetVersion())
 	return decode(resp, body[4:])
@@ -103,7 +103,7 @@ func (c *conn) readFrame() ([]byte, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(size[:])))
 	if n < 4 || n > maxResponse {
-		return nil, fmt.Errorf("answer of %d bytes", n)
+		return nil, fmt.Errorf("response of %d bytes", n)
 	}
 	if cap(c.in) < n {
 		c.in = make([]byte, n+n/4)
@@ -113,7 +113,7 @@ func (c *conn) readFrame() ([]byte, error) {
 	return c.in, noEOF(err)
 }
 
-// decode decodes an answer without its correlation id.
+// decode decodes a response without its correlation id.
 func decode(resp kmsg.Response, body []byte) error {
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		r := kbin.Reader{Src: body}

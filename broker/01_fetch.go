@@ -7,11 +7,11 @@ package broker
 //
 // Behaviour:
 //   - A fetch waits until min.bytes are there or max.wait.ms have passed. It needs no goroutine while it waits (fetch_wait.go).
-//   - No answer is larger than fetch.max.bytes, whatever the client asks for. Only the first batch of an answer may be larger, in every
+//   - No response is larger than fetch.max.bytes, whatever the client asks for. Only the first batch of a response may be larger, in every
 //     version, so that a consumer always makes progress.
 //   - The memory budget limits the number of spans in a response (response_memory.go). A response that reaches the limit is sent at once,
 //     even if it has less than min.bytes.
-//   - Versions 0-3 get message sets (fetch_convert.go). Those can't hold zstd: the answer ends before the first such batch, and is
+//   - Versions 0-3 get message sets (fetch_convert.go). Those can't hold zstd: the response ends before the first such batch, and is
 //     UNSUPPORTED_COMPRESSION_TYPE if that batch would come first.
 //   - From version 4 on, batches are sent as they are, in any codec, as Kafka 4 does: many clients that ask in an old version can read zstd.
 //   - INCONSISTENT_TOPIC_ID does not occur. Logs are found by topic id, so an id without a log is UNKNOWN_TOPIC_ID.
@@ -30,7 +30,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// maxConvertedBytes limits the answers to versions 0-3, which are built in memory.
+// maxConvertedBytes limits the responses to versions 0-3, which are built in memory.
 const maxConvertedBytes = 8 << 20
 
 func handleFetch(s *Server, r *request) {
@@ -65,7 +65,7 @@ func newFetch(s *Server, r *request, req *kmsg.FetchRequest) *fetch {
 		f.maxBytes = r.fetchLimit(f.maxBytes)
 		f.anyReplica = req.Version >= 11 && (req.Rack != "" || s.limits.readsByRack)
 		if req.Rack != "" {
-			f.near = f.inRack(strings.Clone(req.Rack)) // the frame is released before the answer
+			f.near = f.inRack(strings.Clone(req.Rack)) // the frame is released before the response
 		}
 	}
 	if req.Version < 4 {

@@ -11,7 +11,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Files that sockets may still read for a follower are free again when the follower says that it has received all answers. It does not
+// Files that sockets may still read for a follower are free again when the follower says that it has received all responses. It does not
 // count while another fetch of the session is being answered, because that answer may lend files again.
 func TestFilesLentToAFollowerAreFreeWhenItHasReceivedAllAnswers(t *testing.T) {
 	for name, c := range map[string]struct {

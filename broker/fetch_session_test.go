@@ -17,7 +17,7 @@ func sessionFetch(version int16, id, epoch int32) *kmsg.FetchRequest {
 	return req
 }
 
-// partitionsIn lists the partitions of an answer.
+// partitionsIn lists the partitions of a response.
 func partitionsIn(resp *kmsg.FetchResponse) []int32 {
 	ns := []int32{}
 	for _, t := range resp.Topics {
@@ -244,8 +244,8 @@ func TestSessionsAreBoundedByTheCachesSlots(t *testing.T) {
 	}
 }
 
-// A follower that asks for a partition again, before the answer to its last request has come, ignores what that answer says of the
-// partition. So the next answer must have the high watermark again. Otherwise the follower would not know it until the next record comes.
+// A follower that asks for a partition again, before the response to its last request has come, ignores what that answer says of the
+// partition. So the next response must have the high watermark again. Otherwise the follower would not know it until the next record comes.
 func TestAFollowerThatAsksAnewIsToldTheHighWatermarkAgain(t *testing.T) {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 18
@@ -254,7 +254,7 @@ func TestAFollowerThatAsksAnewIsToldTheHighWatermarkAgain(t *testing.T) {
 		s := newFetchSession(true, follower)
 		s.update(req)
 		p := s.first
-		p.sentHighWatermark, p.sentLogStart = 7, 3 // as an answer has said
+		p.sentHighWatermark, p.sentLogStart = 7, 3 // as a response has said
 		s.update(req)
 		if again := p.sentHighWatermark == kafkaproto.NoOffset && p.sentLogStart == kafkaproto.NoOffset; again != follower {
 			t.Errorf("follower %v: what was told is %d from %d", follower, p.sentHighWatermark, p.sentLogStart)

@@ -19,7 +19,7 @@ func plainFetch(offset int64, partitions ...int32) *kmsg.FetchRequest {
 	return req
 }
 
-// Fetches without a session on one connection share what the broker knows of partitions. Still each answer has only the partitions that its
+// Fetches without a session on one connection share what the broker knows of partitions. Still each response has only the partitions that its
 // request names, in the request's order.
 func TestAFetchWithoutASessionKnowsNothingOfTheOneBefore(t *testing.T) {
 	b := startBroker(t)

@@ -14,7 +14,7 @@ import (
 
 // fetch is one Fetch request that is being handled.
 //
-// answerOrWait reads all partitions on the connection's goroutine. If that is enough for an answer (see readAll), the fetch is answered at
+// answerOrWait reads all partitions on the connection's goroutine. If that is enough for a response (see readAll), the fetch is answered at
 // once. Else it releases what it has read and registers a waiter with each partition. Whenever one of them gets records, a task reads all
 // partitions again. A timer ends the wait after max.wait.ms; so do the end of the connection and the next fetch of the session.
 type fetch struct {
@@ -31,8 +31,8 @@ type fetch struct {
 	maxBytes      int
 	wait          time.Duration
 	session       *fetchSession
-	full          bool // the answer names every partition
-	cacheSession  bool // the client asked for a session, which begins with the answer
+	full          bool // the response names every partition
+	cacheSession  bool // the client asked for a session, which begins with the response
 
 	mu       sync.Mutex // held while partitions are read; guards the session's partitions and the fields below
 	hasRead  bool       // readAll has run once
@@ -61,7 +61,7 @@ func (f *fetch) answerOrWait() {
 	}
 	f.waiter = f.newWaiter()
 	f.session.waits++
-	f.session.rests.setWake(f.waiter)
+	f.session.parking.setWake(f.waiter)
 	f.timer = f.s.env.Clock.AfterFunc(f.wait, f.answerNow)
 	// This readAll registers the waiter. It also finds the records that have come since the first one.
 	if f.readAll() {
@@ -113,10 +113,10 @@ func (f *fetch) answerNow() {
 	f.finish(true)
 }
 
-// readAll reads every partition that does not rest, and says whether that is enough for an answer: min.bytes, or something urgent.
+// readAll reads every partition that is not parked, and says whether that is enough for a response: min.bytes, or something urgent.
 func (f *fetch) readAll() bool {
 	image := f.s.quorum.Image()
-	f.session.rouseFor(f.asker(), f.s.env.Clock, f.wait, f.s.limits.longestRest)
+	f.session.unparkFor(f.fetchMode(), f.s.env.Clock, f.wait, f.s.limits.maxParkTime)
 	if f.session.image == nil { // the first pass
 		f.session.backlogged = min(len(f.session.partitions), maxAssumedBacklogs)
 	}
@@ -144,16 +144,16 @@ func (f *fetch) readAll() bool {
 	}
 	f.hasRead = true
 	f.session.backlogged = room.limited
-	return urgent || !anyKnown && f.session.rests.resting == 0 || room.satisfies(f.minBytes)
+	return urgent || !anyKnown && f.session.parking.parked == 0 || room.satisfies(f.minBytes)
 }
 
-// asker lets nothing rest for a consumer that followers may serve: where it should read changes without a word to waiters.
-func (f *fetch) asker() asker {
-	fewest := fewestToRest
+// fetchMode disables parking for a consumer that followers may serve: where it should read changes without a word to waiters.
+func (f *fetch) fetchMode() fetchMode {
+	minPartitions := minConsumerParking
 	if f.replica >= 0 {
-		fewest = fewestOfFollower
+		minPartitions = minFollowerParking
 	}
-	return asker{f.replica, f.brokerEpoch, f.readCommitted, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= fewest}
+	return fetchMode{f.replica, f.brokerEpoch, f.readCommitted, !f.full && !f.anyReplica && f.near == nil && len(f.session.partitions) >= minPartitions}
 }
 
 // urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
@@ -250,7 +250,7 @@ func (f *fetch) releaseReads() {
 	}
 }
 
-// finish answers with what readAll has read. With mayBlock, this goroutine may write the answer to the socket itself.
+// finish answers with what readAll has read. With mayBlock, this goroutine may write the response to the socket itself.
 func (f *fetch) finish(mayBlock bool) {
 	f.answered = true
 	for _, p := range f.waiting {
@@ -258,7 +258,7 @@ func (f *fetch) finish(mayBlock bool) {
 	}
 	f.waiting = nil
 	if f.waiter != nil {
-		f.session.rests.setWake(nil)
+		f.session.parking.setWake(nil)
 		f.timer.Stop()
 	}
 	f.answer(mayBlock)

@@ -175,7 +175,7 @@ type limits struct {
 	heldBytes      int64         // queued.max.request.bytes, over all connections
 	idle           time.Duration // connections.max.idle.ms
 	fetchBytes     int           // fetch.max.bytes
-	longestRest    time.Duration // a small part of replica.lag.time.max.ms; see fetch_rest.go
+	maxParkTime    time.Duration // a small part of replica.lag.time.max.ms; see fetch_parking.go
 	readsByRack    bool          // replica.selector.class
 	fetchSessions  int           // max.incremental.fetch.session.cache.slots
 	telemetryBytes int           // telemetry.max.bytes
@@ -192,7 +192,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 		heldBytes:      c.Int64("queued.max.request.bytes"),
 		idle:           time.Duration(c.Int64("connections.max.idle.ms")) * time.Millisecond,
 		fetchBytes:     int(c.Int64("fetch.max.bytes")),
-		longestRest:    min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
+		maxParkTime:    min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
 		readsByRack:    config.ReadsByRack(c),
 		fetchSessions:  int(c.Int64("max.incremental.fetch.session.cache.slots")),
 		telemetryBytes: c.Int("telemetry.max.bytes"),

@@ -13,8 +13,8 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// Fetch sessions (KIP-227): the broker remembers which partitions a client fetches and what the last answers said of them. So a request
-// names only the partitions whose position has changed, and an answer only those with something new.
+// Fetch sessions (KIP-227): the broker remembers which partitions a client fetches and what the last responses said of them. So a request
+// names only the partitions whose position has changed, and a response only those with something new.
 
 // sessionKey names a partition as the client does: by topic id (Fetch from version 13 on) or by topic name. byID says which, because a
 // client may also send an id of zeros.
@@ -41,7 +41,7 @@ type sessionPartition struct {
 	offer         replication.Offer
 	knownHigh     kafkaproto.Offset // a higher high watermark ends a follower's wait (KIP-1166); answers raise it
 
-	// What the last answer said. -1 if there was none or it was an error: the next answer then names the partition again.
+	// What the last response said. -1 if there was none or it was an error: the next response then names the partition again.
 	sentHighWatermark kafkaproto.Offset
 	sentLogStart      kafkaproto.Offset
 	sentTieredEnd     kafkaproto.Offset
@@ -53,9 +53,9 @@ type sessionPartition struct {
 	unknownAtFirst bool                 // the partition was unknown when the current fetch came; see isUnknown
 	lastNamed      uint32               // fetchSession.fullFetches when a request named it last
 	waitedIn       uint32               // fetchSession.waits when a fetch waited for it last
-	rest           *rest                // nil: it has no waiter of its own (fetch_rest.go)
-	resting        bool                 // it is not in the list
-	due            bool                 // the follower has waited long enough for what no answer has told it
+	watch          *watch               // nil: it has no waiter of its own (fetch_parking.go)
+	parked         bool                 // it is not in the list
+	due            bool                 // the follower has waited long enough for what no response has told it
 }
 
 // dropResult releases what was read and is not sent.
@@ -66,14 +66,14 @@ func (p *sessionPartition) dropResult() {
 	p.result = partition.ReadResult{}
 }
 
-// forgetSent makes the next answer name the partition again. A follower may ask for another offset of a partition before the answer to its
+// forgetSent makes the next response name the partition again. A follower may ask for another offset of a partition before the response to its
 // last request has come. It then ignores what that answer says of the partition, so the broker must say it again.
 func (p *sessionPartition) forgetSent() {
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = kafkaproto.NoOffset, kafkaproto.NoOffset, kafkaproto.NoOffset
 }
 
-// fetchSession is a list of partitions in the order in which they are read. Partitions with records in an answer move to the end of the
-// list. So every partition gets its turn, even if each answer is full after a few of them. Partitions that rest are not in the list.
+// fetchSession is a list of partitions in the order in which they are read. Partitions with records in a response move to the end of the
+// list. So every partition gets its turn, even if each response is full after a few of them. Parked partitions are not in the list.
 //
 // The partitions belong to the current fetch. There is only one: sessionCache.beginFetch returns the previous one, and the caller ends it.
 //
@@ -91,7 +91,7 @@ type fetchSession struct {
 	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
 	waits       uint32            // counts the fetches that have waited
 	backlogged  int               // partitions whose last read reached its limit of spans
-	rests       rests
+	parking     parking
 
 	// Guarded by sessionCache.mu.
 	epoch    int32
@@ -112,7 +112,7 @@ func (f *fetchSession) key(id kafkaproto.TopicID, name string, partition int32) 
 // put returns the partition with this key, which it adds if it is missing.
 func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	if p := f.partitions[key]; p != nil {
-		f.rouse(p)
+		f.unpark(p)
 		return p
 	}
 	p := &sessionPartition{key: key, knownHigh: kafkaproto.AnyHighWatermark}
@@ -125,8 +125,8 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 func (f *fetchSession) remove(key sessionKey) {
 	if p := f.partitions[key]; p != nil {
 		delete(f.partitions, key)
-		p.endRest()
-		f.rouse(p)
+		p.endWatch()
+		f.unpark(p)
 		f.unlink(p)
 	}
 }
@@ -227,7 +227,7 @@ func (c *sessionCache) drop(id int32) {
 
 func (c *sessionCache) remove(s *fetchSession) {
 	delete(c.sessions, s.id)
-	s.rests.close()
+	s.parking.close()
 }
 
 // beginFetch finds the session that an incremental fetch names, checks and raises its epoch, and makes f its current fetch. The previous

@@ -1,15 +1,15 @@
 package log
 
-// How a read finds entries in the index. To begin a look into it costs as much as some dozens of entries more do. So a reader that goes on where it
-// ended gets the entries for its next reads with the same look.
+// Index lookups for reads. A seek costs as much as iterating over dozens of entries, so a sequential reader prefetches the entries for
+// its next reads.
 
-// mostAhead is how many entries a cursor remembers: 2.5 KB.
-const mostAhead = 64
+// maxLookAhead is how many entries a cursor remembers: 2.5 KB.
+const maxLookAhead = 64
 
 // lookAhead has entries that follow one another in the index. The first is the one in which a read ended.
 type lookAhead struct {
 	entries []entry // a part of room
-	room    [mostAhead]entry
+	room    [maxLookAhead]entry
 }
 
 // addIndexed adds what the index has from an offset on.
@@ -53,5 +53,5 @@ func (c *collector) noteAhead(e *entry) bool {
 		a.entries = a.room[:0]
 	}
 	a.entries = append(a.entries, *e)
-	return len(a.entries) < mostAhead
+	return len(a.entries) < maxLookAhead
 }

@@ -67,7 +67,7 @@ func (c *conn) serve() {
 	}
 }
 
-// next reads a frame and sees to its answer.
+// next reads a frame and sees to its response.
 func (c *conn) next() error {
 	if c.in.Buffered() < 4 {
 		if err := c.flush(); err != nil {
@@ -213,7 +213,7 @@ func (s *server) produce(req *kmsg.ProduceRequest) (kmsg.Response, uint64) {
 	return resp, last
 }
 
-// flush sends the answers that are ready.
+// flush sends the responses that are ready.
 func (c *conn) flush() error {
 	if len(c.out) == 0 {
 		return nil

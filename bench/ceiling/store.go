@@ -21,8 +21,8 @@ type options struct {
 const (
 	fileBytes = 128 << 20
 	// What may be written and not synced: under group commit, and in files that nobody has synced yet otherwise.
-	mostUnsynced = 256 << 20
-	mostUnsealed = 2 << 30
+	maxUnsynced = 256 << 20
+	maxUnsealed = 2 << 30
 	// writeBackBytes is after how much the system is told to begin to write, where nobody waits for a sync, as in StreamBus. Each
 	// file's worth is then synced.
 	writeBackBytes = 16 << 20
@@ -122,9 +122,9 @@ func (s *store) newFile() (env.File, error) {
 
 // room waits until so much may be written.
 func (s *store) room(size int64) error {
-	most := int64(mostUnsealed)
+	most := int64(maxUnsealed)
 	if s.o.groupCommit {
-		most = mostUnsynced
+		most = maxUnsynced
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -69,13 +69,13 @@ var (
 // it would fall into the next step of a large trial, and behind the end of a small one.
 const firstRounds = 1200 * time.Millisecond
 
-// mostGrowth is the factor that a cost may grow by for ten times the cause. What is above ten is for trees that get deeper and tables that leave the caches.
-const mostGrowth = 15
+// maxGrowth is the factor that a cost may grow by for ten times the cause. What is above ten is for trees that get deeper and tables that leave the caches.
+const maxGrowth = 15
 
 // tooFast names the costs that grow faster than their cause between the last two columns.
 func tooFast(costs [len(factors)]cost) (names []string) {
 	for i, name := range costNames {
-		if costs[2][i] > mostGrowth*max(costs[1][i], costFloors[i]) {
+		if costs[2][i] > maxGrowth*max(costs[1][i], costFloors[i]) {
 			names = append(names, name)
 		}
 	}
@@ -206,7 +206,7 @@ func (r *running) memoryInUse(ctx context.Context) (int64, error) {
 		}
 	}
 	if heap["Alloc"] == 0 && page.StatusCode != http.StatusUnauthorized {
-		return 0, fmt.Errorf("no figures of the heap in the answer %q", page.Status)
+		return 0, fmt.Errorf("no heap statistics in the response %q", page.Status)
 	}
 	memory, err := bench.Memory(r.pid())
 	return memory.Anonymous - (heap["Sys"] - heap["Released"] - heap["Alloc"]), err

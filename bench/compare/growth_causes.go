@@ -58,10 +58,10 @@ func (t *trial) create(ctx context.Context, partitions int, topics ...string) er
 	return cmp.Or(err, made.Error())
 }
 
-// has is an error unless an answer has so many as the trial.
+// has is an error unless a response has so many as the trial.
 func (t *trial) has(count int, err error) error {
 	if err == nil && count != t.count {
-		return fmt.Errorf("the answer has %d of %d", count, t.count)
+		return fmt.Errorf("the response has %d of %d", count, t.count)
 	}
 	return err
 }

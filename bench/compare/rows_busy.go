@@ -192,9 +192,9 @@ func (s *scene) logIn(ctx context.Context) error {
 	t, err := s.runElsewhere(ctx, "logins", "--bootstrap", s.b.place.address(3), "--tls-ca", s.identity.file, "--sasl-mechanism", "PLAIN", "--sasl-user", "bench",
 		"--connections", strconv.Itoa(clients), "--once", "--duration", "1m")
 	if err == nil && t.Records < clients {
-		return fmt.Errorf("%d clients of %d have logged in: %s", t.Records, clients, t.FirstError)
+		return fmt.Errorf("%d clients of %d have authenticated: %s", t.Records, clients, t.FirstError)
 	}
-	fmt.Fprintf(s.log, "%d clients have logged in, after %d tries that failed\n", t.Records, t.Errors)
+	fmt.Fprintf(s.log, "%d clients have authenticated, after %d failed attempts\n", t.Records, t.Errors)
 	return err
 }
 

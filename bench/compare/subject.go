@@ -255,7 +255,7 @@ func (r *running) await(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("does not answer: %w", err), r.stop(true))
+			return errors.Join(fmt.Errorf("does not respond: %w", err), r.stop(true))
 		case <-r.ended:
 			text, _ := os.ReadFile(filepath.Join(r.place.dir, "log"))
 			return errors.Join(fmt.Errorf("ended by itself: %s", text), os.RemoveAll(r.place.dir))

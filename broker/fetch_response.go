@@ -43,7 +43,7 @@ func (f *fetch) answerError(err error) {
 	f.r.replyChunks(chunks, size, nil)
 }
 
-// answer builds the response from what was read. The reads belong to the answer until it was sent. The session is not used any more: the
+// answer builds the response from what was read. The reads belong to the response until it was sent. The session is not used any more: the
 // client's next fetch may use it from here on.
 func (f *fetch) answer(mayBlock bool) {
 	if f.throttled() {
@@ -115,7 +115,7 @@ type fetchBuilder struct {
 	resp        kafkaproto.FetchResponse
 	encoder     kafkaproto.FetchEncoder // has the memory of the chunks
 	reads       []*log.Read
-	withData    []*sessionPartition // the partitions with records in this answer, in order
+	withData    []*sessionPartition // the partitions with records in this response, in order
 	bytes       int
 	key         sessionKey // of the topic that the last partition belongs to
 	releaseFunc func()     // release; a function value costs an allocation, so it is made once
@@ -133,7 +133,7 @@ func newFetchBuilder(f *fetch) *fetchBuilder {
 	return b
 }
 
-// release is called when the answer was sent or dropped.
+// release is called when the response was sent or dropped.
 func (b *fetchBuilder) release() {
 	for _, r := range b.reads {
 		r.Release()
@@ -191,14 +191,14 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	}
 }
 
-// lend tells the log which files a socket may still read after the answer was sent, so that the log does not write new records into them.
+// lend tells the log which files a socket may still read after the response was sent, so that the log does not write new records into them.
 //
 // sendfile does not copy a file's bytes. It puts the file's pages into the socket, and the receiver gets what the pages hold when they are
 // sent, or on the same machine when they are received. That may be long after the call. If the log had written the file again by then, the
 // client would see other records, perhaps of topics that it may not read.
 //
-// A follower says when it has received all answers (kafkaproto.TagAllReceived); openSession then returns the loan. A client's next request
-// does not prove that: it can be sent before the answer is read, to get at those records. So a file that was lent to a client is never
+// A follower says when it has received all responses (kafkaproto.TagAllReceived); openSession then returns the loan. A client's next request
+// does not prove that: it can be sent before the response is read, to get at those records. So a file that was lent to a client is never
 // written again.
 func (f *fetch) lend(read *log.Read) {
 	for i := range read.Spans {
@@ -214,13 +214,13 @@ func (f *fetch) lend(read *log.Read) {
 	}
 }
 
-// mustInclude says whether the answer names the partition, and notes what the client knows of it after that.
+// mustInclude says whether the response names the partition, and notes what the client knows of it after that.
 func (b *fetchBuilder) mustInclude(p *sessionPartition, result *partition.ReadResult, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
 	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.toldAll(result)
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
 	p.due = false
 	if err != nil {
-		p.sentHighWatermark = kafkaproto.NoOffset // so that the next answer names the partition, even if it only says that the error is over
+		p.sentHighWatermark = kafkaproto.NoOffset // so that the next response names the partition, even if it only says that the error is over
 	}
 	return include
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-const restingPartitions = 2 * fewestToRest
+const parkedPartitions = 2 * minConsumerParking
 
 // restingSession is a consumer's session over all partitions of topic t, which are empty at first.
 type restingSession struct {
@@ -25,11 +25,11 @@ type restingSession struct {
 
 func openRestingSession(t *testing.T) *restingSession {
 	b := startBroker(t, withConfig("replica.lag.time.max.ms=3600000"))
-	s := &restingSession{b: b, c: b.dial(), topic: b.createTopic("t", restingPartitions)}
-	s.id = b.openFetchSession(s.c, 12, restingPartitions).SessionID
+	s := &restingSession{b: b, c: b.dial(), topic: b.createTopic("t", parkedPartitions)}
+	s.id = b.openFetchSession(s.c, 12, parkedPartitions).SessionID
 	s.idle()
-	if n := s.session().rests.resting; n != restingPartitions {
-		t.Fatalf("%d partitions rest", n)
+	if n := s.session().parking.parked; n != parkedPartitions {
+		t.Fatalf("%d partitions are parked", n)
 	}
 	return s
 }
@@ -53,7 +53,7 @@ func (s *restingSession) next(waitMillis int32) *kmsg.FetchRequest {
 func (s *restingSession) idle() {
 	s.b.t.Helper()
 	if got := partitionsIn(ask[*kmsg.FetchResponse](s.c, s.next(1))); len(got) > 0 {
-		s.b.t.Fatalf("nothing is new, and the answer names %v", got)
+		s.b.t.Fatalf("nothing is new, and the response names %v", got)
 	}
 }
 
@@ -62,10 +62,10 @@ func (s *restingSession) idle() {
 func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
 	s := openRestingSession(t)
 	producer, dice := s.b.dial(), rand.New(rand.NewPCG(1, 2))
-	var ends [restingPartitions]int64
+	var ends [parkedPartitions]int64
 	last := int32(0)
 	for i := range 500 {
-		n, when := int32(dice.IntN(restingPartitions)), dice.IntN(3)
+		n, when := int32(dice.IntN(parkedPartitions)), dice.IntN(3)
 		req := s.next(60_000)
 		addFetch(req, "t", s.topic.ID, last, ends[last])
 		if when == 0 {
@@ -85,8 +85,8 @@ func TestEachRecordOfARestingPartitionEndsTheWait(t *testing.T) {
 		ends[n]++
 		last = n
 	}
-	if n := s.session().rests.resting; n < restingPartitions-10 {
-		t.Errorf("only %d partitions rest", n)
+	if n := s.session().parking.parked; n < parkedPartitions-10 {
+		t.Errorf("only %d partitions are parked", n)
 	}
 }
 
@@ -106,8 +106,8 @@ func TestARestingPartitionThatIsForgottenStaysAway(t *testing.T) {
 	ask[*kmsg.FetchResponse](s.c, req)
 	s.b.dial().mustProduce("t", 7, "a")
 	s.idle()
-	if n := s.session().rests.resting; n != restingPartitions-1 {
-		t.Errorf("%d partitions rest", n)
+	if n := s.session().parking.parked; n != parkedPartitions-1 {
+		t.Errorf("%d partitions are parked", n)
 	}
 }
 
@@ -115,10 +115,10 @@ func TestTheTopicOfRestingPartitionsIsDeletedAndMadeAnew(t *testing.T) {
 	s := openRestingSession(t)
 	s.b.deleteTopic("t")
 	resp := ask[*kmsg.FetchResponse](s.c, s.next(60_000))
-	if got := partitionsIn(resp); len(got) != restingPartitions || resp.Topics[0].Partitions[0].ErrorCode != 3 {
+	if got := partitionsIn(resp); len(got) != parkedPartitions || resp.Topics[0].Partitions[0].ErrorCode != 3 {
 		t.Fatalf("got %+v", resp)
 	}
-	s.b.createTopic("t", restingPartitions)
+	s.b.createTopic("t", parkedPartitions)
 	ask[*kmsg.FetchResponse](s.c, s.next(1)) // says that the errors are over
 	s.idle()
 	s.b.dial().mustProduce("t", 7, "new")
@@ -132,9 +132,9 @@ func TestASessionThatEndsLeavesNoWaiters(t *testing.T) {
 	session := s.session()
 	ask[*kmsg.FetchResponse](s.c, sessionFetch(12, s.id, finalEpoch))
 	s.b.dial().mustProduce("t", 7, "a")
-	session.rests.mu.Lock()
-	defer session.rests.mu.Unlock()
-	if len(session.rests.fired) > 0 {
+	session.parking.mu.Lock()
+	defer session.parking.mu.Unlock()
+	if len(session.parking.fired) > 0 {
 		t.Error("a waiter of the session has fired")
 	}
 }
@@ -150,11 +150,11 @@ func (c *stoppedClock) Now() time.Time { return c.now }
 // A leader takes a follower for slow whose fetches it has not seen for a partition.
 func TestRestingPartitionsAreReadInTurns(t *testing.T) {
 	f := openRestingSession(t).session()
-	clock := &stoppedClock{now: f.rests.lastTurn}
-	for turn := range restTurns + 1 {
-		f.rouseFor(f.rests.asker, clock, 0, restTurns*time.Second)
-		if want := restingPartitions - turn*restingPartitions/restTurns; f.rests.resting != want {
-			t.Errorf("after %d s %d partitions rest, want %d", turn, f.rests.resting, want)
+	clock := &stoppedClock{now: f.parking.lastTurn}
+	for turn := range parkTurns + 1 {
+		f.unparkFor(f.parking.fetchMode, clock, 0, parkTurns*time.Second)
+		if want := parkedPartitions - turn*parkedPartitions/parkTurns; f.parking.parked != want {
+			t.Errorf("after %d s %d partitions are parked, want %d", turn, f.parking.parked, want)
 		}
 		clock.now = clock.now.Add(time.Second)
 	}

@@ -22,7 +22,7 @@ func openRestingFollower(t *testing.T) *restingFollower {
 	b := startBroker(t, keepingISR(), withConfig("replica.lag.time.max.ms=3600000", "log.flush.policy=always"))
 	b.addBroker(2, false, plaintext("other", 9092))
 	create := controller.CreateTopic{Name: "t", NumPartitions: -1, ReplicationFactor: -1}
-	for n := range restingPartitions {
+	for n := range parkedPartitions {
 		create.Assignments = append(create.Assignments, controller.Assignment{Partition: kafkaproto.PartitionID(n), Brokers: []int32{1, 2}})
 	}
 	answer, err := b.quorum.Submit(t.Context(), controller.CreateTopics{Topics: []controller.CreateTopic{create}})
@@ -31,7 +31,7 @@ func openRestingFollower(t *testing.T) *restingFollower {
 	f := &restingFollower{restingSession: restingSession{b: b, c: b.dial(), epoch: -1}, producer: b.dial()}
 	f.topic, _ = b.quorum.Image().Topic("t")
 	req := f.fetch(0)
-	for n := range int32(restingPartitions) {
+	for n := range int32(parkedPartitions) {
 		addFetch(req, "t", f.topic.ID, n, 0)
 	}
 	opened := ask[*kmsg.FetchResponse](f.c, req)
@@ -39,8 +39,8 @@ func openRestingFollower(t *testing.T) *restingFollower {
 		t.Fatal("the leader does not say that it knows TagAllFlushed")
 	}
 	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
-	if n := f.session().rests.resting; n != restingPartitions {
-		t.Fatalf("%d partitions rest", n)
+	if n := f.session().parking.parked; n != parkedPartitions {
+		t.Fatalf("%d partitions are parked", n)
 	}
 	return f
 }
@@ -72,7 +72,7 @@ func (f *restingFollower) copyOne(partition int32) {
 	ask[*kmsg.FetchResponse](f.c, f.fetch(60_000))
 }
 
-// The partitions are few, so that each has its waiter from an earlier record. An answer has the high watermark of the record before.
+// The partitions are few, so that each has its waiter from an earlier record. A response has the high watermark of the record before.
 func TestEachRecordEndsAFollowersWaitAndIsAllThatItIsTold(t *testing.T) {
 	f := openRestingFollower(t)
 	dice := rand.New(rand.NewPCG(1, 2))
@@ -106,8 +106,8 @@ func TestAFollowerLearnsTheLastHighWatermarkWhenItsWaitEnds(t *testing.T) {
 	if p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.having(7, 1, 20))); p.Partition != 7 || p.HighWatermark != 1 {
 		t.Errorf("got %+v", p)
 	}
-	if got := partitionsIn(ask[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().rests.resting != restingPartitions {
-		t.Errorf("the next answer names %v, and %d partitions rest", got, f.session().rests.resting)
+	if got := partitionsIn(ask[*kmsg.FetchResponse](f.c, f.fetch(20))); len(got) > 0 || f.session().parking.parked != parkedPartitions {
+		t.Errorf("the next response names %v, and %d partitions are parked", got, f.session().parking.parked)
 	}
 }
 
