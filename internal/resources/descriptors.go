@@ -25,6 +25,8 @@ type Descriptors struct {
 
 	// ReadFiles is how many files of one log directory unsent fetch responses may keep open.
 	ReadFiles int
+	// IndexFiles is the same for the directory's index.
+	IndexFiles int
 }
 
 const (
@@ -34,6 +36,7 @@ const (
 	LowDescriptors = 1024
 	// directoryFiles estimates the descriptors of a log directory without readers: index, WAL, idle files and background jobs.
 	directoryFiles = 96
+	minIndexFiles  = 48
 )
 
 // DescriptorLimit returns the process's open file limit. The Go runtime has already raised it to the hard limit.
@@ -49,12 +52,15 @@ func DescriptorLimit() (int, error) {
 func DivideDescriptors(limit, dirs int) Descriptors {
 	storage := min(max(limit/8, 2*directoryFiles*dirs), limit/2)
 	step := min(limit/16, 512)
+	spare := max(storage/dirs-directoryFiles, 0)
+	extraIndexFiles := min(spare/4, 1000)
 	return Descriptors{
-		Limit:     limit,
-		Clients:   Ceiling(limit - storage - 2*step),
-		Admin:     Ceiling(limit - storage - step),
-		Cluster:   Ceiling(limit - storage),
-		ReadFiles: max(storage/dirs-directoryFiles, 16),
+		Limit:      limit,
+		Clients:    Ceiling(limit - storage - 2*step),
+		Admin:      Ceiling(limit - storage - step),
+		Cluster:    Ceiling(limit - storage),
+		ReadFiles:  max(spare-extraIndexFiles, 16),
+		IndexFiles: minIndexFiles + extraIndexFiles,
 	}
 }
 

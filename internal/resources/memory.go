@@ -37,6 +37,12 @@ func (m Memory) ReplicaResponses() int64 { return int64(m) / 32 }
 // Cleaner is the share of the log cleaner's key maps in all log directories.
 func (m Memory) Cleaner() int64 { return int64(m) / 8 }
 
+// IndexCache is the share of the index's block cache in each of dirs log directories.
+func (m Memory) IndexCache(dirs int64) int64 { return max(min(int64(m)/128, 256<<20)/dirs, 4<<20) }
+
+// CopyBuffer is the share of reclamation and sorting in each of dirs log directories.
+func (m Memory) CopyBuffer(dirs int64) int64 { return min(max(int64(m)/16/dirs, 2<<20), 32<<20) }
+
 // TierCache is the share of cached indexes of tiered data.
 func (m Memory) TierCache() int64 { return min(int64(m)/32, 64<<20) }
 
