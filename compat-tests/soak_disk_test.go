@@ -42,9 +42,9 @@ func TestSoakOnASmallDisk(t *testing.T) {
 	s.b.start()
 	s.admin = kadm.NewClient(openClient(t, s.b, backSoon...))
 	for topic, configs := range map[string][]string{
-		"kept":          {"retention.ms=-1"},
-		"expiring":      {"retention.bytes=1048576", "segment.bytes=1048576"},
-		"compacted":     {"cleanup.policy=compact", "segment.ms=1000", "min.cleanable.dirty.ratio=0.1"},
+		"kept":          {"retention.ms", "-1"},
+		"expiring":      {"retention.bytes", "1048576", "segment.bytes", "1048576"},
+		"compacted":     {"cleanup.policy", "compact", "segment.ms", "1000", "min.cleanable.dirty.ratio", "0.1"},
 		"transactional": nil,
 	} {
 		createTopic(t, s.b, topic, 1, configs...)
