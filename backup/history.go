@@ -21,6 +21,12 @@ type rank struct {
 	from  kafkaproto.Offset
 }
 
+// ranked is a piece with its rank.
+type ranked struct {
+	rank
+	*piece
+}
+
 func rankOf(id chunkID, p *piece) rank {
 	return rank{id.at, p.Epoch, id.node, p.kind(), id.seq, p.From}
 }
@@ -79,10 +85,6 @@ func (h *history) mismatch(id kafkaproto.TopicPartition, image *controller.Image
 
 // collect takes in the pieces of some chunks, all older than those before. at is the restore's time. It returns how many logs are known now.
 func collect(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestamp, chunks []chunkID, tables [][]piece) (known int) {
-	type ranked struct {
-		rank
-		*piece
-	}
 	var all []ranked
 	for i := range chunks {
 		for j := range tables[i] {

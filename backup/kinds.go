@@ -17,7 +17,7 @@ const (
 	kindData       kind = iota // new records, or a full copy within one round
 	kindCopy                   // records of a periodic full copy, which may span rounds
 	kindCopyEnd                // that copy has caught up, and replaces all data pieces up to this round
-	kindState                  // From is the generation, Since the round that has the pinned manifest as this piece's data
+	kindState                  // From: generation; Cut: epoch of the last record; Since: round in which its data is the pinned manifest
 	kindIncomplete             // the log could not be read up to Next
 	kindSummary                // a roundSummary; it belongs to no log
 )

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // tellPause is how long a log without news has no piece. So the last hour of rounds tells of every log how far the store has it.
@@ -103,34 +104,32 @@ func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog,
 	return c, nil
 }
 
-// takePositions takes the newest pieces of logs from some tables.
+// takePositions continues each unknown log after its newest piece in the tables, if the log has the same records up to there.
 func (w *Writer) takePositions(unknown map[kafkaproto.TopicPartition]*led, chunks []chunkID, tables []table) {
-	newest := map[kafkaproto.TopicPartition]rank{}
-	found := map[kafkaproto.TopicPartition]*piece{}
-	sameGeneration := map[kafkaproto.TopicPartition]kafkaproto.Timestamp{} // the newest round that confirms it
+	newest := map[kind]map[kafkaproto.TopicPartition]ranked{kindData: {}, kindState: {}}
 	for i := range chunks {
 		for j := range tables[i].pieces {
 			p := &tables[i].pieces[j]
 			r := rankOf(chunks[i], p)
-			l := unknown[p.log()]
-			if l != nil && p.kind() == kindState && uint64(p.From) == l.Generation {
-				sameGeneration[p.log()] = max(sameGeneration[p.log()], r.at)
-			}
-			if l != nil && p.kind() == kindData && (found[p.log()] == nil || r.compare(newest[p.log()]) > 0) {
-				newest[p.log()], found[p.log()] = r, p
+			if byLog := newest[p.kind()]; byLog != nil && unknown[p.log()] != nil && r.compare(byLog[p.log()].rank) > 0 {
+				byLog[p.log()] = ranked{r, p}
 			}
 		}
 	}
-	for id, p := range found {
+	for id, p := range newest[kindData] {
 		l := unknown[id]
 		delete(unknown, id)
-		if l.Generation != 0 && sameGeneration[id] < newest[id].at {
-			continue // an earlier mirror of the topic had the same leader epochs
+		// Logs that share a record's offset and epoch share all records before it (KIP-101), unless they are different mirrors of a topic.
+		// The piece's own epoch has no records if the log was idle, or is a mirror.
+		epoch := p.Epoch
+		var generation uint64
+		if state := newest[kindState][id]; state.at == p.at && state.epoch == p.epoch && state.Next == p.Next {
+			epoch = kafkaproto.LeaderEpoch(state.Cut)
+			generation = uint64(state.From)
 		}
-		end, err := l.p.EpochEnd(kafkaproto.NoLeaderEpoch, p.Epoch)
-		if err == nil && end.Epoch == p.Epoch && end.End >= p.Next || p.Next == 0 {
+		if generation == l.Generation && epoch >= 0 && p.Next <= l.End && partition.EpochBelow(l.p, p.Next) == epoch {
 			// told is 0, so the log gets a piece in this round: see history.current.
-			w.at[id] = position{epoch: l.Epoch, generation: l.Generation, next: p.Next, tiered: p.Tiered, seen: newest[id].at, whole: p.Since}
+			w.at[id] = position{epoch: l.Epoch, generation: generation, next: p.Next, tiered: p.Tiered, seen: p.at, whole: p.Since}
 		}
 	}
 }

@@ -81,8 +81,8 @@ func (r *round) add(l *led) error {
 	if !whole && l.overtaken(pos.next, pos.seen) { // while it was being read
 		return errOvertaken
 	}
-	r.addState(l, &pos)
 	pos.next = p.Next
+	r.addState(l, &pos)
 	pos.start = l.Start
 	pos.tiered = l.Tiered
 	pos.cut = p.Cut
@@ -106,7 +106,7 @@ func (r *round) addIncomplete(l *led, err error) {
 	}
 }
 
-// addState adds the log's generation and pins its manifest, or refers to the round that has pinned it.
+// addState adds the log's generation and the epoch of its last record, and pins its manifest, or refers to the round that has pinned it.
 func (r *round) addState(l *led, pos *position) {
 	start := len(r.chunk.data)
 	switch {
@@ -117,9 +117,12 @@ func (r *round) addState(l *led, pos *position) {
 		pos.pinnedAt = r.at
 	}
 	pos.pinned = l.Manifest
-	if l.Manifest != nil || l.Generation != 0 {
+	last := partition.EpochBelow(l.p, pos.next)
+	if l.Manifest != nil || l.Generation != 0 || last != l.Epoch && last >= 0 {
 		p := l.piece(kindState, kafkaproto.Offset(l.Generation))
 		p.Since = pos.pinnedAt
+		p.Next = pos.next
+		p.Cut = kafkaproto.Offset(last)
 		r.addPiece(p, start)
 	}
 }

@@ -412,3 +412,19 @@ func TestBackupRecoversFromEmptiedStoreAndNewKey(t *testing.T) {
 	b.expectBackup("t", before, "a")
 	b.expectVerified()
 }
+
+func TestIdleLogIsNotCopiedAgainAfterRestarts(t *testing.T) {
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.start(disk)
+	b.produceLarge("t", "a")
+	_, full := b.round()
+	for range 2 {
+		stopNode(t, b.node)
+		b.start(disk)
+		if _, size := b.round(); size > full/2 {
+			t.Errorf("a round has %d bytes of %d", size, full)
+		}
+	}
+	b.expectBackup("t", time.Time{}, "a")
+}

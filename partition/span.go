@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -15,6 +16,7 @@ type Span struct {
 	Local  kafkaproto.Offset // the first one on this disk
 	Tiered kafkaproto.Offset // up to here an object store has the log, -1: it has nothing
 	High   kafkaproto.Offset // high watermark
+	End    kafkaproto.Offset // log end offset
 
 	Generation uint64         // controller.Image.Generation
 	Manifest   *tier.Manifest // ends at Tiered; nil if the log has none, or it has not been read
@@ -24,7 +26,7 @@ type Span struct {
 func SpanOf(p *Partition) (Span, error) {
 	topic := p.topic.Load()
 	ends := p.log().Ends()
-	s := Span{Start: ends.Start, Local: ends.Local, Tiered: tieredEnd(p.log()), Generation: topic.generation}
+	s := Span{Start: ends.Start, Local: ends.Local, End: ends.Written, Tiered: tieredEnd(p.log()), Generation: topic.generation}
 	if t := p.tiering.Load(); t != nil {
 		if m := t.lead.Manifest(); m != nil && m.Next() > s.Start {
 			s.Manifest = m
@@ -43,4 +45,14 @@ func SpanOf(p *Partition) (Span, error) {
 // MayHaveExpired is log.Carried.MayHaveExpired for the partition's log.
 func MayHaveExpired(p *Partition, from kafkaproto.Offset, since kafkaproto.Timestamp) bool {
 	return log.Carry(p.log()).MayHaveExpired(from, time.UnixMilli(int64(since)))
+}
+
+// EpochBelow returns the leader epoch of the partition's last record below an offset, or NoLeaderEpoch.
+func EpochBelow(p *Partition, end kafkaproto.Offset) kafkaproto.LeaderEpoch {
+	for _, e := range slices.Backward(log.Carry(p.log()).Epochs()) {
+		if e.Start < end {
+			return e.Epoch
+		}
+	}
+	return kafkaproto.NoLeaderEpoch
 }
