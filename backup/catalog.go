@@ -62,15 +62,15 @@ func openRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Cat
 		}
 		c.add(o)
 	}
-	c.dropHalf()
+	c.dropIncomplete()
 	if len(c.times) == 0 || len(c.metadata) == 0 {
 		return nil, fmt.Errorf("%w of cluster %s, timeline %s: %s", ErrNoBackup, c.Cluster, c.Timeline, s)
 	}
 	return c, nil
 }
 
-// dropHalf drops the rounds that are not whole.
-func (c *Catalog) dropHalf() {
+// dropIncomplete drops the rounds that are not whole.
+func (c *Catalog) dropIncomplete() {
 	for at, r := range c.rounds {
 		for node, chunks := range r.nodes {
 			if !chunks[len(chunks)-1].last {

@@ -81,7 +81,7 @@ const (
 func tableEnd(head []byte) (int, error) {
 	switch {
 	case len(head) < chunkHead || string(head[:len(chunkMagic)-1]) != chunkMagic[:len(chunkMagic)-1]:
-		return 0, fmt.Errorf("%w: this is no chunk of a backup", ErrDamaged)
+		return 0, fmt.Errorf("%w: not a backup chunk", ErrDamaged)
 	case head[len(chunkMagic)-1] != chunkMagic[len(chunkMagic)-1]:
 		return 0, fmt.Errorf("%w: a chunk of version %q", ErrNewer, head[len(chunkMagic)-1])
 	}
@@ -95,7 +95,7 @@ func decodeTable(k *Key, head []byte) ([]piece, error) {
 		return nil, err
 	}
 	if end > len(head) {
-		return nil, fmt.Errorf("%w: the table is cut off", ErrDamaged)
+		return nil, fmt.Errorf("%w: the table is truncated", ErrDamaged)
 	}
 	table, err := k.open(head[len(chunkMagic)], head[chunkHead:end])
 	if err != nil {
@@ -103,7 +103,7 @@ func decodeTable(k *Key, head []byte) ([]piece, error) {
 	}
 	n := len(table) - 4
 	if n < 0 || n%pieceSize != 0 || crc32.Checksum(table[:n], castagnoli) != binary.BigEndian.Uint32(table[n:]) {
-		return nil, fmt.Errorf("%w: the sum of the table does not match", ErrDamaged)
+		return nil, fmt.Errorf("%w: table checksum mismatch", ErrDamaged)
 	}
 	pieces := make([]piece, n/pieceSize)
 	return pieces, binary.Read(bytes.NewReader(table), binary.BigEndian, pieces)
@@ -116,7 +116,7 @@ func decodeData(k *Key, chunk []byte) ([]byte, error) {
 		return nil, err
 	}
 	if end > len(chunk) {
-		return nil, fmt.Errorf("%w: it is cut off", ErrDamaged)
+		return nil, fmt.Errorf("%w: the object is truncated", ErrDamaged)
 	}
 	return k.open(chunk[len(chunkMagic)], chunk[end:])
 }

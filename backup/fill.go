@@ -21,10 +21,10 @@ type arrived struct {
 	err    error
 }
 
-// mostComing is how many MiB of chunks are on their way or wait.
-const mostComing = 128
+// maxPrefetchMiB is how many MiB of chunks are on their way or wait.
+const maxPrefetchMiB = 128
 
-func (c *chunkID) weight() int { return int(min(c.size>>20+1, mostComing)) }
+func (c *chunkID) weight() int { return int(min(c.size>>20+1, maxPrefetchMiB)) }
 
 // needed returns the chunks that may have pieces of some logs, in the order of time, up to a point.
 func (c *Catalog) needed(logs map[kafkaproto.TopicPartition]*history, at kafkaproto.Timestamp) (out []chunkID) {
@@ -100,7 +100,7 @@ func recordIn(gaps *[]string, accept bool) func(error) {
 func (c *Catalog) eachPiece(ctx context.Context, chunks []chunkID, r pieceReader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	order, room := make(chan coming, readers), make(chan struct{}, mostComing)
+	order, room := make(chan coming, readers), make(chan struct{}, maxPrefetchMiB)
 	go func() {
 		defer close(order)
 		for _, id := range chunks {

@@ -72,7 +72,7 @@ func (h *history) mismatch(id kafkaproto.TopicPartition, image *controller.Image
 	p, _ := image.Partition(id)
 	switch {
 	case !h.seen, h.state.From != 0 && uint64(h.state.From) != image.Generation(id.Topic):
-		return "the backup has nothing of it; it had no leader, or was new"
+		return "not in the backup; the partition had no leader, or was new"
 	case h.incomplete:
 		return fmt.Sprintf("records from offset %d on are missing: its leader could not read them", h.end)
 	case !h.current(p):

@@ -38,10 +38,10 @@ func (k *Key) AllowUnencrypted() *Key {
 }
 
 // ErrKey: the backup was written with another key, with one while none is given, or without one while one is given.
-var ErrKey = errors.New("backup.key.file does not fit the backup")
+var ErrKey = errors.New("backup.key.file does not match the backup")
 
-// leastKey is how many bytes a key file has at least.
-const leastKey = 16
+// minKeyBytes is how many bytes a key file has at least.
+const minKeyBytes = 16
 
 // ReadKey makes a key of a file's content, whatever that is: all nodes have the same file. An empty name gives no key.
 func ReadKey(name string) (*Key, error) {
@@ -52,8 +52,8 @@ func ReadKey(name string) (*Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("backup.key.file: %w", err)
 	}
-	if secret = bytes.TrimSpace(secret); len(secret) < leastKey {
-		return nil, fmt.Errorf("backup.key.file: %s has %d bytes; a key has %d at least (head -c 32 /dev/urandom | base64 > FILE)", name, len(secret), leastKey)
+	if secret = bytes.TrimSpace(secret); len(secret) < minKeyBytes {
+		return nil, fmt.Errorf("backup.key.file: %s has %d bytes; a key needs at least %d (head -c 32 /dev/urandom | base64 > FILE)", name, len(secret), minKeyBytes)
 	}
 	sum := sha256.Sum256(secret)
 	block, err := aes.NewCipher(sum[:])
@@ -99,11 +99,11 @@ func (k *Key) open(mark byte, b []byte) ([]byte, error) {
 	case mark == plain:
 		return b, nil
 	case mark != sealed:
-		return nil, fmt.Errorf("%w: sealed in way %d", ErrNewer, mark)
+		return nil, fmt.Errorf("%w: unknown encryption scheme %d", ErrNewer, mark)
 	case k == nil:
-		return nil, fmt.Errorf("%w: it is sealed, and no key is given", ErrKey)
+		return nil, fmt.Errorf("%w: the object is encrypted; pass --key-file", ErrKey)
 	case len(b) < sealBytes:
-		return nil, fmt.Errorf("%w: it is cut off", ErrDamaged)
+		return nil, fmt.Errorf("%w: the object is truncated", ErrDamaged)
 	}
 	n := k.aead.NonceSize()
 	out, err := k.aead.Open(nil, b[:n], b[n:], nil)

@@ -15,19 +15,19 @@ import (
 
 const metadataMagic = "SBUSMET1"
 
-// metadataPause is how long the same metadata is not put again. Older objects are deleted, so the newest must not be too old.
-const metadataPause = time.Hour
+// metadataInterval is how long the same metadata is not put again. Older objects are deleted, so the newest must not be too old.
+const metadataInterval = time.Hour
 
 // putMetadata puts the metadata if it has changed.
 func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at kafkaproto.Timestamp) error {
-	if image.LastIndex() == w.metadata && at-w.metadataAt < kafkaproto.Timestamp(metadataPause.Milliseconds()) {
+	if image.LastIndex() == w.metadata && at-w.metadataAt < kafkaproto.Timestamp(metadataInterval.Milliseconds()) {
 		return nil
 	}
 	data, err := encodeMetadata(image, w.o.Key)
 	if err != nil {
 		return err
 	}
-	if err := w.put(ctx, w.root+metadataFolder+timeName(at), data); errors.Is(err, errOther) {
+	if err := w.put(ctx, w.root+metadataFolder+timeName(at), data); errors.Is(err, errNameTaken) {
 		w.metadataAt = at // the previous controller has written this round's
 		return nil
 	} else if err != nil {
@@ -54,7 +54,7 @@ func encodeMetadata(image *controller.Image, k *Key) ([]byte, error) {
 func decodeMetadata(data []byte, k *Key) (*controller.Image, error) {
 	n := len(metadataMagic)
 	if len(data) < n+1 || string(data[:n-1]) != metadataMagic[:n-1] {
-		return nil, fmt.Errorf("%w: this is no metadata of a backup", ErrDamaged)
+		return nil, fmt.Errorf("%w: not a backup metadata object", ErrDamaged)
 	}
 	if data[n-1] != metadataMagic[n-1] {
 		return nil, fmt.Errorf("%w: metadata of version %q", ErrNewer, data[n-1])
@@ -65,7 +65,7 @@ func decodeMetadata(data []byte, k *Key) (*controller.Image, error) {
 	}
 	end := len(body) - 4
 	if end < 0 || crc32.Checksum(body[:end], castagnoli) != binary.BigEndian.Uint32(body[end:]) {
-		return nil, fmt.Errorf("%w: the sum of the metadata does not match", ErrDamaged)
+		return nil, fmt.Errorf("%w: metadata checksum mismatch", ErrDamaged)
 	}
 	return controller.ReadSnapshot(bytes.NewReader(body[:end]))
 }

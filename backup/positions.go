@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// tellPause is how long a log without news has no piece. So the last hour of rounds tells of every log how far the store has it.
-const tellPause = time.Hour
+// idlePieceInterval is how long a log without news has no piece. So the last hour of rounds tells of every log how far the store has it.
+const idlePieceInterval = time.Hour
 
 // findPositions looks for logs that this node has begun to lead in what the last rounds say, so that they need not be put from their beginning. Those that
 // are not found there, or went on otherwise after an unclean election, are. In leader epoch 0 nobody else has led a log, and there is nothing to look for.
@@ -89,7 +89,7 @@ func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
 // recent lists the whole rounds of the last hour.
 func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog, error) {
 	c := newCatalog(w.o.Store, w.root, w.o.Key)
-	oldest := max(w.trustedFrom, at-kafkaproto.Timestamp((tellPause+2*w.o.Interval+time.Minute).Milliseconds()))
+	oldest := max(w.trustedFrom, at-kafkaproto.Timestamp((idlePieceInterval+2*w.o.Interval+time.Minute).Milliseconds()))
 	for _, prefix := range timePrefixes(oldest, at) {
 		for o, err := range w.o.Store.List(ctx, w.root+dataFolder+prefix) {
 			if err != nil {
@@ -100,7 +100,7 @@ func (w *Writer) recent(ctx context.Context, at kafkaproto.Timestamp) (*Catalog,
 			}
 		}
 	}
-	c.dropHalf()
+	c.dropIncomplete()
 	return c, nil
 }
 

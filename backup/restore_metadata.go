@@ -20,10 +20,10 @@ func (c *Catalog) RestoreMetadata(p Point, o Target, dryRun bool) (_ Restored, e
 		return Restored{}, err
 	}
 	if len(names) > 0 {
-		return Restored{}, fmt.Errorf("%s has metadata: if it is beyond repair, stop all nodes and move raft away from there on each", dir)
+		return Restored{}, fmt.Errorf("%s has metadata: if it is beyond repair, stop all nodes and move the raft directory aside on each", dir)
 	}
 	if _, err := o.Env.FS.ReadFile(filepath.Join(dir, "meta.properties")); err != nil {
-		return Restored{}, fmt.Errorf("%s is no data directory: %w", dir, err)
+		return Restored{}, fmt.Errorf("%s is not a data directory: %w", dir, err)
 	}
 	d, err := log.OpenDirectory(o.Env, dir, o.NodeID)
 	if err != nil {

@@ -66,7 +66,7 @@ func (r *round) add(l *led) error {
 	}
 	l.High = max(l.High, pos.next) // a new leader's high watermark may lag
 	unchanged := !whole && pos.next == l.High && pos.start == l.Start && pos.tiered == l.Tiered && pos.pinned == l.Manifest
-	if unchanged && r.at-pos.told < millis(tellPause) && r.at < r.w.expires(id, pos.whole) {
+	if unchanged && r.at-pos.told < millis(idlePieceInterval) && r.at < r.w.expires(id, pos.whole) {
 		pos.seen = r.at
 		r.positions[id] = pos
 		return nil
@@ -292,7 +292,7 @@ func (r *round) put(last bool) error {
 		if err == nil {
 			break
 		}
-		if len(r.names) == 0 || errors.Is(err, errOther) || !r.w.sleep(r.ctx, r.w.o.Interval) {
+		if len(r.names) == 0 || errors.Is(err, errNameTaken) || !r.w.sleep(r.ctx, r.w.o.Interval) {
 			return err
 		}
 		r.w.failed(err)

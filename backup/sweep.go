@@ -33,7 +33,7 @@ func (w *Writer) sweep(ctx context.Context) error {
 			}
 		}
 	}
-	c.dropHalf()
+	c.dropIncomplete()
 	oldest, err := w.oldestNeeded(ctx, c)
 	for i := 0; err == nil && i < len(chunks) && chunks[i].at < oldest; i++ {
 		err = w.o.Store.Delete(ctx, chunks[i].name)
@@ -54,8 +54,8 @@ func (w *Writer) oldestNeeded(ctx context.Context, expired *Catalog) (kafkaproto
 	if n == 0 {
 		return 0, nil
 	}
-	oldest := expired.times[n-1] - millis(w.o.Whole) - millis(2*metadataPause) // enough unless a full copy is late
-	for _, at := range expired.times[max(n-longestStep, 0):] {
+	oldest := expired.times[n-1] - millis(w.o.Whole) - millis(2*metadataInterval) // enough unless a full copy is late
+	for _, at := range expired.times[max(n-maxStep, 0):] {
 		s, _, err := expired.summaryAt(ctx, at)
 		if err != nil {
 			return 0, err

@@ -110,14 +110,14 @@ func (w *Writer) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// longestStep is how many intervals lie between two rounds at most that a node tries to keep up with.
-const longestStep = 16
+// maxStep is how many intervals lie between two rounds at most that a node tries to keep up with.
+const maxStep = 16
 
 // next returns when the next round begins. A node whose last one took longer than an interval leaves some out, to be in time for those at which all nodes
 // meet: a cluster can only be restored to a moment for which each has a round.
 func (w *Writer) next(now time.Time, took time.Duration) time.Time {
 	step := w.o.Interval
-	for step < took && step < longestStep*w.o.Interval {
+	for step < took && step < maxStep*w.o.Interval {
 		step *= 2
 	}
 	next := now.Truncate(step).Add(step)
@@ -202,8 +202,8 @@ func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestam
 	return whole + kafkaproto.Timestamp(ms*3/4+int64(h.Sum32())%(ms/4+1))
 }
 
-// errOther: another process of this node has put something else under the same name. The next round has another one.
-var errOther = errors.New("the clock was set back: there is another object of that time")
+// errNameTaken: another process of this node has put something else under the same name. The next round has another one.
+var errNameTaken = errors.New("a different object with this name exists; the clock may have been set back")
 
 // put creates an object. One that is there may have been made by an earlier try.
 func (w *Writer) put(ctx context.Context, name string, data []byte) error {
@@ -220,7 +220,7 @@ func (w *Writer) put(ctx context.Context, name string, data []byte) error {
 	}
 	there, err := read(ctx, w.o.Store, name)
 	if err == nil && !bytes.Equal(there, data) {
-		return fmt.Errorf("%s: %w", name, errOther)
+		return fmt.Errorf("%s: %w", name, errNameTaken)
 	}
 	return err
 }

@@ -205,7 +205,7 @@ func loseRaft(r *rehearsal) {
 	r.awaitBackup()
 	restore := "backup restore " + r.store + " --metadata --node-id 1 --data-dir "
 	refusedAt(r.t, r.c, restore+r.c.node(1).dir, "has metadata")
-	refusedAt(r.t, r.c, restore+r.t.TempDir(), "is no data directory")
+	refusedAt(r.t, r.c, restore+r.t.TempDir(), "is not a data directory")
 	r.strike("raft", r.c.nodes...)
 	r.restoreNodes("--metadata")
 }

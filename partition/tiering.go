@@ -19,14 +19,14 @@ type tiering struct {
 	p     *Partition
 	epoch kafkaproto.LeaderEpoch
 	lead  *carrier.Lead
-	// patience is until when appends wait for the store; 0: they don't. See storePatience.
-	patience time.Duration
+	// deadline is until when appends wait for the store; 0: they don't. See storeTimeout.
+	deadline time.Duration
 }
 
-// storePatience is how long appends wait for the store on a new leader that may lack committed records, as after an unclean election. The leader
+// storeTimeout is how long appends wait for the store on a new leader that may lack committed records, as after an unclean election. The leader
 // then continues without those records. There is no limit for the only in-sync replica if its log is empty and has no tiering state: its disk
 // may have been replaced, and appending at offset 0 would discard everything in the store.
-const storePatience = 10 * time.Second
+const storeTimeout = 10 * time.Second
 
 // tieredSegment bounds the segments of tiered logs, which are what is uploaded and deleted as one.
 const tieredSegment = 64 << 20
@@ -56,9 +56,9 @@ func carry(p *Partition, inSync, replicas int) {
 	_, recorded := log.Carry(p.log()).Tiered()
 	switch empty := epoch > 0 && p.log().Ends().Next == 0; {
 	case empty && inSync == 1 && !recorded:
-		t.patience = math.MaxInt64
+		t.deadline = math.MaxInt64
 	case empty, inSync == 1 && replicas > 1:
-		t.patience = p.manager.elapsed() + storePatience
+		t.deadline = p.manager.elapsed() + storeTimeout
 	}
 	t.lead = c.Lead(t, epoch, *settings)
 	p.tiering.Store(t)
@@ -93,10 +93,10 @@ func (t *topic) tiering() *carrier.Settings {
 
 // mustWait returns whether the store may still have committed records that this replica lacks.
 func (t *tiering) mustWait() bool {
-	return t != nil && t.patience != 0 && !t.lead.Ready() && t.p.manager.elapsed() < t.patience
+	return t != nil && t.deadline != 0 && !t.lead.Ready() && t.p.manager.elapsed() < t.deadline
 }
 
-var errStoreFirst = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not answered yet")
+var errStoreFirst = kafkaproto.ErrNotEnoughReplicas.With("the object store may have committed records that this replica lacks, and has not responded yet")
 
 // Log implements carrier.Source, as do the next ones.
 func (t *tiering) Log() *log.Log { return t.p.log() }
@@ -202,7 +202,7 @@ func readCold(p *Partition, r *ReadRequest, bound kafkaproto.Offset, res *ReadRe
 	}
 }
 
-var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are in the object store alone, and this node has none: see remote.log.storage.url")
+var errNoStore = kafkaproto.ErrKafkaStorageError.With("these records are only in tiered storage, which is not configured on this node: set remote.log.storage.url")
 
 // findCold looks for a record by its time in what only the store has. It waits for the store.
 func findCold(p *Partition, at kafkaproto.Timestamp, below kafkaproto.Offset) (log.TimestampOffset, bool, error) {

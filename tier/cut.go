@@ -80,7 +80,7 @@ func (m *Manifest) add(o Object, epochs []EpochStart) {
 			m.Epochs = append(m.Epochs, e)
 		}
 	}
-	if n := len(m.Epochs) - mostEpochs; n > 0 {
+	if n := len(m.Epochs) - maxEpochs; n > 0 {
 		m.Epochs = slices.Clone(m.Epochs[n:])
 	}
 }

@@ -155,10 +155,10 @@ type Config struct {
 }
 
 const (
-	// writePause is the least time between two writes of a manifest. GCS allows one a second for each object.
-	writePause = time.Second
+	// minWriteInterval is the least time between two writes of a manifest. GCS allows one a second for each object.
+	minWriteInterval = time.Second
 	// sweepAfter is how long a leader leads before it looks for what former ones have left. By then they have found out that they don't.
 	sweepAfter = 24 * time.Hour
-	// deleteAtOnce bounds a Delete.
-	deleteAtOnce = 1000
+	// maxDeleteBatch bounds a Delete.
+	maxDeleteBatch = 1000
 )

@@ -81,7 +81,7 @@ type upload struct {
 
 // New returns the machine of a leader. Its first action is to read the manifest.
 func New(now kafkaproto.Timestamp, cfg Config) (*Machine, []Action) {
-	return &Machine{cfg: cfg, began: now, wroteAt: after(now, -writePause), epoch: kafkaproto.NoLeaderEpoch}, []Action{ReadManifest{}}
+	return &Machine{cfg: cfg, began: now, wroteAt: after(now, -minWriteInterval), epoch: kafkaproto.NoLeaderEpoch}, []Action{ReadManifest{}}
 }
 
 // Ready tells whether the leader may append records.
@@ -144,7 +144,7 @@ func (m *Machine) Step(now kafkaproto.Timestamp, in Input) []Action {
 		m.listed(in)
 	}
 	if m.state == leading {
-		m.goOn(now)
+		m.advance(now)
 	}
 	return m.out
 }
@@ -212,7 +212,7 @@ func (m *Machine) decode(in ManifestRead) (*Manifest, error) {
 	case err != nil:
 		return nil, err
 	case found.Log != m.cfg.Log:
-		return nil, fmt.Errorf("%w: it is that of %v", ErrDamaged, found.Log)
+		return nil, fmt.Errorf("%w: it belongs to %v", ErrDamaged, found.Log)
 	case found.Incarnation != m.cfg.Incarnation:
 		return nil, fmt.Errorf("the log %w: its incarnation is %v, this cluster's is %v", ErrForeign, found.Incarnation, m.cfg.Incarnation)
 	case found.Epoch > m.cfg.Epoch:
@@ -334,8 +334,8 @@ func (m *Machine) pagePut(name Name) {
 	m.folding, m.dirty = nil, true
 }
 
-// goOn does what can be done now, and notes when there is more to do.
-func (m *Machine) goOn(now kafkaproto.Timestamp) {
+// advance does what can be done now, and notes when there is more to do.
+func (m *Machine) advance(now kafkaproto.Timestamp) {
 	for len(m.uploads) > 0 && m.uploads[0].done != nil {
 		u := m.uploads[0]
 		m.m.add(*u.done, u.epochs)
@@ -406,7 +406,7 @@ func (m *Machine) write(now kafkaproto.Timestamp) {
 	if !m.dirty || m.attempt != nil {
 		return
 	}
-	if due := after(m.wroteAt, writePause); now < due {
+	if due := after(m.wroteAt, minWriteInterval); now < due {
 		m.wakeAt(due)
 		return
 	}
@@ -426,9 +426,9 @@ func (m *Machine) delete(now kafkaproto.Timestamp) {
 	if m.deleting {
 		return
 	}
-	n := min(len(m.orphans), deleteAtOnce)
+	n := min(len(m.orphans), maxDeleteBatch)
 	names := slices.Clone(m.orphans[:n])
-	for i := 0; i < m.durable-m.gone && len(names) < deleteAtOnce; i++ {
+	for i := 0; i < m.durable-m.gone && len(names) < maxDeleteBatch; i++ {
 		if due := after(m.m.Dropped[i].At, m.cfg.DeleteDelay); now < due {
 			m.wakeAt(due)
 			break

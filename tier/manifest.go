@@ -12,8 +12,8 @@ const (
 	manifestMagic = "SBUSMAN1"
 	pageMagic     = "SBUSPAG1"
 
-	// mostEpochs bounds the leader epochs that a manifest has. The oldest are forgotten: where a log parts from another one is looked for from the end.
-	mostEpochs = 10000
+	// maxEpochs bounds the leader epochs that a manifest has. The oldest are forgotten: where a log parts from another one is looked for from the end.
+	maxEpochs = 10000
 	// LongestManifest bounds what is read as a manifest or a page.
 	LongestManifest = 64 << 20
 )
@@ -269,7 +269,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 
 func openManifest(b []byte, magic, what string) (*reader, error) {
 	if len(b) > LongestManifest {
-		return nil, fmt.Errorf("%w: a %s of %d bytes; %d may be", ErrTooLarge, what, len(b), LongestManifest)
+		return nil, fmt.Errorf("%w: a %s of %d bytes; the maximum is %d", ErrTooLarge, what, len(b), LongestManifest)
 	}
 	return open(b, magic, what)
 }
@@ -288,7 +288,7 @@ func (m *Manifest) check() error {
 		ok, end = ok && m.Objects[i].follows(end), m.Objects[i].Next
 	}
 	if !ok {
-		return fmt.Errorf("%w: the manifest contradicts itself", ErrDamaged)
+		return fmt.Errorf("%w: the manifest is inconsistent", ErrDamaged)
 	}
 	return nil
 }

@@ -133,7 +133,7 @@ func (f *Footer) size() int {
 func (f *Footer) Encode() ([]byte, error) {
 	size := f.size()
 	if size > LongestFooter {
-		return nil, fmt.Errorf("%w: the footer would have %d bytes, for %d aborted transactions and %d producers; %d may be", ErrTooLarge, size, len(f.Aborted), len(f.Producers), LongestFooter)
+		return nil, fmt.Errorf("%w: the footer would have %d bytes, for %d aborted transactions and %d producers; the maximum is %d", ErrTooLarge, size, len(f.Aborted), len(f.Producers), LongestFooter)
 	}
 	w := begin(footerMagic, size)
 	putInt(w, f.First)
@@ -191,7 +191,7 @@ func FooterSize(last []byte) (int, error) {
 // DecodeFooter reads a whole footer. It takes time and memory in proportion to its length.
 func DecodeFooter(b []byte) (*Footer, error) {
 	if n, err := FooterSize(b); err != nil || n != len(b) {
-		return nil, fmt.Errorf("%w: a footer of another length", ErrDamaged)
+		return nil, fmt.Errorf("%w: footer length mismatch", ErrDamaged)
 	}
 	r, err := open(b, footerMagic, "footer")
 	if err != nil {
@@ -204,7 +204,7 @@ func DecodeFooter(b []byte) (*Footer, error) {
 	}
 	tables := counts[0]*indexSize + counts[1]*4 + counts[2]*epochSize + counts[3]*abortedSize + counts[4]*producerSize
 	if f.Padding = len(r.b) - tables - 4; r.short || f.Padding < 0 || bytes.Count(r.b[tables:len(r.b)-4], []byte{0}) != f.Padding {
-		return nil, fmt.Errorf("%w: the footer's tables and its length contradict each other", ErrDamaged)
+		return nil, fmt.Errorf("%w: the footer's tables do not match its length", ErrDamaged)
 	}
 	f.Index = make([]IndexEntry, counts[0])
 	for i := range f.Index {
@@ -242,7 +242,7 @@ func (f *Footer) check() error {
 		ok = ok && e.Offset < f.Next && e.Position < f.End
 	}
 	if !ok {
-		return fmt.Errorf("%w: the footer contradicts itself", ErrDamaged)
+		return fmt.Errorf("%w: the footer is inconsistent", ErrDamaged)
 	}
 	return nil
 }
@@ -298,7 +298,7 @@ func (f *Footer) PartsOfTime(t kafkaproto.Timestamp, from, below kafkaproto.Offs
 // Check compares a part of the object with the footer's CRCs. from is a multiple of ChunkSize, and the part ends at one or at End.
 func (f *Footer) Check(from uint32, part []byte) error {
 	if end := int64(from) + int64(len(part)); from%ChunkSize != 0 || end > int64(f.End) || end%ChunkSize != 0 && end != int64(f.End) {
-		return fmt.Errorf("bytes %d to %d of an object are no whole chunks", from, end)
+		return fmt.Errorf("bytes %d to %d of an object are not aligned to chunks", from, end)
 	}
 	for i := int(from / ChunkSize); len(part) > 0; i++ {
 		n := min(len(part), ChunkSize)
@@ -336,7 +336,7 @@ func (b *Builder) Add(batch kafkaproto.Batch) error {
 	first, next := batch.BaseOffset(), batch.NextOffset()
 	n := len(b.f.Index)
 	if next <= b.f.First || next > b.f.Next || first < b.next {
-		return fmt.Errorf("a batch with offsets %d to %d does not belong into an object of %d to %d, or not there", first, next-1, b.f.First, b.f.Next-1)
+		return fmt.Errorf("a batch with offsets %d to %d is out of order or outside the object's range %d to %d", first, next-1, b.f.First, b.f.Next-1)
 	}
 	if n == 0 || b.size-int64(b.f.Index[n-1].Position) >= indexStep {
 		b.f.Index = append(b.f.Index, IndexEntry{Offset: first, Position: uint32(b.size), Latest: kafkaproto.NoTimestamp})
@@ -387,7 +387,7 @@ func (b *Builder) fill(epochs []EpochStart, aborted []Aborted, producers []Produ
 
 func (b *Builder) encode() (header, footer []byte, o Object, err error) {
 	if err := b.f.check(); err != nil {
-		return nil, nil, Object{}, fmt.Errorf("object of %d to %d: its batches or leader epochs do not fit: %w", b.f.First, b.f.Next-1, err)
+		return nil, nil, Object{}, fmt.Errorf("object of %d to %d: inconsistent batches or leader epochs: %w", b.f.First, b.f.Next-1, err)
 	}
 	if footer, err = b.f.Encode(); err != nil {
 		return nil, nil, Object{}, err

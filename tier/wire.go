@@ -50,7 +50,7 @@ type reader struct {
 // checked, as a later one may have it elsewhere.
 func open(b []byte, magic, what string) (*reader, error) {
 	if len(b) < len(magic)+8 || string(b[:len(magic)]) != magic {
-		return nil, fmt.Errorf("%w: this is no %s", ErrDamaged, what)
+		return nil, fmt.Errorf("%w: not a valid %s", ErrDamaged, what)
 	}
 	if v := binary.BigEndian.Uint16(b[len(magic):]); v > version {
 		return nil, fmt.Errorf("%w: the %s has version %d, known is %d", ErrNewer, what, v, version)
@@ -90,7 +90,7 @@ func (r *reader) count(size int) int {
 
 func (r *reader) end(what string) error {
 	if r.short || len(r.b) != 0 {
-		return fmt.Errorf("%w: the %s's tables and its length contradict each other", ErrDamaged, what)
+		return fmt.Errorf("%w: the %s's tables do not match its length", ErrDamaged, what)
 	}
 	return nil
 }

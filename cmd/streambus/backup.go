@@ -20,7 +20,7 @@ import (
 func newBackup(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
-		Short: "Show a cluster's backup, and restore from it",
+		Short: "Inspect, verify and restore backups",
 		Long: `A cluster with backup.enable keeps a backup in the object store that remote.log.storage.url names. These commands read it
 there, with or without the cluster.`,
 		Example: `  streambus backup list 's3://bucket/prefix?region=eu-west-1'
@@ -39,7 +39,7 @@ type backupKey struct {
 }
 
 func (k *backupKey) add(c *cobra.Command, usagePrefix string) {
-	c.Flags().StringVar(&k.file, "key-file", "", usagePrefix+"the file that backup.key.file named")
+	c.Flags().StringVar(&k.file, "key-file", "", usagePrefix+"the backup's encryption key file (backup.key.file)")
 	c.Flags().StringArrayVar(&k.oldFiles, "old-key-file", nil, usagePrefix+"a key file from before a rotation (repeatable)")
 	c.Flags().BoolVar(&k.allowUnencrypted, "allow-unencrypted", false, usagePrefix+"with a key, also trust objects written before the key was set")
 }
@@ -151,7 +151,7 @@ func (l *listedBackup) WriteTable(w io.Writer) error {
 }
 
 func (l *listedBackup) writeSummary(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, beside what tiered topics have in the store\n",
+	_, err := fmt.Fprintf(w, "cluster    %s\ntimeline   %s\noldest     %s\nnewest     %s (%s ago)\nmoments    %d\nbrokers    %d\ntopics     %d\npartitions %d\nsize       %s, excluding tiered objects\n",
 		l.Cluster, l.Timeline, l.Oldest.Format(time.RFC3339), l.Newest.Format(time.RFC3339), time.Since(l.Newest).Round(time.Second), l.Moments, l.Brokers, l.Topics, l.Partitions,
 		cli.FormatBytes(l.Bytes))
 	return err
@@ -159,9 +159,10 @@ func (l *listedBackup) writeSummary(w io.Writer) error {
 
 func newBackupVerify(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:     "verify URL",
-		Short:   "Look whether all objects of backups and of tiered topics are there",
-		Long:    `Looks whether all objects are there, and as long as they should be. With --deep it reads and checks them, too. The cluster may go on.`,
+		Use:   "verify URL",
+		Short: "Verify backups and tiered topics in an object store",
+		Long: `Checks that every object exists with the right size, and that a restore would have no gaps. With --deep it also verifies
+all checksums. The cluster may be running.`,
 		Example: "  streambus backup verify 's3://bucket/prefix?region=eu-west-1' --deep",
 		Args:    takes(1, 1),
 	}
@@ -186,10 +187,10 @@ func newBackupVerify(a *app) *cobra.Command {
 func newBackupCopy(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "copy FROM TO",
-		Short: "Bring what is new in a store to another one",
-		Long: `Copies tiered topics and backups to another bucket, in another region or at another provider. Run it again and again: only what is
-new is copied. The copy can be restored from at any time, also while it is being made. What the cluster deletes stays in the copy;
-let the bucket's own rules delete it.`,
+		Short: "Copy a store incrementally to another one",
+		Long: `Copies tiered topics and backups to another bucket, in another region or at another provider. Repeated runs copy only
+new objects. The copy can be restored from at any time, also while it is being made. Deletions are not copied;
+use the bucket's lifecycle rules.`,
 		Example: "  streambus backup copy 's3://bucket/prefix?region=eu-west-1' gs://other-bucket/prefix",
 		Args:    takes(2, 2),
 	}

@@ -19,9 +19,9 @@ import (
 // which only those chunks are written. Readers get parts of these files, as they get parts of the log's own. What is written never changes; a file
 // that nobody has used for long is removed as a whole.
 type cache struct {
-	fs   env.FS
-	dir  string
-	most int64
+	fs      env.FS
+	dir     string
+	maxSize int64
 
 	mu     sync.Mutex
 	files  map[string]*kept
@@ -55,14 +55,14 @@ func (m *inMemory) free() {
 	}
 }
 
-// mostFiles is for how many objects there are files. Each is open.
-const mostFiles = 1000
+// maxFiles is for how many objects there are files. Each is open.
+const maxFiles = 1000
 
 const (
-	// mostInMemory is how many chunks are in memory, but for those that a reader has or has not got yet.
-	mostInMemory = 4 * chunksAhead
-	// mostWaiting is how many there may be with those that nobody has got yet. To drop one of them would mean to fetch it twice.
-	mostWaiting = 2 * mostInMemory
+	// maxInMemory is how many chunks are in memory, but for those that a reader has or has not got yet.
+	maxInMemory = 4 * chunksAhead
+	// maxWaiting is how many there may be with those that nobody has got yet. To drop one of them would mean to fetch it twice.
+	maxWaiting = 2 * maxInMemory
 	// givenUpAfter is after how many other chunks, or reads, a reader is taken to be gone.
 	givenUpAfter = 1024
 )
@@ -83,14 +83,14 @@ type kept struct {
 	removed bool
 }
 
-func newCache(files env.FS, dir string, most int64) (*cache, error) {
+func newCache(files env.FS, dir string, maxSize int64) (*cache, error) {
 	if err := files.RemoveAll(dir); err != nil {
-		return nil, fmt.Errorf("empty the cache of the object store: %w", err)
+		return nil, fmt.Errorf("clear the tiered storage cache: %w", err)
 	}
 	if err := files.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("make the cache of the object store: %w", err)
+		return nil, fmt.Errorf("create the tiered storage cache: %w", err)
 	}
-	return &cache{fs: files, dir: dir, most: most, files: map[string]*kept{}, reading: map[*kept]uint64{}}, nil
+	return &cache{fs: files, dir: dir, maxSize: maxSize, files: map[string]*kept{}, reading: map[*kept]uint64{}}, nil
 }
 
 // open returns the file of an object with that many chunks. The caller releases it.
@@ -109,7 +109,7 @@ func (c *cache) open(object string, chunks int) (*kept, error) {
 		}
 		k = &kept{c: c, name: name, file: f, have: make([]bool, chunks), seen: make([]bool, chunks), coming: make([]bool, chunks), memory: map[int]*inMemory{}}
 		c.files[object] = k
-		for len(c.files) > mostFiles && c.removeOldest(k) {
+		for len(c.files) > maxFiles && c.removeOldest(k) {
 		}
 	}
 	k.refs++
@@ -151,14 +151,14 @@ func (k *kept) want(from, to int) {
 
 // claim returns the first chunks that are wanted, not there and not on their way, so many at most. from is to if there is none. The caller fetches them, and
 // then calls came.
-func (k *kept) claim(most int) (from, to int) {
+func (k *kept) claim(maxSize int) (from, to int) {
 	k.c.mu.Lock()
 	defer k.c.mu.Unlock()
 	here := func(i int) bool { return k.has(i) || k.coming[i] }
 	for from = k.wanted[0]; from < k.wanted[1] && here(from); {
 		from++
 	}
-	for to = from; to < k.wanted[1] && !here(to) && to < from+most; to++ {
+	for to = from; to < k.wanted[1] && !here(to) && to < from+maxSize; to++ {
 		k.coming[to] = true
 	}
 	return from, to
@@ -195,7 +195,7 @@ func (k *kept) remember(i int, buf *[1 << 20]byte, size int) bool {
 
 // makeRoomInMemory drops the oldest chunks that nobody waits for, and tells whether another one fits. c.mu is held.
 func (c *cache) makeRoomInMemory() bool {
-	tooMany := len(c.recent) + 1 - mostInMemory
+	tooMany := len(c.recent) + 1 - maxInMemory
 	c.recent = slices.DeleteFunc(c.recent, func(m *inMemory) bool {
 		if tooMany <= 0 || !m.passed && c.puts-m.put < givenUpAfter {
 			return false
@@ -206,7 +206,7 @@ func (c *cache) makeRoomInMemory() bool {
 		m.free()
 		return true
 	})
-	return len(c.recent) < mostWaiting
+	return len(c.recent) < maxWaiting
 }
 
 // noteRead is told that a reader has got the chunks from first on, up to but not including next. It returns how many chunks to fetch ahead for
@@ -231,7 +231,7 @@ func (k *kept) noteRead(first, next int) (ahead int) {
 	if next == len(k.have) {
 		delete(c.reading, k)
 	}
-	return min(max(mostWaiting/readers, leastAhead), chunksAhead)
+	return min(max(maxWaiting/readers, minAhead), chunksAhead)
 }
 
 // write writes a chunk to the disk.
@@ -246,7 +246,7 @@ func (k *kept) write(i int, data []byte) error {
 		return nil
 	}
 	k.have[i] = true
-	for c.bytes += tier.ChunkSize; c.bytes > c.most && c.removeOldest(k); {
+	for c.bytes += tier.ChunkSize; c.bytes > c.maxSize && c.removeOldest(k); {
 	}
 	return nil
 }

@@ -60,29 +60,29 @@ type Events struct {
 	Replaced func(id kafkaproto.TopicPartition, why error)
 }
 
-// tendInterval is how often a Lead looks whether there is something to upload.
-const tendInterval = time.Second
+// reconcileInterval is how often a Lead looks whether there is something to upload.
+const reconcileInterval = time.Second
 
 // Carrier is the connection of a node to its object store.
 type Carrier struct {
-	o                        Options
-	incarnation              tier.Incarnation
-	copiers, readers, clerks pool
-	copyPace, readPace       pace
-	evenPace                 pace
-	lineage                  timeline.Lineage
-	inherited                memory[int] // index in lineage of recently read objects of ancestors
-	cache                    *cache
-	footers                  memory[*tier.Footer]
-	pages                    memory[*tier.Page]
-	ctx                      context.Context
-	end                      context.CancelFunc
+	o                                 Options
+	incarnation                       tier.Incarnation
+	copiers, readers, metadataWorkers pool
+	copyPace, readPace                pace
+	evenPace                          pace
+	lineage                           timeline.Lineage
+	inherited                         memory[int] // index in lineage of recently read objects of ancestors
+	cache                             *cache
+	footers                           memory[*tier.Footer]
+	pages                             memory[*tier.Page]
+	ctx                               context.Context
+	end                               context.CancelFunc
 
-	mu      sync.Mutex
-	leads   map[*Lead]bool                        // nil after Close
-	forgets map[kafkaproto.TopicPartition][]*Lead // logs that are being deleted, with who waits for that
-	timer   env.Timer
-	tending sync.Mutex // held by tend
+	mu          sync.Mutex
+	leads       map[*Lead]bool                        // nil after Close
+	forgets     map[kafkaproto.TopicPartition][]*Lead // logs that are being deleted, with who waits for that
+	timer       env.Timer
+	reconciling sync.Mutex // held by reconcile
 }
 
 // New returns a Carrier without logs. It makes no request.
@@ -92,16 +92,16 @@ func New(o Options) (*Carrier, error) {
 	c.copyPace.burst, c.readPace.burst = time.Second, time.Second
 	c.SetLimits(o.Limits)
 	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
-	c.footers.most = cmp.Or(o.IndexCacheBytes, memoryBytes)
-	c.pages.most = c.footers.most / 4
+	c.footers.maxSize = cmp.Or(o.IndexCacheBytes, memoryBytes)
+	c.pages.maxSize = c.footers.maxSize / 4
 	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)
-	c.inherited.most = mostFiles
+	c.inherited.maxSize = maxFiles
 	var err error
 	if c.cache, err = newCache(o.Env.FS, o.Dir, o.CacheBytes); err != nil {
 		return nil, err
 	}
 	c.ctx, c.end = context.WithCancel(context.Background())
-	c.timer = o.Env.Clock.AfterFunc(tendInterval, c.tend)
+	c.timer = o.Env.Clock.AfterFunc(reconcileInterval, c.reconcile)
 	return c, nil
 }
 
@@ -128,9 +128,9 @@ func (c *Carrier) Close() {
 	for l := range leads {
 		l.stop()
 	}
-	c.tending.Lock() // no tend after this
-	defer c.tending.Unlock()
-	for _, p := range []*pool{&c.copiers, &c.readers, &c.clerks} {
+	c.reconciling.Lock() // no reconcile after this
+	defer c.reconciling.Unlock()
+	for _, p := range []*pool{&c.copiers, &c.readers, &c.metadataWorkers} {
 		p.close()
 	}
 	c.cache.close()
@@ -140,10 +140,10 @@ func (c *Carrier) now() kafkaproto.Timestamp {
 	return kafkaproto.Timestamp(c.o.Env.Clock.Now().UnixMilli())
 }
 
-// tend is called by the timer.
-func (c *Carrier) tend() {
-	c.tending.Lock()
-	defer c.tending.Unlock()
+// reconcile is called by the timer.
+func (c *Carrier) reconcile() {
+	c.reconciling.Lock()
+	defer c.reconciling.Unlock()
 	c.mu.Lock()
 	leads := make([]*Lead, 0, len(c.leads))
 	for l := range c.leads {
@@ -152,12 +152,12 @@ func (c *Carrier) tend() {
 	c.mu.Unlock()
 	slices.SortFunc(leads, func(a, b *Lead) int { return a.id.Compare(b.id) }) // so that a seed of the simulator is one run
 	for _, l := range leads {
-		l.tend()
+		l.reconcile()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leads != nil {
-		c.timer.Reset(tendInterval)
+		c.timer.Reset(reconcileInterval)
 	}
 }
 
@@ -180,7 +180,7 @@ func (c *Carrier) read(ctx context.Context, id kafkaproto.TopicPartition, name t
 // pool runs functions, so many at once. It has no goroutine while there is nothing to do.
 type pool struct {
 	mu      sync.Mutex
-	most    int
+	maxSize int
 	queue   []func()
 	running int
 	closed  bool
@@ -194,7 +194,7 @@ func (p *pool) run(f func()) {
 		return
 	}
 	p.queue = append(p.queue, f)
-	if p.running < p.most {
+	if p.running < p.maxSize {
 		p.running++
 		p.all.Go(p.work)
 	}

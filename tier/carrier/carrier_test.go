@@ -30,10 +30,10 @@ func TestALogIsReadAsItWasWrittenThoughOnlyTheStoreHasIt(t *testing.T) {
 	if ends := w.log.Ends(); ends.Local != w.tieredEnd() || ends.Start != 0 {
 		t.Errorf("the log has %+v, though the store has it up to %d", ends, w.tieredEnd())
 	}
-	for _, most := range []int{1, 200_000, 1 << 20, 50 << 20} {
-		got, next := w.read(0, most)
+	for _, maxSize := range []int{1, 200_000, 1 << 20, 50 << 20} {
+		got, next := w.read(0, maxSize)
 		if next != w.tieredEnd() || !bytes.Equal(got, w.all[:len(got)]) || len(got) < 17<<20 {
-			t.Fatalf("in pieces of %d bytes: %d bytes up to offset %d, and they are the same: %v", most, len(got), next, bytes.Equal(got, w.all[:len(got)]))
+			t.Fatalf("in pieces of %d bytes: %d bytes up to offset %d, and they are the same: %v", maxSize, len(got), next, bytes.Equal(got, w.all[:len(got)]))
 		}
 	}
 	got, _ := w.read(1003, 1<<20)
@@ -287,7 +287,7 @@ func TestTopicsThatAreGoneAreSweptAfterAWeek(t *testing.T) {
 	w.eventually("objects are in the store", func() bool { return w.tieredEnd() > 0 })
 	w.lead.Close()
 	w.c.copiers.close() // waits for uploads in flight
-	w.c.clerks.close()
+	w.c.metadataWorkers.close()
 	objects := len(w.bucket.Names(""))
 	left := func(exists bool) int {
 		must(t, w.c.Sweep(t.Context(), func(id kafkaproto.TopicID) bool { return exists && id == logID.Topic }))
@@ -406,7 +406,7 @@ func TestWhatHasLeftTheDiskIsNeverCut(t *testing.T) {
 func TestManyReadersFetchNothingTwice(t *testing.T) {
 	const readers = 20 // each reads an object, and has the one behind it fetched
 	w := newWorld(t)
-	w.c.cache.most = 4 * readers * segmentBytes // where the store is faster than the readers, what memory has no room for waits on the disk
+	w.c.cache.maxSize = 4 * readers * segmentBytes // where the store is faster than the readers, what memory has no room for waits on the disk
 	w.fill((2*readers + 1) * segmentBytes)
 	var objects []tier.Object
 	w.eventually("all is uploaded", func() bool {
@@ -416,10 +416,10 @@ func TestManyReadersFetchNothingTwice(t *testing.T) {
 		return len(objects) >= 2*readers
 	})
 	var next, ends [readers]kafkaproto.Offset
-	most := uint64(0)
+	maxSize := uint64(0)
 	for i := range readers {
 		next[i], ends[i] = objects[2*i].First, objects[2*i].Next
-		most += uint64(objects[2*i].Size + objects[2*i+1].Size)
+		maxSize += uint64(objects[2*i].Size + objects[2*i+1].Size)
 	}
 	w.eventually("all have read", func() bool {
 		done := true
@@ -436,7 +436,7 @@ func TestManyReadersFetchNothingTwice(t *testing.T) {
 		}
 		return done
 	})
-	if fetched := w.traffic.FetchedBytes.Load(); fetched > most {
-		t.Errorf("%d MiB were fetched of objects that have %d", fetched>>20, most>>20)
+	if fetched := w.traffic.FetchedBytes.Load(); fetched > maxSize {
+		t.Errorf("%d MiB were fetched of objects that have %d", fetched>>20, maxSize>>20)
 	}
 }

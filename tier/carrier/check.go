@@ -1,8 +1,8 @@
 package carrier
 
-// Objects can be deleted or damaged in the store behind the cluster's back. As long as a disk has their records, nobody reads them, and nothing is lost. So each
-// replica checks an object right before its retention deletes the records, and uploads it again if need be. The new object has the name, the batches and the
-// sizes of the old one. That is why a follower can do it too, without a word to the leader: the manifest does not change.
+// An object can be deleted or corrupted in the store unnoticed, because reads use the local copy while it exists. Each replica therefore verifies
+// an object just before local retention deletes its records, and uploads it again if necessary. The replacement has the same name, batches and
+// sizes, so the manifest does not change and a follower needs no coordination with the leader.
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to ka
 		passed, err := c.check(lg, id, from, to, leads && c.o.ReadBack)
 		if err != nil && c.ctx.Err() == nil {
 			if f := c.o.Events.Failed; f != nil {
-				f(lg.ID(), "check what the disk gives up", err)
+				f(lg.ID(), "verify objects before local deletion", err)
 			}
 			if passed == from && !errors.Is(err, tier.ErrDamaged) && !errors.Is(err, objstore.ErrNotFound) {
 				passed = to
@@ -122,7 +122,7 @@ func (c *Carrier) uploadAgain(lg *log.Log, m *tier.Manifest, o *tier.Object, ver
 		return tier.ErrForeign
 	}
 	if m.Agrees(localOf(lg)) < o.Next {
-		return errors.New("this replica does not have all of them")
+		return errors.New("this replica lacks part of the range")
 	}
 	d, err := c.draft(c.ctx, lg, m.Log, o.Name, o.Next)
 	defer d.release()

@@ -112,7 +112,7 @@ func TestOneFailedRequestLeavesNoLaterObjectUnchecked(t *testing.T) {
 	w, objects := uploadedWorld(t)
 	w.bucket.Poke(objects[4], nil)
 	w.bucket.SetFaults(func(_, name string) (f objstore.Fault) {
-		if name == objects[2] && !w.hasNoted("check what the disk gives up") {
+		if name == objects[2] && !w.hasNoted("verify objects before local deletion") {
 			f.Status = 503
 		}
 		return f
@@ -122,7 +122,7 @@ func TestOneFailedRequestLeavesNoLaterObjectUnchecked(t *testing.T) {
 		must(t, w.engine.Retain())
 		return w.log.Ends().Local == w.tieredEnd()
 	})
-	if failed := w.hasNoted("check what the disk gives up"); !failed || w.bucket.Peek(objects[4]) == nil {
+	if failed := w.hasNoted("verify objects before local deletion"); !failed || w.bucket.Peek(objects[4]) == nil {
 		t.Errorf("a request has failed: %v; the lost object is not back", failed)
 	}
 }

@@ -25,7 +25,7 @@ func (c *Carrier) Forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 }
 
 func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch, pause time.Duration) {
-	c.clerks.run(func() {
+	c.metadataWorkers.run(func() {
 		err := c.deleteLog(id, since)
 		if c.ctx.Err() != nil {
 			return

@@ -153,11 +153,11 @@ func (w *world) eventually(what string, ok func() bool) {
 }
 
 // read reads from an offset to the end of what is in the store.
-func (w *world) read(from kafkaproto.Offset, most int) (all []byte, next kafkaproto.Offset) {
+func (w *world) read(from kafkaproto.Offset, maxSize int) (all []byte, next kafkaproto.Offset) {
 	w.t.Helper()
 	end := w.lead.view.Load().Next()
 	for from < end {
-		r, _, err := w.lead.Read(ReadRequest{Offset: from, MaxBytes: most, MinOneBatch: true})
+		r, _, err := w.lead.Read(ReadRequest{Offset: from, MaxBytes: maxSize, MinOneBatch: true})
 		must(w.t, err)
 		if r == nil {
 			select {

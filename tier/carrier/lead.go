@@ -69,13 +69,13 @@ type Lead struct {
 	tiered kafkaproto.Offset // what Source.Tiered is to be told
 	noting bool              // somebody tells it
 
-	tending  sync.Mutex           // held by tend, which uses the next ones
-	by       *Settings            // the settings that the next two follow from
-	stable   kafkaproto.Offset    // up to there nothing is due
-	until    kafkaproto.Timestamp // before that time; 0: whatever the time
-	start    kafkaproto.Offset    // log start offset that the machine knows
-	retained time.Time
-	counted  time.Time // see countWaiting
+	reconciling sync.Mutex           // held by reconcile, which uses the next ones
+	by          *Settings            // the settings that the next two follow from
+	stable      kafkaproto.Offset    // up to there nothing is due
+	until       kafkaproto.Timestamp // before that time; 0: whatever the time
+	start       kafkaproto.Offset    // log start offset that the machine knows
+	retained    time.Time
+	counted     time.Time // see countWaiting
 
 	dueFrom, countFrom log.Bookmark // of due and of countWaiting
 }
@@ -107,7 +107,7 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 func (l *Lead) begin() {
 	m, actions := tier.New(l.c.now(), tier.Config{
 		Log: l.id, Incarnation: l.c.incarnation, Epoch: l.epoch, Random: l.c.o.Env.Rand.Uint64(), ObjectBytes: objectBytes, LeastBytes: 1,
-		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, MaxAge: farOff,
+		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, MaxAge: never,
 	})
 	l.mu.Lock()
 	if l.ctx.Err() != nil {
@@ -123,8 +123,8 @@ func (l *Lead) begin() {
 	l.do(m, actions)
 }
 
-// farOff is never: tend decides what is due, and offers only that.
-const farOff = 100 * 365 * 24 * time.Hour
+// never disables the age limit of the machine: reconcile decides what is due, and offers only that.
+const never = 100 * 365 * 24 * time.Hour
 
 // Configure changes the topic's settings.
 func (l *Lead) Configure(s Settings) { l.settings.Store(&s) }
@@ -167,7 +167,7 @@ func (l *Lead) give(m *tier.Machine, in tier.Input) {
 		l.src.Arrived()
 	}
 	if _, ok := in.(tier.ObjectPut); ok {
-		l.tend() // there is room for another upload
+		l.reconcile() // there is room for another upload
 	}
 }
 
@@ -188,31 +188,31 @@ func (l *Lead) do(m *tier.Machine, actions []tier.Action) {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case tier.ReadManifest:
-			l.carry(m, &l.c.clerks, "read the manifest", l.readManifest)
+			l.carry(m, &l.c.metadataWorkers, "read the manifest", l.readManifest)
 		case tier.ReadPage:
-			l.carry(m, &l.c.clerks, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
+			l.carry(m, &l.c.metadataWorkers, "read a page of the manifest", func() (tier.Input, error) { return l.readPage(a) })
 		case tier.TakeBack:
-			l.carry(m, &l.c.clerks, "go on behind the store", func() (tier.Input, error) { return tier.TakenBack{}, l.takeBack(a) })
+			l.carry(m, &l.c.metadataWorkers, "adopt tiered records", func() (tier.Input, error) { return tier.TakenBack{}, l.takeBack(a) })
 		case tier.PutObject:
 			l.carry(m, &l.c.copiers, "upload", func() (tier.Input, error) {
 				in, err := l.upload(a)
 				return in, try(&l.src.Traffic().Copies, &l.src.Traffic().FailedCopies, err)
 			})
 		case tier.PutPage:
-			l.carry(m, &l.c.clerks, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
+			l.carry(m, &l.c.metadataWorkers, "write a page of the manifest", func() (tier.Input, error) { return l.putPage(a) })
 		case tier.WriteManifest:
-			l.carry(m, &l.c.clerks, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
+			l.carry(m, &l.c.metadataWorkers, "write the manifest", func() (tier.Input, error) { return l.writeManifest(a) })
 		case tier.Tiered:
 			l.noteTiered(m, a.End)
 		case tier.MoveStart:
-			l.carry(m, &l.c.clerks, "move the log's start", func() (tier.Input, error) {
+			l.carry(m, &l.c.metadataWorkers, "advance the log start offset", func() (tier.Input, error) {
 				err := l.src.MoveStart(a.To)
 				return tier.StartMoved{Start: l.src.Log().Ends().Start}, err
 			})
 		case tier.Delete:
-			l.carry(m, &l.c.clerks, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
+			l.carry(m, &l.c.metadataWorkers, "delete", func() (tier.Input, error) { return l.deleteObjects(a) })
 		case tier.List:
-			l.carry(m, &l.c.clerks, "list", l.list)
+			l.carry(m, &l.c.metadataWorkers, "list", l.list)
 		case tier.Stop:
 			l.unavailable.Store(&a.Err)
 			l.src.Arrived()
@@ -274,7 +274,7 @@ func (l *Lead) noteTiered(m *tier.Machine, end kafkaproto.Offset) {
 	l.noting = true
 	l.mu.Unlock()
 	if begin {
-		l.try(m, &l.c.clerks, "note the tiered end", l.tellTiered, l.c.o.RetryPause)
+		l.try(m, &l.c.metadataWorkers, "record the tiered end offset", l.tellTiered, l.c.o.RetryPause)
 	}
 }
 
@@ -296,12 +296,12 @@ func (l *Lead) tellTiered() (tier.Input, error) {
 	}
 }
 
-// tend offers the machine the segments that are complete, and tells it of the log's start and of retention.
-func (l *Lead) tend() {
-	if !l.tending.TryLock() {
+// reconcile offers the machine the segments that are complete, and tells it of the log's start and of retention.
+func (l *Lead) reconcile() {
+	if !l.reconciling.TryLock() {
 		return // somebody is at it
 	}
-	defer l.tending.Unlock()
+	defer l.reconciling.Unlock()
 	l.mu.Lock()
 	m := l.m
 	l.mu.Unlock()

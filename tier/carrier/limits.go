@@ -20,9 +20,9 @@ type Limits struct {
 
 // SetLimits changes the limits.
 func (c *Carrier) SetLimits(l Limits) {
-	for p, most := range map[*pool]int{&c.copiers: l.Copiers, &c.readers: l.Readers, &c.clerks: l.Clerks} {
+	for p, maxSize := range map[*pool]int{&c.copiers: l.Copiers, &c.readers: l.Readers, &c.metadataWorkers: l.Clerks} {
 		p.mu.Lock()
-		p.most = max(most, 1)
+		p.maxSize = max(maxSize, 1)
 		p.mu.Unlock()
 	}
 	c.copyPace.set(l.CopyRate)

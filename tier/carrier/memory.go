@@ -7,7 +7,7 @@ const memoryBytes = 64 << 20
 
 // memory keeps what was read last, up to a number of bytes.
 type memory[T any] struct {
-	most int64
+	maxSize int64
 
 	mu     sync.Mutex
 	values map[string]*remembered[T]
@@ -44,7 +44,7 @@ func (m *memory[T]) put(key string, value T, bytes int64) {
 	}
 	m.tick++
 	m.values[key] = &remembered[T]{value, bytes, m.tick}
-	for m.bytes += bytes; m.bytes > m.most && len(m.values) > 1; {
+	for m.bytes += bytes; m.bytes > m.maxSize && len(m.values) > 1; {
 		m.forgetOldest()
 	}
 }

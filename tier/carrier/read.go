@@ -32,7 +32,7 @@ func (l *Lead) Read(r ReadRequest) (*log.Read, []log.AbortedTxn, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	p := part{l: l, o: o, f: f, k: k, at: max(r.Offset, o.First), most: int64(r.MaxBytes), least: r.MinOneBatch}
+	p := part{l: l, o: o, f: f, k: k, at: max(r.Offset, o.First), maxSize: int64(r.MaxBytes), minOneBatch: r.MinOneBatch}
 	if ok, err := p.cut(); !ok || err != nil {
 		p.release()
 		return nil, nil, err
@@ -99,14 +99,14 @@ func later[T any](l *Lead, m *memory[T], name tier.Name, fetch func() (T, error)
 
 // part is the part of an object that answers a read.
 type part struct {
-	l     *Lead
-	o     *tier.Object
-	f     *tier.Footer
-	k     *kept
-	v     *view // of k, from the chunk on where the part begins
-	at    kafkaproto.Offset
-	most  int64
-	least bool
+	l           *Lead
+	o           *tier.Object
+	f           *tier.Footer
+	k           *kept
+	v           *view // of k, from the chunk on where the part begins
+	at          kafkaproto.Offset
+	maxSize     int64
+	minOneBatch bool
 
 	from, to int64
 	next     kafkaproto.Offset
@@ -148,8 +148,8 @@ func (p *part) cut() (bool, error) {
 		return false, err
 	}
 	p.to, p.next = p.from, p.at
-	limit := min(p.from+p.most, r.end)
-	if r.at > limit && !p.least {
+	limit := min(p.from+p.maxSize, r.end)
+	if r.at > limit && !p.minOneBatch {
 		return true, nil
 	}
 	p.to, p.next = r.at, first.NextOffset() // first is not valid after this
@@ -178,11 +178,11 @@ func (p *part) cut() (bool, error) {
 }
 
 // A reader who goes on finds what comes next here already: chunksAhead are fetched before he asks, chunksAtOnce with one request. Among many
-// readers it is fewer, but leastAhead at least.
+// readers it is fewer, but minAhead at least.
 const (
 	chunksAtOnce = 8
 	chunksAhead  = 2 * chunksAtOnce
-	leastAhead   = 4
+	minAhead     = 4
 )
 
 // ahead fetches so many chunks that a reader wants next, who has just got the chunk at. He has read before, so he will probably go on.

@@ -27,7 +27,7 @@ func (c *Carrier) StateAt(ctx context.Context, id kafkaproto.TopicPartition, at 
 		return State{}, err
 	}
 	if data == nil {
-		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the store has nothing of log %s", id)
+		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the object store has no records of log %s", id)
 	}
 	m, err := tier.DecodeManifest(data)
 	if err != nil {
@@ -51,7 +51,7 @@ func (c *Carrier) stateAt(ctx context.Context, id kafkaproto.TopicPartition, m *
 		return State{}, err
 	}
 	if o == nil {
-		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the store has nothing of log %s", id)
+		return State{}, kafkaproto.ErrOffsetOutOfRange.With("the object store has no records of log %s", id)
 	}
 	f, err := c.footer(ctx, id, o)
 	if err != nil {
