@@ -251,6 +251,67 @@ func TestHealthOfUnfinishedUpgrade(t *testing.T) {
 	o.clears("upgrade_unfinished")
 }
 
+func TestHealthOfCompactionBacklog(t *testing.T) {
+	t.Parallel()
+	disk := env.NewMem()
+	disk.SetUsage(9<<20, 10<<20)
+	n, o := startOnCall(t, disk, "log.dirs.reserve.bytes=0", "log.cleaner.backoff.ms=50", "log.cleaner.io.max.bytes.per.second=1000")
+	o.must("POST /v1/topics", `{"topic":"table","configs":{"segment.ms":"1"}}`)
+	c := client(t, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for i := range 8 {
+		at := time.Now().Add(time.Duration(i-8) * time.Second)
+		o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "table", Key: []byte("k"), Value: make([]byte, 256<<10), Timestamp: at}).FirstErr())
+	}
+	o.must("PATCH /v1/configs/topic/table", `{"set":{"cleanup.policy":"compact"}}`)
+	o.finds("compaction_backlog data on node 1")
+	o.must("PATCH /v1/configs/broker/1", `{"set":{"log.cleaner.io.max.bytes.per.second":"1000000000"}}`)
+	o.clears()
+}
+
+func TestHealthOfFailingObjectStore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for three backup rounds")
+	}
+	t.Parallel()
+	mount := filepath.Join(t.TempDir(), "mount")
+	store := t.TempDir()
+	failOn(t, os.Symlink(store, mount))
+	n, o := startOnCall(t, env.NewMem(), "remote.log.storage.url=file://"+mount, "remote.log.storage.system.enable=true",
+		"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.interval.ms=5000")
+	o.await("a backup", func(r *health.Report) bool { return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() })
+	o.check(os.Remove(mount))
+	o.must("POST /v1/topics", `{"topic":"orders","configs":{"remote.storage.enable":"true","segment.ms":"1"}}`)
+	c := client(t, n)
+	for _, age := range []time.Duration{time.Minute, 0} {
+		o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr())
+	}
+	o.finds("upload_failing topic orders on node 1", "backup_late node 1")
+	o.check(os.Symlink(store, mount))
+	o.clears()
+}
+
+// Nodes that may not forward connections to each other are not unreachable.
+func TestHealthWithoutClusterSecret(t *testing.T) {
+	t.Parallel()
+	controller := startNode(t, env.NewMem(), "node.id=100", "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
+	var broker *Node
+	for _, id := range []string{"1", "2"} {
+		broker = startNode(t, env.NewMem(), append(withTLS(t), "node.id="+id, "process.roles=broker", enforceACLs, "allow.everyone.if.no.acl.found=true",
+			"controller.quorum.bootstrap.servers="+clusterAddr(t, controller))...)
+	}
+	for from, want := range map[*Node]string{broker: "[up up up]", controller: "[unknown unknown up]"} {
+		eventually(t, want, func() bool {
+			report, err := from.monitor.Report(t.Context(), health.Options{})
+			failOn(t, err)
+			var states []health.NodeState
+			for _, n := range report.Nodes {
+				states = append(states, n.State)
+			}
+			return fmt.Sprint(states) == want
+		})
+	}
+}
+
 // listenSpy reports the address of the first listener.
 type listenSpy struct {
 	env.Net
@@ -259,8 +320,11 @@ type listenSpy struct {
 
 func (s listenSpy) Listen(network, address string) (net.Listener, error) {
 	l, err := s.Net.Listen(network, address)
-	if err == nil && len(s.first) == 0 {
-		s.first <- l.Addr().String()
+	if err == nil {
+		select {
+		case s.first <- l.Addr().String():
+		default:
+		}
 	}
 	return l, err
 }

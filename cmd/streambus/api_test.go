@@ -76,6 +76,7 @@ var reads = []struct {
 func TestReadsAreTheSameByCurlGRPCAndCommand(t *testing.T) {
 	addresses, admin := threeNodes(t)
 	fillCluster(t, addresses, admin)
+	must(t, "", "cluster", "health", "--exit-when-healthy", "--ignore=disk_filling", "--max-wait=2m", "-b", addresses)
 	tried := map[string]bool{}
 	for _, c := range reads {
 		tried[c.procedure] = true

@@ -60,15 +60,26 @@ func getBody(t *testing.T, url string) string {
 	return string(body)
 }
 
-func TestRollingRestartByRestartCheck(t *testing.T) {
-	t.Parallel()
-	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
+func captureLog(t *testing.T) (*slog.Logger, func() []byte) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer logFile.Close()
+	t.Cleanup(func() { _ = file.Close() })
+	return slog.New(slog.NewTextHandler(file, nil)), func() []byte {
+		text, err := os.ReadFile(file.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+}
+
+func TestRollingRestartByRestartCheck(t *testing.T) {
+	t.Parallel()
+	logger, readLog := captureLog(t)
 	c, b := startEmbedded(t, embedded.Options{
-		Nodes: 3, Logger: slog.New(slog.NewTextHandler(logFile, nil)), Config: map[string]string{"broker.session.timeout.ms": "60000"},
+		Nodes: 3, Logger: logger, Config: map[string]string{"broker.session.timeout.ms": "60000"},
 	})
 	awaitHealthy(t, b)
 	must(t, "", "topic", "create", "orders", "-p", "6", "-r", "3", "--config", "min.insync.replicas=2", b)
@@ -111,10 +122,7 @@ func TestRollingRestartByRestartCheck(t *testing.T) {
 	must(t, "", "topic", "alter", "orders", "--config", "retention.ms=5000", b)
 	must(t, "", "topic", "delete", "orders", b)
 
-	log, err := os.ReadFile(logFile.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := readLog()
 	// The producer retries NOT_ENOUGH_REPLICAS, so only the ISRs show that no write was rejected.
 	for _, line := range regexp.MustCompile(`.*(level=ERROR| isr=\[\d?\]).*`).FindAll(log, -1) {
 		t.Errorf("%s", line)
@@ -129,6 +137,20 @@ func TestRollingRestartByRestartCheck(t *testing.T) {
 	}
 }
 
+func TestManyISRChangesAreSummarized(t *testing.T) {
+	t.Parallel()
+	logger, readLog := captureLog(t)
+	c, b := startEmbedded(t, embedded.Options{Nodes: 3, Logger: logger, Topics: map[string]int{"orders": 40}})
+	must(t, "", "cluster", "restart-check", "3", "--wait", "--interval=10ms", "--max-wait=2m", b)
+	c.Node(3).Kill()
+	summary := regexp.MustCompile(`"ISR shrank".* partitions=40 reason="broker fenced" broker=3`)
+	for deadline := time.Now().Add(time.Minute); !summary.Match(readLog()); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("no summary in\n%s", readLog())
+		}
+	}
+}
+
 func TestHealthWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	c, b := startEmbedded(t, embedded.Options{Nodes: 3, Admin: true})
@@ -136,8 +158,10 @@ func TestHealthWithoutQuorum(t *testing.T) {
 	c.Node(2).Kill()
 	c.Node(3).Kill()
 	awaitFinding(t, c, b, "quorum_lost")
-	if got := getBody(t, c.AdminURL()+"/readyz"); !strings.Contains(got, "no active controller") {
-		t.Errorf("/readyz: %s", got)
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(getBody(t, c.AdminURL()+"/readyz"), "no active controller"); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("/readyz ignores the lost quorum")
+		}
 	}
 	if code, _, stderr := call(t, "", "cluster", "health", "--exit-when-healthy", "--max-wait=100ms", b); code != exitFailed || !strings.Contains(stderr, "--max-wait") {
 		t.Errorf("exit code %d: %s", code, stderr)

@@ -10,6 +10,7 @@ import (
 // Thresholds of the checks. The alerts use them too.
 const (
 	MinFreePercent     = 10
+	MaxBacklogPercent  = 10 // of a disk
 	MaxGroupLag        = 10 * time.Minute
 	MaxVoterLag        = 15 * time.Second
 	MaxLinkLag         = time.Minute
@@ -50,6 +51,8 @@ var (
 		"PartitionsOffline"}
 	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
+	tieredDataUnavailable = &Check{"tiered_data_unavailable", Critical, "Uploaded records are missing from the object store",
+		"Check the store's mount and `remote.log.storage.url`; the node's log names the partitions", "TieredDataUnavailable"}
 	certificateExpired = &Check{"certificate_expired", Critical, "Certificates have expired", renewCertificate, "CertificateExpires"}
 
 	nodeUnreachable = &Check{"node_unreachable", Warning, "Nodes are unreachable",
@@ -67,7 +70,7 @@ var (
 	diskFilling = &Check{"disk_filling", Warning, "Disks are almost full",
 		"Add space, lower retention, or move replicas with `streambus cluster balance`", "DiskAlmostFull"}
 	compactionBacklog = &Check{"compaction_backlog", Warning, "Compaction is not keeping up",
-		"Check the node's log and free disk space, and raise `log.cleaner.io.max.bytes.per.second` if it is set", "CompactionBacklog"}
+		"Add space, or raise `log.cleaner.io.max.bytes.per.second` and `log.cleaner.threads`. Check the node's log for errors", "CompactionBacklog"}
 	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
 		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`", "TransactionHanging"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
@@ -105,7 +108,7 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, diskFailed, diskFull, partitionOffline, underMinISR, certificateExpired,
+	quorumLost, diskFailed, diskFull, partitionOffline, underMinISR, tieredDataUnavailable, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,

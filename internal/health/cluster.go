@@ -118,8 +118,8 @@ type NodeStatus struct {
 
 	StalledReplicas     []PartitionIssue `json:"stalledReplicas,omitempty"`
 	HangingTransactions []PartitionIssue `json:"hangingTransactions,omitempty"`
-	FailingUploads      []PartitionIssue `json:"failingUploads,omitempty"`
-	OverdueCompactions  []DirectoryIssue `json:"overdueCompactions,omitempty"`
+	TieredTopics        []TieredTopic    `json:"tieredTopics,omitempty"`
+	OverdueDeletions    map[string]int   `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
 	Groups              []GroupLag       `json:"groups,omitempty"`
 	Links               []Link           `json:"links,omitempty"`
 	// Unchecked says what the node could not examine.
@@ -133,10 +133,11 @@ type PartitionIssue struct {
 	Detail    string `json:"detail"`
 }
 
-// DirectoryIssue is a condition of one of a node's log directories.
-type DirectoryIssue struct {
-	Path   string `json:"path"`
-	Detail string `json:"detail"`
+// TieredTopic counts the partitions of a topic, among those that a node leads, that have problems with the object store.
+type TieredTopic struct {
+	Name        string `json:"name"`
+	Failing     int    `json:"failing"`
+	Unavailable int    `json:"unavailable"`
 }
 
 // DiskState classifies a log directory.

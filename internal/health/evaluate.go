@@ -17,7 +17,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkLag(n)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
-		fs.addIssues(uploadFailing, n, n.FailingUploads)
+		fs.checkTiering(n)
 	}
 	fs.checkPartitions(c)
 	fs.checkReassignments(c)
@@ -129,9 +129,22 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 		case DiskUnknown:
 			fs.add(notChecked, dir, "free space: %s", d.Error)
 		}
+		if files := n.OverdueDeletions[d.Path]; files > 0 {
+			fs.add(compactionBacklog, dir, "%d files hold deleted records past the deletion deadline", files)
+		} else if d.TotalBytes > 0 && d.CompactionBacklogBytes > min(d.FreeBytes, d.TotalBytes/100*MaxBacklogPercent) {
+			fs.add(compactionBacklog, dir, "%d MB to compact, "+usage, d.CompactionBacklogBytes/1e6, d.FreeBytes/1e6, d.TotalBytes/1e6)
+		}
 	}
-	for _, issue := range n.OverdueCompactions {
-		fs.add(compactionBacklog, n.part(KindDirectory, issue.Path), "%s", issue.Detail)
+}
+
+func (fs *findings) checkTiering(n *NodeStatus) {
+	for _, t := range n.TieredTopics {
+		if t.Unavailable > 0 {
+			fs.add(tieredDataUnavailable, n.part(KindTopic, t.Name), "partitions affected: %d", t.Unavailable)
+		}
+		if t.Failing > 0 {
+			fs.add(uploadFailing, n.part(KindTopic, t.Name), "partitions affected: %d", t.Failing)
+		}
 	}
 }
 

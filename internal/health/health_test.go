@@ -45,6 +45,8 @@ func TestFindings(t *testing.T) {
 			"warning", "node_not_ready quorum_degraded not_checked", "would_lose_quorum would_lose_min_isr"},
 		"full disk in the ISR": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Disks = []Disk{{State: DiskFull}} },
 			"critical", "disk_full", "would_lose_min_isr"},
+		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },
+			"critical", "tiered_data_unavailable", ""},
 		"expired certificate": {func(c *Cluster, n *NodeStatus, _ *Partition) { n.Certificates = []Certificate{{ExpiresAt: c.Now}} },
 			"critical", "certificate_expired", ""},
 		"hourly backup on time": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Backup = &Backup{IntervalMs: 3600e3, AgeMs: 3700e3} },

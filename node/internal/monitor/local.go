@@ -15,7 +15,6 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/node/internal/rounds"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/telemetry"
@@ -119,6 +118,7 @@ func (l *Local) collect() {
 	s := l.sources.Load()
 	status := l.newStatus(health.NodeUp)
 	status.Backup = l.backupStatus(s)
+	status.OverdueDeletions = map[string]int{}
 	for i := range s.Dirs {
 		s.addDisk(&status, &s.Dirs[i])
 	}
@@ -164,19 +164,16 @@ func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {
 	free, total, err := s.Env.FS.Usage(dir.Path)
 	d := health.Disk{
 		Path: dir.Absolute(), State: health.DiskOK, FreeBytes: int64(free), TotalBytes: int64(total),
-		LogBytes: stats.Size, CompactionBacklogBytes: stats.CompactionBacklog,
+		LogBytes: stats.Size, CompactionBacklogBytes: stats.Backlog.Clean + stats.Backlog.Reclaim,
 	}
-	reserve := s.Config.Int64("log.dirs.reserve.bytes")
-	if reserve < 0 {
-		reserve = log.DefaultReserve(total)
-	}
+	status.OverdueDeletions[d.Path] = stats.Backlog.OverdueFiles
 	switch {
 	case stats.Full:
 		d.State = health.DiskFull
 	case err != nil:
 		d.State = health.DiskUnknown
 		d.Error = err.Error()
-	case d.Filling(reserve):
+	case d.Filling(dir.Engine.Disk().Reserve):
 		d.State = health.DiskFilling
 	}
 	status.Disks = append(status.Disks, d)
@@ -194,6 +191,10 @@ func (s *Sources) addTiering(status *health.NodeStatus) {
 		sum.RemoteBytes += int64(t.Store.Bytes)
 		sum.RemoteObjects += int64(t.Store.Objects)
 		sum.PendingBytes += int64(t.Store.WaitingBytes)
+		sum.FailingPartitions += int(t.Store.Failing)
+		if t.Store.Failing+t.Store.Unavailable > 0 {
+			status.TieredTopics = append(status.TieredTopics, health.TieredTopic{Name: t.Topic, Failing: int(t.Store.Failing), Unavailable: int(t.Store.Unavailable)})
+		}
 	}
 	status.Tiering = sum
 }

@@ -117,7 +117,7 @@ groups:
         expr: "max(streambus_cluster_health_findings{check=\"compaction_backlog\"}) > 0"
         for: 10m
         annotations:
-          summary: "Compaction is not keeping up. Check the node's log and free disk space, and raise log.cleaner.io.max.bytes.per.second if it is set"
+          summary: "Compaction is not keeping up. Add space, or raise log.cleaner.io.max.bytes.per.second and log.cleaner.threads. Check the node's log for errors"
       - alert: StreambusTransactionHanging
         expr: "max(streambus_cluster_health_findings{check=\"transaction_hanging\"}) > 0"
         for: 10m
