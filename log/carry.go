@@ -111,7 +111,7 @@ func (c Carried) walk(from offset, mark *Bookmark, begin func(*segmentWalk)) err
 	}
 }
 
-// SizeFrom returns how many bytes of batches lie on this disk from an offset on. If it lies inside a run of the index, the whole run counts.
+// SizeFrom returns how many bytes of batches lie on this disk from an offset on. If it lies inside an index entry, the whole entry counts.
 func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	l := c.l
 	l.mu.Lock()
@@ -119,6 +119,12 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 	l.mu.Unlock()
 	n := payloadBytes(entries[search(entries, start):])
 	err := l.e.index.runs(l.id, start, bound, func(r *run) (bool, error) {
+		if r.base < from { // a run can span a whole file
+			return true, l.e.index.entries(l.id, start, min(r.last+1, bound), func(e *entry) (bool, error) {
+				n += payloadBytes([]entry{*e})
+				return true, nil
+			})
+		}
 		n += r.bytes
 		return true, nil
 	})
