@@ -78,7 +78,7 @@ func (l *Log) checkRefused(b *batchInfo) error {
 	if !ok || r.epoch != b.epoch || b.firstSeq <= r.firstSeq {
 		return nil
 	}
-	return kafkaproto.ErrOutOfOrderSequenceNumber.With("producer %d, epoch %d: sequence %d comes before %d, which was refused and has not come again",
+	return kafkaproto.ErrOutOfOrderSequenceNumber.With("producer %d, epoch %d: sequence %d comes before %d, which was rejected and has not been retried",
 		b.producer, b.epoch, b.firstSeq, r.firstSeq)
 }
 

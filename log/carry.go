@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What somebody needs who copies a log to an object store, and reads it there.
+// Support for uploading a log to an object store and reading it from there.
 
 // EpochStart is the offset at which a leader epoch begins (KIP-101).
 type EpochStart struct {
@@ -129,7 +129,7 @@ func (c Carried) SizeFrom(from kafkaproto.Offset) int64 {
 		return true, nil
 	})
 	if err != nil {
-		l.e.trouble("size of "+l.id.String(), err)
+		l.e.reportRetriable("size of "+l.id.String(), err)
 	}
 	return n
 }

@@ -154,10 +154,10 @@ func (m *cleanMap) find(key []byte) (s *cleanSlot, high, low uint64) {
 }
 
 var (
-	errBatchLength = errors.New("there are bytes behind the batch")
+	errBatchLength = errors.New("trailing bytes after the batch")
 	errBatchOrder  = errors.New("the batch does not follow the one before")
-	errBatchRange  = errors.New("the offsets of the batch are impossible")
-	errBatchCount  = errors.New("the batch can't have as many records")
+	errBatchRange  = errors.New("invalid batch offsets")
+	errBatchCount  = errors.New("invalid record count in batch")
 	errRecordOrder = errors.New("the offsets of the records are not in order")
 )
 
@@ -168,7 +168,7 @@ type cleanOrder struct{ next offset }
 func (o *cleanOrder) check(b kafkaproto.Batch) error {
 	one, rest, err := kafkaproto.NextBatch(b)
 	if err != nil {
-		return fmt.Errorf("%w: what follows offset %d can't be cleaned: %w", ErrCorrupt, o.next-1, err)
+		return fmt.Errorf("%w: cannot compact the batch after offset %d: %w", ErrCorrupt, o.next-1, err)
 	}
 	if len(rest) > 0 {
 		return brokenBatch(one, errBatchLength)

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-var errAbortNotListed = errors.New("the transaction that a marker aborts is not among the aborted ones")
+var errAbortNotListed = errors.New("abort marker without an entry in the aborted transaction index")
 
 // cleanTxns follows the transactions of a log while its batches are read in order (Kafka's CleanedTransactionMetadata).
 // Compaction ends at the last stable offset. Below that each transaction is committed or aborted, and the aborted ones are known before

@@ -90,7 +90,7 @@ func (c *compactor) run() {
 // report reports the failure of a background job. A full disk has its own event.
 func (c *compactor) report(what string, err error) {
 	if err != nil && !errors.Is(err, errStop) && !errors.Is(err, ErrFull) && c.e.usable() == nil {
-		c.e.trouble(what, err)
+		c.e.reportRetriable(what, err)
 	}
 }
 
@@ -222,5 +222,5 @@ func (c *compactor) noteDamage(id tp, err error) error {
 	if report := c.e.opts.Events.Corruption; report != nil {
 		report(damage)
 	}
-	return fmt.Errorf("compaction leaves log %s where it is: %w", id, damage)
+	return fmt.Errorf("log %s is excluded from compaction: %w", id, damage)
 }

@@ -18,9 +18,9 @@ func (e *Engine) indexDamage(err error) error {
 		return err
 	}
 	if werr := e.fs.WriteFileAtomic(filepath.Join(e.dir, rebuildMarker), []byte(err.Error()+"\n")); werr != nil {
-		e.trouble("mark the index as damaged", werr)
+		e.reportRetriable("mark the index as corrupt", werr)
 	}
-	e.trouble("the index is damaged and will be made anew by the next start", err)
+	e.reportRetriable("the index is corrupt and will be rebuilt at the next start", err)
 	return storage(fmt.Errorf("%w: %w", errIndexLost, err))
 }
 

@@ -55,7 +55,7 @@ const (
 // ErrNewerFormat.
 func OpenDirectory(e env.Env, path string, nodeID int32) (*Directory, error) {
 	if err := makeDir(e.FS, path); err != nil {
-		return nil, fmt.Errorf("make data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	lock, err := lockDir(e.FS, path)
 	if err != nil {
@@ -133,7 +133,7 @@ func (d *Directory) load(nodeID int32) error {
 		return fmt.Errorf("%s: %w", filepath.Join(d.path, metaFile), err)
 	}
 	if d.meta.node != nodeID {
-		return fmt.Errorf("%w: %s is of node %d, this is node %d", ErrOtherNode, d.path, d.meta.node, nodeID)
+		return fmt.Errorf("%w: %s has node ID %d, but this is node %d", ErrOtherNode, d.path, d.meta.node, nodeID)
 	}
 	if d.meta.directory == ([16]byte{}) {
 		d.meta.directory = newDirectoryID(d.env.Rand)
@@ -158,7 +158,7 @@ func (d *Directory) mustBeNew() error {
 			return err
 		}
 		if len(names) > 0 {
-			return fmt.Errorf("%w, but %s holds files: restore that file, for it says whose they are, or move %s away to begin anew",
+			return fmt.Errorf("%w, but %s contains files: restore that file, which identifies their node and cluster, or move %s away to start empty",
 				ErrNoMeta, filepath.Join(d.path, sub), d.path)
 		}
 	}
@@ -195,7 +195,7 @@ func (d *Directory) SetClusterID(id string) error {
 		return nil
 	}
 	if d.meta.cluster != "" {
-		return fmt.Errorf("%w: %s is of cluster %s, this is %s", ErrOtherCluster, d.path, d.meta.cluster, id)
+		return fmt.Errorf("%w: %s has cluster ID %s, expected %s", ErrOtherCluster, d.path, d.meta.cluster, id)
 	}
 	m := d.meta
 	m.cluster = id
@@ -338,7 +338,7 @@ func (m *metaProperties) decodeVersion(text string) error {
 		return fmt.Errorf("%w: version %q", ErrCorrupt, text)
 	}
 	if v > importedMetaVersion {
-		return fmt.Errorf("%w: version %d, this program knows %d", ErrNewerFormat, v, importedMetaVersion)
+		return fmt.Errorf("%w: version %d, this release supports up to %d", ErrNewerFormat, v, importedMetaVersion)
 	}
 	m.imported = v == importedMetaVersion
 	return nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// What a node with several data directories keeps in their meta.properties (docs/format/meta.md): which of them belong together, and
+// Entries that a node with several data directories stores in their meta.properties (docs/format/meta.md): which of them belong together, and
 // which have failed.
 
 // Note returns the value that SetNote stored under a key, empty if there is none.

@@ -90,14 +90,14 @@ func (d *diskMonitor) check() {
 	e := d.e
 	free, total, err := e.fs.Usage(e.dir)
 	if err != nil {
-		e.trouble("check free disk space", err)
+		e.reportRetriable("check free disk space", err)
 		return
 	}
 	d.free.Store(int64(min(free, math.MaxInt64)))
 	d.total.Store(int64(min(total, math.MaxInt64)))
 	s := e.Disk()
 	if _, err := e.files.allowSpares(s.Free/2 >= max(s.Reserve, DefaultReserve(total))); err != nil {
-		e.trouble("remove spare WAL files", err)
+		e.reportRetriable("remove spare WAL files", err)
 	}
 	headroom := s.Free - s.Reserve
 	d.headroom.Store(headroom)

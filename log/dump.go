@@ -74,7 +74,7 @@ type WALDamage struct {
 // Damage is part of the dump; the error is about what could not be read.
 func DumpWAL(fs env.FS, path string, from int64, most int) (*WALDump, error) {
 	if _, _, ok := parseFileName(filepath.Base(path)); !ok {
-		return nil, fmt.Errorf("%s is no file of a log: their names are ten digits, which are also a part of what is in them, and .wal or .sorted", path)
+		return nil, fmt.Errorf("%s is not a log data file: expected its original name, ten digits followed by .wal or .sorted", path)
 	}
 	directory, err := directoryOf(fs, path)
 	if err != nil {

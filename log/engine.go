@@ -136,7 +136,7 @@ func Open(o Options) (*Engine, error) {
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
 	}
 	if err := e.files.findSpares(); err != nil {
-		e.trouble("find spare files", err)
+		e.reportRetriable("find spare files", err)
 	}
 	e.disk.check()
 	e.start()
@@ -356,8 +356,8 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// trouble reports a problem that will be tried again.
-func (e *Engine) trouble(what string, err error) {
+// reportRetriable reports an error after which the operation is retried.
+func (e *Engine) reportRetriable(what string, err error) {
 	if e.opts.Events.Trouble != nil {
 		e.opts.Events.Trouble(what, err)
 	}

@@ -122,8 +122,8 @@ func frameSum(salt uint64, header []byte) uint32 {
 }
 
 var (
-	errFrameSum   = errors.New("checksum of the frame")
-	errFramePlace = errors.New("frame belongs elsewhere")
+	errFrameSum   = errors.New("frame checksum mismatch")
+	errFramePlace = errors.New("frame position mismatch")
 	errFrameShape = errors.New("batches do not fill the frame")
 )
 
@@ -206,7 +206,7 @@ func (h *fileHeader) encode() []byte {
 	return b
 }
 
-var errFileHeader = errors.New("the file's header is damaged")
+var errFileHeader = errors.New("corrupt file header")
 
 func (h *fileHeader) decode(kind fileKind, b []byte) error {
 	be := binary.BigEndian

@@ -21,7 +21,7 @@ type hole struct {
 func (h *hole) err(id tp) error {
 	return &CorruptionError{
 		File: h.kind.name(h.file), Position: h.pos, Known: true, Log: id, First: h.first, Last: h.last,
-		Detail: "these offsets were damaged and are lost",
+		Detail: "these offsets were lost to corruption",
 	}
 }
 

@@ -90,7 +90,7 @@ func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, e
 	for i := range logs {
 		l := &logs[i]
 		if i > 0 && l.ID == logs[i-1].ID {
-			return nil, nil, fmt.Errorf("import log %s: it is there twice", l.ID)
+			return nil, nil, fmt.Errorf("import log %s: duplicate partition", l.ID)
 		}
 		if l.Start < 0 || l.Start > l.End {
 			return nil, nil, fmt.Errorf("import log %s: it starts at %d and ends at %d", l.ID, l.Start, l.End)

@@ -32,7 +32,7 @@ type index struct {
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
-var errIndexLost = errors.New("the index is damaged")
+var errIndexLost = errors.New("the index is corrupt")
 
 // indexLogger drops Pebble's messages and handles its fatal errors. Fatalf must not return, because Pebble would continue as if the
 // operation had succeeded. So it makes the engine fail and blocks the goroutine forever. Others that wait for this goroutine wait for

@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// stretchKeys is how many keys are written between two rests: about a quarter of a millisecond of work.
-const stretchKeys = 1024
+// keysPerPause is how many keys are written between two pauses: about a quarter of a millisecond of work.
+const keysPerPause = 1024
 
 // indexWrite is one change of the index: ranges to delete, and keys to set, both sorted. Keys in a deleted range are set all the same.
 type indexWrite struct {
@@ -25,7 +25,7 @@ type indexWrite struct {
 	// entries are set too, and win over a key in sets. A WAL file may have a million, so each becomes a key only as it is written.
 	entries []logEntries
 	growth  map[tp]int64 // by how much the runs of each log grow
-	rest    func()       // if not nil, it is called after each stretchKeys keys
+	pause   func()       // if not nil, it is called after each keysPerPause keys
 }
 
 // logEntries are entries of one log, in the order of their offsets.
@@ -81,8 +81,8 @@ func (x *index) build(w *indexWrite) (err error) {
 		if err != nil {
 			return err
 		}
-		if written++; written%stretchKeys == 0 && w.rest != nil {
-			w.rest()
+		if written++; written%keysPerPause == 0 && w.pause != nil {
+			w.pause()
 		}
 	}
 	return nil

@@ -241,7 +241,7 @@ func (k *linkedFiles) storePieces(f *linkedFile, pieces []linkPiece) error {
 	b := be.AppendUint32(make([]byte, 4, f.slotLen()), uint32(len(pieces)))
 	for _, p := range pieces {
 		b = be.AppendUint64(be.AppendUint64(b, uint64(p.base)), uint64(p.maxTime))
-		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.sum), byte(p.flaw))
+		b = append(be.AppendUint32(be.AppendUint32(b, p.pos), p.sum), byte(p.corruption))
 	}
 	be.PutUint32(b, f.slotSum(b[4:]))
 	if len(b) > f.slotLen() {
@@ -264,7 +264,7 @@ func (k *linkedFiles) storedPieces(f *linkedFile) ([]linkPiece, error) {
 	var pieces []linkPiece
 	for p := range slices.Chunk(b[slotHeaderLen:end], slotPieceLen) {
 		e := entry{base: offset(be.Uint64(p)), maxTime: int64(be.Uint64(p[8:])), pos: be.Uint32(p[16:])}
-		pieces = append(pieces, linkPiece{entry: e, sum: be.Uint32(p[20:]), flaw: flaw(p[24]), checked: true})
+		pieces = append(pieces, linkPiece{entry: e, sum: be.Uint32(p[20:]), corruption: corruption(p[24]), checked: true})
 	}
 	return f.complete(pieces), nil
 }

@@ -77,23 +77,23 @@ func (c linkCheck) again(id uint32, from offset, bytes int) ([]*CorruptionError,
 	for ; n < len(pieces) && bytes > 0; n++ {
 		bytes -= int(pieces[n].length)
 	}
-	var flawed []linkPiece
+	var corrupted []linkPiece
 	err = c.e.linked.readPieces(pieces[:n], func(p *linkPiece, _ []byte) error {
-		if p.flaw != flawNone {
-			flawed = append(flawed, *p)
+		if p.corruption != corruptionNone {
+			corrupted = append(corrupted, *p)
 		}
 		return c.pace(int64(p.length))
 	})
 	if err != nil {
 		return nil, err
 	}
-	damage, err := c.makeHoles(flawed)
+	damage, err := c.makeHoles(corrupted)
 	c.report(damage)
 	return damage, err
 }
 
 // readPieces reads checked pieces of one file from the disk. each gets a piece with its batches, which are valid during the call, or
-// with a flaw.
+// with a corruption.
 func (k *linkedFiles) readPieces(pieces []linkPiece, each func(p *linkPiece, batches []byte) error) (err error) {
 	if len(pieces) == 0 {
 		return nil
@@ -111,17 +111,17 @@ func (k *linkedFiles) readPieces(pieces []linkPiece, each func(p *linkPiece, bat
 	var buf []byte
 	for _, p := range pieces {
 		if missing {
-			p.flaw = flawMissing
+			p.corruption = corruptionMissing
 		}
-		if p.flaw == flawNone {
+		if p.corruption == corruptionNone {
 			buf = slices.Grow(buf[:0], int(p.length))[:p.length]
 			switch err := readFull(h, buf, int64(p.pos)); {
 			case errors.Is(err, io.ErrUnexpectedEOF):
-				p.flaw = flawMissing
+				p.corruption = corruptionMissing
 			case err != nil:
 				return storage(err)
 			case !p.matches(buf):
-				p.flaw = flawChanged
+				p.corruption = corruptionChanged
 			}
 		}
 		if err := each(&p, buf); err != nil {
@@ -143,17 +143,17 @@ func (p *linkPiece) matches(batches []byte) bool {
 	return sum == p.sum
 }
 
-// damage describes a piece with a flaw.
+// damage describes a piece with a corruption.
 func (k *linkedFiles) damage(p *linkPiece) *CorruptionError {
 	return &CorruptionError{
-		File: k.path(p.file), Position: int64(p.pos), Known: true, Log: k.file(p.file).log, First: p.base, Last: p.last, Detail: p.flaw.String(),
+		File: k.path(p.file), Position: int64(p.pos), Known: true, Log: k.file(p.file).log, First: p.base, Last: p.last, Detail: p.corruption.String(),
 	}
 }
 
-// makeHoles gives the log a hole for each piece with a flaw whose records it still has, and returns these.
+// makeHoles gives the log a hole for each piece with a corruption whose records it still has, and returns these.
 func (c linkCheck) makeHoles(pieces []linkPiece) (damage []*CorruptionError, err error) {
 	for _, p := range pieces {
-		if p.flaw == flawNone {
+		if p.corruption == corruptionNone {
 			continue
 		}
 		live, err := c.makeHole(&p)
@@ -221,7 +221,7 @@ func (s *scrubber) watchDamagedLinks() {
 				continue
 			}
 			if err != nil {
-				s.e.trouble("check "+fileLinked.name(id), err)
+				s.e.reportRetriable("check "+fileLinked.name(id), err)
 			} else if len(damage) > 0 {
 				s.o.Damaged(damage[0].Log, damage[0].First)
 			}
@@ -240,11 +240,11 @@ func (s *scrubber) firstChecks() (read map[uint32]bool, more bool) {
 			return nil, false
 		}
 		if err != nil {
-			s.e.trouble("check "+fileLinked.name(id), err)
+			s.e.reportRetriable("check "+fileLinked.name(id), err)
 		}
 	}
 	if err := s.e.linked.syncChecks(); err != nil {
-		s.e.trouble("note the checks of linked files", err)
+		s.e.reportRetriable("record the verification of linked files", err)
 	}
 	return read, true
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// mostUncheckedPieces bounds the pieces of a file that is not checked yet: its first reader waits for a read of the disk for each.
-	mostUncheckedPieces = 128
-	// mostCachedPieces bounds the pieces in memory to 24 MiB, which describe 128 GiB of checked files.
-	mostCachedPieces = 512 << 10
+	// maxUncheckedPieces bounds the pieces of a file that is not checked yet: its first reader waits for a read of the disk for each.
+	maxUncheckedPieces = 128
+	// maxCachedPieces bounds the pieces in memory to 24 MiB, which describe 128 GiB of checked files.
+	maxCachedPieces = 512 << 10
 	// maxHintBytes is how much is read of an index of Kafka, whose default limit is 10 MiB.
 	maxHintBytes = 24 << 20
 
@@ -28,9 +28,9 @@ const (
 // belong to no record. maxTime may be too high.
 type linkPiece struct {
 	entry
-	checked bool   // the first check made it, so it has the next two fields
-	flaw    flaw   // why it can't be read
-	sum     uint32 // CRC32C of the prefixes of its batches
+	checked    bool       // the first check made it, so it has the next two fields
+	corruption corruption // why it can't be read
+	sum        uint32     // CRC32C of the prefixes of its batches
 }
 
 // pieceBytes is the size at which a checked piece ends: that of a frame of the WAL, but less in a small file.
@@ -63,7 +63,7 @@ func (c *divisionCache) put(id uint32, pieces []linkPiece) {
 	}
 	c.pieces += len(pieces) - len(c.byFile[id])
 	c.byFile[id] = pieces
-	for ; c.pieces > mostCachedPieces; c.order = c.order[1:] {
+	for ; c.pieces > maxCachedPieces; c.order = c.order[1:] {
 		c.pieces -= len(c.byFile[c.order[0]])
 		delete(c.byFile, c.order[0])
 	}
@@ -124,7 +124,7 @@ func (k *linkedFiles) divide(f *linkedFile) (pieces []linkPiece, err error) {
 	defer closeInto(h, &err)
 	d := divider{f: f, walker: newWalker(&file{handle: h}, &f.entry), hints: readHints(k.fs, f.index, offsetHintLen)}
 	defer d.free()
-	step := max(f.pieceBytes(), f.length/mostUncheckedPieces)
+	step := max(f.pieceBytes(), f.length/maxUncheckedPieces)
 	for p, more := f.entry, true; more; {
 		pieces = append(pieces, linkPiece{entry: p})
 		more = p.pos+step < f.length && (d.jump(&p, p.pos+step) || d.walk(&p, p.pos+step))

@@ -44,10 +44,10 @@ func (c *collector) addLinked(e *entry) error {
 			continue
 		}
 		lost := func(h hole) bool { return h.first <= p.last && h.last >= max(p.base, c.out.Next) }
-		if p.flaw == flawNone && slices.ContainsFunc(c.holes, lost) {
-			p.flaw = flawChanged
+		if p.corruption == corruptionNone && slices.ContainsFunc(c.holes, lost) {
+			p.corruption = corruptionChanged
 		}
-		if p.flaw != flawNone {
+		if p.corruption != corruptionNone {
 			if c.full = true; len(c.out.Spans) > 0 {
 				return nil
 			}
@@ -67,7 +67,7 @@ func (s *timeSearch) inLinked(l *Log, e *entry) (found TimestampOffset, ok bool,
 		if !p.within(e) || p.maxTime < s.min {
 			continue
 		}
-		if p.flaw != flawNone {
+		if p.corruption != corruptionNone {
 			return found, false, l.e.linked.damage(&p)
 		}
 		if found, ok, err = s.inEntry(l, &p.entry); ok || err != nil {
@@ -85,7 +85,7 @@ func (s *timeSearch) largestInLinked(l *Log, e *entry) (int64, error) {
 	best := int64(-1)
 	pieces, err := l.e.linked.pieces(e.file)
 	for _, p := range slices.Backward(overlapping(pieces, s.from, min(e.last, s.end-1))) {
-		if !p.within(e) || p.maxTime <= best || p.flaw != flawNone {
+		if !p.within(e) || p.maxTime <= best || p.corruption != corruptionNone {
 			continue
 		}
 		t, err := s.largestIn(l, &p.entry)
@@ -107,7 +107,7 @@ func shortenLinked(e *Engine, of *entry, to offset) (kept, error) {
 		if !p.within(of) {
 			continue
 		}
-		if p.flaw != flawNone {
+		if p.corruption != corruptionNone {
 			k.length, k.last = p.pos+p.length, min(p.last, to-1)
 			break
 		}
@@ -138,7 +138,7 @@ func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
 	pieces, err := check.checkedPieces(of.file)
 	if err == nil {
 		err = j.e.linked.readPieces(overlapping(pieces, m.first, min(of.last, m.last)), func(p *linkPiece, batches []byte) error {
-			if p.flaw == flawNone {
+			if p.corruption == corruptionNone {
 				if err := j.pace(int64(len(batches))); err != nil {
 					return err
 				}

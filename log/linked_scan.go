@@ -8,30 +8,30 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// flaw is what is wrong with a piece of a linked file. The numbers are stored.
-type flaw byte
+// corruption is what is wrong with a piece of a linked file. The numbers are stored.
+type corruption byte
 
 const (
-	flawNone flaw = iota
-	flawShape
-	flawCRC
-	flawOffset
-	flawEpoch
-	flawMissing
-	flawChanged
+	corruptionNone corruption = iota
+	corruptionShape
+	corruptionCRC
+	corruptionOffset
+	corruptionEpoch
+	corruptionMissing
+	corruptionChanged
 )
 
-func (f flaw) String() string {
+func (f corruption) String() string {
 	switch f {
-	case flawShape:
+	case corruptionShape:
 		return "no record batch begins here, or one in the format from before Kafka 0.11"
-	case flawCRC:
+	case corruptionCRC:
 		return "the CRC of a batch is wrong"
-	case flawOffset:
+	case corruptionOffset:
 		return "the base offset of a batch is out of order"
-	case flawEpoch:
+	case corruptionEpoch:
 		return "the leader epoch of a batch is out of order"
-	case flawMissing:
+	case corruptionMissing:
 		return "the file is missing, or shorter than it was"
 	}
 	return "batches have changed since their first check"
@@ -91,31 +91,31 @@ func (k *linkedFiles) scan(f *linkedFile, pace func(int64) error) (_ []linkPiece
 	}
 	s.acceptHeld()
 	if s.in.size < int64(f.length) {
-		s.addFlaw(s.in.size, flawMissing)
+		s.addCorruption(s.in.size, corruptionMissing)
 	}
 	return f.complete(s.pieces), nil
 }
 
 // step takes the batch at pos, and returns where the next one begins.
 func (s *linkScan) step(pos int64) (int64, error) {
-	b, flaw, err := s.read(pos)
+	b, corruption, err := s.read(pos)
 	if err != nil {
 		return 0, err
 	}
-	if flaw == flawNone {
+	if corruption == corruptionNone {
 		s.follow(&b)
 		return b.end, nil
 	}
 	s.acceptHeld()
-	s.addFlaw(pos, flaw)
+	s.addCorruption(pos, corruption)
 	// The batch's length is tried first: a search may find a batch that is the value of a record.
-	if flaw != flawShape {
-		if _, following, err := s.read(b.end); err != nil || following != flawShape || b.end == s.in.size {
+	if corruption != corruptionShape {
+		if _, following, err := s.read(b.end); err != nil || following != corruptionShape || b.end == s.in.size {
 			return b.end, err
 		}
 	}
 	for pos++; pos < s.in.size; pos++ {
-		if _, flaw, err := s.read(pos); err != nil || flaw == flawNone {
+		if _, corruption, err := s.read(pos); err != nil || corruption == corruptionNone {
 			return pos, err
 		}
 	}
@@ -123,74 +123,74 @@ func (s *linkScan) step(pos int64) (int64, error) {
 }
 
 // read checks the batch at pos by itself. It reads in small parts, because a damaged length may be as large as the file.
-func (s *linkScan) read(pos int64) (b scannedBatch, _ flaw, _ error) {
+func (s *linkScan) read(pos int64) (b scannedBatch, _ corruption, _ error) {
 	if pos+kafkaproto.BatchHeaderLen > s.in.size {
-		return b, flawShape, nil
+		return b, corruptionShape, nil
 	}
 	raw, err := s.in.bytes(pos, kafkaproto.BatchHeaderLen)
 	if err != nil {
-		return b, flawNone, err
+		return b, corruptionNone, err
 	}
 	copy(b.raw[:], raw)
 	h := b.header()
 	if b.pos, b.end = pos, pos+batchSize(h); h.Magic() != 2 || b.end < pos+kafkaproto.BatchHeaderLen || b.end > s.in.size {
-		return b, flawShape, nil
+		return b, corruptionShape, nil
 	}
 	if !s.f.mayHave(h) || h.BaseOffset() < s.next {
-		return b, flawOffset, nil
+		return b, corruptionOffset, nil
 	}
 	sum := uint32(0)
 	for pos += kafkaproto.PrefixLen; pos < b.end; pos += int64(len(raw)) {
 		if raw, err = s.in.bytes(pos, int(min(b.end-pos, walkBuffer))); err != nil {
-			return b, flawNone, err
+			return b, corruptionNone, err
 		}
 		sum = crc32.Update(sum, crcTable, raw)
 	}
 	if sum != h.CRC() {
-		return b, flawCRC, nil
+		return b, corruptionCRC, nil
 	}
-	return b, flawNone, nil
+	return b, corruptionNone, nil
 }
 
 // follow decides about the batch that is held back, and holds back the next one.
 func (s *linkScan) follow(b *scannedBatch) {
-	var ofHeld, ofNext flaw
+	var ofHeld, ofNext corruption
 	if s.held.end > 0 {
 		ofHeld, ofNext = s.blame(s.held.header(), b.header())
 	}
-	if ofHeld != flawNone {
-		s.addFlaw(s.held.pos, ofHeld)
+	if ofHeld != corruptionNone {
+		s.addCorruption(s.held.pos, ofHeld)
 		s.held = scannedBatch{}
 	}
 	s.acceptHeld()
-	if ofNext != flawNone {
-		s.addFlaw(b.pos, ofNext)
+	if ofNext != corruptionNone {
+		s.addCorruption(b.pos, ofNext)
 		return
 	}
 	s.held = *b
 }
 
 // blame says which of two neighbours is damaged, if they are out of order.
-func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB flaw) {
+func (s *linkScan) blame(a, b kafkaproto.Batch) (ofA, ofB corruption) {
 	if b.BaseOffset() <= a.LastOffset() {
 		switch {
 		case a.BaseOffset() == s.next:
-			return flawNone, flawOffset
+			return corruptionNone, corruptionOffset
 		case b.BaseOffset() == s.next+offset(a.LastOffsetDelta())+1: // a fills the gap exactly
-			return flawOffset, flawNone
+			return corruptionOffset, corruptionNone
 		}
-		return flawOffset, flawOffset
+		return corruptionOffset, corruptionOffset
 	}
 	// Old logs have epochs that fall, or that Kafka's list lacks. Only a batch of which both is true, and not of its neighbours, is damaged.
 	if b.PartitionLeaderEpoch() < a.PartitionLeaderEpoch() {
 		switch oddA, oddB := s.odd(a), s.odd(b); {
 		case oddA && !oddB && !s.oddEpoch:
-			return flawEpoch, flawNone
+			return corruptionEpoch, corruptionNone
 		case oddB && !oddA:
-			return flawNone, flawEpoch
+			return corruptionNone, corruptionEpoch
 		}
 	}
-	return flawNone, flawNone
+	return corruptionNone, corruptionNone
 }
 
 // odd tells whether a batch has another leader epoch than the log has at its offset.
@@ -207,9 +207,9 @@ func (s *linkScan) acceptHeld() {
 	b, pos, n := s.held.header(), uint32(s.held.pos), len(s.pieces)
 	switch {
 	case n == 0:
-		s.begin(s.f.base, pos, flawNone)
-	case s.pieces[n-1].flaw != flawNone || pos-s.pieces[n-1].pos >= s.f.pieceBytes():
-		s.begin(b.BaseOffset(), pos, flawNone)
+		s.begin(s.f.base, pos, corruptionNone)
+	case s.pieces[n-1].corruption != corruptionNone || pos-s.pieces[n-1].pos >= s.f.pieceBytes():
+		s.begin(b.BaseOffset(), pos, corruptionNone)
 	}
 	p := &s.pieces[len(s.pieces)-1]
 	p.maxTime, p.sum = max(p.maxTime, int64(b.MaxTimestamp())), crc32.Update(p.sum, crcTable, b[:kafkaproto.PrefixLen])
@@ -217,14 +217,14 @@ func (s *linkScan) acceptHeld() {
 	s.held = scannedBatch{}
 }
 
-// addFlaw notes damage from pos on, up to the next intact batch.
-func (s *linkScan) addFlaw(pos int64, f flaw) {
-	if n := len(s.pieces); n == 0 || s.pieces[n-1].flaw == flawNone {
+// addCorruption notes damage from pos on, up to the next intact batch.
+func (s *linkScan) addCorruption(pos int64, f corruption) {
+	if n := len(s.pieces); n == 0 || s.pieces[n-1].corruption == corruptionNone {
 		s.begin(s.next, uint32(pos), f)
 		s.pieces[n].maxTime = s.f.maxTime
 	}
 }
 
-func (s *linkScan) begin(base offset, pos uint32, f flaw) {
-	s.pieces = append(s.pieces, linkPiece{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, flaw: f})
+func (s *linkScan) begin(base offset, pos uint32, f corruption) {
+	s.pieces = append(s.pieces, linkPiece{entry: entry{base: base, pos: pos, maxTime: -1}, checked: true, corruption: f})
 }

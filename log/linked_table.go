@@ -77,7 +77,7 @@ func (t *linkTable) encode(directory [16]byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crcTable))
 }
 
-var errLinkTable = errors.New("the table of linked files is damaged, or of another directory")
+var errLinkTable = errors.New("the table of linked files is corrupt or belongs to another directory")
 
 func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 	body, ok := bytes.CutPrefix(b, append([]byte(tableMagic), directory[:]...))

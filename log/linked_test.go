@@ -260,7 +260,7 @@ func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
 			k.flip(i, bit)
 			pieces, err := e.linked.scan(e.linked.file(1), unpaced)
 			must(t, err)
-			bad := slices.DeleteFunc(pieces, func(p linkPiece) bool { return p.flaw == flawNone })
+			bad := slices.DeleteFunc(pieces, func(p linkPiece) bool { return p.corruption == corruptionNone })
 			if len(bad) != 1 || bad[0].base != b.BaseOffset() || bad[0].last != b.LastOffset() {
 				t.Errorf("batch %d, bit %d: %+v", i, bit, bad)
 			}

@@ -31,15 +31,15 @@ type Log struct {
 
 	// unsealed has the entries of files that are not sealed, and the index those below sealed. The first entry of unsealed does not tell where
 	// the index ends: after a truncation and an offset gap it is higher, and the index still has the truncated entry.
-	unsealed    unsealed
-	sealed      offset
-	state       *logState
-	pending     epochEntry // epoch that was assigned, and whose record is not written yet; epoch -1: none
-	truncations uint32     // how many there were
-	touched     uint32     // file with changes of this log that are in no capture yet; 0: none
-	changes     changes
-	quiet       quiet
-	rareState   *rareState // nil: none of it, as nearly always
+	unsealed      unsealed
+	sealed        offset
+	state         *logState
+	pending       epochEntry // epoch that was assigned, and whose record is not written yet; epoch -1: none
+	truncations   uint32     // how many there were
+	touched       uint32     // file with changes of this log that are in no capture yet; 0: none
+	changes       changes
+	retentionSkip retentionSkip
+	rareState     *rareState // nil: none of it, as nearly always
 
 	// Used by the syncer, guarded by its lock.
 	dirtyRound uint64
@@ -111,7 +111,7 @@ func (e *Engine) config(c LogConfig) *LogConfig {
 }
 
 func (l *Log) setConfig(c *LogConfig) {
-	l.cfg, l.policy, l.quiet = c, c.Policy, quiet{}
+	l.cfg, l.policy, l.retentionSkip = c, c.Policy, retentionSkip{}
 	if l.policy == FlushDefault {
 		l.policy = l.e.opts.FlushPolicy
 	}
@@ -171,7 +171,7 @@ func (l *Log) Size() int64 {
 	l.mu.Unlock()
 	sealed, err := l.e.index.size(l.id, start, bound)
 	if err != nil {
-		l.e.trouble("size of "+l.id.String(), err)
+		l.e.reportRetriable("size of "+l.id.String(), err)
 	}
 	return sealed + payloadBytes(entries[search(entries, start):])
 }

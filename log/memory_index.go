@@ -22,13 +22,13 @@ type unsealed struct {
 // The partitions of a topic fill at the same rate. If all grew by the same steps, the writer would copy the entries of all of them in one
 // moment. So a step is from half the length to all of it, by the frame's position, which is as good as chance.
 func (u *unsealed) add(x entry) {
-	if n := len(u.entries); n == cap(u.entries) && n >= fewestToGrowByChance {
+	if n := len(u.entries); n == cap(u.entries) && n >= minLenForRandomGrowth {
 		u.entries = append(make([]entry, 0, n+n/2+int(x.pos/frameAlign)%(n/2)), u.entries...)
 	}
 	u.entries = append(u.entries, x)
 }
 
-const fewestToGrowByChance = 32
+const minLenForRandomGrowth = 32
 
 // upTo returns the entries that the index has when a file is sealed: those of that file and of older ones, and the shortened one.
 func (u *unsealed) upTo(file uint32) []entry {

@@ -109,7 +109,7 @@ func (p *producerData) check(b *batchInfo, origin Origin) error {
 		}
 	}
 	if p.txnStart >= 0 && !b.transactional {
-		return kafkaproto.ErrInvalidTxnState.With("producer %d has a transaction open here, and the batch belongs to none", b.producer)
+		return kafkaproto.ErrInvalidTxnState.With("producer %d has an open transaction, but the batch is not transactional", b.producer)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (p *producerData) check(b *batchInfo, origin Origin) error {
 func (p *producerData) checkSequence(b *batchInfo) error {
 	switch {
 	case p.epoch < 0 && b.version >= 2 && b.firstSeq != 0:
-		return kafkaproto.ErrOutOfOrderSequenceNumber.With("producer %d, which is new here, begins with sequence %d", b.producer, b.firstSeq)
+		return kafkaproto.ErrOutOfOrderSequenceNumber.With("unknown producer %d begins with sequence %d", b.producer, b.firstSeq)
 	case p.epoch < 0:
 		// The producer is unknown, perhaps because its records were deleted. It may begin with any sequence number.
 		return nil

@@ -289,7 +289,7 @@ func (l *Log) applyStart(to offset, cut *segment) {
 		return
 	}
 	l.setCutSegment(cut)
-	l.changes.started, l.quiet = true, quiet{}
+	l.changes.started, l.retentionSkip = true, retentionSkip{}
 	if to == l.start {
 		return // only cut is new: a checkpoint was written or replayed
 	}

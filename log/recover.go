@@ -116,7 +116,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 	return state, err
 }
 
-var errOtherDirectory = errors.New("the index is of another directory")
+var errOtherDirectory = errors.New("the index belongs to another directory")
 
 // loadIndex reads a few dozen bytes for each file and each log. Everything else is read from the index when it is needed.
 func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
@@ -138,7 +138,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 		return state, errOtherDirectory
 	}
 	if state.sealed == 0 && e.opts.Directory.Imported() {
-		return state, errors.New("it was not built to its end") // replay.insertTable needs an empty one
+		return state, errors.New("the index build was interrupted") // replay.insertTable needs an empty one
 	}
 	e.index.hasDeltas.Store(state.hasDeltas)
 	if err := e.loadFiles(ids, sorted); err != nil {

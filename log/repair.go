@@ -15,7 +15,7 @@ func Repair(l *Log) {
 	}
 	repairOpen(l)
 	if err := repairAborted(l); err != nil {
-		l.e.trouble("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
+		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
 	}
 }
 
@@ -65,7 +65,7 @@ func repairOpen(l *Log) {
 		err = l.e.waitWritten(item{build: func() []byte { return checkpointAll([]*Log{l}) }})
 	}
 	if err != nil {
-		l.e.trouble("repair open transactions of "+l.id.String(), err)
+		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
 	}
 }
 

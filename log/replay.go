@@ -186,7 +186,7 @@ func (r *replay) makeDurable(path string) error {
 		return err
 	}
 	if err := h.SyncData(); err != nil {
-		return errors.Join(fmt.Errorf("sync what was recovered: %w", err), h.Close())
+		return errors.Join(fmt.Errorf("sync recovered WAL file: %w", err), h.Close())
 	}
 	return errors.Join(h.DropCache(), h.Close())
 }
@@ -342,7 +342,7 @@ func (r *replay) replayFile(s *scanner) (err error) {
 }
 
 var (
-	errFileShort = errors.New("the file is shorter than what was written")
+	errFileShort = errors.New("the file is truncated")
 	errSequence  = errors.New("the sequence of frames is broken")
 	errGap       = errors.New("offsets are missing before this frame")
 )

@@ -38,7 +38,7 @@ func (r *replay) openLinked() error {
 			e.files.add(f.file, fileLinked)
 		}
 		if info != nil && info.live > 0 && !there {
-			lost := linkPiece{entry: f.entry, flaw: flawMissing}
+			lost := linkPiece{entry: f.entry, corruption: corruptionMissing}
 			k.remember(f.file, []linkPiece{lost})
 			r.missingLinks = append(r.missingLinks, lost)
 		}

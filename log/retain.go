@@ -60,7 +60,7 @@ func (m *maintenance) tick() {
 		m.retain(now)
 	}
 	if err := m.e.unlink.runThrottled(); err != nil && m.e.Failed() == nil {
-		m.e.trouble("unlink files", err)
+		m.e.reportRetriable("unlink files", err)
 	}
 }
 
@@ -89,7 +89,7 @@ func (m *maintenance) retain(now time.Time) {
 	m.push(body)
 	if len(expired) > 0 {
 		if err := m.e.DeleteLogs(expired...); err != nil {
-			m.e.trouble("delete quarantined logs", err)
+			m.e.reportRetriable("delete quarantined logs", err)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func (m *maintenance) push(body []byte) {
 		return
 	}
 	if err := m.e.waitWritten(item{data: body}); err != nil {
-		m.e.trouble("retention", err)
+		m.e.reportRetriable("retention", err)
 	}
 }
 
@@ -128,7 +128,7 @@ func (m *maintenance) newStart(l *Log, now time.Time) (start offset, quarantineO
 			continue
 		}
 		if err != nil {
-			l.e.trouble("retention of "+l.id.String(), err)
+			l.e.reportRetriable("retention of "+l.id.String(), err)
 			return -1, false
 		}
 		return r.end(), false
@@ -138,17 +138,17 @@ func (m *maintenance) newStart(l *Log, now time.Time) (start offset, quarantineO
 // retention decides where one log should start.
 type retention struct {
 	*segmentWalk
-	now      int64
-	logStart offset // the log's start when the decision began
-	bound    offset // what lies above stays: the high watermark, or what no object store has yet
-	size     int64  // of the log
-	quiet    quiet  // the new value of Log.quiet
-	start    offset // where the log should start
+	now           int64
+	logStart      offset        // the log's start when the decision began
+	bound         offset        // what lies above stays: the high watermark, or what no object store has yet
+	size          int64         // of the log
+	retentionSkip retentionSkip // the new value of Log.retentionSkip
+	start         offset        // where the log should start
 }
 
-// quiet remembers until when retention has nothing to do for a log, so that most logs need no walk. It is valid while the log's start
+// retentionSkip remembers until when retention has nothing to do for a log, so that most logs need no walk. It is valid while the log's start
 // and configuration stay the same: up to a time, and while the log is smaller than a number of bytes.
-type quiet struct {
+type retentionSkip struct {
 	until int64 // ms since 1970
 	bytes int64
 }
@@ -156,14 +156,14 @@ type quiet struct {
 // decide follows UnifiedLog.deleteOldSegments: it deletes segments from the start on, up to the first that is neither too old nor above
 // the size limit.
 func (r *retention) decide() error {
-	if r.now <= r.quiet.until && r.l.Size() < r.quiet.bytes {
+	if r.now <= r.retentionSkip.until && r.l.Size() < r.retentionSkip.bytes {
 		return nil
 	}
 	if err := r.measure(); err != nil {
 		return err
 	}
 	r.size = r.remaining
-	r.quiet = quiet{}
+	r.retentionSkip = retentionSkip{}
 	r.added, r.ended = r.mayExpire, r.expire
 	return r.run()
 }
@@ -175,12 +175,12 @@ func (r *retention) mayExpire() bool {
 	if !young || bytes >= 0 && r.remaining >= bytes {
 		return true
 	}
-	r.quiet = quiet{math.MaxInt64, math.MaxInt64}
+	r.retentionSkip = retentionSkip{math.MaxInt64, math.MaxInt64}
 	if limit >= 0 {
-		r.quiet.until = newest + limit.Milliseconds()
+		r.retentionSkip.until = newest + limit.Milliseconds()
 	}
 	if bytes >= 0 {
-		r.quiet.bytes = bytes + r.size - r.remaining
+		r.retentionSkip.bytes = bytes + r.size - r.remaining
 	}
 	return false
 }
@@ -212,7 +212,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())
 	}
 	c, ms := l.cfg, now.UnixMilli()
-	if !c.Delete || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.quiet.until) {
+	if !c.Delete || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
 		return nil, false
 	}
 	bound := l.high
@@ -223,7 +223,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		}
 		bound = min(bound, stored)
 	}
-	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, quiet: l.quiet, start: l.start}, false
+	return &retention{segmentWalk: newSegmentWalk(l), now: ms, logStart: l.start, bound: bound, retentionSkip: l.retentionSkip, start: l.start}, false
 }
 
 // end returns the new start, -1 if it does not change. If the log changed during the decision, it returns -1 and the next round
@@ -238,6 +238,6 @@ func (r *retention) end() offset {
 	if r.start > l.start {
 		return r.start
 	}
-	l.quiet = r.quiet
+	l.retentionSkip = r.retentionSkip
 	return -1
 }

@@ -43,7 +43,7 @@ type scanner struct {
 func openScanner(open func(string) (env.File, error), path string, directory [16]byte) (*scanner, error) {
 	id, kind, ok := parseFileName(filepath.Base(path))
 	if !ok {
-		return nil, fmt.Errorf("%s is no file of a log directory", path)
+		return nil, fmt.Errorf("%s is not a WAL file or a sorted file", path)
 	}
 	s := &scanner{id: id, kind: kind, salt: saltOf(directory, id), path: path, open: open}
 	h, err := open(s.path)

@@ -88,7 +88,7 @@ func (s *scrubber) pass() bool {
 	for _, info := range infos {
 		more, err := s.file(info)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a file that was unlinked meanwhile has no live records
-			s.e.trouble("read "+info.name()+" again", err)
+			s.e.reportRetriable("read "+info.name()+" again", err)
 		}
 		if !more {
 			return false

@@ -210,9 +210,9 @@ func (s *sealer) run() {
 		}
 		if err == nil {
 			if err := s.e.files.trim(f); err != nil {
-				s.e.trouble("trim "+f.path, err)
+				s.e.reportRetriable("trim "+f.path, err)
 			}
-			err = s.seal(f, s.rests())
+			err = s.seal(f, s.throttle())
 		}
 		if err == nil && f.last {
 			err = s.mergeDeltas()
@@ -246,7 +246,7 @@ func (s *sealer) reportFailure(f *file, err error) {
 		s.e.fail(damage)
 		return
 	}
-	s.e.trouble("seal "+f.path, err)
+	s.e.reportRetriable("seal "+f.path, err)
 }
 
 // runJob runs a function on the sealer's goroutine, between two seals, and waits for it.
@@ -270,7 +270,7 @@ func (s *sealer) wait(id uint32) error {
 	defer s.mu.Unlock()
 	s.waiting++
 	defer func() { s.waiting-- }()
-	s.cond.Broadcast() // ends a rest
+	s.cond.Broadcast() // ends a pause
 	for s.sealed < id {
 		if err := s.e.Failed(); err != nil {
 			return err
@@ -286,13 +286,13 @@ func (s *sealer) wait(id uint32) error {
 	return nil
 }
 
-// seal adds a file to the index and removes its entries from memory. The file is durable. rest may be nil; see indexWrite.
-func (s *sealer) seal(f *file, rest func()) error {
+// seal adds a file to the index and removes its entries from memory. The file is durable. pause may be nil; see indexWrite.
+func (s *sealer) seal(f *file, pause func()) error {
 	captures := s.takeCaptures(f.id)
 	b, err := s.buildChange(f, captures)
 	if err == nil {
 		w := b.write()
-		w.rest = rest
+		w.pause = pause
 		err = s.e.index.ingest(w)
 	}
 	if err != nil {

@@ -324,8 +324,8 @@ func TestRetentionLeavesYoungLogsAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	retainAt(t, e, l, 0)
-	if l.quiet.until != testTime.Add(time.Hour).UnixMilli() || l.quiet.bytes != math.MaxInt64 {
-		t.Errorf("nothing to do up to %d, or %d bytes", l.quiet.until, l.quiet.bytes)
+	if l.retentionSkip.until != testTime.Add(time.Hour).UnixMilli() || l.retentionSkip.bytes != math.MaxInt64 {
+		t.Errorf("nothing to do up to %d, or %d bytes", l.retentionSkip.until, l.retentionSkip.bytes)
 	}
 	w.clock.Advance(time.Hour)
 	if r, _ := newRetention(l, w.clock.Now()); r != nil {

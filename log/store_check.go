@@ -7,14 +7,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// StoreChecker looks whether the object store still has records that it once got. Retention asks before it deletes them from this disk, which is the last
+// StoreChecker verifies that the object store still has uploaded records. Retention asks before it deletes them from this disk, which is the last
 // moment at which they can be uploaded again. Implementations must be comparable.
 type StoreChecker interface {
 	// CheckStored does not wait. It calls done once, from any goroutine: with the offset, between from and to, below which the disk may give its records up.
 	CheckStored(l *Log, from, to kafkaproto.Offset, done func(passed kafkaproto.Offset))
 }
 
-// storeChecks are the questions that retention has asked. A log has one at a time.
+// storeChecks are the verifications that retention has requested. A log has one at a time.
 type storeChecks struct {
 	mu      sync.Mutex
 	running map[*Log]bool

@@ -13,10 +13,10 @@ type Tiered struct {
 	End   kafkaproto.Offset // from Start up to here the store has everything
 }
 
-// Carried is a log as those see it who carry it to an object store and back.
+// Carried is the tiered-storage view of a Log.
 type Carried struct{ l *Log }
 
-// Carry returns the log for that.
+// Carry returns the tiered-storage view of a log.
 func Carry(l *Log) Carried { return Carried{l} }
 
 // Tiered returns what the object store has of the log, and false if it has nothing.
@@ -63,7 +63,7 @@ func (c Carried) Adopt(t Tiered, epochs []EpochStart, producers []ProducerState)
 	always := func() bool { return true }
 	return l.control(always, func() ([]byte, error) {
 		if l.next > t.End || t.Start > t.End {
-			return nil, kafkaproto.ErrOffsetOutOfRange.With("log %s ends at %d and can't go on at %d", l.id, l.next, t.End)
+			return nil, kafkaproto.ErrOffsetOutOfRange.With("log %s ends at %d and cannot continue at %d", l.id, l.next, t.End)
 		}
 		state := logState{}
 		for _, e := range epochs {
@@ -127,7 +127,7 @@ func (c Carried) applyEnd(end offset) {
 		return
 	}
 	c.set(&Tiered{c.l.rare().logStart(c.l.start), end})
-	c.l.quiet = quiet{}
+	c.l.retentionSkip = retentionSkip{}
 }
 
 // applyStart moves the log start offset of a tiered log. The first record of that kind says that the log is tiered.

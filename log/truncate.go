@@ -30,7 +30,7 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 			return appendControlInt(nil, ctlTruncate, l.id, int64(to)), nil
 		}
 		if to < l.start {
-			return nil, kafkaproto.ErrOffsetOutOfRange.With("log %s can't be cut to %d, it starts at %d", l.id, to, l.start)
+			return nil, kafkaproto.ErrOffsetOutOfRange.With("cannot truncate log %s to %d: its start offset is %d", l.id, to, l.start)
 		}
 		end, err := l.truncationEnd(to)
 		if err != nil {
@@ -262,7 +262,7 @@ func (l *Log) applyTruncate(to offset) error {
 	l.changes.truncated, l.cutIn = minOffset(l.changes.truncated, to), l.touched
 	l.changes.state = true
 	l.truncations++
-	l.quiet = quiet{}
+	l.retentionSkip = retentionSkip{}
 	l.written, l.flushed = to, min(l.flushed, to)
 	l.state.epochs = l.state.epochs.truncate(to)
 	if len(open) > 0 {
@@ -334,7 +334,7 @@ func (e *Engine) shorten(of *entry, to offset) (kept, error) {
 		k.maxTime = of.maxTime
 	}
 	if err != nil {
-		return k, fmt.Errorf("cut log at %d: %w", to, err)
+		return k, fmt.Errorf("truncate log at %d: %w", to, err)
 	}
 	return k, nil
 }

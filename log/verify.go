@@ -348,7 +348,7 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 	if !ok || f.log != id || e.base < f.first || e.last > f.last || e.length > f.length {
 		v.problem(&CorruptionError{
 			File: v.path(e.file), Position: int64(e.pos), Known: true, Log: id, First: e.base, Last: e.last,
-			Detail: "the index points here, and the frame is not what it says",
+			Detail: "the frame does not match its index entry",
 		})
 		return nil
 	}
@@ -370,7 +370,7 @@ func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
 		if !p.within(e) {
 			return nil
 		}
-		if v.report.Bytes += int64(p.length); p.flaw != flawNone {
+		if v.report.Bytes += int64(p.length); p.corruption != corruptionNone {
 			v.problem(k.damage(p))
 			return nil
 		}

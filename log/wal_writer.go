@@ -1,6 +1,6 @@
 package log
 
-// The way of a write
+// The write path
 //
 // All logs of a data directory share one write-ahead log (WAL). An append goes through these steps:
 //
@@ -586,7 +586,7 @@ func (w *writer) afterRound() {
 	if w.pos > w.e.opts.FileBytes && !w.broken && w.e.Failed() == nil {
 		// The file has a frame larger than FileBytes. Appends may wait until it is sealed (flow), so none of them would begin the next file.
 		if err := w.rotate(endFull); err != nil {
-			w.e.trouble("open the next file", err)
+			w.e.reportRetriable("open the next file", err)
 		}
 	}
 	if w.sinceDiskCheck >= w.e.disk.limit(diskCheckBytes) {

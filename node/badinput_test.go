@@ -32,11 +32,11 @@ func TestDirectoriesThatWereExchangedAreRefused(t *testing.T) {
 	join := "controller.quorum.bootstrap.servers=" + clusterAddr(t, first)
 	second := startNode(t, disks[2], "node.id=2", join)
 	stopNode(t, second)
-	if err := refusedStart(t, disks[2], "node.id=1"); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "is of node 2, this is node 1") {
+	if err := refusedStart(t, disks[2], "node.id=1"); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 2, but this is node 1") {
 		t.Errorf("%v", err)
 	}
 	stopNode(t, first)
-	if err := refusedStart(t, disks[1], "node.id=2", join); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "is of node 1, this is node 2") {
+	if err := refusedStart(t, disks[1], "node.id=2", join); !errors.Is(err, log.ErrOtherNode) || !strings.Contains(err.Error(), "has node ID 1, but this is node 2") {
 		t.Errorf("%v", err)
 	}
 }

@@ -59,7 +59,7 @@ func TestASealRestsUntilItIsNeeded(t *testing.T) {
 			case <-sealed:
 				t.Fatal("sealed without a rest")
 			case d := <-clock.asked:
-				if d > longestRest {
+				if d > maxSealPause {
 					t.Errorf("a rest of %v", d)
 				}
 			}
