@@ -57,7 +57,11 @@ func (f *fileInfo) deadBytes() int64 {
 	if f.payload > 0 {
 		headers = f.frames * f.live / f.payload * 2 * frameHeaderLen
 	}
-	return max(f.end-f.live-headers, 0)
+	dead := max(f.end-f.live-headers, 0)
+	if f.live == f.payload && f.deletedAt == 0 && dead < f.live {
+		return 0 // only checkpoints, which unlinking the file would write again
+	}
+	return dead
 }
 
 func newCatalog(limits fileLimits) catalog {

@@ -8,6 +8,8 @@ import (
 
 const (
 	burstBytes = 256 << 10
+	// minPause is the shortest pause that is worth a timer.
+	minPause = 2 * time.Millisecond
 	// maxBacklogSpeed is the largest factor by which a backlog raises the rate.
 	maxBacklogSpeed = 8
 	// sortPauseFactor is the ratio of pause to work for sorting while clients append. Small frames cost CPU rather than bandwidth.
@@ -39,6 +41,9 @@ func (j *job) pace(bytes int64) error {
 	clock := j.e.env.Clock
 	// A low rate makes long pauses. They are divided, so that a full disk or a new rate takes effect soon.
 	took := clock.Now().Sub(j.burst.began)
+	if d := j.pause(j.burst.bytes, took); d > 0 && d < minPause {
+		return nil // the burst continues
+	}
 	for paused := time.Duration(0); ; paused += time.Second {
 		left := j.pause(j.burst.bytes, took) - paused
 		if left <= 0 {
@@ -70,10 +75,13 @@ func (j *job) pause(bytes int64, took time.Duration) time.Duration {
 	if e.disk.low.Load() {
 		return 0
 	}
+	if e.counts.appends.Load() == j.burst.appends { // no producer competes for the disk
+		return atRate(float64(e.opts.CompactBytesPerSecond)*maxBacklogSpeed) - took
+	}
 	speed := min(1+float64(j.backlog)/(1<<30), maxBacklogSpeed)
 	forBytes := atRate(float64(e.opts.CompactBytesPerSecond) * speed)
-	if j.kind != jobSort || e.counts.appends.Load() == j.burst.appends {
-		return forBytes
+	if j.kind != jobSort {
+		return forBytes - took
 	}
 	return min(max(forBytes, time.Duration(sortPauseFactor*float64(took)/speed)), maxSlowdown*forBytes)
 }
