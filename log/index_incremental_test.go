@@ -37,6 +37,12 @@ func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 	check(2)
 	must(t, l.Truncate(l.Ends().Next-1))
 	check(0)
+	for id := range int64(20) {
+		mustAppend(t, l, spec{pid: 10 + id, seq: 1})
+	}
+	check(20)
+	mustAppend(t, l, spec{pid: 3, seq: 1})
+	check(0) // instead of writing those 20 again and again
 	mustAppend(t, l, spec{pid: 2, seq: 1})
 	check(1)
 	want := l.Producers()

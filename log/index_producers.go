@@ -9,7 +9,8 @@ import (
 
 // A log remembers a producer for a day after its last write. Writing all of them to the index with every WAL file would make departed
 // producers as expensive as active ones. So a large table is stored as a base (keyState) and a delta (keyDelta) with the leader epochs
-// and the producers that have written since. Any other change of the table, or a large delta, writes a new base.
+// and the producers that have written since. A new base is written after any other change of the table, and when the deltas add up to a
+// quarter of it: the producers in a delta may have departed too.
 //
 // Releases up to 8e9ee6e would read the base alone. So a clean shutdown merges all deltas, and until then engineState has a field that
 // makes those releases rebuild the index.
@@ -23,10 +24,12 @@ func (s *logState) snapshot() (encoded []byte, delta bool) {
 	if t == nil {
 		return s.encode(), false
 	}
-	if t.changed != nil && len(t.changed) <= len(t.byID)/2 {
+	t.deltaCost += len(t.changed)
+	if t.changed != nil && t.deltaCost <= len(t.byID)/4 {
 		return s.encodeWith(t.changed), true
 	}
 	t.changed = nil
+	t.deltaCost = 0
 	if len(t.byID) >= minProducersForDelta {
 		t.changed = map[kafkaproto.ProducerID]*producer{}
 	}

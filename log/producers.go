@@ -197,6 +197,8 @@ type producerTable struct {
 	aborted []AbortedTxn
 	// changed has the producers that differ from the base in the index. nil: the next snapshot is a new base (index_producers.go).
 	changed map[kafkaproto.ProducerID]*producer
+	// deltaCost is the total number of producers in all deltas since the base.
+	deltaCost int
 }
 
 // get returns a producer, and adds it if it is unknown.
