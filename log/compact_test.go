@@ -103,7 +103,8 @@ func TestCompactionLaysALogsRecordsSideBySide(t *testing.T) {
 	w := newWorld(t)
 	e, d, err := w.tryOpen(func(o *Options) {
 		compacting(o)
-		o.CompactRunBytes = 4 << 10 // two files have less of a log, three more
+		o.CompactRunBytes = 4 << 10  // two files have less of a log, three more
+		o.CompactDeadBytes = 1 << 20 // no reclamation, whose steps are smaller
 	})
 	if err != nil {
 		t.Fatal(err)
