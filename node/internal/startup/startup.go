@@ -25,6 +25,7 @@ const (
 type Listener struct {
 	view
 	http  *http.Server
+	early net.Listener // the view that http serves
 	phase atomic.Pointer[string]
 	done  chan struct{} // closed when http has stopped accepting
 }
@@ -78,10 +79,11 @@ func Serve(port net.Listener, secure func(net.Listener) net.Listener, phase stri
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 	l.http.SetKeepAlivesEnabled(false) // the next request must reach the admin server
+	l.early = netutil.LimitListener(newView(port, conns), maxConnections)
 	go l.forward(conns)
 	go func() {
 		defer close(l.done)
-		_ = l.http.Serve(secure(netutil.LimitListener(newView(port, conns), maxConnections))) // the admin server reports a broken port
+		_ = l.http.Serve(secure(l.early)) // the admin server reports a broken port
 	}()
 	return l
 }
@@ -116,9 +118,9 @@ func (l *Listener) respond(w http.ResponseWriter, r *http.Request) {
 // SetPhase sets the text of the responses.
 func (l *Listener) SetPhase(phase string) { l.phase.Store(&phase) }
 
-// Finish leaves all further connections to Accept.
+// Finish leaves all further connections to Accept. Requests in flight still get their response.
 func (l *Listener) Finish() {
-	_ = l.http.Close() // closing a view does not fail
+	_ = l.early.Close() // closing a view does not fail
 	<-l.done
 }
 
@@ -126,5 +128,5 @@ func (l *Listener) Finish() {
 func (l *Listener) Close() error {
 	l.Finish()
 	l.cancel()
-	return l.port.Close()
+	return errors.Join(l.http.Close(), l.port.Close())
 }
