@@ -17,6 +17,7 @@ const requestTimeoutMillis = 5000
 
 // client sends each request exactly once, in the version that the caller has set. The model must know about every retry.
 type client struct {
+	id    string
 	addrs []string
 	conns map[int32]net.Conn
 	down  int32 // the stopped node, or 0
@@ -24,7 +25,7 @@ type client struct {
 }
 
 func newClient(addrs []string) *client {
-	return &client{addrs: addrs, conns: map[int32]net.Conn{}}
+	return &client{id: "modeltest", addrs: addrs, conns: map[int32]net.Conn{}}
 }
 
 func (c *client) close() {
@@ -123,7 +124,7 @@ func send[R kmsg.Response](c *client, to destination, req kmsg.Request) (R, erro
 		}
 		c.conns[node] = conn
 	}
-	if err := roundTrip(conn, req, resp); err != nil {
+	if err := c.roundTrip(conn, req, resp); err != nil {
 		conn.Close()
 		delete(c.conns, node)
 		return resp, fmt.Errorf("%s to node %d: %w", kmsg.NameForKey(req.Key()), node, err)
@@ -140,12 +141,11 @@ func call[R kmsg.Response](c *client, to destination, req kmsg.Request, code fun
 	return kerr.ErrorForCode(code(resp))
 }
 
-var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("modeltest"))
-
-func roundTrip(conn net.Conn, req kmsg.Request, resp kmsg.Response) error {
+func (c *client) roundTrip(conn net.Conn, req kmsg.Request, resp kmsg.Response) error {
 	if err := conn.SetDeadline(time.Now().Add(*waitTimeout)); err != nil {
 		return err
 	}
+	formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id))
 	if _, err := conn.Write(formatter.AppendRequest(nil, req, 0)); err != nil {
 		return err
 	}

@@ -16,6 +16,10 @@ import (
 func (r *run) finalChecks() {
 	r.log.Info("final checks")
 	r.startAllNodes()
+	if r.link != nil {
+		(&switchLink{}).apply(r)
+		r.dropLink()
+	}
 	for _, tp := range sortedValues(r.transactional) {
 		if !tp.abandoned {
 			r.endTransaction(tp, committed)
@@ -26,7 +30,9 @@ func (r *run) finalChecks() {
 	r.withEachLeader(r.verifyReplicas)
 	r.verifyProducersContinue()
 	r.verifyBackgroundWork()
-	if *checkMemory {
+	if r.store != nil {
+		r.verifyStore()
+	} else if *checkMemory { // other clusters would disturb the heap profile
 		r.verifyMemory()
 	}
 	r.awaitFullISR()

@@ -38,6 +38,7 @@ const (
 
 type transaction struct {
 	outcome    outcome
+	ended      time.Time // when EndTxn was acknowledged
 	partitions []*partition
 	offsets    map[*partition]int64 // consumer offsets that take effect on commit
 }
@@ -58,6 +59,7 @@ type topic struct {
 	name       string
 	id         [16]byte
 	config     topicConfig
+	evicted    bool // some records may be only in the object store
 	partitions []*partition
 }
 

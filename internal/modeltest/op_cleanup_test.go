@@ -51,6 +51,9 @@ func (op *applyRetention) apply(r *run) {
 	if !original.deletes() {
 		return
 	}
+	if r.tiering[p.topic.id] != notTiered && p.firstOpen(0) != never {
+		return // as in Kafka, records expire only after their upload, which stops at the last stable offset
+	}
 	short := original
 	short.RetentionMs = 1
 	r.configure(p.topic, short)

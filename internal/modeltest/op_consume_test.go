@@ -125,6 +125,10 @@ func (r *run) fetch(leader destination, p *partition, level isolation, offset in
 	part.PartitionMaxBytes = cmp.Or(maxBytes, 32<<20)
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 16
+	if p.topic.evicted && offset < min(p.end, p.firstOpen(0)) { // the response is empty until the leader has loaded the object
+		req.MinBytes = 1
+		req.MaxWaitMillis = 500
+	}
 	req.IsolationLevel = int8(level)
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: p.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	resp, err := send[*kmsg.FetchResponse](r.client, leader, req)
@@ -136,13 +140,15 @@ func (r *run) fetch(leader destination, p *partition, level isolation, offset in
 }
 
 const (
-	latestTimestamp   = -1
-	earliestTimestamp = -2
+	latestTimestamp        = -1
+	earliestTimestamp      = -2
+	earliestLocalTimestamp = -4
+	latestTieredTimestamp  = -5
 )
 
 func (r *run) listOffset(leader destination, tp topicPartition, level isolation, timestamp int64) (int64, error) {
 	resp, err := send[*kmsg.ListOffsetsResponse](r.client, leader, &kmsg.ListOffsetsRequest{
-		Version: 7, ReplicaID: -1, IsolationLevel: int8(level),
+		Version: 9, ReplicaID: -1, IsolationLevel: int8(level),
 		Topics: []kmsg.ListOffsetsRequestTopic{{
 			Topic:      tp.name,
 			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: tp.index, CurrentLeaderEpoch: -1, Timestamp: timestamp}},

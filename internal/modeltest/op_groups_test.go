@@ -24,6 +24,14 @@ type offsetCommit struct {
 
 func (op *offsetCommit) generate(g *generator) { *op = offsetCommit{g.target(), g.Int64N(1000)} }
 
+// offset stays within the log in plans with restores or links, which reset a group that is ahead of its partition.
+func (op *offsetCommit) offset(r *run, p *partition) int64 {
+	if r.store != nil {
+		return op.Offset % (p.end + 1)
+	}
+	return op.Offset
+}
+
 // commit joins a group and commits the offset. join returns a request that identifies the member.
 func (op *offsetCommit) commit(r *run, join func(*partition) (kmsg.OffsetCommitRequest, error)) {
 	p := r.partition(op.target)
@@ -34,9 +42,9 @@ func (op *offsetCommit) commit(r *run, join func(*partition) (kmsg.OffsetCommitR
 		}
 		req.Topics = []kmsg.OffsetCommitRequestTopic{{
 			Topic: p.name, TopicID: p.topic.id,
-			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: op.Offset, LeaderEpoch: -1}},
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: p.index, Offset: op.offset(r, p), LeaderEpoch: -1}},
 		}}
-		p.offsets[req.Group] = op.Offset
+		p.offsets[req.Group] = op.offset(r, p)
 		err = call(r.client, groupCoordinator(req.Group), &req, func(resp *kmsg.OffsetCommitResponse) int16 {
 			return resp.Topics[0].Partitions[0].ErrorCode
 		})
@@ -101,7 +109,7 @@ func (op *commitTransactional) generate(g *generator) {
 func (op *commitTransactional) apply(r *run) {
 	p := r.partition(op.target)
 	tp := r.instance(op.Producer)
-	tp.begin().offsets[p] = op.Offset
+	tp.begin().offsets[p] = op.offset(r, p)
 	if !tp.v2 {
 		r.await("group is added to the transaction", func() error {
 			return call(r.client, transactionCoordinator(tp.name), &kmsg.AddOffsetsToTxnRequest{
@@ -114,7 +122,7 @@ func (op *commitTransactional) apply(r *run) {
 			Version: tp.version(5), TransactionalID: tp.name, ProducerID: tp.id, ProducerEpoch: tp.epoch, Group: tp.name, Generation: -1,
 			Topics: []kmsg.TxnOffsetCommitRequestTopic{{
 				Topic:      p.name,
-				Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: p.index, Offset: op.Offset, LeaderEpoch: -1}},
+				Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: p.index, Offset: op.offset(r, p), LeaderEpoch: -1}},
 			}},
 		}, func(resp *kmsg.TxnOffsetCommitResponse) int16 { return resp.Topics[0].Partitions[0].ErrorCode })
 	})

@@ -121,6 +121,7 @@ func (r *run) accept(leader broker, p *partition, acquired []kmsg.ShareFetchResp
 
 // drainShared consumes until the share group has received every committed record that neither retention nor compaction may have removed.
 func (r *run) drainShared(p *partition) {
+	r.await("share group assigns the partition", func() error { return r.joinShareGroup(p) })
 	r.await("share group receives every record", func() error {
 		if err := r.fetchAndAccept(p, 500); err != nil {
 			return err

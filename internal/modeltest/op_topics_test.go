@@ -3,6 +3,7 @@ package modeltest
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -167,7 +168,13 @@ func (op *alterConfig) generate(g *generator) { *op = alterConfig{g.topic(), g.t
 func (op *alterConfig) apply(r *run)          { r.configure(r.topic(op.Topic), op.topicConfig) }
 
 func (r *run) configure(t *topic, c topicConfig) {
+	if r.tiering[t.id] != notTiered || r.link != nil && r.link.standby.tiering[t.id] != notTiered {
+		c.Policy = "delete" // tiered topics can't be compacted
+	}
 	if c != t.config {
+		if r.link != nil {
+			r.link.replaced[t] = append(r.link.replaced[t], t.config)
+		}
 		t.setConfig(c)
 		r.setConfigs(kmsg.ConfigResourceTypeTopic, t.name, c.properties())
 	}
@@ -176,16 +183,19 @@ func (r *run) configure(t *topic, c topicConfig) {
 // setConfigs returns when every running node reports the new values.
 func (r *run) setConfigs(kind kmsg.ConfigResourceType, resource string, values map[string]string) {
 	change := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: resource}
-	query := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: resource}
 	for name, value := range values {
 		change.Configs = append(change.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
-		query.ConfigNames = append(query.ConfigNames, name)
 	}
 	r.await("config is altered", func() error {
 		req := &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{change}}
 		return call(r.client, anyBroker{}, req, func(resp *kmsg.IncrementalAlterConfigsResponse) int16 { return resp.Resources[0].ErrorCode })
 	})
-	r.awaitOnAll("config is altered", func(node broker) error {
+	r.awaitConfigs(kind, resource, values)
+}
+
+func (r *run) awaitConfigs(kind kmsg.ConfigResourceType, resource string, values map[string]string) {
+	query := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: resource, ConfigNames: slices.Collect(maps.Keys(values))}
+	r.awaitOnAll("configs match the model", func(node broker) error {
 		req := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{query}}
 		resp, err := send[*kmsg.DescribeConfigsResponse](r.client, node, req)
 		if err != nil {

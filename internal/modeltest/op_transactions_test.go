@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -121,6 +122,7 @@ func (r *run) endTransaction(tp *transactionalProducer, end outcome) {
 	}
 	r.must("transaction ends", r.sendEndTxn(tp, end))
 	tp.txn.outcome = end
+	tp.txn.ended = time.Now()
 	if end == committed {
 		for p, offset := range tp.txn.offsets {
 			p.offsets[tp.name] = offset

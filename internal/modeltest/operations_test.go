@@ -1,5 +1,7 @@
 package modeltest
 
+import "slices"
+
 // operation is one step of a plan. Its exported fields are its arguments. Every subsequence of a plan must be a valid plan, so an
 // operation creates what it needs, such as its topic, and does nothing if it does not apply.
 type operation interface {
@@ -9,7 +11,7 @@ type operation interface {
 	apply(r *run)
 }
 
-// operations lists every kind of operation. A seed enables a kind with the probability `enabled`, and picks among the enabled kinds by
+// operations lists the operations on a single cluster. A seed enables a kind with the probability `enabled`, and picks among the enabled kinds by
 // weight. Leaving kinds out (swarm testing) reaches states that a uniform mix would repair or never build up.
 var operations = []operationKind{
 	{prototype: &produce{}, enabled: 0.8, weight: 6},
@@ -49,6 +51,28 @@ var operations = []operationKind{
 
 	{prototype: &consume{}, enabled: 0.8, weight: 4},
 }
+
+// recoveryOperations need an object store or a second cluster. Most take seconds, so a plan gets only a few.
+var recoveryOperations = append([]operationKind{
+	{prototype: &setTiering{}, enabled: 0.6, weight: 4},
+	{prototype: &offload{}, enabled: 0.7, weight: 6},
+	{prototype: &storeOutage{}, enabled: 0.5, weight: 3},
+	{prototype: &emptyStore{}, enabled: 0.3, weight: 1},
+
+	{prototype: &startLink{}, enabled: 0.3, weight: 3},
+	{prototype: &pauseLink{}, enabled: 0.5, weight: 1},
+	{prototype: &switchLink{}, enabled: 0.25, weight: 2},
+}, backupOperations...)
+
+// backupOperations switch backups on for the whole plan.
+var backupOperations = []operationKind{
+	{prototype: &markRestorePoint{}, enabled: 0.6, weight: 3},
+	{prototype: &restore{}, enabled: 0.5, weight: 2},
+	{prototype: &drill{}, enabled: 0.4, weight: 2},
+	{prototype: &rehearseSwitch{}, enabled: 0.15, weight: 1}, // backups keep the objects of the rehearsal's topics
+}
+
+var allOperations = slices.Concat(operations, recoveryOperations)
 
 type operationKind struct {
 	prototype operation

@@ -35,6 +35,16 @@ func (p plan) String() string {
 	return text.String()
 }
 
+// count returns how many of the plan's operations are of the given kinds.
+func (p plan) count(kinds []operationKind) (n int) {
+	for _, op := range p {
+		if slices.ContainsFunc(kinds, func(k operationKind) bool { return nameOf(k.prototype) == nameOf(op) }) {
+			n++
+		}
+	}
+	return n
+}
+
 func parsePlan(text string) (plan, error) {
 	var p plan
 	for line := range strings.Lines(text) {
@@ -42,11 +52,11 @@ func parsePlan(text string) (plan, error) {
 		if name == "" || name[0] == '#' {
 			continue
 		}
-		i := slices.IndexFunc(operations, func(k operationKind) bool { return nameOf(k.prototype) == name })
+		i := slices.IndexFunc(allOperations, func(k operationKind) bool { return nameOf(k.prototype) == name })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown operation %q", name)
 		}
-		op := operations[i].new()
+		op := allOperations[i].new()
 		decoder := json.NewDecoder(strings.NewReader(args))
 		decoder.DisallowUnknownFields()
 		if err := decoder.Decode(op); err != nil {
@@ -73,16 +83,31 @@ func newGenerator(seed uint64) *generator {
 	return g
 }
 
-func generatePlan(seed uint64) plan {
-	g := newGenerator(seed)
+// enable chooses a seed's kinds from a table, and repeats each by its weight.
+func (g *generator) enable(table []operationKind) []operationKind {
 	var kinds []operationKind
 	for len(kinds) == 0 {
-		for _, k := range operations {
+		for _, k := range table {
 			if g.Float64() < k.enabled {
 				kinds = append(kinds, slices.Repeat([]operationKind{k}, k.weight)...)
 			}
 		}
 	}
+	return kinds
+}
+
+func (g *generator) operation(kinds []operationKind) operation {
+	op := pick(g, kinds...).new()
+	op.generate(g)
+	return op
+}
+
+// hasRecovery selects the half of the seeds that get recovery operations.
+func hasRecovery(seed uint64) bool { return seed%10 < 5 }
+
+func generatePlan(seed uint64) plan {
+	g := newGenerator(seed)
+	kinds := g.enable(operations)
 	var p plan
 	for i := range g.topics {
 		create := &createTopic{}
@@ -91,9 +116,13 @@ func generatePlan(seed uint64) plan {
 		p = append(p, create)
 	}
 	for range 20 + g.IntN(60) {
-		op := pick(g, kinds...).new()
-		op.generate(g)
-		p = append(p, op)
+		p = append(p, g.operation(kinds))
+	}
+	if hasRecovery(seed) {
+		kinds = g.enable(recoveryOperations)
+		for range min(3+g.IntN(10), len(kinds)) {
+			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(kinds))
+		}
 	}
 	return p
 }

@@ -1,7 +1,6 @@
 package modeltest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/backup"
 )
 
 var nodeIDs = []int32{1, 2, 3}
@@ -49,48 +48,33 @@ var brokerConfig = map[string]string{
 	"share.coordinator.snapshot.update.records.per.snapshot": "2",
 }
 
-// run is one execution of a plan: the cluster, the model, and the state of the clients. Operations run one at a time.
+// run is one execution of a plan: the live cluster and its model. Operations run one at a time.
 type run struct {
-	*client
-	t       *testing.T
-	log     *slog.Logger
-	cluster *embedded.Cluster
-	bounce  chan error // result of the bounceNodes in progress, or nil
-
-	topics        map[int]*topic
-	idempotent    map[int]*producer
-	transactional map[int]*transactionalProducer
-	batches       int // the last batch ID
+	*environment
+	*site
+	model
+	link *link // nil without a standby
 }
 
-func newRun(t *testing.T) *run {
-	r := &run{
-		t:             t,
-		log:           slog.Default(),
-		topics:        map[int]*topic{},
-		idempotent:    map[int]*producer{},
-		transactional: map[int]*transactionalProducer{},
+// environment is the part of a run that outlives its clusters.
+type environment struct {
+	t         *testing.T
+	log       *slog.Logger
+	batches   int          // the last batch ID
+	store     *objectStore // nil unless the plan has recovery operations
+	backups   bool
+	points    []*restorePoint
+	timelines map[*site]backup.Selection
+}
+
+func newRun(t *testing.T, p plan) *run {
+	r := &run{environment: &environment{t: t, log: slog.Default(), timelines: map[*site]backup.Selection{}}, model: newModel()}
+	if p.count(recoveryOperations) > 0 {
+		r.store = r.startStore()
+		r.backups = p.count(backupOperations) > 0
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), *waitTimeout)
-	defer cancel()
-	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), LogDirs: logDirs, Config: brokerConfig, Logger: r.log})
-	r.must("cluster starts", err)
-	r.cluster = cluster
-	r.client = newClient(cluster.Addrs())
-	t.Cleanup(func() {
-		if t.Failed() {
-			return // closing a broken cluster may hang, and the process exits anyway
-		}
-		r.client.close()
-		r.must("cluster stops", cluster.Close())
-	})
-	// The internal topics get three replicas only if they are created while all nodes are up.
-	for _, c := range []coordinator{groupCoordinator("any"), transactionCoordinator("any"), anyShareCoordinator} {
-		r.await("internal topics are created", func() error {
-			_, err := c.resolve(r.client)
-			return err
-		})
-	}
+	r.site = r.startSite("first", "")
+	r.createInternalTopics()
 	return r
 }
 
@@ -110,15 +94,17 @@ func (r *run) await(check string, attempt func() error) {
 	r.must(check, retry(attempt))
 }
 
-func retry(attempt func() error) error {
-	deadline := time.Now().Add(*waitTimeout)
+func retry(attempt func() error) error { return retryFor(*waitTimeout, attempt) }
+
+func retryFor(timeout time.Duration, attempt func() error) error {
+	deadline := time.Now().Add(timeout)
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, 50*time.Millisecond) {
 		err := attempt()
 		if code, ok := errors.AsType[*kerr.Error](err); err == nil || ok && !code.Retriable && code != kerr.ConcurrentTransactions {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("after %v: %w", *waitTimeout, err)
+			return fmt.Errorf("after %v: %w", timeout, err)
 		}
 		time.Sleep(backoff)
 	}

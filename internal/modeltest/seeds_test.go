@@ -23,12 +23,13 @@ var (
 	workers      = flag.Int("workers", 1, "seeds that TestRandomSeeds runs at a time")
 	keepGoing    = flag.Bool("keep-going", false, "continue with the next seed after a failure")
 	checkMemory  = flag.Bool("memory", true, "run the memory check, which takes about half of a seed's CPU time")
+	onlyRecovery = flag.Bool("recovery", false, "run only the seeds with tiering, backups or links")
 	planFile     = flag.String("plan", "", "file with the operations for TestPlan")
 	waitTimeout  = flag.Duration("wait", 2*time.Minute, "how long the cluster may take to reach an expected state")
 	minimiseTime = flag.Duration("minimise", 2*time.Minute, "time limit for minimising a failing plan")
 )
 
-// fixedSeeds together contain every kind of operation.
+// fixedSeeds together contain every kind of operation on a single cluster.
 var fixedSeeds = []uint64{65, 226, 378}
 
 func TestFixedSeeds(t *testing.T) {
@@ -71,6 +72,21 @@ func TestRegressions(t *testing.T) {
 	}
 }
 
+// Seeds with recovery operations take too long for TestFixedSeeds.
+func TestRegressionsCoverRecoveryOperations(t *testing.T) {
+	t.Parallel()
+	var all plan
+	files, _ := filepath.Glob("testdata/*.plan") // the pattern is valid
+	for _, file := range files {
+		all = append(all, readPlan(t, file)...)
+	}
+	for _, k := range recoveryOperations {
+		if all.count([]operationKind{k}) == 0 {
+			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
+		}
+	}
+}
+
 func TestRandomSeeds(t *testing.T) {
 	if *duration == 0 && *firstSeed == 0 {
 		t.Skip("needs -duration or -seed; see `make model`")
@@ -80,12 +96,16 @@ func TestRandomSeeds(t *testing.T) {
 		first = 1 + rand.Uint64N(1e9)
 	}
 	deadline := time.Now().Add(*duration)
-	var started atomic.Uint64
+	var next, started atomic.Uint64
 	var wg sync.WaitGroup
 	for range *workers {
 		wg.Go(func() {
 			for more := true; more; more = time.Now().Before(deadline) && (*keepGoing || !t.Failed()) {
-				seed := first + started.Add(1) - 1
+				seed := first + next.Add(1) - 1
+				if *onlyRecovery && !hasRecovery(seed) {
+					continue
+				}
+				started.Add(1)
 				t.Run(fmt.Sprint(seed), func(t *testing.T) { testPlan(t, generatePlan(seed), *checkMemory) })
 			}
 		})
@@ -102,7 +122,7 @@ func TestPlan(t *testing.T) {
 	p := readPlan(t, *planFile)
 	log.SetFlags(log.Lmicroseconds)
 	debug.SetGCPercent(400)
-	r := newRun(t)
+	r := newRun(t, p)
 	for _, op := range p {
 		r.log.Info(stepPrefix + format(op))
 		op.apply(r)
@@ -154,9 +174,10 @@ func execute(t *testing.T, p plan, wait time.Duration, memory bool) *failure {
 	if err := os.WriteFile(path, []byte(p.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	timeout := 2*time.Minute + 3*wait
+	timeout := 2*time.Minute + 3*wait + time.Duration(p.count(recoveryOperations))*time.Minute
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPlan$", "-test.timeout="+timeout.String(),
 		"-plan="+path, "-wait="+wait.String(), fmt.Sprint("-memory=", memory))
+	child.Env = append(os.Environ(), "TMPDIR="+filepath.Dir(path)) // a failed child leaves its files
 	output, err := child.CombinedOutput()
 	if err == nil {
 		return nil

@@ -1,0 +1,68 @@
+package modeltest
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/streambus/streambus/embedded"
+)
+
+// site is one cluster. A run has several during a restore drill or with a link.
+type site struct {
+	*client
+	cluster *embedded.Cluster
+	bounce  chan error           // result of the bounceNodes in progress, or nil
+	tiering map[[16]byte]tiering // by topic ID; links do not copy it
+}
+
+// startSite starts a cluster from dir, or a new one in memory if dir is empty.
+func (r *run) startSite(name, dir string) *site {
+	config := maps.Clone(brokerConfig)
+	if r.store != nil {
+		config["remote.log.storage.url"] = r.store.url
+		config["remote.log.storage.system.enable"] = "true"
+		config["remote.log.manager.task.retry.backoff.ms"] = "50"
+		config["remote.log.manager.task.retry.backoff.max.ms"] = "500"
+		config["backup.enable"] = fmt.Sprint(r.backups)
+		config["backup.interval.ms"] = fmt.Sprint(backupInterval.Milliseconds())
+		config["backup.full.interval.ms"] = "60000"
+	}
+	ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
+	defer cancel()
+	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: r.log.With("site", name)})
+	r.must("cluster starts", err)
+	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}}
+	r.t.Cleanup(func() {
+		if r.t.Failed() {
+			return // closing a broken cluster may hang, and the process exits anyway
+		}
+		s.client.close()
+		r.must("cluster stops", cluster.Close())
+	})
+	return s
+}
+
+// killAll crashes every node. Their ports stay reserved until the run ends, because backups and links still name them.
+func (s *site) killAll() {
+	for _, id := range nodeIDs {
+		s.cluster.Node(int(id)).Kill()
+	}
+}
+
+func (r *run) restartAll(s *site) {
+	ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
+	defer cancel()
+	r.must("node restarts", s.cluster.Restart(ctx))
+	s.down = 0
+}
+
+// createInternalTopics must run while all nodes are up, or the topics get fewer than three replicas.
+func (r *run) createInternalTopics() {
+	for _, c := range []coordinator{groupCoordinator("any"), transactionCoordinator("any"), anyShareCoordinator} {
+		r.await("internal topics are created", func() error {
+			_, err := c.resolve(r.client)
+			return err
+		})
+	}
+}
