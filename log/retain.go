@@ -212,7 +212,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())
 	}
 	c, ms := l.cfg, now.UnixMilli()
-	if !c.Delete || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
+	if !c.Delete || c.SuspendRetention || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {
 		return nil, false
 	}
 	bound := l.high

@@ -131,6 +131,8 @@ type LogConfig struct {
 	Delete         bool          // cleanup.policy has delete, so the next two limits apply
 	RetentionTime  time.Duration // below 0: no limit
 	RetentionBytes int64         // below 0: no limit
+	// SuspendRetention leaves deletion to AdvanceStart. The two limits then only predict how long records live.
+	SuspendRetention bool
 	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.
 	Tiered  bool
 	Store   StoreChecker // of Tiered: it is asked before retention deletes. May be nil

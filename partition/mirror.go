@@ -31,6 +31,9 @@ func (t *topic) withOrigin(o *controller.Origin) *topic {
 	}
 	next := *t
 	next.mirror, next.promotedAt = o.Link != "", o.PromotedAt
+	// A mirror follows the source's log start offset. Its own retention would use a stale config, and delete records that the source keeps.
+	// Local retention of a tiered mirror loses nothing, so it continues.
+	next.log.SuspendRetention = next.mirror && !next.log.Tiered
 	return &next
 }
 

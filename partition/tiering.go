@@ -85,7 +85,10 @@ func (t *topic) tiering() *carrier.Settings {
 	}
 	s := &carrier.Settings{Copy: !c.Tiering.CopyDisable, Retention: tier.Retention{Time: -1, Bytes: -1}, LocalRetention: -1, Generation: t.generation}
 	if c.CleanupDelete {
-		s.Retention, s.LocalRetention = tier.Retention{Time: c.Retention, Bytes: c.RetentionBytes}, c.Tiering.LocalRetention
+		s.LocalRetention = c.Tiering.LocalRetention
+		if !t.mirror { // see withOrigin
+			s.Retention = tier.Retention{Time: c.Retention, Bytes: c.RetentionBytes}
+		}
 	}
 	s.CopyLag, s.CopyLagBytes = c.Tiering.CopyLag, c.Tiering.CopyLagBytes
 	return s
