@@ -37,6 +37,10 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 			b.Site = Site{} // it has an address in the lost cluster
 			if b.Fenced, b.ShuttingDown = true, false; o.Directory != nil {
 				b.Directories = [][16]byte{o.Directory(b.ID)}
+				b.Listeners = slices.Clone(b.Listeners)
+				for j := range b.Listeners {
+					b.Listeners[j].Port = 0 // the original broker may still listen there
+				}
 			}
 			events[i] = &BrokerRegistered{Broker: b}
 		case *PartitionChanged:

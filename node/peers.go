@@ -23,13 +23,15 @@ func (n *Node) openPeers() {
 }
 
 // brokerAddress returns the address of a broker's inter-broker listener, as it is in the metadata.
+// A fetch can start while the metadata watcher is applying the broker's new registration. Quorum.Image would still have the old address then,
+// and the connection would stay with whichever process listens there.
 func (n *Node) brokerAddress(id int32) (string, bool) {
-	b, ok := n.quorum.Image().Broker(id)
+	b, ok := n.quorum.LatestImage().Broker(id)
 	if !ok {
 		return "", false
 	}
 	for _, l := range b.Listeners {
-		if l.Name == n.settings.interBroker {
+		if l.Name == n.settings.interBroker && l.Port != 0 {
 			return net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))), true
 		}
 	}
