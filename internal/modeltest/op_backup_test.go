@@ -2,6 +2,7 @@ package modeltest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -63,11 +64,8 @@ func (op *markRestorePoint) apply(r *run) {
 		if time.Now().Truncate(backupInterval).Before(earliest) {
 			return fmt.Errorf("no round has started since %v", earliest)
 		}
-		_, newest, err := r.findPoint(point.source, time.Time{})
-		if err == nil && newest.At.Before(earliest) {
-			return fmt.Errorf("the newest restore point is at %v, want %v or later", newest.At, earliest)
-		}
-		point.at = newest.At
+		var err error
+		point.at, err = r.newestRestorable(point.source, earliest)
 		return err
 	}))
 	for n := ledgerProducer; op.Busy && n < ledgerProducer+2; n++ {
@@ -76,6 +74,22 @@ func (op *markRestorePoint) apply(r *run) {
 	point.model = r.fork()
 	r.points = append(r.points, point)
 	r.log.Info("restore point", "timeline", point.source.Timeline, "at", point.at)
+}
+
+// newestRestorable returns the time that a restore would reach now. A round during a leader change is not restorable, but gaps must not persist.
+func (r *run) newestRestorable(source backup.Selection, earliest time.Time) (time.Time, error) {
+	catalog, newest, err := r.findPoint(source, time.Time{})
+	if err != nil {
+		return time.Time{}, err
+	}
+	planned, err := catalog.Restore(r.t.Context(), newest, backup.Target{Env: env.System(), DryRun: true})
+	if errors.Is(err, backup.ErrGaps) && newest.At.Sub(earliest) > 3*backupInterval {
+		r.failf("restore is complete", "%v", err)
+	}
+	if err == nil && planned.At.Before(earliest) {
+		err = fmt.Errorf("the newest restore point is at %v, want %v or later", planned.At, earliest)
+	}
+	return planned.At, err
 }
 
 // writeLedger completes a producer's transaction in the second partition, and begins its next one in the first.
@@ -210,20 +224,33 @@ func (op *drill) apply(r *run) {
 	restored.killAll()
 }
 
-// verifyStore runs the checks of `streambus verify --deep` and `streambus backup verify --deep`.
+// verifyStore runs deep verification on all tiered data, and on the timelines with a marked restore point. The other clusters may have
+// been destroyed before their first complete round.
 func (r *run) verifyStore() {
-	r.await("store verifies", func() error {
-		tiers, err := carrier.Verify(r.t.Context(), r.store.direct, true, func(int64) {})
-		var backups backup.Verified
-		if err == nil && len(r.points) > 0 {
-			backups, err = backup.VerifyAll(r.t.Context(), r.store.direct, nil, true, func(int64) {})
-		}
-		if problems := slices.Concat(tiers.Problems, backups.Problems); len(problems) > 0 {
+	result := func(problems []string, err error) error {
+		if len(problems) > 0 {
 			time.Sleep(time.Second) // the cluster may be deleting objects; another pass is expensive
 			return fmt.Errorf("%q", problems)
 		}
 		return err
+	}
+	r.await("tiered storage verifies", func() error {
+		found, err := carrier.Verify(r.t.Context(), r.store.direct, true, func(int64) {})
+		return result(found.Problems, err)
 	})
+	for _, source := range r.timelines {
+		if !slices.ContainsFunc(r.points, func(p *restorePoint) bool { return p.source == source }) {
+			continue
+		}
+		r.await("backup verifies", func() error {
+			catalog, err := backup.OpenTimeline(r.t.Context(), r.store.direct, source, nil)
+			if err != nil {
+				return err
+			}
+			found, err := catalog.Verify(r.t.Context(), true, func(int64) {})
+			return result(found.Problems, err)
+		})
+	}
 }
 
 // timeline identifies the cluster's history in the store: the one timeline of its cluster ID that no earlier cluster of the run has.
