@@ -218,14 +218,14 @@ func (d *driver) takeOver(term uint64) {
 		d.leading = true
 		return
 	}
-	d.startRound([]*call{{command: d.q.createCluster()}}, false)
+	d.startRound([]*call{{command: d.q.options.createCluster()}}, false)
 }
 
 // createCluster returns the command that creates the cluster, with the id that the operator has set, if any.
-func (q *Quorum) createCluster() controller.Command {
+func (o *Options) createCluster() controller.Command {
 	return controller.CreateCluster{
-		Given: q.options.ClusterID, Users: q.options.Users, Restored: q.options.Restored, Imported: q.options.Imported != nil,
-	}.Randomize(q.options.Env.Rand.Read)
+		Given: o.ClusterID, Users: o.Users, Restored: o.Restored, Imported: o.Imported != nil,
+	}.Randomize(o.Env.Rand.Read)
 }
 
 // decide starts a round with a command and the others that wait.
