@@ -322,3 +322,19 @@ func TestCrashDuringIndexRebuildLosesNothing(t *testing.T) {
 	w = w.crashed(true)
 	checkClones(t, w, cloned(w, func() { w.open(manual) }), want)
 }
+
+func TestSealFreesTheUnusedTail(t *testing.T) {
+	t.Parallel()
+	d, err := OpenDirectory(env.System(), t.TempDir(), 1)
+	must(t, err)
+	e, err := Open(Options{Directory: d, Env: env.System(), ReserveBytes: -1})
+	must(t, err)
+	l := mustLog(t, e, topic(1, 0))
+	for range 3 { // small synced writes put zeros ahead
+		mustAppend(t, l, spec{size: 100})
+	}
+	closeEngine(t, e)
+	if size := dataBytes(e.fs, e.dir); size == 0 || size > 8<<10 {
+		t.Errorf("%d bytes on disk", size)
+	}
+}

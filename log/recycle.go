@@ -201,19 +201,13 @@ func (f *file) toBlock(pos int64) int64 {
 
 // trim frees the space behind the last frame of a WAL file that was sealed before it was full: preallocated blocks, and the old contents
 // of a recycled file. No reader was ever given those bytes.
-func (t *fileTable) trim(f *file) (err error) {
-	if _, onDisk := f.handle.Fd(); !onDisk {
-		return nil
-	}
-	h, err := t.fs.OpenReadWrite(f.path)
+func (t *fileTable) trim(f *file) error {
+	info, err := t.fs.VFS().Stat(f.path)
 	if err != nil {
 		return err
 	}
-	defer closeInto(h, &err)
-	size, err := h.Size()
-	if err != nil {
-		return err
+	if _, onDisk := info.Sys().(*syscall.Stat_t); !onDisk {
+		return nil // a file system in memory can't truncate
 	}
-	fd, _ := h.Fd()
-	return syscall.Ftruncate(int(fd), min(size, alignUp(f.end)))
+	return syscall.Truncate(f.path, min(info.Size(), alignUp(f.end)))
 }
