@@ -24,6 +24,7 @@ type partitionReport struct {
 	cli.LinkPartition
 	Next      int64             `json:"next"` // the log end offset; -1: no leader has told
 	LastEpoch int32             `json:"last_epoch"`
+	LogStart  *int64            `json:"log_start,omitempty"` // nil from earlier releases
 	Open      []openTransaction `json:"open,omitempty"`
 }
 
@@ -95,6 +96,7 @@ func (r *running) ownReport(l *controller.Link) report {
 		}
 		p := unknownPartition(at, "the link is "+string(l.State))
 		p.End, p.Next, p.LastEpoch = int64(ends.High), int64(ends.Next), int32(ends.LastEpoch)
+		p.LogStart = new(int64(ends.Start))
 		for _, open := range m.OpenTransactions() {
 			p.Open = append(p.Open, openTransaction{int64(open.ID), int64(open.TxnStart)})
 		}

@@ -80,7 +80,7 @@ func (gr groupReader) offsetsOf(topics []kmsg.OffsetFetchResponseGroupTopic) (of
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 && p.Offset >= 0 {
-				offsets = append(offsets, offset{place{gr.Rename + t.Topic, p.Partition}, p.Offset, p.LeaderEpoch, textOf(p.Metadata)})
+				offsets = append(offsets, offset{place: place{gr.Rename + t.Topic, p.Partition}, Offset: p.Offset, Epoch: p.LeaderEpoch, Metadata: textOf(p.Metadata)})
 			}
 		}
 	}

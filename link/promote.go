@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // findFollowing is find for the commands that end the following.
@@ -101,7 +102,11 @@ func (s *source) finishPromotion(ctx context.Context) error {
 func (r *report) ends() (ends []offset) {
 	for _, p := range r.Partitions {
 		if p.Next >= 0 {
-			ends = append(ends, offset{place: p.place(), Offset: p.Next, Epoch: p.LastEpoch})
+			end := offset{place: p.place(), Offset: p.Next, Epoch: p.LastEpoch}
+			if p.LogStart != nil && !kafkaproto.InternalTopic(p.Topic) {
+				end.LogStart = *p.LogStart
+			}
+			ends = append(ends, end)
 		}
 	}
 	return ends

@@ -45,6 +45,7 @@ type offset struct {
 	Offset   int64  `json:"offset"`
 	Epoch    int32  `json:"epoch"`
 	Metadata string `json:"metadata,omitempty"`
+	LogStart int64  `json:"log_start,omitempty"` // set if Offset is the end of a log
 }
 
 func (o offset) commit(topic kafkaproto.TopicID) groups.CommitOffset {

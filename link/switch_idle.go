@@ -18,7 +18,7 @@ const idleTime = time.Second
 
 // switchFromIdle is the switch from a source that can't be made to wait. It is a promotion after the proof that nothing is missing.
 func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *request, within time.Duration) (any, error) {
-	ends, err := s.readEnds(ctx)
+	ends, err := s.listOffsets(ctx, partition.LatestTimestamp)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 	if err := s.checkIdle(ctx, ends); err != nil {
 		return nil, err
 	}
-	if err := s.awaitEnds(ctx, ends, within); err != nil {
+	if err := s.awaitBounds(ctx, ends, within); err != nil {
 		return nil, err
 	}
 	offsets := offsetSync{source: s, final: true}
@@ -43,9 +43,26 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 	return done(r, append(notes, s.gather(ctx).abortedNotes()...)...), s.takeWrites(ctx, r.DryRun)
 }
 
+// awaitBounds is awaitEnds with the source's log start offsets, so that deleted records do not reappear after the switch.
+func (s *source) awaitBounds(ctx context.Context, ends []offset, within time.Duration) error {
+	listed, err := s.listOffsets(ctx, partition.EarliestTimestamp)
+	if err != nil {
+		return err
+	}
+	starts := map[place]int64{}
+	for _, start := range listed {
+		starts[start.place] = start.Offset
+	}
+	bounds := slices.Clone(ends)
+	for i := range bounds {
+		bounds[i].LogStart = starts[bounds[i].place]
+	}
+	return s.awaitEnds(ctx, bounds, within)
+}
+
 // checkIdle rejects a source whose logs don't end where they did.
 func (s *source) checkIdle(ctx context.Context, before []offset) error {
-	now, err := s.readEnds(ctx)
+	now, err := s.listOffsets(ctx, partition.LatestTimestamp)
 	if err != nil || slices.Equal(now, before) {
 		return err
 	}
@@ -57,14 +74,14 @@ func (s *source) checkIdle(ctx context.Context, before []offset) error {
 	return errors.New("partitions were added at the source during the switch: try again")
 }
 
-// readEnds returns the source's high watermarks of all mirrors, in their order.
-func (s *source) readEnds(ctx context.Context) ([]offset, error) {
+// listOffsets returns the source's earliest or latest offsets of all mirrors, in their order.
+func (s *source) listOffsets(ctx context.Context, timestamp int64) ([]offset, error) {
 	var ends []offset
 	req := kmsg.NewPtrListOffsetsRequest()
 	for _, t := range mirrorsOf(s.Quorum.Image(), s.opened.Name) {
 		asked := kmsg.ListOffsetsRequestTopic{Topic: s.sourceName(t.Name)}
 		for _, part := range t.Partitions {
-			asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(part.ID), CurrentLeaderEpoch: -1, Timestamp: partition.LatestTimestamp})
+			asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(part.ID), CurrentLeaderEpoch: -1, Timestamp: timestamp})
 			ends = append(ends, offset{place: place{t.Name, int32(part.ID)}, Epoch: -1})
 		}
 		req.Topics = append(req.Topics, asked)
@@ -87,7 +104,7 @@ func (s *source) readEnds(ctx context.Context) ([]offset, error) {
 	for i := range ends {
 		var ok bool
 		if ends[i].Offset, ok = told[ends[i].place]; !ok {
-			return nil, fmt.Errorf("the source returned no end offset for %s", ends[i].place)
+			return nil, fmt.Errorf("the source returned no offset for %s", ends[i].place)
 		}
 	}
 	return ends, nil
