@@ -91,6 +91,27 @@ func (c Carried) Take(t Tiered, epochs []EpochStart) error {
 	})
 }
 
+// CopyProducers replaces the producer state of a complete copy with that of its original. The copied batches are not enough to rebuild it,
+// because a producer's last batch may be only in the object store.
+func (c Carried) CopyProducers(original *Log) error {
+	state := logState{}
+	original.mu.Lock()
+	err := original.load()
+	if err == nil {
+		for id, p := range original.state.producers().byID {
+			state.ownProducers().get(id).written = p.written
+		}
+	}
+	original.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return c.l.control(never, func() ([]byte, error) {
+		state.epochs = c.l.state.epochs
+		return appendControl(nil, ctlState, c.l.id, state.encode()), nil
+	})
+}
+
 // data is the reverse of producerData.describe.
 func (p *ProducerState) data() producerData {
 	d := producerData{epoch: int16(p.Epoch), coordinatorEpoch: p.CoordinatorEpoch, lastTime: int64(p.LastTimestamp), txnStart: p.TxnStart}

@@ -212,6 +212,11 @@ func (v *move) exchange() (bool, error) {
 	if mine.Next != theirs.Next || mine.Written != theirs.Next {
 		return false, nil
 	}
+	if theirs.Start < theirs.Local {
+		if err := log.Carry(v.log).CopyProducers(p.log()); err != nil {
+			return false, err
+		}
+	}
 	if epoch, start := p.log().LatestEpoch(); epoch >= 0 {
 		v.log.AssignEpoch(epoch, start)
 	}
