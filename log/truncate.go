@@ -51,6 +51,14 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 // AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
 // is beyond the end, the log is empty, forgets its producers and continues at to. If to is below the start already, nothing changes.
 func (l *Log) AdvanceStart(to kafkaproto.Offset) error {
+	if err := writeStart(l, to); err != nil || l.Ends().Start >= to {
+		return err
+	}
+	// The record that makes the log tiered was queued but not yet applied, so only the local start has moved.
+	return writeStart(l, to)
+}
+
+func writeStart(l *Log, to kafkaproto.Offset) error {
 	cut := segmentBelow(l, to)
 	beyond := func() bool { return to > l.written }
 	return l.control(beyond, func() ([]byte, error) {
