@@ -3,6 +3,7 @@ package modeltest
 import (
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"sync"
 	"time"
 
@@ -95,8 +96,8 @@ func (s *objectStore) mount(b *bucket) {
 	s.mounted = b
 }
 
-// remount brings the real bucket back, and moves the stray objects into it that overwrite nothing. A partition that had never uploaded
-// anything cannot know that it wrote to the wrong place.
+// remount brings the real bucket back, and moves the stray objects into it. A partition without tiered records, because it is new or they
+// have all expired, cannot know that it wrote to the wrong place. Its stray manifest replaces the old one; no other object is overwritten.
 func (s *objectStore) remount() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +106,7 @@ func (s *objectStore) remount() error {
 		return err
 	}
 	for _, item := range stray.Contents {
-		if _, err := s.bucket.HeadObject(bucketName, item.Key); err == nil {
+		if _, err := s.bucket.HeadObject(bucketName, item.Key); err == nil && path.Base(item.Key) != "manifest" {
 			continue
 		}
 		o, err := s.mounted.GetObject(bucketName, item.Key, nil)
