@@ -1,16 +1,18 @@
 package peer
 
-// The lanes that this program uses. Each has its own purpose, because an answer that waits for replicas holds up all that come behind it on its
-// connection. A lane of the followers must not have others' requests at all: what waits there for replicas would wait for the very answer behind it.
+// Each kind of inter-broker request has its own lane (connection), because a response that waits for replication delays every response
+// behind it. Follower lanes carry nothing else: a request that waited there for replication would block the very fetch that it waits for.
 const (
-	LagLane       = iota + 10 // where logs end, for the lag of groups
-	SignLane                  // signs of life, which must come soon
-	MarkersLane               // the ends of transactions
-	QuestionsLane             // whether a transaction is open
-	SharesLane                // the state of share groups
-	LettersLane               // dead letters of share groups
-	LinksLane                 // what nodes ask each other about links
+	LagLane       = iota + 10 // log end offsets, for consumer lag
+	SignLane                  // liveness probes, which must not queue
+	MarkersLane               // transaction markers
+	QuestionsLane             // transaction verification
+	SharesLane                // share group state
+	LettersLane               // dead-letter records of share groups
+	LinksLane                 // cluster link coordination
 	OffsetsLane               // ListOffsets of followers
-	HealthLane                // the health status of brokers
 	FetchLane                 // Fetch of followers: twice num.replica.fetchers lanes from here on
 )
+
+// HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.
+const HealthLane = LagLane - 1
