@@ -263,6 +263,8 @@ func TestFormingGoesOnAfterACrash(t *testing.T) {
 	}
 	for _, n := range nodes {
 		n.up()
+	}
+	for _, n := range nodes {
 		if err := n.q.Close(); err != nil {
 			t.Fatal(err)
 		}
