@@ -80,6 +80,9 @@ func (c *Config) Entries() []Entry {
 			k, _ = ofListener(name)
 		}
 		v := c.get(name)
+		if name == "cluster.listener" && v.origin == OriginDefault {
+			v = derivedClusterListener(c)
+		}
 		entries[i] = Entry{Name: name, Key: k, Value: v.text, Set: v.isSet, Origin: v.origin, Source: v.source}
 	}
 	return entries

@@ -45,6 +45,8 @@ type Sources struct {
 	// CanonicalName returns the name under which others know this machine. A listener for clients that is bound to every address
 	// advertises it, unless an advertised address is given. Nil: Hostname.
 	CanonicalName func() string
+	// Variables, if not nil, replaces Variables(Environ), for callers with other naming conventions. Config providers still read Environ.
+	Variables []Variable
 }
 
 // Warning is something about the sources that does not keep the server from starting.

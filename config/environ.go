@@ -27,23 +27,30 @@ var revocationOption = regexp.MustCompile(`-D` + regexp.QuoteMeta(checkRevocatio
 // bitnamiClientAuth matches Bitnami's names for ssl.client.auth, of all listeners or of one.
 var bitnamiClientAuth = regexp.MustCompile(`^KAFKA_TLS_(?:(.+)_)?CLIENT_AUTH$`)
 
-// fromEnvironment reads variables as Apache's image does: KAFKA_NODE_ID is node.id; "__" stands for "_", "___" for "-".
-// CLUSTER_ID is the id that the image formats its directory with.
-func fromEnvironment(environ []string) []setting {
-	var settings []setting
+// Variable is a property that an environment variable sets.
+type Variable struct {
+	Name  string // of the environment variable, for messages
+	Key   string
+	Value string
+}
+
+// Variables reads variables as Apache's image does: KAFKA_NODE_ID is node.id; "__" stands for "_", "___" for "-".
+// CLUSTER_ID is the id that the image formats its directory with. Of two results with one key, the later takes precedence.
+func Variables(environ []string) []Variable {
+	var variables []Variable
 	for _, kv := range environ {
 		name, text, ok := strings.Cut(kv, "=")
 		if name == "CLUSTER_ID" && strings.TrimSpace(text) != "" {
-			settings = append(settings, setting{key: "cluster.id", text: strings.TrimSpace(text), origin: OriginEnvironment, source: name})
+			variables = append(variables, Variable{Name: name, Key: "cluster.id", Value: strings.TrimSpace(text)})
 		}
 		if file := jaasFile.FindStringSubmatch(text); name == "KAFKA_OPTS" && file != nil {
-			settings = append(settings, setting{key: "sasl.jaas.file", text: strings.Trim(file[1], `"'`), origin: OriginEnvironment, source: name})
+			variables = append(variables, Variable{Name: name, Key: "sasl.jaas.file", Value: strings.Trim(file[1], `"'`)})
 		}
 		if file := krb5File.FindStringSubmatch(text); name == "KAFKA_OPTS" && file != nil {
-			settings = append(settings, setting{key: "sasl.kerberos.config.file", text: strings.Trim(file[1], `"'`), origin: OriginEnvironment, source: name})
+			variables = append(variables, Variable{Name: name, Key: "sasl.kerberos.config.file", Value: strings.Trim(file[1], `"'`)})
 		}
 		if name == "KAFKA_OPTS" && revocationOption.MatchString(text) {
-			settings = append(settings, setting{key: checkRevocation, text: "true", origin: OriginEnvironment, source: name})
+			variables = append(variables, Variable{Name: name, Key: checkRevocation, Value: "true"})
 		}
 		if match := bitnamiClientAuth.FindStringSubmatch(name); match != nil && text != "" {
 			key := "ssl.client.auth"
@@ -51,7 +58,7 @@ func fromEnvironment(environ []string) []setting {
 				key = "listener.name." + strings.ToLower(match[1]) + "." + key
 			}
 			// It goes first, so that a variable with the property's own name overrides it.
-			settings = slices.Insert(settings, 0, setting{key: key, text: text, origin: OriginEnvironment, source: name})
+			variables = slices.Insert(variables, 0, Variable{Name: name, Key: key, Value: text})
 			continue
 		}
 		if !ok || !strings.HasPrefix(name, "KAFKA_") || notProperties[name] {
@@ -61,10 +68,10 @@ func fromEnvironment(environ []string) []setting {
 			continue
 		}
 		if key := variableKey(strings.TrimPrefix(name, "KAFKA_")); key != "" {
-			settings = append(settings, setting{key: key, text: text, origin: OriginEnvironment, source: name})
+			variables = append(variables, Variable{Name: name, Key: key, Value: text})
 		}
 	}
-	return settings
+	return variables
 }
 
 // variableKey turns the rest of a variable's name into a property's.

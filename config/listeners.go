@@ -90,6 +90,17 @@ func (c *Config) ClusterListener() (Listener, error) {
 	return l, nil
 }
 
+// derivedClusterListener returns the effective value of an unset cluster.listener, with the origin of the listeners that decide it.
+func derivedClusterListener(c *Config) value {
+	v := c.get("cluster.listener")
+	if l, err := c.ClusterListener(); err == nil && (l.Addr() != v.text || c.isControllerListener(l)) {
+		v.text = l.Addr()
+		v.origin = c.Origin("listeners")
+		v.source = "derived from listeners"
+	}
+	return v
+}
+
 // free returns the first port from a number on that no listener for clients has: what nobody asked for gives way.
 func free(port int32, taken []Listener) int32 {
 	for slices.ContainsFunc(taken, func(l Listener) bool { return l.Port == port }) {
@@ -206,7 +217,10 @@ func (c *Config) advertise(listeners []Listener, protocols map[string]string) er
 			return err
 		}
 	}
-	for _, g := range given {
+	for n, g := range given {
+		if slices.ContainsFunc(given[:n], func(l Listener) bool { return l.Name == g.Name }) && g.Name != "" {
+			return c.bad("advertised.listeners", "duplicate listener "+g.Name)
+		}
 		i := c.advertises(g, listeners)
 		if i < 0 {
 			if slices.Contains(c.List("controller.listener.names"), g.Name) {
@@ -295,7 +309,7 @@ var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL
 func (c *Config) protocols() (map[string]string, error) {
 	const key = "listener.security.protocol.map"
 	m := make(map[string]string)
-	for _, pair := range splitList(c.String(key)) {
+	for _, pair := range splitPairs(c.String(key)) {
 		name, protocol, ok := strings.Cut(pair, ":")
 		name, protocol = strings.TrimSpace(name), strings.ToUpper(strings.TrimSpace(protocol))
 		switch {
@@ -303,8 +317,6 @@ func (c *Config) protocols() (map[string]string, error) {
 			return nil, c.bad(key, "expected comma-separated name:protocol pairs")
 		case !slices.Contains(securityProtocols, protocol):
 			return nil, c.bad(key, "the protocol must be one of "+strings.Join(securityProtocols, ", "))
-		case m[strings.ToUpper(name)] != "":
-			return nil, c.bad(key, "duplicate listener "+name)
 		}
 		m[strings.ToUpper(name)] = protocol
 	}
@@ -318,9 +330,9 @@ func (c *Config) protocols() (map[string]string, error) {
 	return m, nil
 }
 
-// listenerURL is NAME://host:port, where the host may be empty or in brackets. Without NAME:// a listener is PLAINTEXT,
+// listenerURL is NAME://host:port. Without NAME:// a listener is PLAINTEXT,
 // and an advertised address is for the only listener there is.
-var listenerURL = regexp.MustCompile(`^(?:([A-Za-z0-9_.-]+)://)?(\[[0-9A-Fa-f:.%A-Za-z0-9]*\]|[A-Za-z0-9_.-]*):(\d{1,5})$`)
+var listenerURL = regexp.MustCompile(`^(?:([A-Za-z0-9_.-]+)://)?(` + hostPattern + `):(\d{1,5})$`)
 
 func (c *Config) parseListeners(key string, protocols map[string]string) ([]Listener, error) {
 	var listeners []Listener

@@ -71,7 +71,12 @@ func gather(s Sources) ([]setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings = append(settings, fromEnvironment(s.Environ)...)
+	if s.Variables == nil {
+		s.Variables = Variables(s.Environ)
+	}
+	for _, v := range s.Variables {
+		settings = append(settings, setting{key: v.Key, text: v.Value, origin: OriginEnvironment, source: v.Name})
+	}
 	for _, kv := range s.Set {
 		key, text, ok := strings.Cut(kv, "=")
 		key = strings.TrimSpace(key)
@@ -139,7 +144,7 @@ func (c *Config) assign(s setting) (warning string, err error) {
 	if s.missing && k.Meaning != Accepted {
 		return "", &Error{Key: s.key, Value: s.written, Reason: s.unresolved, Source: s.source}
 	}
-	parsed, err := k.check(s.text)
+	parsed, err := k.checkSet(normalize(s.key, s.text))
 	if err != nil {
 		var e *Error
 		if errors.As(err, &e) {
@@ -175,6 +180,9 @@ func (c *Config) unknown(s setting) string {
 		}
 		return fmt.Sprintf("this provider is not in config.providers (%s)", s.source)
 	}
+	if s.key == "zookeeper.connect" {
+		return fmt.Sprintf("ZooKeeper is not used: each broker is a separate cluster unless controller.quorum.voters is set on all of them (%s)", s.source)
+	}
 	for prefix, what := range prefixes {
 		if strings.HasPrefix(s.key, prefix) {
 			return fmt.Sprintf("%s; it has no effect in StreamBus (%s)", what, s.source)
@@ -192,5 +200,6 @@ var prefixes = map[string]string{
 	"listener.name.": "a per-listener setting",
 	"rsm.config.":    "a setting of a remote storage plugin",
 	"rlmm.config.":   "a setting of a remote metadata plugin",
+	"zookeeper.":     "a ZooKeeper setting",
 	"telemetry.":     "a setting of a telemetry plugin",
 }

@@ -81,12 +81,12 @@ func TestBadValueThatIsOverriddenHurtsNobody(t *testing.T) {
 
 func TestEnvironmentIsReadAsByApachesImage(t *testing.T) {
 	got := map[string]string{}
-	for _, s := range fromEnvironment([]string{
+	for _, s := range Variables([]string{
 		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://h:1", "KAFKA_NODE_ID=7", "KAFKA_A__B___C=x", "KAFKA_HEAP_OPTS=-Xmx1g",
 		"KAFKA_LOG4J_ROOT_LOGLEVEL=WARN", "KAFKA_JVM_PERFORMANCE_OPTS=x", "KAFKA_OPTS=x", "KAFKA_JMX_PORT=1",
 		"KAFKA_VERSION=4.3.1", "KAFKA_HOME=/opt", "KAFKA_GC_LOG_OPTS=x", "PATH=/bin", "KAFKA_", "KAFKA_EMPTY=",
 	}) {
-		got[s.key] = s.text
+		got[s.Key] = s.Value
 	}
 	want := map[string]string{"advertised.listeners": "PLAINTEXT://h:1", "node.id": "7", "a_b-c": "x", "empty": ""}
 	if len(got) != len(want) {

@@ -19,12 +19,11 @@ func (c *Config) MaxConnectionsFrom(address string) int {
 
 // parseOverrides reads IP:number pairs. A later pair of an address replaces an earlier one.
 func parseOverrides(text string) (overrides map[netip.Addr]int, ok bool) {
-	text = strings.TrimSuffix(strings.TrimSpace(text), ",")
 	if text == "" {
 		return nil, true
 	}
 	overrides = map[netip.Addr]int{}
-	for _, pair := range splitList(text) {
+	for _, pair := range splitPairs(text) {
 		i := strings.LastIndexByte(pair, ':')
 		if i < 0 {
 			return nil, false

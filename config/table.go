@@ -69,7 +69,7 @@ func (k *Key) check(text string) (any, error) {
 	return k.allow(text, parsed, reason)
 }
 
-// checkSet is check for what is set through Kafka's API, where an element that a list has twice counts once.
+// checkSet is check for static and stored values, in which Kafka drops the duplicates of a list.
 func (k *Key) checkSet(text string) (any, error) {
 	parsed, reason := parse(k.Type, text)
 	if _, ok := k.Valid.(someOf); ok && reason == "" {
@@ -80,8 +80,10 @@ func (k *Key) checkSet(text string) (any, error) {
 
 func distinct(list []string) []string {
 	out := list[:0:0]
+	seen := make(map[string]bool, len(list))
 	for _, s := range list {
-		if !slices.Contains(out, s) {
+		if !seen[s] {
+			seen[s] = true
 			out = append(out, s)
 		}
 	}

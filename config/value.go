@@ -11,7 +11,7 @@ import (
 // parse turns text into the Go value of a type (bool, int64, float64, string, []string or Secret), taking what Kafka's parser
 // takes. The reason is empty if it could.
 func parse(t Type, text string) (parsed any, reason string) {
-	trimmed := strings.TrimSpace(text)
+	trimmed := strings.TrimSpace(javaTrim(text))
 	switch t {
 	case Boolean:
 		switch {
@@ -32,10 +32,15 @@ func parse(t Type, text string) (parsed any, reason string) {
 	case List:
 		return splitList(trimmed), ""
 	case Password:
-		return NewSecret(text), ""
+		return NewSecret(javaTrim(text)), ""
 	default:
 		return trimmed, ""
 	}
+}
+
+// javaTrim removes leading and trailing spaces and ASCII control characters, as Java's String.trim does.
+func javaTrim(s string) string {
+	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 }
 
 func parseInteger(s string, bits int) (any, string) {
@@ -72,6 +77,9 @@ func splitList(s string) []string {
 	}
 	return listComma.Split(s, -1)
 }
+
+// splitPairs splits a map such as "a:1,b:2". Unlike a list, it may end in commas.
+func splitPairs(s string) []string { return splitList(strings.TrimRight(s, ", \t\r\n")) }
 
 // format writes a parsed value as Kafka's DescribeConfigs does.
 func format(parsed any) string {
