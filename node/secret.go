@@ -2,8 +2,11 @@ package node
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"path/filepath"
 	"slices"
 
 	"github.com/streambus/streambus/broker"
@@ -38,8 +41,32 @@ func firstUsers(o *Options) (users []controller.ScramSet, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster.scram.users (--add-scram): %w", err)
 	}
-	for _, u := range parsed {
+	formatted, err := formattedUsers(o)
+	if err != nil {
+		return nil, err
+	}
+	formatted = slices.DeleteFunc(formatted, func(f security.ScramUser) bool { // the configuration takes precedence
+		return slices.ContainsFunc(parsed, func(u security.ScramUser) bool { return u.Name == f.Name && u.Mechanism == f.Mechanism })
+	})
+	for _, u := range append(formatted, parsed...) {
 		users = append(users, controller.ScramSet{User: controller.ScramUser{Name: u.Name, Mechanism: u.Mechanism}, Credential: u.Credential})
+	}
+	return users, nil
+}
+
+// formattedUsers returns the users of `kafka-storage format --add-scram`.
+func formattedUsers(o *Options) ([]security.ScramUser, error) {
+	name := filepath.Join(o.Config.List("log.dirs")[0], security.ScramBootstrapFile)
+	data, err := o.Env.FS.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	users, err := security.DecodeScramUsers(data)
+	if err != nil {
+		return nil, fmt.Errorf("initial users in %s: %w; the file can be deleted once the cluster is bootstrapped", name, err)
 	}
 	return users, nil
 }
