@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/config"
 )
 
 // ConfigOp is what a change does to a property.
@@ -31,7 +34,7 @@ var configOps = map[ConfigOp]kmsg.IncrementalAlterConfigOp{
 type ConfigChange struct {
 	Name   string   `json:"name"`
 	Op     ConfigOp `json:"op"`
-	Value  *string  `json:"value,omitempty"` // nil for unset
+	Value  *string  `json:"value,omitempty"` // nil for unset, and for a sensitive value in a result
 	Before *string  `json:"before"`          // null: unknown, or a secret
 }
 
@@ -84,7 +87,7 @@ func (a *AlteredConfigs) WriteTable(w io.Writer) error {
 	fmt.Fprintf(w, "%s %v\n", verb, ConfigResource{a.Kind, a.Name})
 	t := NewTableWriter(w, "KEY", "CHANGE", "VALUE", "BEFORE")
 	for _, c := range a.Changes {
-		t.Row(c.Name, c.Op, shownValue(c.Value, false), shownValue(c.Before, false))
+		t.Row(c.Name, c.Op, shownValue(c.Value, c.Value == nil && c.Op != ConfigUnset), shownValue(c.Before, false))
 	}
 	return t.Flush()
 }
@@ -102,9 +105,9 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	a := &AlteredConfigs{Kind: o.Resource.Kind, Name: o.Resource.Name, DryRun: o.DryRun, Changes: o.Changes}
+	a := &AlteredConfigs{Kind: o.Resource.Kind, Name: o.Resource.Name, DryRun: o.DryRun, Changes: withoutSensitiveValues(o)}
 	if !o.Blind {
-		if err := noteBefore(ctx, client, o); err != nil {
+		if err := noteBefore(ctx, client, AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
 			return nil, err
 		}
 	}
@@ -112,6 +115,20 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 		return nil, fmt.Errorf("alter configs of %v: %w", o.Resource, err)
 	}
 	return a, nil
+}
+
+// withoutSensitiveValues copies the changes for the result. As in Kafka, a broker property of unknown type counts as sensitive.
+func withoutSensitiveValues(o AlterConfigsOptions) []ConfigChange {
+	changes := slices.Clone(o.Changes)
+	if o.Resource.kmsgType() != kmsg.ConfigResourceTypeBroker {
+		return changes
+	}
+	for i, c := range changes {
+		if key, known := config.LookupDynamic(c.Name); !known || key.Sensitive {
+			changes[i].Value = nil
+		}
+	}
+	return changes
 }
 
 // noteBefore adds the values that the changes replace.
