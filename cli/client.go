@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -26,6 +27,12 @@ type Target struct {
 	SASL      SASL
 
 	TLSForHost TLSForHost // takes the place of TLS if it is not nil
+
+	// Options are applied last to every client, so they override a command's defaults.
+	Options []kgo.Opt
+	// Controllers says that Bootstrap has controller listeners (KIP-919). They serve no Metadata requests, so only Connect works, and
+	// requests must be sent to the client's SeedBrokers.
+	Controllers bool
 
 	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. What produces or
 	// consumes makes clients of its own, with the options of this one.
@@ -84,17 +91,29 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		return nil, err
 	}
 	base = append(base, secure...)
-	client, err := kgo.NewClient(append(base, opts...)...)
+	client, err := kgo.NewClient(slices.Concat(base, opts, t.Options)...)
 	if err != nil {
 		return nil, &UsageError{err}
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	if err := client.Ping(ctx); err != nil {
+	if err := t.ping(ctx, client); err != nil {
 		client.Close()
 		return nil, fmt.Errorf("cannot connect to a broker at %s: %w", strings.Join(seeds, ","), t.explainSecurity(err))
 	}
 	return client, nil
+}
+
+func (t Target) ping(ctx context.Context, client *kgo.Client) (err error) {
+	if !t.Controllers {
+		return client.Ping(ctx)
+	}
+	for _, seed := range client.SeedBrokers() {
+		if _, err = seed.Request(ctx, kmsg.NewPtrDescribeClusterRequest()); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // open returns a client for requests, and what is to be called when they are answered.

@@ -18,6 +18,7 @@ import (
 type ConsumeGroupOptions struct {
 	ConsumeOptions
 	Topics     []string
+	Regex      bool // Topics are regular expressions; not with UntilEnd
 	Group      string
 	InstanceID string // makes the member static: it does not leave the group when the command ends
 	Assignor   string // one of Assignors; cooperative-sticky if empty
@@ -129,6 +130,12 @@ func (m *membership) clientOptions() ([]kgo.Opt, error) {
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, p map[string][]int32) { m.assigned(p, false) }),
 	}
+	if m.o.Regex {
+		if m.o.UntilEnd {
+			return nil, usagef("a subscription by regular expression has no end offsets")
+		}
+		opts = append(opts, kgo.ConsumeRegex())
+	}
 	if m.o.InstanceID != "" {
 		opts = append(opts, kgo.InstanceID(m.o.InstanceID))
 	}
@@ -145,6 +152,9 @@ func (m *membership) clientOptions() ([]kgo.Opt, error) {
 
 // look finds the topics and their ends. A wrong name is an error here; kgo would wait for that topic for ever.
 func (m *membership) look(ctx context.Context, t Target) error {
+	if m.o.Regex {
+		return nil
+	}
 	admin, done, err := t.admin(ctx)
 	if err != nil {
 		return err

@@ -24,14 +24,13 @@ const maxResetLine = 1 << 20
 // ends, separated by semicolons, tabs or blanks, with quotes, and with a header, which may also give the columns
 // another order.
 func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int64, error) {
-	in := bufio.NewScanner(newTextReader(r, true))
-	in.Buffer(nil, maxResetLine)
+	in := scanLines(newTextReader(r, true), maxResetLine)
 	f := &resetFile{group: group, plan: map[string]map[topicPartition]int64{}}
 	number := 0
 	for in.Scan() {
 		number++
 		line := strings.TrimFunc(in.Text(), isBlank)
-		if line == "" || number == 1 && strings.HasPrefix(strings.ToLower(line), "sep=") { // Excel's note of the separator
+		if isEmptyRow(line) || number == 1 && strings.HasPrefix(strings.ToLower(line), "sep=") { // Excel's note of the separator
 			continue
 		}
 		if err := f.read(line); err != nil {
@@ -48,6 +47,11 @@ func readResetFile(r io.Reader, group string) (map[string]map[topicPartition]int
 
 // isBlank also holds for a byte order mark, which stands inside a file that was joined from several.
 func isBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' }
+
+// isEmptyRow reports whether a line has only empty cells, as a spreadsheet saves an empty row.
+func isEmptyRow(line string) bool {
+	return strings.TrimFunc(strings.ReplaceAll(line, `""`, ""), func(r rune) bool { return r == ',' || r == ';' || isBlank(r) }) == ""
+}
 
 // excerpt quotes a line in an error.
 func excerpt(line string) string {

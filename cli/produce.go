@@ -35,6 +35,7 @@ type ProduceOptions struct {
 	Linger      time.Duration
 	Timeout     time.Duration // after which a record without an acknowledgement counts as failed
 	BatchBytes  int32         // largest size of a batch
+	FlushBytes  int           // if positive, buffered records are flushed before they exceed this size; a larger record is sent alone
 
 	PerRecord func(ProducedRecord) // called once for each record, acknowledged or failed; from other goroutines, but never by two at once; may be nil
 }
@@ -178,6 +179,7 @@ func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*
 	ended := make(chan error, 1)
 	known := map[string]bool{}
 	go func() {
+		buffered := 0
 		for number := int64(0); ; number++ {
 			r, err := next()
 			if err == nil && p.shared && !known[r.Topic] {
@@ -187,6 +189,13 @@ func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*
 			if err != nil || ctx.Err() != nil || !p.begin() {
 				ended <- err
 				return
+			}
+			if p.o.FlushBytes > 0 {
+				size := encodedSizeBound(r)
+				if buffered += size; buffered > p.o.FlushBytes {
+					_ = client.Flush(ctx) // fails only if ctx ends; each record reports its own error
+					buffered = size
+				}
 			}
 			client.Produce(p.deadlines.next(time.Now()), r, func(r *kgo.Record, err error) { p.done(number, r, err) })
 		}
@@ -200,6 +209,16 @@ func (p *production) run(ctx context.Context, client *kgo.Client, next func() (*
 	case <-ctx.Done():
 		return nil
 	}
+}
+
+// encodedSizeBound is an upper bound for the size of a record in a batch.
+func encodedSizeBound(r *kgo.Record) int {
+	const recordVarints, headerVarints = 36, 10
+	size := recordVarints + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += headerVarints + len(h.Key) + len(h.Value)
+	}
+	return size
 }
 
 // begin counts a record that is about to be sent. It returns false if none may be.

@@ -132,6 +132,13 @@ func (r *recordReader) nextJSON() (*kgo.Record, error) {
 		if errors.Is(err, io.EOF) {
 			return nil, io.EOF
 		}
+		var mismatch *json.UnmarshalTypeError
+		if errors.As(err, &mismatch) {
+			err = fmt.Errorf("field %q can't be a JSON %s", mismatch.Field, mismatch.Value)
+			if mismatch.Field == "" {
+				err = fmt.Errorf("found a JSON %s, expected one object per record (jq -c '.[]' unpacks an array)", mismatch.Value)
+			}
+		}
 		return nil, fmt.Errorf("record %d of the input: %w", r.count, err)
 	}
 	rec, err := j.record(r.record())
