@@ -36,8 +36,10 @@ done
 ln -s /bin/env "$root/usr/bin/env"
 
 # Kafka's tools by all the names and paths by which images have them.
-for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage; do
+for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage \
+  cluster get-offsets reassign-partitions leader-election delete-records log-dirs metadata-quorum; do
   ln -s /usr/local/bin/streambus "$root/opt/kafka/bin/kafka-$tool.sh"
   ln -s /usr/local/bin/streambus "$root/usr/bin/kafka-$tool"
 done
+ln -s streambus "$root/usr/local/bin/cub"
 ln -s /opt/kafka/bin "$root/opt/bitnami/kafka/bin"

@@ -346,13 +346,13 @@ func TestFailuresToConnectAreToldApart(t *testing.T) {
 		err   error
 		words []string
 	}{
-		"refused":     {gone, nil, []string{"refused", "nothing listens", "docker run -p"}},
-		"timeout":     {"192.0.2.9:9092", os.ErrDeadlineExceeded, []string{"192.0.2.9:9092 timed out", "firewall"}},
-		"unreachable": {"192.0.2.9:9092", syscall.EHOSTUNREACH, []string{"unreachable", "routes"}},
-		"else":        {"192.0.2.9:9092", errors.New("odd"), []string{"failed", "odd"}},
-		"no name":     {"broker.invalid:9092", nil, []string{"does not resolve", "spelling"}},
-		"pod":         {"kafka-0.kafka.svc.cluster.local", nil, []string{"Kubernetes"}},
-		"not a valid port":     {"192.0.2.9:x", nil, []string{"not a valid port"}},
+		"refused":          {gone, nil, []string{"refused", "nothing listens", "docker run -p"}},
+		"timeout":          {"192.0.2.9:9092", os.ErrDeadlineExceeded, []string{"192.0.2.9:9092 timed out", "firewall"}},
+		"unreachable":      {"192.0.2.9:9092", syscall.EHOSTUNREACH, []string{"unreachable", "routes"}},
+		"else":             {"192.0.2.9:9092", errors.New("odd"), []string{"failed", "odd"}},
+		"no name":          {"broker.invalid:9092", nil, []string{"does not resolve", "spelling"}},
+		"pod":              {"kafka-0.kafka.svc.cluster.local", nil, []string{"Kubernetes"}},
+		"not a valid port": {"192.0.2.9:x", nil, []string{"not a valid port"}},
 	} {
 		r := examine(t, world{fails: map[string]error{"192.0.2.9": c.err}}.options(c.at))
 		finds(t, r, Problem, c.words...)

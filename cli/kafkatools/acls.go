@@ -29,12 +29,12 @@ func aclsTool() *tool {
 			{name: "resource-pattern-type", value: "type", text: "Pattern type: literal or prefixed. --list and --remove also accept any and match."},
 			{name: "allow-principal", value: "User:name", text: "Principal to allow."},
 			{name: "deny-principal", value: "User:name", text: "Principal to deny."},
-			{name: "allow-host", value: "address", text: "Host to allow. Default: all hosts."},
-			{name: "deny-host", value: "address", text: "Host to deny. Default: all hosts."},
-			{name: "operation", value: "name", text: "Operation to allow or deny: " + strings.Join(cli.ACLOperations, ", ") + ". Default: All."},
+			{name: "allow-host", with: []string{"allow-principal"}, value: "address", text: "Host to allow. Default: all hosts."},
+			{name: "deny-host", with: []string{"deny-principal"}, value: "address", text: "Host to deny. Default: all hosts."},
+			{name: "operation", with: []string{"allow-principal", "deny-principal", "list"}, value: "name", text: "Operation to allow or deny: " + strings.Join(cli.ACLOperations, ", ") + ". Default: All."},
 			{name: "principal", value: "User:name", optional: true, text: "With --list: only ACLs for this principal."},
-			{name: "producer", text: "The operations that a producer needs."},
-			{name: "consumer", text: "The operations that a consumer needs."},
+			{name: "producer", with: []string{"allow-principal"}, text: "The operations that a producer needs."},
+			{name: "consumer", with: []string{"allow-principal"}, text: "The operations that a consumer needs."},
 			{name: "idempotent", text: "With --producer: include idempotent writes."},
 			{name: "force", text: "Remove ACLs without asking for confirmation."},
 		},
@@ -88,8 +88,9 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 		AllowPrincipals: c.values["allow-principal"], DenyPrincipals: c.values["deny-principal"], AllowHosts: c.values["allow-host"], DenyHosts: c.values["deny-host"],
 		Operations: c.values["operation"], Producer: c.has("producer"), Consumer: c.has("consumer"), Idempotent: c.has("idempotent"),
 	}
-	if s.Producer && !s.Consumer {
-		s.Groups = nil // Kafka ignores them
+	if s.Producer && !s.Consumer && len(s.Groups) > 0 {
+		c.warn(c.tool.class, "Option --group has no effect with --producer alone")
+		s.Groups = nil
 	}
 	pattern, err := c.one("resource-pattern-type", "literal")
 	if err != nil {

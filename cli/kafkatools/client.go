@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
-	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,98 +21,55 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// properties are the settings of a client, from a file and from flags.
-type properties map[string]string
+// listenerPrefix matches the part of an address such as PLAINTEXT://host:9092 that Kafka's clients skip.
+var listenerPrefix = regexp.MustCompile(`^[\w.%-]*://`)
 
-// readProperties reads the file that an option names, if it is given.
-func (c *call) readProperties(option string) (properties, error) {
-	name, err := c.one(option, "")
-	if err != nil || name == "" {
-		return properties{}, err
-	}
-	text, err := os.ReadFile(name)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, javaError{"java.nio.file.NoSuchFileException", name}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return config.ParseProperties(string(text), name)
-}
-
-// number is a property that is a whole number.
-func (p properties) number(name string, def int64) (int64, error) {
-	text, ok := p[name]
-	if !ok {
-		return def, nil
-	}
-	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	if err != nil {
-		return 0, configError(name, text, "not an integer")
-	}
-	return n, nil
-}
-
-func configError(name, value, reason string) error {
-	return javaError{"org.apache.kafka.common.config.ConfigException", "Invalid value " + value + " for configuration " + name + ": " + reason}
-}
-
-// classes are properties that name Java classes, which can't be loaded here.
-var classes = []string{
-	"sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class", "security.providers", "interceptor.classes",
-}
-
-// target returns the cluster and the credentials of a client. The addresses are those of a flag, or else of the properties.
-func (c *call) target(p properties, bootstrap string) (cli.Target, error) {
-	if bootstrap == "" {
-		bootstrap = p["bootstrap.servers"]
-	}
-	t := cli.Target{ClientID: p["client.id"]}
-	for _, class := range classes {
-		if p[class] != "" {
-			return t, configError(class, p[class], "Java classes can't be loaded")
-		}
-	}
-	for _, address := range strings.Split(bootstrap, ",") {
-		if address = strings.TrimSpace(address); address == "" {
+// target returns the cluster, the credentials and the common options of a client. finish returns its errors.
+func (s *settings) target() cli.Target {
+	t := cli.Target{ClientID: s.text("client.id", ""), Timeout: time.Minute, Options: s.commonOptions()}
+	s.reject(noClasses, "sasl.client.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class", "security.providers", "interceptor.classes",
+		"sasl.oauthbearer.jwt.retriever.class", "sasl.oauthbearer.jwt.validator.class")
+	s.override("bootstrap.servers", "bootstrap-server")
+	for _, url := range s.list("bootstrap.servers") {
+		address := listenerPrefix.ReplaceAllString(url, "")
+		colon := strings.LastIndexByte(address, ':')
+		if _, err := strconv.ParseUint(address[colon+1:], 10, 16); err != nil || colon < 0 || strings.ContainsAny(address, " /\"';") {
+			s.fail(javaError{configException, "Invalid url in bootstrap.servers: " + url})
 			continue
 		}
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			return t, javaError{"org.apache.kafka.common.config.ConfigException", "Invalid url in bootstrap.servers: " + address}
-		}
-		t.Bootstrap = append(t.Bootstrap, address)
+		t.Bootstrap = append(t.Bootstrap, net.JoinHostPort(cmp.Or(strings.Trim(address[:colon], "[]"), "localhost"), address[colon+1:]))
 	}
-	timeout, err := p.number("default.api.timeout.ms", 60_000)
-	if err != nil {
-		return t, err
+	if d, ok := s.millis("default.api.timeout.ms", time.Millisecond, maxMillis); ok {
+		t.Timeout = d
 	}
-	t.Timeout = time.Duration(timeout) * time.Millisecond
-	protocol := strings.ToUpper(p["security.protocol"])
-	switch protocol {
-	case "", "PLAINTEXT":
-	case "SSL", "SASL_SSL":
-		if t.TLSForHost, err = p.tls(); err != nil {
-			return t, err
-		}
-	case "SASL_PLAINTEXT":
-	default:
-		return t, configError("security.protocol", protocol, "it must be one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL")
+	var err error
+	protocol := s.choice("security.protocol", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+	if strings.HasSuffix(protocol, "SSL") {
+		t.TLSForHost, err = s.tls()
+		s.fail(err)
 	}
 	if strings.HasPrefix(protocol, "SASL") {
-		t.SASL, err = c.login(p)
+		t.SASL, err = s.c.login(s)
+		s.fail(err)
 	}
-	return t, err
+	return t
 }
 
-// tls reads the properties ssl.*, which brokers have, too.
-func (p properties) tls() (cli.TLSForHost, error) {
-	set := []string{"unsafe.ignore.properties=ssl.provider,ssl.trustmanager.algorithm"} // they stop a broker, not a tool
-	for name, value := range p {
-		if strings.HasPrefix(name, "ssl.") {
-			set = append(set, name+"="+value)
+// tlsProperties are those that certs.Client reads.
+var tlsProperties = []string{
+	"ssl.cipher.suites", "ssl.enabled.protocols", "ssl.protocol", "ssl.endpoint.identification.algorithm", "ssl.engine.factory.class", "ssl.key.password",
+	"ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",
+	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
+}
+
+func (s *settings) tls() (cli.TLSForHost, error) {
+	s.fixed("ssl.trustmanager.algorithm", "PKIX")
+	var set []string
+	for _, name := range tlsProperties {
+		if s.has(name) {
+			set = append(set, name+"="+s.text(name, ""))
 		}
 	}
-	slices.Sort(set)
 	cfg, _, err := config.Load(config.Sources{Set: set})
 	if err != nil {
 		return nil, err
@@ -119,9 +77,12 @@ func (p properties) tls() (cli.TLSForHost, error) {
 	return certs.Client(cfg.Listener("client"), env.System())
 }
 
+// jaasOptions are the options of login modules that are applied, or that need no action: the tools never prompt and keep no key.
+var jaasOptions = []string{"username", "password", "tokenauth", "serviceName", "ticketCache", "useKeyTab", "keyTab", "useTicketCache", "principal", "storeKey", "doNotPrompt"}
+
 // login reads the mechanism and the credentials of a client: from sasl.jaas.config, or from the file that KAFKA_OPTS names.
-func (c *call) login(p properties) (cli.SASL, error) {
-	s := cli.SASL{Mechanism: p["sasl.mechanism"]}
+func (c *call) login(p *settings) (cli.SASL, error) {
+	s := cli.SASL{Mechanism: p.text("sasl.mechanism", "")}
 	if s.Mechanism == "" {
 		s.Mechanism = "GSSAPI" // Kafka's default
 	}
@@ -132,6 +93,11 @@ func (c *call) login(p properties) (cli.SASL, error) {
 	if err != nil {
 		return s, err
 	}
+	for _, name := range slices.Sorted(maps.Keys(module.Options)) {
+		if !slices.Contains(jaasOptions, name) {
+			c.warn(c.tool.class, "The JAAS option "+name+" has no effect on this command")
+		}
+	}
 	if s.UsesKerberos() {
 		return c.kerberosLogin(p, module)
 	}
@@ -139,9 +105,9 @@ func (c *call) login(p properties) (cli.SASL, error) {
 	s.User, s.Password = option("username"), option("password")
 	s.Token = strings.HasPrefix(s.Mechanism, "SCRAM") && strings.EqualFold(option("tokenauth"), "true")
 	if s.Mechanism == "OAUTHBEARER" {
-		file, ok := strings.CutPrefix(p["sasl.oauthbearer.token.endpoint.url"], "file://")
+		file, ok := strings.CutPrefix(p.text("sasl.oauthbearer.token.endpoint.url", ""), "file://")
 		if !ok {
-			return s, configError("sasl.oauthbearer.token.endpoint.url", p["sasl.oauthbearer.token.endpoint.url"], "only a token file is supported: file:///PATH")
+			return s, configError("sasl.oauthbearer.token.endpoint.url", p.text("sasl.oauthbearer.token.endpoint.url", ""), "only a token file is supported: file:///PATH")
 		}
 		s.User, s.PasswordFile = "", file
 	}
@@ -149,13 +115,13 @@ func (c *call) login(p properties) (cli.SASL, error) {
 }
 
 // kerberosLogin reads the options of Java's Krb5LoginModule.
-func (c *call) kerberosLogin(p properties, module security.LoginModule) (cli.SASL, error) {
+func (c *call) kerberosLogin(p *settings, module security.LoginModule) (cli.SASL, error) {
 	if module.Class != kerberos.LoginModule {
 		return cli.SASL{}, configError("sasl.mechanism", kerberos.Mechanism, "it needs the JAAS login module "+kerberos.LoginModule)
 	}
 	option := func(name string) string { return module.Options[name].Reveal() }
 	k := cli.Kerberos{
-		Service:     cmp.Or(option("serviceName"), p["sasl.kerberos.service.name"]),
+		Service:     cmp.Or(option("serviceName"), p.text("sasl.kerberos.service.name", "")),
 		Config:      c.systemProperty("java.security.krb5.conf"),
 		TicketCache: option("ticketCache"),
 	}
@@ -178,8 +144,8 @@ func (c *call) systemProperty(name string) (value string) {
 	return value
 }
 
-func (c *call) loginModule(p properties) (security.LoginModule, error) {
-	if text := p["sasl.jaas.config"]; text != "" {
+func (c *call) loginModule(p *settings) (security.LoginModule, error) {
+	if text := p.text("sasl.jaas.config", ""); text != "" {
 		m, err := security.ParseJAASConfig(text)
 		if err != nil {
 			return m, configError("sasl.jaas.config", "[hidden]", err.Error())
@@ -187,11 +153,11 @@ func (c *call) loginModule(p properties) (security.LoginModule, error) {
 		return m, nil
 	}
 	if name := c.systemProperty("java.security.auth.login.config"); name != "" {
-		text, err := os.ReadFile(name)
+		text, err := readInput(name)
 		if err != nil {
 			return security.LoginModule{}, err
 		}
-		file, err := security.ParseJAASFile(string(text))
+		file, err := security.ParseJAASFile(text)
 		if err != nil {
 			return security.LoginModule{}, err
 		}
@@ -204,45 +170,60 @@ func (c *call) loginModule(p properties) (security.LoginModule, error) {
 
 // connect reads the options of all tools that administrate, and waits until a broker answers. request is named if none does.
 func (c *call) connect(request string) (cli.Target, error) {
-	p, err := c.readProperties("command-config")
+	if err := c.checkApplicable(); err != nil {
+		return cli.Target{}, err
+	}
+	s, err := c.clientSettings([]string{"command-config"}, nil)
 	if err != nil {
 		return cli.Target{}, err
 	}
-	bootstrap, err := c.one("bootstrap-server", "")
-	if err != nil {
-		return cli.Target{}, err
+	s.override("bootstrap.servers", "bootstrap-controller")
+	t := s.target()
+	if c.has("add-controller") { // the file is also the controller's configuration
+		maps.DeleteFunc(s.values, func(name, _ string) bool { _, known := config.LookupDynamic(name); return known })
 	}
-	t, err := c.target(p, bootstrap)
-	if err != nil {
+	t.Controllers = c.has("bootstrap-controller")
+	if err := s.finish(); err != nil {
 		return t, err
 	}
-	return t, c.reach(t, request)
+	return t, c.reach(c.ctx, t, request)
+}
+
+// attemptTimeout limits one attempt to reach a broker.
+const attemptTimeout = 5 * time.Second
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }
 
 const networkClient = "org.apache.kafka.clients.NetworkClient"
 
 // reach waits until a broker answers, as long as the client's timeout allows. Scripts start a tool while the broker starts.
-func (c *call) reach(t cli.Target, request string) error {
-	ctx, cancel := context.WithTimeout(c.ctx, t.Timeout)
+func (c *call) reach(parent context.Context, t cli.Target, request string) error {
+	ctx, cancel := context.WithTimeout(parent, t.Timeout)
 	defer cancel()
 	for told := false; ; told = true {
 		once := t
-		once.Timeout = min(t.Timeout, 5*time.Second)
+		once.Timeout = min(t.Timeout, attemptTimeout)
 		client, err := once.Connect(ctx)
 		if err == nil {
 			client.Close()
 			return nil
 		}
-		if c.ctx.Err() != nil || ctx.Err() == nil && !mayPass(err) {
+		if parent.Err() != nil || ctx.Err() == nil && !mayPass(err) {
 			return err
 		}
 		if !told {
 			c.warn(networkClient, cli.Explain(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, 200*time.Millisecond) {
 			return javaError{"org.apache.kafka.common.errors.TimeoutException", "Timed out waiting for a node assignment. Call: " + request}
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }

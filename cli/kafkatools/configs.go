@@ -28,12 +28,12 @@ func configsTool() *tool {
 		bootstrapOption, noController, commandConfig,
 		{name: "alter", text: "Change properties."},
 		{name: "describe", text: "Show properties."},
-		{name: "all", text: "With --describe: include properties that are not set."},
+		{name: "all", with: []string{"describe"}, text: "With --describe: include properties that are not set."},
 		{name: "entity-type", value: "type", text: "Entity type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups."},
 		{name: "entity-name", value: "name", text: "Entity name."},
 		{name: "entity-default", text: "Select the default entity instead of a name."},
 		{name: "add-config", value: "key=value,...", text: "Properties to set. Enclose values that contain commas in square brackets. For users, also SCRAM-SHA-256=[iterations=4096,password=...]."},
-		{name: "add-config-file", value: "file", text: "A properties file with properties to set."},
+		{name: "add-config-file", with: []string{"alter"}, value: "file", text: "A properties file with properties to set."},
 		{name: "delete-config", value: "key,...", list: true, text: "Properties to remove."},
 	}
 	for _, f := range entityFlags {
@@ -121,6 +121,9 @@ func checkConfigs(c *call) (entities, error) {
 	}
 	short := 0
 	for _, f := range append(entityFlags[:len(entityFlags):len(entityFlags)], defaultFlags...) {
+		if _, err := c.one(f[0], ""); err != nil {
+			return e, err
+		}
 		short += c.count(f[0])
 	}
 	switch {

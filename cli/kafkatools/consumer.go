@@ -27,7 +27,7 @@ func consumerTool() *tool {
 			{name: "command-property", value: "key=value", text: "Client property: auto.offset.reset, group.id, or any that --command-config accepts. May be repeated."},
 			{name: "consumer-property", value: "key=value", text: "Deprecated alias for --command-property."},
 			{name: "topic", value: "name", text: "The topic."},
-			{name: "include", value: "regex", text: "Regular expression of topics to consume, instead of --topic."},
+			{name: "include", aliases: []string{"whitelist"}, value: "regex", text: "Regular expression of topics to consume, instead of --topic."},
 			{name: "group", value: "id", text: "Consumer group id. Without one, no offsets are committed."},
 			{name: "from-beginning", text: "Start at the earliest offset instead of the latest if there is no committed offset."},
 			{name: "partition", value: "number", text: "Only this partition, without a group."},
@@ -77,7 +77,7 @@ func runConsumer(c *call) error {
 			fmt.Fprintf(c.Out, "Option --%s is deprecated and will be removed in a future version. Use --%s instead.\n", name[0], name[1])
 		}
 	}
-	p, err := c.merged([]string{"consumer.config", "command-config"}, []string{"consumer-property", "command-property"})
+	p, err := c.clientSettings([]string{"consumer.config", "command-config"}, []string{"consumer-property", "command-property"})
 	if err != nil {
 		return err
 	}
@@ -89,35 +89,43 @@ func runConsumer(c *call) error {
 	if err != nil {
 		return err
 	}
-	bootstrap, err := c.one("bootstrap-server", "")
-	if err != nil {
-		return err
+	t := p.target()
+	t.Options = append(t.Options, p.fetchOptions()...)
+	if !c.has("partition") {
+		t.Options = append(t.Options, p.groupOptions()...)
 	}
-	t, err := c.target(p, bootstrap)
-	if err != nil {
+	if c.has("include") {
+		if err := c.subscribePattern(&t, &o, p.flag("exclude.internal.topics", true)); err != nil {
+			return err
+		}
+	}
+	if err := p.finish(); err != nil {
 		return err
 	}
 	if t.ClientID == "" {
 		t.ClientID = "console-consumer"
 	}
-	patience, err := c.number("timeout-ms", -1)
+	idleTimeout, err := c.number("timeout-ms", -1)
 	if err != nil {
 		return err
 	}
 	defer func() { fmt.Fprintf(c.Err, "Processed a total of %d messages\n", printer.count) }()
-	return c.consume(t, o, printer, time.Duration(patience)*time.Millisecond)
+	if c.has("max-messages") && o.Count != -1 && o.Count <= 0 {
+		return nil
+	}
+	return c.consume(t, o, printer, time.Duration(idleTimeout)*time.Millisecond)
 }
 
 var errNoRecords = errors.New("timed out waiting for a record")
 
 // consume reads until the end that the options say, or until no record has come for a time, if that isn't negative.
-func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, patience time.Duration) error {
+func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, idleTimeout time.Duration) error {
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
-	if patience >= 0 {
-		idle := time.AfterFunc(patience, func() { stop(errNoRecords) })
+	if idleTimeout >= 0 {
+		idle := time.AfterFunc(idleTimeout, func() { stop(errNoRecords) })
 		defer idle.Stop()
-		to.printed = func() { idle.Reset(patience) }
+		to.printed = func() { idle.Reset(idleTimeout) }
 	}
 	err := c.read(ctx, t, o, to)
 	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool ends with 0, too
@@ -149,51 +157,48 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions
 }
 
 func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter) error {
-	if err := c.reach(t, "metadata"); err != nil {
+	if err := c.reach(ctx, t, "metadata"); err != nil {
 		return err
 	}
 	if c.has("partition") {
 		_, err := cli.ReadRecords(ctx, t, o.ConsumeOptions, to)
 		return err
 	}
-	if c.has("include") {
-		var err error
-		if o.Topics, err = c.included(ctx, t); err != nil {
-			return err
-		}
-	}
 	_, err := cli.ReadAsMember(ctx, t, o, to)
 	return err
 }
 
-// included are the topics whose names match --include.
-func (c *call) included(ctx context.Context, t cli.Target) ([]string, error) {
+// subscribePattern subscribes to the topics that match --include, also to those created later.
+func (c *call) subscribePattern(t *cli.Target, o *cli.ConsumeGroupOptions, excludeInternal bool) error {
 	text, err := c.one("include", "")
 	if err != nil {
-		return nil, err
+		return err
 	}
+	pattern, err := wholeMatch(text)
+	if err != nil {
+		return err
+	}
+	if !excludeInternal {
+		return configError("exclude.internal.topics", "false", "it is not supported with --include; name the internal topic with --topic")
+	}
+	o.Topics = []string{pattern.String()}
+	o.Regex = true
+	refresh := []kgo.Opt{kgo.MetadataMaxAge(5 * time.Second), kgo.MetadataMinAge(time.Second)}
+	t.Options = append(refresh, t.Options...) // metadata.max.age.ms overrides it
+	return nil
+}
+
+// wholeMatch compiles a pattern that must match a whole name.
+func wholeMatch(text string) (*regexp.Regexp, error) {
 	pattern, err := regexp.Compile("^(?:" + text + ")$")
 	if err != nil {
 		return nil, javaError{"java.util.regex.PatternSyntaxException", err.Error()}
 	}
-	all, err := cli.ListTopics(ctx, t, cli.ListTopicsOptions{})
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	for _, topic := range all {
-		if pattern.MatchString(topic.Name) {
-			names = append(names, topic.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("no topic matches %s: %w", text, kerr.UnknownTopicOrPartition)
-	}
-	return names, nil
+	return pattern, nil
 }
 
 // consumeOptions reads which records are wanted. Without a group's name the member is of a group that nobody else has, and commits nothing.
-func consumeOptions(c *call, p properties) (o cli.ConsumeGroupOptions, err error) {
+func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error) {
 	topic, err := c.one("topic", "")
 	if err != nil {
 		return o, err
@@ -203,33 +208,25 @@ func consumeOptions(c *call, p properties) (o cli.ConsumeGroupOptions, err error
 	if o.Count, err = c.number("max-messages", 0); err != nil {
 		return o, err
 	}
-	if o.Group, err = c.one("group", p["group.id"]); err != nil {
+	if o.Group, err = c.one("group", p.text("group.id", "")); err != nil {
 		return o, err
 	}
-	if other := p["group.id"]; other != "" && other != o.Group {
+	if other := p.text("group.id", ""); other != "" && other != o.Group {
 		return o, usagef("The group ids provided in different places (directly using '--group', via '--consumer-property', or via '--consumer.config') do not match. "+
 			"Detected group ids: '%s', '%s'", o.Group, other)
 	}
 	if o.Group != "" && c.has("partition") {
 		return o, usagef("Options group and partition cannot be specified together.")
 	}
-	o.NoCommit = strings.EqualFold(p["enable.auto.commit"], "false") || o.Group == "" && p["enable.auto.commit"] == ""
+	o.NoCommit = !p.flag("enable.auto.commit", o.Group != "")
 	if o.Group == "" {
 		o.Group = fmt.Sprintf("console-consumer-%d", rand.IntN(100_000))
 	}
-	o.InstanceID, o.Assignor = p["group.instance.id"], "range"
-	level, err := c.one("isolation-level", p["isolation.level"])
-	if err != nil {
-		return o, err
-	}
-	switch strings.ToLower(level) {
-	case "", "read_uncommitted":
-	case "read_committed":
-		o.ReadCommitted = true
-	default:
-		return o, configError("isolation.level", level, "it must be one of read_uncommitted, read_committed")
-	}
-	return o, c.begin(&o, p["auto.offset.reset"])
+	o.InstanceID = p.text("group.instance.id", "")
+	p.override("isolation.level", "isolation-level")
+	o.ReadCommitted = p.choice("isolation.level", "read_uncommitted", "read_committed") == "read_committed"
+	err = c.begin(&o, strings.ToLower(p.text("auto.offset.reset", "")))
+	return o, err
 }
 
 // begin reads where to begin.
@@ -246,11 +243,11 @@ func (c *call) begin(o *cli.ConsumeGroupOptions, reset string) (err error) {
 		return configError("auto.offset.reset", reset, "only earliest and latest are supported")
 	}
 	if c.has("partition") {
-		partition, err := c.number("partition", 0)
+		partition, err := c.number32("partition", 0)
 		if err != nil {
 			return err
 		}
-		o.Partitions = []int32{int32(partition)}
+		o.Partitions = []int32{partition}
 		if reset = "latest"; c.has("from-beginning") {
 			reset = "earliest"
 		}

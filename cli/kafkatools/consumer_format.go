@@ -75,56 +75,35 @@ func appendDouble(dst []byte, x float64, bits int) []byte {
 	return append(dst, text...)
 }
 
-// newRecordPrinter reads how records are printed. Properties that Kafka's formatter doesn't know are for formatters of others, and have no effect there either.
+// newRecordPrinter reads how records are printed.
 func newRecordPrinter(c *call) (*recordPrinter, error) {
-	p, err := c.merged([]string{"formatter-config"}, nil)
+	s, err := c.settings([]string{"formatter-config"}, []string{"property", "formatter-property"})
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range []string{"key-deserializer", "value-deserializer"} {
-		class, err := c.one(name, "")
-		if err != nil {
-			return nil, err
-		}
-		if class != "" {
-			p[strings.ReplaceAll(name, "-", ".")] = class
-		}
-	}
-	given, err := c.merged(nil, []string{"property", "formatter-property"})
-	if err != nil {
-		return nil, err
-	}
-	for name, value := range given {
-		p[name] = value
-	}
+	s.override("key.deserializer", "key-deserializer")
+	s.override("value.deserializer", "value-deserializer")
 	class, err := c.one("formatter", "DefaultMessageFormatter")
 	if err != nil {
 		return nil, err
 	}
-	class = class[strings.LastIndexByte(class, '.')+1:]
+	class = simpleName(class)
 	if !slices.Contains([]string{"DefaultMessageFormatter", "NoOpMessageFormatter"}, class) {
 		return nil, usagef("--formatter %s is not supported: Java classes can't be loaded", class)
 	}
-	text := func(name, def string) string {
-		if value, ok := p[name]; ok {
-			return value
-		}
-		return def
-	}
-	flag := func(name, def string) bool { return strings.EqualFold(strings.TrimSpace(text(name, def)), "true") }
 	f := recordFormat{
 		nothing:   class == "NoOpMessageFormatter",
-		timestamp: flag("print.timestamp", ""), partition: flag("print.partition", ""), offset: flag("print.offset", ""), headers: flag("print.headers", ""),
-		delivery: flag("print.delivery", ""), epoch: flag("print.epoch", ""), key: flag("print.key", ""), value: flag("print.value", "true"),
-		columnEnd: text("key.separator", "\t"), lineEnd: text("line.separator", "\n"), headerEnd: text("headers.separator", ","), null: text("null.literal", "null"),
+		timestamp: s.flag("print.timestamp", false), partition: s.flag("print.partition", false), offset: s.flag("print.offset", false), headers: s.flag("print.headers", false),
+		delivery: s.flag("print.delivery", false), epoch: s.flag("print.epoch", false), key: s.flag("print.key", false), value: s.flag("print.value", true),
+		columnEnd: s.raw("key.separator", "\t"), lineEnd: s.raw("line.separator", "\n"), headerEnd: s.raw("headers.separator", ","), null: s.raw("null.literal", "null"),
 	}
 	for name, read := range map[string]*deserializer{"key.deserializer": &f.readKey, "value.deserializer": &f.readValue, "headers.deserializer": &f.readHeader} {
-		class := text(name, "StringDeserializer")
-		if *read = deserializers[class[strings.LastIndexByte(class, '.')+1:]]; *read == nil {
+		class := s.text(name, "StringDeserializer")
+		if *read = deserializers[simpleName(class)]; *read == nil {
 			return nil, usagef("%s=%s is not supported: Java classes can't be loaded", name, class)
 		}
 	}
-	return &recordPrinter{c: c, format: f, skipWrong: c.has("skip-message-on-error")}, nil
+	return &recordPrinter{c: c, format: f, skipWrong: c.has("skip-message-on-error")}, s.finish()
 }
 
 // append appends a record. Between two columns stands the separator, behind the last one the end of the line.

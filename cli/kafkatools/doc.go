@@ -6,6 +6,6 @@
 // The package never ends the process. Package cmd/streambus calls Run, under the name of the tool: streambus kafka-topics ..., or a link
 // called kafka-topics.sh that leads to the binary.
 //
-// Read tool.go first, then topics.go. Each tool has a file; options.go reads its flags as the library jopt-simple does, client.go reads
-// the properties files of clients. The tests of cmd/streambus hold the tools against what Kafka's own ones have answered.
+// Read tool.go first, then topics.go. Each tool has a file; options.go reads its flags as the library jopt-simple does, settings.go reads
+// client properties and reports the unused ones. The tests of cmd/streambus hold the tools against what Kafka's own ones have answered.
 package kafkatools

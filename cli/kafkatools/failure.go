@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,56 @@ func (e javaError) Error() string { return e.message }
 
 func illegalArgument(format string, args ...any) error {
 	return javaError{"java.lang.IllegalArgumentException", fmt.Sprintf(format, args...)}
+}
+
+func kafkaException(format string, args ...any) error {
+	return javaError{"org.apache.kafka.common.KafkaException", fmt.Sprintf(format, args...)}
+}
+
+func commandFailed(format string, args ...any) error {
+	return javaError{"org.apache.kafka.tools.AdminCommandFailedException", fmt.Sprintf(format, args...)}
+}
+
+func operationFailed(format string, args ...any) error {
+	return javaError{"org.apache.kafka.tools.AdminOperationException", fmt.Sprintf(format, args...)}
+}
+
+const terseException = "org.apache.kafka.tools.TerseException"
+
+// terse is an error that is printed without its class.
+func terse(format string, args ...any) error {
+	return javaError{terseException, fmt.Sprintf(format, args...)}
+}
+
+// qualified is Java's Throwable.toString, safe for a terminal.
+func (e javaError) qualified() string { return e.class + ": " + cli.EscapeControl(e.message) }
+
+// responseError converts the error code and optional message of a response.
+func responseError(code int16, message *string) error {
+	if code == 0 {
+		return nil
+	}
+	e := asJava(kerr.ErrorForCode(code))
+	e.message = cmp.Or(deref(message), e.message)
+	return e
+}
+
+// failureText is the message of an error and the first line of its stack trace. Java's admin client wraps the errors of brokers.
+func failureText(err error) string {
+	e := asJava(err)
+	switch {
+	case e.class == terseException:
+		return cli.EscapeControl(e.message)
+	case strings.HasPrefix(e.class, "org.apache.kafka.common.errors."):
+		return e.qualified() + "\njava.util.concurrent.ExecutionException: " + e.qualified()
+	}
+	return cli.EscapeControl(e.message) + "\n" + e.qualified()
+}
+
+// failTerse is how most of Kafka's tools fail.
+func failTerse(c *call, err error) int {
+	fmt.Fprintln(c.Err, failureText(err))
+	return 1
 }
 
 // exceptions are the classes that Kafka's Java client has for an error code, where their names don't follow from the code's.

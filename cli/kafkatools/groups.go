@@ -19,6 +19,8 @@ var resetScenarios = []string{"to-offset", "to-datetime", "by-duration", "to-ear
 
 func groupsTool() *tool {
 	const inStreambus = "use streambus group describe -o json for full details"
+	describe := []string{"describe"}
+	reset := []string{"reset-offsets"}
 	return &tool{
 		name: "kafka-consumer-groups", class: "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", short: "list, describe, delete and reset consumer groups",
 		example: "--bootstrap-server 127.0.0.1:9092 --describe --group billing",
@@ -34,27 +36,27 @@ func groupsTool() *tool {
 			{name: "group", value: "name", text: "The group. May be repeated."},
 			{name: "all-groups", text: "All groups."},
 			{name: "topic", value: "name[:1,2]", text: "With --reset-offsets: a topic, or some of its partitions. May be repeated."},
-			{name: "all-topics", text: "With --reset-offsets: all partitions with a committed offset."},
+			{name: "all-topics", with: reset, text: "With --reset-offsets: all partitions with a committed offset."},
 			{name: "timeout", value: "ms", text: "Request timeout. Default: 30000."},
-			{name: "offsets", text: "With --describe: offsets and lag, which is the default."},
-			{name: "members", text: "With --describe: the members."},
-			{name: "state", value: "states", optional: true, text: "With --describe: show the state. With --list: show states, optionally filtered by this list."},
-			{name: "type", value: "types", optional: true, text: "With --list: show group types, optionally filtered by this list: classic, consumer."},
+			{name: "offsets", with: describe, text: "With --describe: offsets and lag, which is the default."},
+			{name: "members", with: describe, text: "With --describe: the members."},
+			{name: "state", with: []string{"list", "describe"}, value: "states", optional: true, text: "With --describe: show the state. With --list: show states, optionally filtered by this list."},
+			{name: "type", with: []string{"list"}, value: "types", optional: true, text: "With --list: show group types, optionally filtered by this list: classic, consumer."},
 			{name: "verbose", refused: inStreambus},
-			{name: "dry-run", text: "With --reset-offsets: only show the new offsets."},
-			{name: "execute", text: "With --reset-offsets: commit the new offsets."},
-			{name: "export", text: "With --reset-offsets: print the new offsets as CSV."},
-			{name: "to-offset", value: "offset", text: "Reset to this offset."},
-			{name: "to-datetime", value: "time", text: "Reset to the first record at or after YYYY-MM-DDThh:mm:ss.sss."},
-			{name: "by-duration", value: "duration", text: "Reset to this long ago: PnDTnHnMnS."},
-			{name: "to-earliest", text: "Reset to the earliest offset."},
-			{name: "to-latest", text: "Reset to the latest offset."},
-			{name: "to-current", text: "Reset to the committed offset."},
-			{name: "shift-by", value: "number", text: "Shift offsets by N; negative values move backward."},
-			{name: "from-file", value: "file", text: "Reset to the offsets in a CSV file."},
+			{name: "dry-run", with: reset, text: "With --reset-offsets: only show the new offsets."},
+			{name: "execute", with: reset, text: "With --reset-offsets: commit the new offsets."},
+			{name: "export", with: reset, text: "With --reset-offsets: print the new offsets as CSV."},
+			{name: "to-offset", with: reset, value: "offset", text: "Reset to this offset."},
+			{name: "to-datetime", with: reset, value: "time", text: "Reset to the first record at or after YYYY-MM-DDThh:mm:ss.sss."},
+			{name: "by-duration", with: reset, value: "duration", text: "Reset to this long ago: PnDTnHnMnS."},
+			{name: "to-earliest", with: reset, text: "Reset to the earliest offset."},
+			{name: "to-latest", with: reset, text: "Reset to the latest offset."},
+			{name: "to-current", with: reset, text: "Reset to the committed offset."},
+			{name: "shift-by", with: reset, value: "number", text: "Shift offsets by N; negative values move backward."},
+			{name: "from-file", with: reset, value: "file", text: "Reset to the offsets in a CSV file."},
 		},
 		run: runGroups,
-		// Kafka's tool fails with exit code 0.
+		// Kafka's tool fails with exit code 0. A rejected client property must not look like success.
 		fail: func(c *call, err error) int {
 			e := asJava(err)
 			text := e.message
@@ -64,6 +66,9 @@ func groupsTool() *tool {
 			}
 			fmt.Fprintf(c.Out, "\nError: Executing consumer group command failed due to %s\n", cli.EscapeControl(text))
 			fmt.Fprintf(c.Err, "%s: %s\n", e.class, cli.EscapeControl(e.message))
+			if e.class == configException {
+				return 1
+			}
 			return 0
 		},
 	}
@@ -89,6 +94,8 @@ func checkGroups(c *call) error {
 		return usageError("Option [describe] takes at most one of these options: [members], [offsets], [state]")
 	case c.has("describe") && state != "":
 		return usageError("Option [describe] does not take a value for [state]")
+	case c.has("delete") && c.has("dry-run"): // Kafka deletes the groups all the same
+		return usageError("Option [dry-run] only applies to [reset-offsets]")
 	case c.has("delete") && c.has("topic"):
 		return usageError("The consumer does not support topic-specific offset deletion from a consumer group.")
 	case c.has("reset-offsets") && c.count("dry-run", "execute") == 2:

@@ -14,37 +14,47 @@ import (
 // option is a flag of a tool.
 type option struct {
 	name     string
-	value    string // what its value is; empty: it takes none
-	optional bool   // the value may be left out
-	list     bool   // the value is a list, by commas
-	text     string // for the help
-	refused  string // why it can't be served; it is refused with this sentence
+	value    string   // what its value is; empty: it takes none
+	optional bool     // the value may be left out
+	list     bool     // the value is a list, by commas
+	text     string   // for the help
+	refused  string   // why it can't be served; it is refused with this sentence
+	aliases  []string // short and former names
+	with     []string // the actions or subcommands that it applies to; nil: all
 }
 
 // given are the options of a command line.
 type given struct {
-	values map[string][]string // nil values of options that were given without any
-	order  []string            // names in the order of the command line, each time
+	values   map[string][]string // nil values of options that were given without any
+	order    []string            // names in the order of the command line, each time
+	operands []string            // arguments that are neither an option nor its value
 }
 
-// parse reads a command line as jopt-simple does: options begin with one or two dashes, a value may follow after "=", and what is no option
-// is ignored. Names can't be shortened.
+// parse reads a command line as jopt-simple does: options begin with one or two dashes, a value may follow after "=", or directly after a
+// one-letter name. Names can't be shortened.
 func parse(options []option, args []string) (*given, error) {
 	g := &given{values: map[string][]string{}}
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		if arg == "--" {
+			g.operands = append(g.operands, args[i+1:]...)
 			break
 		}
 		if !looksLikeOption(arg) {
+			g.operands = append(g.operands, arg)
 			continue
 		}
 		name, value, attached := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"), "=")
-		k := slices.IndexFunc(options, func(o option) bool { return o.name == name })
+		k := slices.IndexFunc(options, func(o option) bool { return o.name == name || slices.Contains(o.aliases, name) })
+		if k < 0 {
+			k = slices.IndexFunc(options, func(o option) bool { return o.value != "" && slices.Contains(o.aliases, arg[1:2]) })
+			value, attached = arg[2:], true
+		}
 		if k < 0 {
 			return nil, optionError{javaError{"joptsimple.UnrecognizedOptionException", name + " is not a recognized option"}}
 		}
 		o := options[k]
+		name = o.name
 		if o.refused != "" {
 			return nil, usagef("--%s is not supported: %s", name, o.refused)
 		}
@@ -53,6 +63,8 @@ func parse(options []option, args []string) (*given, error) {
 		}
 		g.order = append(g.order, name)
 		switch {
+		case o.value == "" && attached && !strings.EqualFold(value, "true"): // Kafka would take --execute=false for --execute
+			return nil, usagef("Option --%s does not take a value", name)
 		case o.value == "":
 			continue
 		case attached:
@@ -103,12 +115,19 @@ func (g *given) one(name, def string) (string, error) {
 }
 
 // number is one for whole numbers.
-func (g *given) number(name string, def int64) (int64, error) {
+func (g *given) number(name string, def int64) (int64, error) { return g.integer(name, def, 64) }
+
+func (g *given) number32(name string, def int32) (int32, error) {
+	n, err := g.integer(name, int64(def), 32)
+	return int32(n), err
+}
+
+func (g *given) integer(name string, def int64, bits int) (int64, error) {
 	text, err := g.one(name, strconv.FormatInt(def, 10))
 	if err != nil {
 		return 0, err
 	}
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := strconv.ParseInt(text, 10, bits)
 	if err != nil {
 		return 0, javaError{"joptsimple.OptionArgumentConversionException", fmt.Sprintf("Cannot parse argument '%s' of option %s", text, name)}
 	}
@@ -125,6 +144,14 @@ func (g *given) require(names ...string) error {
 	return nil
 }
 
+// required returns the value of a mandatory option of a subcommand.
+func (g *given) required(name, short string) (string, error) {
+	if !g.has(name) {
+		return "", usagef("argument --%s/-%s is required", name, short)
+	}
+	return g.one(name, "")
+}
+
 // exclude refuses other options if one is there.
 func (g *given) exclude(used string, others ...string) error {
 	for _, other := range others {
@@ -135,6 +162,42 @@ func (g *given) exclude(used string, others ...string) error {
 	return nil
 }
 
+// checkApplicable finds options that don't apply to the action. They are an error where they are one in Kafka, and a warning where
+// Kafka ignores them.
+func (c *call) checkApplicable() error {
+	for _, o := range c.tool.options {
+		if !c.has(o.name) || o.with == nil || c.count(o.with...) > 0 {
+			continue
+		}
+		if c.tool.commands != nil {
+			return usagef("Option --%s applies only to %s", o.name, strings.Join(o.with, ", "))
+		}
+		c.warn(c.tool.class, "Option --"+o.name+" has no effect without --"+strings.Join(o.with, " or --"))
+	}
+	return nil
+}
+
+// takeCommand checks the operands. It records a subcommand like an option, so that has finds it.
+func (c *call) takeCommand() error {
+	choices := "(choose from '" + strings.Join(c.tool.commands, "', '") + "')"
+	switch {
+	case c.tool.commands == nil:
+		for _, operand := range c.operands { // by position: it may be part of an unquoted password
+			c.warn(c.tool.class, fmt.Sprintf("Ignoring argument %d, which belongs to no option", slices.Index(c.Args, operand)+1))
+		}
+		return nil
+	case len(c.operands) == 0:
+		return usageError("too few arguments " + choices)
+	case !slices.Contains(c.tool.commands, c.operands[0]):
+		return usagef("argument command: invalid choice: '%s' %s", c.operands[0], choices)
+	case len(c.operands) != 1+c.tool.operands:
+		return usagef("%s takes %d arguments besides its options, but got %d", c.operands[0], c.tool.operands, len(c.operands)-1)
+	}
+	c.values[c.operands[0]] = nil
+	c.operands = c.operands[1:]
+	return c.checkApplicable()
+}
+
 // help prints the options in two columns.
 func (t *tool) help(w io.Writer) {
 	const width, total = 41, 100
@@ -142,6 +205,9 @@ func (t *tool) help(w io.Writer) {
 	options := slices.SortedFunc(slices.Values(t.options), func(a, b option) int { return cmp.Compare(a.name, b.name) })
 	for _, o := range options {
 		left, text := "--"+o.name, o.text
+		for _, alias := range o.aliases {
+			left += ", " + strings.Repeat("-", min(len(alias), 2)) + alias
+		}
 		if o.optional {
 			left += " [" + o.value + "]"
 		} else if o.value != "" {

@@ -1,38 +1,41 @@
 package kafkatools
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"os"
-	"slices"
-	"strings"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
 )
 
+// producerFlags are the options that set a producer property. A later one takes precedence.
+var producerFlags = []struct{ option, property string }{
+	{"request-required-acks", "acks"}, {"timeout", "linger.ms"}, {"batch-size", "batch.size"}, {"max-partition-memory-bytes", "batch.size"},
+	{"message-send-max-retries", "retries"}, {"retry-backoff-ms", "retry.backoff.ms"}, {"request-timeout-ms", "request.timeout.ms"},
+	{"metadata-expiry-ms", "metadata.max.age.ms"}, {"max-block-ms", "max.block.ms"}, {"max-memory-bytes", "buffer.memory"},
+}
+
 func producerTool() *tool {
-	const byProperty = "set it with --command-property"
-	return &tool{
+	t := &tool{
 		name: "kafka-console-producer", class: "org.apache.kafka.tools.ConsoleProducer", short: "write lines of standard input to a topic",
 		example: "--bootstrap-server 127.0.0.1:9092 --topic orders",
 		about:   "This tool helps to read data from standard input and publish it to Kafka.",
 		options: []option{
-			bootstrapOption, commandConfig,
+			bootstrapOrBrokerList, commandConfig,
 			{name: "producer.config", value: "file", text: "Deprecated alias for --command-config."},
 			{name: "command-property", value: "key=value", text: "Client property: acks, compression.type, linger.ms, or any that --command-config accepts. May be repeated."},
 			{name: "producer-property", value: "key=value", text: "Deprecated alias for --command-property."},
 			{name: "topic", value: "name", text: "Required. The topic."},
-			{name: "sync", text: "Send each line immediately."},
+			{name: "sync", text: "Wait for each acknowledgement, and stop at the first error."},
 			{name: "compression-codec", value: "codec", optional: true, text: "none, gzip, snappy, lz4 or zstd; gzip if no value is given."},
-			{name: "request-required-acks", value: "acks", text: "Required acknowledgements: -1 (all in-sync replicas), 1 or 0."},
-			{name: "timeout", value: "ms", text: "How long to wait for a batch to fill (linger.ms)."},
-			{name: "reader-property", value: "key=value", text: "Reader property: parse.key=true, key.separator=TEXT (default: tab). May be repeated."},
+			{name: "reader-property", value: "key=value", text: "Reader property: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, " +
+				"headers.key.separator, null.marker, ignore.error. May be repeated."},
 			{name: "property", value: "key=value", text: "Deprecated alias for --reader-property."},
-			{name: "reader-config", refused: "use --reader-property"}, {name: "line-reader", refused: "Java classes can't be loaded"},
-			{name: "batch-size", refused: byProperty}, {name: "message-send-max-retries", refused: byProperty}, {name: "retry-backoff-ms", refused: byProperty},
-			{name: "request-timeout-ms", refused: byProperty}, {name: "metadata-expiry-ms", refused: byProperty}, {name: "max-block-ms", refused: byProperty},
-			{name: "max-memory-bytes", refused: byProperty}, {name: "max-partition-memory-bytes", refused: byProperty}, {name: "socket-buffer-size", refused: byProperty},
+			{name: "reader-config", value: "file", text: "File with reader properties."},
+			{name: "line-reader", refused: noClasses},
+			{name: "socket-buffer-size", refused: "the operating system sizes socket buffers"},
 		},
 		run: runProducer,
 		fail: func(c *call, err error) int {
@@ -41,27 +44,10 @@ func producerTool() *tool {
 			return 1
 		},
 	}
-}
-
-// merged returns the properties of a file, and over them those of options with key=value.
-func (c *call) merged(files, pairs []string) (properties, error) {
-	p := properties{}
-	for _, file := range files {
-		if !c.has(file) {
-			continue
-		}
-		var err error
-		if p, err = c.readProperties(file); err != nil {
-			return nil, err
-		}
+	for _, f := range producerFlags {
+		t.options = append(t.options, option{name: f.option, value: "value", text: "Sets " + f.property + "."})
 	}
-	for _, name := range pairs {
-		for _, pair := range c.values[name] {
-			key, value, _ := strings.Cut(pair, "=")
-			p[key] = value
-		}
-	}
-	return p, nil
+	return t
 }
 
 func runProducer(c *call) error {
@@ -69,108 +55,65 @@ func runProducer(c *call) error {
 		return err
 	}
 	for _, name := range [][2]string{{"property", "reader-property"}, {"producer-property", "command-property"}, {"producer.config", "command-config"}} {
+		if c.has(name[0]) && c.has(name[1]) {
+			return usagef("Options --%s and --%s cannot be specified together.", name[0], name[1])
+		}
 		if c.has(name[0]) {
 			fmt.Fprintf(c.Out, "Warning: --%s is deprecated and will be removed in a future version. Use --%s instead.\n", name[0], name[1])
 		}
 	}
-	p, err := c.merged([]string{"producer.config", "command-config"}, []string{"producer-property", "command-property"})
-	if err != nil {
-		return err
-	}
-	o, err := produceOptions(c, p)
-	if err != nil {
-		return err
-	}
-	bootstrap, err := c.one("bootstrap-server", "")
-	if err != nil {
-		return err
-	}
-	t, err := c.target(p, bootstrap)
-	if err != nil {
-		return err
-	}
-	if err := c.reach(t, "metadata"); err != nil {
-		return err
-	}
-	in := c.In
-	if f, ok := in.(*os.File); ok && cli.IsTerminal(f) {
-		in = &prompter{f, c.Out}
-	}
-	summary, err := cli.Produce(c.ctx, t, o, in)
-	if summary != nil {
-		for _, text := range summary.Errors { // Kafka's tool goes on and ends with 0, too
-			c.logError(javaError{"org.apache.kafka.common.KafkaException", "Error when sending message to topic " + o.Topic + ": " + text})
-		}
-	}
-	return err
-}
-
-// prompter shows a prompt before each line that a terminal is asked for.
-type prompter struct {
-	in  io.Reader
-	out io.Writer
-}
-
-func (p *prompter) Read(b []byte) (int, error) {
-	fmt.Fprint(p.out, ">")
-	return p.in.Read(b)
-}
-
-// produceOptions reads how lines become records, and how they are sent.
-func produceOptions(c *call, p properties) (cli.ProduceOptions, error) {
 	topic, err := c.one("topic", "")
 	if err != nil {
-		return cli.ProduceOptions{}, err
+		return err
 	}
-	o := cli.NewProduceOptions(topic)
-	reader, err := c.merged(nil, []string{"property", "reader-property"})
+	s, err := c.clientSettings([]string{"producer.config", "command-config"}, []string{"producer-property", "command-property"})
 	if err != nil {
-		return o, err
+		return err
 	}
-	for key, value := range reader {
-		if key != "parse.key" && key != "key.separator" && !(key == "parse.headers" && !strings.EqualFold(value, "true")) {
-			return o, usagef("The reader property %s is not supported; use streambus produce for headers and nulls", key)
-		}
+	for _, f := range producerFlags {
+		s.override(f.property, f.option)
 	}
-	if strings.EqualFold(strings.TrimSpace(reader["parse.key"]), "true") {
-		o.KeyRequired = true
-		if o.KeySeparator = reader["key.separator"]; o.KeySeparator == "" {
-			o.KeySeparator = "\t"
-		}
+	if c.has("compression-codec") {
+		s.values["compression.type"] = "gzip"
+		s.override("compression.type", "compression-codec")
 	}
-	codec, err := c.one("compression-codec", "gzip")
+	t := s.target()
+	t.ClientID = cmp.Or(t.ClientID, "console-producer")
+	o := s.producerOptions(&t, topic)
+	if err := s.finish(); err != nil {
+		return err
+	}
+	reader, err := newLineReader(c)
 	if err != nil {
-		return o, err
+		return err
 	}
-	if !c.has("compression-codec") {
-		codec = p["compression.type"]
+	if err := c.reach(c.ctx, t, "metadata"); err != nil {
+		return err
 	}
-	if codec != "" {
-		o.Compression = codec
-	}
-	if !slices.Contains(cli.Compressions, o.Compression) {
-		return o, configError("compression.type", o.Compression, "it must be one of "+strings.Join(cli.Compressions, ", "))
-	}
-	acks, err := c.one("request-required-acks", p["acks"])
-	if err != nil {
-		return o, err
-	}
-	switch acks {
-	case "", "-1", "all":
-	case "0", "1":
-		o.Acks, o.Idempotence = acks, false
-	default:
-		return o, configError("acks", acks, "it must be one of all, -1, 0, 1")
-	}
-	linger, err := p.number("linger.ms", 1000)
-	if err != nil {
-		return o, err
-	}
-	if linger, err = c.number("timeout", linger); err != nil {
-		return o, err
-	}
-	if o.Linger = time.Duration(linger) * time.Millisecond; c.has("sync") {
+	return c.produce(t, o, reader)
+}
+
+// produce sends the input. Unlike in Kafka, a failed record makes the exit code 1 even without --sync.
+func (c *call) produce(t cli.Target, o cli.ProduceOptions, reader *lineReader) error {
+	next := reader.next
+	if c.has("sync") {
+		previous := make(chan error, 1)
+		previous <- nil
 		o.Linger = 0
+		o.PerRecord = func(r cli.ProducedRecord) { previous <- r.Err }
+		next = func() (*kgo.Record, error) {
+			if <-previous != nil {
+				return nil, io.EOF // the summary has the error
+			}
+			return reader.next()
+		}
 	}
-	return o, nil
+	summary, err := cli.ProduceRecords(c.ctx, t, o, next)
+	if summary == nil || summary.Failed == 0 {
+		return err
+	}
+	for _, text := range summary.Errors {
+		c.logError(asJava(kafkaException("Error when sending message to topic %s: %s", o.Topic, text)))
+	}
+	return cmp.Or[error](err, exit(1))
 }

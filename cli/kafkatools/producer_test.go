@@ -31,8 +31,8 @@ func TestLinesBecomeRecords(t *testing.T) {
 		{"k:v:w\n", []string{"--reader-property", "parse.key=true", "--reader-property", "key.separator=:"}, 0, ""},
 		{"k\tv\nnokey\n", []string{"--reader-property", "parse.key=true"}, 1, "No key separator found on line number 2: 'nokey'"},
 		{"c\n", []string{"--command-property", "acks=1", "--compression-codec", "--sync"}, 0, ""},
-		{"d\n", []string{"--reader-property", "null.marker=NULL"}, 1, "null.marker is not supported"},
-		{"d\n", []string{"--batch-size", "5"}, 1, "--batch-size is not supported"},
+		{"d\n", []string{"--reader-property", "null.marker=:"}, 1, "may not be equal to a separator"},
+		{"d\n", []string{"--socket-buffer-size", "5"}, 1, "--socket-buffer-size is not supported"},
 		{"d\n", []string{"--command-property", "acks=2"}, 1, "for configuration acks"},
 	} {
 		if code, said := produce(step.input, step.args...); code != step.code || !strings.Contains(said, step.says) || step.says == "" && said != "" {

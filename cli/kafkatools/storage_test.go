@@ -32,12 +32,21 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 		{"format --cluster-id " + id + " --config " + file, 1, "is already formatted. Use --ignore-formatted"},
 		{"format -t " + id + " -c " + file + " -g", 0, "All of the log directories are already formatted."},
 		{"format -c " + file, 1, "argument --cluster-id/-t is required"},
-		{"format -t " + id + " -c " + file + " --add-scram x", 1, "streambus serve --add-scram"},
+		{"format -t " + id + " -c " + file + " --add-scram x", 1, "Invalid --add-scram"},
+		{"format -t " + id + " -c " + file + " -g -S SCRAM-SHA-256=[name=a,password=b]", 0, "--add-scram has no effect"},
+		{"format -t other -c " + file + " -g", 0, "keeps its cluster ID " + id},
+		{"format -t " + id + " -c " + file + " -g -I 7@127.0.0.1:1:x,8@127.0.0.1:2:y", 1, "a cluster of its own"},
+		{"random-uuid -t x", 1, "applies only to format"},
 		{"info", 1, "invalid choice: 'info'"},
 	} {
 		if code, said := run(strings.Fields(step.args)...); code != step.code || !strings.Contains(said, step.says) {
 			t.Errorf("%s: %d %s", step.args, code, said)
 		}
+	}
+	args := []string{"format", "-t", id, "-c", file, "-g", "-N"}
+	env := map[string]string{"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "127.0.0.1:2"}
+	if Run(t.Context(), Command{Tool: "kafka-storage", Args: args, Out: t.Output(), Err: t.Output(), Env: func(name string) string { return env[name] }}) != 0 {
+		t.Error("controllers in the environment were not recognized")
 	}
 	meta, err := os.ReadFile(filepath.Join(dir, "b", "meta.properties"))
 	if err != nil || string(meta) != "version=1\nnode.id=7\ncluster.id="+id+"\n" {

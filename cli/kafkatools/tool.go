@@ -28,21 +28,26 @@ type Help struct{ Name, Short, Example string }
 
 // tool is one of Kafka's tools.
 type tool struct {
-	name    string
-	short   string // what it does
-	example string // a command without the name of the program
-	class   string // of Java, as Kafka's log lines name it
-	about   string // printed before the help
-	summary string // the same for a call without options; empty: about
-	options []option
-	run     func(*call) error
+	name     string
+	short    string // what it does
+	example  string // a command without the name of the program
+	class    string // of Java, as Kafka's log lines name it
+	about    string // printed before the help
+	summary  string // the same for a call without options; empty: about
+	options  []option
+	commands []string // subcommands, of which one is required; nil if the tool has none
+	operands int      // number of arguments after the subcommand
+	run      func(*call) error
 	// fail prints an error as the tool does and returns the exit code. It gets no usage errors.
 	fail func(*call, error) int
 }
 
 // tools are filled by a function, because the help of a tool refers to the tool.
 func tools() []*tool {
-	return []*tool{topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool()}
+	return []*tool{
+		topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool(),
+		clusterTool(), getOffsetsTool(), reassignTool(), electionTool(), deleteRecordsTool(), logDirsTool(), quorumTool(), cubTool(),
+	}
 }
 
 // Tools lists the tools. Their names have no .sh.
@@ -91,11 +96,18 @@ func Run(ctx context.Context, c Command) int {
 		return 1
 	}
 	t := tools()[i]
-	t.options = append(t.options, option{name: "help", text: "Print this help."}, option{name: "version", text: "Print the Kafka version that this tool is compatible with."})
+	if c.Env == nil {
+		c.Env = func(string) string { return "" }
+	}
+	t.options = append(t.options, option{name: "help", aliases: []string{"h"}, text: "Print this help."},
+		option{name: "version", text: "Print the Kafka version that this tool is compatible with."})
 	work := &call{Command: &c, tool: t, ctx: ctx}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil {
 		switch {
+		case work.has("help") && t.commands != nil:
+			fmt.Fprintln(c.Out, t.about)
+			t.help(c.Out)
 		case len(c.Args) == 0 && t.summary != "":
 			err = usageError(t.summary)
 		case len(c.Args) == 0 || work.has("help"):
@@ -104,7 +116,9 @@ func Run(ctx context.Context, c Command) int {
 			fmt.Fprintln(c.Out, c.Version)
 			return 0
 		default:
-			err = t.run(work)
+			if err = work.takeCommand(); err == nil {
+				err = t.run(work)
+			}
 		}
 	}
 	var usage usageError

@@ -16,7 +16,9 @@ const topicCommand = "org.apache.kafka.tools.TopicCommand"
 // Options that several tools have.
 var (
 	bootstrapOption = option{name: "bootstrap-server", value: "host:port,...", text: "Required. The bootstrap servers."}
-	commandConfig   = option{name: "command-config", value: "file", text: "A properties file with client settings: security.protocol, ssl.*, sasl.*, default.api.timeout.ms."}
+	// bootstrapOrBrokerList also has the name that Kafka 4.0 removed.
+	bootstrapOrBrokerList = option{name: bootstrapOption.name, aliases: []string{"broker-list"}, value: bootstrapOption.value, text: bootstrapOption.text}
+	commandConfig         = option{name: "command-config", value: "file", text: "A properties file with client settings: security.protocol, ssl.*, sasl.*, default.api.timeout.ms."}
 )
 
 func topicsTool() *tool {
@@ -32,7 +34,7 @@ func topicsTool() *tool {
 			{name: "alter", text: "Add partitions to topics. Other properties are changed by kafka-configs."},
 			{name: "describe", text: "Describe topics."},
 			{name: "topic", value: "name", text: "Topic name. Except with --create, a regular expression that must match the whole name."},
-			{name: "topic-id", value: "id", text: "The id of the topic to describe."},
+			{name: "topic-id", with: []string{"describe"}, value: "id", text: "The id of the topic to describe."},
 			{name: "config", value: "name=value", text: "A property of the topic to create. May be repeated."},
 			{name: "delete-config", value: "name", text: "No effect since Kafka 4.0."},
 			{name: "partitions", value: "number", text: "Number of partitions."},
@@ -46,7 +48,7 @@ func topicsTool() *tool {
 			{name: "if-exists", text: "Ignore topics that do not exist."},
 			{name: "if-not-exists", text: "Succeed if the topic already exists."},
 			{name: "exclude-internal", text: "Exclude internal topics."},
-			{name: "partition-size-limit-per-response", value: "number", text: "Maximum partitions per response."},
+			{name: "partition-size-limit-per-response", value: "number", text: "No effect: the broker limits the size of responses."},
 		},
 		run: runTopics, fail: failTopics,
 	}
@@ -78,6 +80,9 @@ func checkTopics(c *call) error {
 	}
 	if c.has("delete-config") {
 		fmt.Fprintln(c.Err, "delete-config option is no longer supported and deprecated since version 4.0. The config will be fully removed in future releases.")
+	}
+	if c.has("partition-size-limit-per-response") {
+		c.warn(topicCommand, "Option --partition-size-limit-per-response has no effect: the broker limits the size of responses")
 	}
 	if !c.has("bootstrap-server") {
 		return illegalArgument("--bootstrap-server must be specified")
@@ -151,7 +156,7 @@ func createTopic(c *call, t cli.Target) error {
 	if o.Name, err = c.one("topic", ""); err != nil {
 		return err
 	}
-	partitions, err := c.number("partitions", -1)
+	partitions, err := c.number32("partitions", -1)
 	if err != nil {
 		return err
 	}
@@ -179,7 +184,7 @@ func createTopic(c *call, t cli.Target) error {
 	if c.has("partitions") && partitions < 1 {
 		return illegalArgument("The partitions must be greater than 0")
 	}
-	o.Partitions, o.ReplicationFactor = int32(partitions), int16(replicas)
+	o.Partitions, o.ReplicationFactor = partitions, int16(replicas)
 	created, err := cli.CreateTopic(c.ctx, t, o)
 	if err == nil && !created.Existed {
 		fmt.Fprintf(c.Out, "Created topic %s.\n", o.Name)
@@ -248,7 +253,7 @@ func namesOf(topics cli.TopicList) []string {
 }
 
 func alterTopics(c *call, t cli.Target) error {
-	partitions, err := c.number("partitions", 0)
+	partitions, err := c.number32("partitions", 0)
 	if err != nil {
 		return err
 	}
@@ -264,7 +269,7 @@ func alterTopics(c *call, t cli.Target) error {
 		return err
 	}
 	for _, topic := range topics {
-		o := cli.AlterTopicOptions{Name: topic.Name, Partitions: int32(partitions)}
+		o := cli.AlterTopicOptions{Name: topic.Name, Partitions: partitions}
 		if each := strings.Split(assignment, ","); assignment != "" && len(each) > topic.Partitions {
 			o.Assignment = strings.Join(each[topic.Partitions:], ",")
 		}

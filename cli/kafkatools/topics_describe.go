@@ -16,7 +16,7 @@ type topicReport struct {
 	*call
 	live     map[int32]bool // brokers that run
 	configs  map[string][]cli.ConfigValue
-	moving   kadm.ListPartitionReassignmentsResponses
+	moving   map[topicPartition]reassignment
 	headings bool // a line for each topic
 	all      bool // all partitions
 }
@@ -40,7 +40,7 @@ func describeTopics(c *call, t cli.Target) error {
 	for _, d := range described {
 		r.configs[d.Name] = d.Configs
 	}
-	if err := r.askCluster(t, namesOf(topics)); err != nil {
+	if err := r.askCluster(t); err != nil {
 		return err
 	}
 	for _, topic := range topics {
@@ -73,7 +73,7 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 }
 
 // askCluster finds out which brokers run and which partitions are moving. Old clusters, and users without rights, don't learn the latter.
-func (r *topicReport) askCluster(t cli.Target, topics []string) error {
+func (r *topicReport) askCluster(t cli.Target) error {
 	client, err := t.Connect(r.ctx)
 	if err != nil {
 		return err
@@ -87,11 +87,12 @@ func (r *topicReport) askCluster(t cli.Target, topics []string) error {
 	for _, b := range brokers {
 		r.live[b.NodeID] = true
 	}
-	moving, err := admin.ListPartitionReassignments(r.ctx, nil)
-	if err != nil && r.ctx.Err() != nil {
-		return err
+	if r.moving, err = listReassignments(r.ctx, client); err != nil {
+		if r.ctx.Err() != nil {
+			return err
+		}
+		r.warn(topicCommand, "Reassignments in progress are not shown: "+cli.Explain(err))
 	}
-	r.moving = moving
 	return nil
 }
 
@@ -136,7 +137,7 @@ func (r *topicReport) replicationFactor(topic cli.TopicSummary, partitions cli.P
 }
 
 func (r *topicReport) replicas(p *cli.PartitionInfo) int {
-	m, ok := r.moving[p.Topic][p.Partition]
+	m, ok := r.moving[topicPartition{p.Topic, p.Partition}]
 	if !ok {
 		return len(p.Replicas)
 	}
@@ -157,7 +158,7 @@ func (r *topicReport) printPartition(p *cli.PartitionInfo) {
 		leader = strconv.Itoa(int(p.Leader))
 	}
 	fmt.Fprintf(r.Out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s", p.Topic, p.Partition, leader, ids(p.Replicas), ids(p.ISR))
-	if m, ok := r.moving[p.Topic][p.Partition]; ok {
+	if m, ok := r.moving[topicPartition{p.Topic, p.Partition}]; ok {
 		fmt.Fprintf(r.Out, "\tAdding Replicas: %s\tRemoving Replicas: %s", ids(m.AddingReplicas), ids(m.RemovingReplicas))
 	}
 	eligible := func(list []int32) string {
@@ -169,10 +170,4 @@ func (r *topicReport) printPartition(p *cli.PartitionInfo) {
 	fmt.Fprintf(r.Out, "\tElr: %s\tLastKnownElr: %s\n", eligible(p.ELR), eligible(p.LastELR))
 }
 
-func ids(list []int32) string {
-	parts := make([]string, len(list))
-	for i, id := range list {
-		parts[i] = strconv.Itoa(int(id))
-	}
-	return strings.Join(parts, ",")
-}
+func ids(list []int32) string { return join(list, ",") }

@@ -14,7 +14,7 @@ func newKafkaTools(a *app) []*cobra.Command {
 	for _, tool := range kafkatools.Tools() {
 		list = append(list, &cobra.Command{
 			Use:                tool.Name,
-			Short:              "Like " + tool.Name + ".sh: " + tool.Short,
+			Short:              "Like " + tool.Name + ": " + tool.Short,
 			Example:            tool.Example,
 			Args:               cobra.ArbitraryArgs,
 			DisableFlagParsing: true,

@@ -2,12 +2,15 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/streambus/streambus/config"
 )
 
 // reference is a command with the answer of Kafka's own tool.
@@ -125,5 +128,48 @@ func TestKafkasToolsAnswerAsInApacheKafka(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestFormattedSCRAMUserCanAuthenticate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write := func(name, text string) {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const sasl = "listeners=SASL_PLAINTEXT://127.0.0.1:0\nsasl.enabled.mechanisms=SCRAM-SHA-512\n"
+	const server = sasl + "log.dirs=data\ncluster.listener=127.0.0.1:0\nadmin.listener=127.0.0.1:0\n"
+	write("server.properties", server)
+	must(t, "", "kafka-storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", "server.properties", "--add-scram", "SCRAM-SHA-512=[name=admin,password=admin-secret]")
+	if stored, err := os.ReadFile("data/bootstrap.scram"); err != nil || strings.Contains(string(stored), "admin-secret") {
+		t.Fatalf("stored %s, %v", stored, err)
+	}
+	cfg, _, err := config.Load(config.Sources{File: server, FileName: "server.properties"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := startNode(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = n.Stop(t.Context()) }()
+	for password, want := range map[string]string{"admin-secret": "Cluster ID: MkU3OEVBNTcwNTJENDM2Qg\n", "wrong": ""} {
+		write("client.properties", "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+
+			`sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="`+password+`";`)
+		if _, out, stderr := call(t, "", "kafka-cluster", "cluster-id", "-b", n.Addr(), "-c", "client.properties"); out != want {
+			t.Errorf("password %s: %s%s", password, out, stderr)
+		}
+	}
+}
+
+func TestConsoleProducerFailsWithARejectedRecord(t *testing.T) {
+	address := broker(t, "", "message.max.bytes=1000")
+	input := "first\n" + strings.Repeat("x", 2000) + "\nlast\n"
+	if code, _, stderr := call(t, input, "kafka-console-producer", "--bootstrap-server", address, "--topic", "t", "--sync"); code != 1 {
+		t.Errorf("exit %d\n%s", code, stderr)
+	}
+	if out := must(t, "", "kafka-get-offsets", "--bootstrap-server", address, "--topic", "t", "--partitions", "0"); out != "t:0:1\n" {
+		t.Errorf("--sync did not stop at the rejected record: %s", out)
 	}
 }
