@@ -31,6 +31,23 @@ contents:
     dst: /usr/lib/systemd/system/streambus.service
     file_info: *readable
 
+  # Kafka's tools, outside the default PATH so that they don't conflict with an installed Kafka.
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-acls.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-broker-api-versions.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-cluster.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-configs.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-console-consumer.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-console-producer.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-consumer-groups.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-delete-records.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-get-offsets.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-leader-election.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-log-dirs.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-metadata-quorum.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-reassign-partitions.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-storage.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-topics.sh}
+
   - packager: deb
     src: server.properties
     dst: /etc/streambus/server.properties
