@@ -57,7 +57,7 @@ func (l *Log) Refused(records []byte) {
 	if l.dead != nil || l.load() != nil {
 		return
 	}
-	if p := l.state.producers().byID[b.ProducerID()]; p != nil && p.assigned.epoch >= 0 {
+	if p := l.state.producers().find(b.ProducerID()); p != nil && p.assigned.epoch >= 0 {
 		return
 	}
 	i := infoOf(b, 0, 0)
@@ -148,7 +148,7 @@ func (l *Log) checkProducer(b kafkaproto.Batch, a *Append, changed *map[kafkapro
 	i.version = a.TransactionVersion
 	known := (*changed)[i.producer]
 	if known == nil {
-		if p := l.state.producers().byID[i.producer]; p != nil {
+		if p := l.state.producers().find(i.producer); p != nil {
 			known = &p.assigned
 		} else {
 			unknown := newProducerData()

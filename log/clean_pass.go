@@ -58,8 +58,8 @@ type lastRecord struct {
 
 // lastRecords returns the last batch of each producer that has written something. The log's lock is held.
 func (t *producerTable) lastRecords() map[kafkaproto.ProducerID]lastRecord {
-	out := make(map[kafkaproto.ProducerID]lastRecord, len(t.byID))
-	for id, p := range t.byID {
+	out := make(map[kafkaproto.ProducerID]lastRecord, t.size())
+	for id, p := range t.all() {
 		d := &p.written
 		if d.epoch < 0 {
 			continue

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -25,12 +24,15 @@ func (s *logState) snapshot() (encoded []byte, delta bool) {
 		return s.encode(), false
 	}
 	t.deltaCost += len(t.changed)
-	if t.changed != nil && t.deltaCost <= len(t.byID)/4 {
-		return s.encodeWith(t.changed), true
+	if t.changed != nil && t.deltaCost <= t.size()/4 {
+		return s.encodeWith(t.changed, &packedProducers{}), true
 	}
 	t.changed = nil
 	t.deltaCost = 0
-	if len(t.byID) >= minProducersForDelta {
+	if t.size() >= minProducersToPack {
+		t.pack()
+	}
+	if t.size() >= minProducersForDelta {
 		t.changed = map[kafkaproto.ProducerID]*producer{}
 	}
 	return s.encode(), false
@@ -72,8 +74,10 @@ func (x *index) state(id tp) (*logState, error) {
 	}
 	s.epochs = delta.epochs
 	t, newer := s.table, delta.producers()
-	maps.Copy(t.byID, newer.byID)
-	t.open = slices.DeleteFunc(t.open, func(o openTxn) bool { return newer.byID[o.producer] != nil })
+	for id, p := range newer.all() {
+		*t.get(id) = *p
+	}
+	t.open = slices.DeleteFunc(t.open, func(o openTxn) bool { return newer.find(o.producer) != nil })
 	t.open = append(t.open, newer.open...)
 	slices.SortFunc(t.open, func(a, b openTxn) int { return int(a.first - b.first) })
 	return s, nil

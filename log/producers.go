@@ -189,8 +189,10 @@ type openTxn struct {
 
 // producerTable has the producers of one log. The log's lock guards it. Some methods also work on nil, which stands for an empty table.
 type producerTable struct {
-	byID map[kafkaproto.ProducerID]*producer
-	open []openTxn // written, sorted by first offset
+	byID   map[kafkaproto.ProducerID]*producer // those that are not packed
+	packed packedProducers                     // see producers_packed.go
+	added  int                                 // new producers since the table was last packed
+	open   []openTxn                           // written, sorted by first offset
 	// closing has transactions whose marker may still be above the high watermark. Until it is below, they limit the last stable offset.
 	closing []AbortedTxn
 	// aborted has the aborted transactions whose marker is in an unsealed file, in the order of their markers.
@@ -201,14 +203,21 @@ type producerTable struct {
 	deltaCost int
 }
 
-// get returns a producer, and adds it if it is unknown.
+// get returns a producer for a change, and adds it if it is unknown.
 func (t *producerTable) get(id kafkaproto.ProducerID) *producer {
 	p := t.byID[id]
 	if p == nil {
 		if t.byID == nil {
 			t.byID = map[kafkaproto.ProducerID]*producer{}
 		}
-		p = &producer{assigned: newProducerData(), written: newProducerData()}
+		d := newProducerData()
+		if s := t.packed.find(id); s != nil {
+			d = t.packed.decode(s)
+			t.packed.remove(s)
+		} else {
+			t.added++
+		}
+		p = &producer{assigned: d, written: d}
 		t.byID[id] = p
 	}
 	return p
@@ -232,6 +241,9 @@ func (t *producerTable) publish(b *batchInfo) {
 		t.close(b, closed)
 	case !wasOpen && p.written.txnStart >= 0:
 		t.open = append(t.open, openTxn{b.producer, b.first})
+	}
+	if t.added >= max(minNewProducersToPack, t.size()/8) {
+		t.pack()
 	}
 }
 
@@ -277,6 +289,11 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 		return
 	}
 	t.changed = nil
+	for s, d := range t.packed.all() {
+		if d.n == 0 || d.batches[d.n-1].last >= to {
+			t.get(s.id) // unpacks it for the next loop
+		}
+	}
 	for id, p := range t.byID {
 		d := &p.written
 		for d.n > 0 && d.batches[d.n-1].last >= to {
@@ -322,6 +339,15 @@ func (t *producerTable) expire(before int64) {
 			t.changed = nil
 			delete(t.byID, id)
 		}
+	}
+	had := t.packed.count
+	for s, d := range t.packed.all() {
+		if d.lastTime < before {
+			t.packed.remove(s)
+		}
+	}
+	if t.packed.count < had {
+		t.pack()
 	}
 }
 

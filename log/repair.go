@@ -62,7 +62,7 @@ func repairOpen(l *Log) {
 			}
 		}
 		l.mu.Unlock()
-		err = l.e.waitWritten(item{build: func() []byte { return checkpointAll([]*Log{l}) }})
+		err = l.e.waitWritten(item{build: func() []byte { return appendCheckpoint(nil, l) }})
 	}
 	if err != nil {
 		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
@@ -79,7 +79,7 @@ func uncheckedTxns(l *Log) (found map[kafkaproto.ProducerID]*producerData, from 
 	found = map[kafkaproto.ProducerID]*producerData{}
 	from = l.written
 	for _, txn := range l.state.table.open {
-		d := &l.state.table.byID[txn.producer].written
+		d := &l.state.table.find(txn.producer).written
 		if d.n == 0 {
 			from = min(from, max(txn.first, l.start))
 		}

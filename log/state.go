@@ -75,9 +75,9 @@ func (m *meta) decode(b []byte) error {
 //
 // It leaves out transactions that are open only because their marker is above the high watermark. That depends on the moment of the
 // call, so a rebuilt index would differ. Readers don't need it: they skip aborted transactions by the list of these.
-func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID) }
+func (s *logState) encode() []byte { return s.encodeWith(s.producers().byID, &s.producers().packed) }
 
-func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer) []byte {
+func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer, packed *packedProducers) []byte {
 	b := binary.AppendUvarint(nil, uint64(len(s.epochs)))
 	for _, e := range s.epochs {
 		b = binary.AppendVarint(b, int64(e.epoch))
@@ -89,11 +89,9 @@ func (s *logState) encodeWith(producers map[kafkaproto.ProducerID]*producer) []b
 			ids = append(ids, id)
 		}
 	}
-	slices.Sort(ids)
-	b = binary.AppendUvarint(b, uint64(len(ids)))
-	for _, id := range ids {
-		b = producers[id].written.encode(b, id)
-	}
+	b = binary.AppendUvarint(b, uint64(len(ids)+packed.count))
+	b = slices.Grow(b, len(packed.data))
+	packed.merge(producers, ids, func(_ kafkaproto.ProducerID, encoded []byte) { b = append(b, encoded...) })
 	return b
 }
 
@@ -195,6 +193,9 @@ func (s *logState) decode(b []byte) error {
 	}
 	if r.bad || len(r.b) > 0 {
 		return errState
+	}
+	if s.producers().size() >= minProducersToPack {
+		s.table.pack()
 	}
 	return nil
 }

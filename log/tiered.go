@@ -98,7 +98,7 @@ func (c Carried) CopyProducers(original *Log) error {
 	original.mu.Lock()
 	err := original.load()
 	if err == nil {
-		for id, p := range original.state.producers().byID {
+		for id, p := range original.state.producers().all() {
 			state.ownProducers().get(id).written = p.written
 		}
 	}

@@ -15,7 +15,7 @@ func (l *Log) Producers() []ProducerState {
 		return nil
 	}
 	var out []ProducerState
-	for id, p := range l.state.producers().byID {
+	for id, p := range l.state.producers().all() {
 		if p.assigned.epoch >= 0 {
 			out = append(out, p.assigned.describe(id))
 		}
@@ -31,7 +31,7 @@ func (l *Log) Producer(id kafkaproto.ProducerID) (ProducerState, bool) {
 	if l.load() != nil {
 		return ProducerState{}, false
 	}
-	p := l.state.producers().byID[id]
+	p := l.state.producers().find(id)
 	if p == nil || p.assigned.epoch < 0 {
 		return ProducerState{}, false
 	}

@@ -16,8 +16,9 @@ import (
 // remembers it until its file is sealed. So no interleaving, and no failed attempt, can leave a deletion unnoticed.
 
 const (
-	// checkpointLogs is how many logs' state goes into one record group, so that frames stay small.
-	checkpointLogs = 256
+	// A group of checkpoints ends at either limit, because appends wait while the writer builds it.
+	checkpointLogs  = 256
+	checkpointBytes = 1 << 20
 	// maxSweepInterval is the longest time between two calls of sweep.
 	maxSweepInterval = time.Hour
 	// checkpointBytesPerSecond limits how often large checkpoints are written while space is plentiful.
@@ -226,15 +227,19 @@ func (u *unlinker) checkpoint(dead []uint32, deletions bool) error {
 		l.mu.Unlock()
 	}
 	size := 0
-	for part := range slices.Chunk(logs, checkpointLogs) {
-		build := func() []byte {
-			body := checkpointAll(part)
+	for len(logs) > 0 {
+		n := 0
+		build := func() (body []byte) {
+			for n = 0; n < min(len(logs), checkpointLogs) && len(body) < checkpointBytes; n++ {
+				body = appendCheckpoint(body, logs[n])
+			}
 			size += len(body)
 			return body
 		}
 		if err := e.waitWritten(item{build: build}); err != nil {
 			return err
 		}
+		logs = logs[n:]
 	}
 	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
 	err := e.waitWritten(item{build: func() []byte {
@@ -268,21 +273,19 @@ func (e *Engine) roster() []byte {
 	return body
 }
 
-// checkpointAll builds the checkpoints of some logs. The writer calls it when everything before this record is published. Nothing may
+// appendCheckpoint builds the checkpoint of a log. The writer calls it when everything before this record is published. Nothing may
 // be applied between building the record and writing it, or the checkpoint would not be the state at its place in the WAL.
-func checkpointAll(logs []*Log) []byte {
-	var body []byte
-	for _, l := range logs {
-		cp, ok := l.checkpointNow()
-		if ok {
-			body = appendControl(body, ctlCheckpoint, l.id, cp.encode())
-			if cp.tiered != nil {
-				body = appendTiered(body, l.id, cp.tiered)
-			}
-			if cp.cut != nil {
-				body = appendStart(body, l.id, cp.meta.start, cp.cut)
-			}
-		}
+func appendCheckpoint(body []byte, l *Log) []byte {
+	cp, ok := l.checkpointNow()
+	if !ok {
+		return body
+	}
+	body = appendControl(body, ctlCheckpoint, l.id, cp.encode())
+	if cp.tiered != nil {
+		body = appendTiered(body, l.id, cp.tiered)
+	}
+	if cp.cut != nil {
+		body = appendStart(body, l.id, cp.meta.start, cp.cut)
 	}
 	return body
 }

@@ -1,0 +1,146 @@
+package log
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// A log remembers a producer for a day after its last write, so with short-lived clients nearly all of them are idle. A large table
+// keeps idle producers packed, in the encoding of a snapshot. They then take a fraction of the memory, the garbage collector does not
+// scan them, and a snapshot only copies their bytes.
+//
+// A producer is either in producerTable.byID or packed, never both. It is unpacked before any change. One with an open transaction or a
+// queued batch is never packed.
+
+const (
+	// minProducersToPack is the size from which a table is packed when it is loaded or stored in full.
+	minProducersToPack = 64
+	// minNewProducersToPack is the number of new producers from which it is also packed in between.
+	minNewProducersToPack = 256
+)
+
+// packedProducers is a set of encoded producers.
+type packedProducers struct {
+	data  []byte
+	slots []packedSlot // sorted by id
+	count int          // of the slots that are not removed
+}
+
+type packedSlot struct {
+	id   kafkaproto.ProducerID
+	at   uint32
+	size uint32 // 0: removed
+}
+
+// find returns nil if the producer is not in the set.
+func (p *packedProducers) find(id kafkaproto.ProducerID) *packedSlot {
+	i, found := slices.BinarySearchFunc(p.slots, id, func(s packedSlot, id kafkaproto.ProducerID) int { return cmp.Compare(s.id, id) })
+	if !found || p.slots[i].size == 0 {
+		return nil
+	}
+	return &p.slots[i]
+}
+
+func (p *packedProducers) bytes(s *packedSlot) []byte { return p.data[s.at:][:s.size] }
+
+func (p *packedProducers) decode(s *packedSlot) producerData {
+	r := reader{b: p.bytes(s)}
+	_, d := r.producer()
+	return d
+}
+
+func (p *packedProducers) remove(s *packedSlot) {
+	s.size = 0
+	p.count--
+}
+
+// all yields the producers. The caller may remove them meanwhile.
+func (p *packedProducers) all() iter.Seq2[*packedSlot, producerData] {
+	return func(yield func(*packedSlot, producerData) bool) {
+		for i := range p.slots {
+			if s := &p.slots[i]; s.size > 0 && !yield(s, p.decode(s)) {
+				return
+			}
+		}
+	}
+}
+
+// merge calls each with the encoding of the packed producers and of some others, in the order of their ids. It sorts ids, which selects
+// the others. The bytes are valid during the call.
+func (p *packedProducers) merge(others map[kafkaproto.ProducerID]*producer, ids []kafkaproto.ProducerID, each func(kafkaproto.ProducerID, []byte)) {
+	slices.Sort(ids)
+	var encoded []byte
+	for slots := p.slots; len(slots) > 0 || len(ids) > 0; {
+		if len(slots) == 0 || len(ids) > 0 && ids[0] < slots[0].id {
+			encoded = others[ids[0]].written.encode(encoded[:0], ids[0])
+			each(ids[0], encoded)
+			ids = ids[1:]
+			continue
+		}
+		if s := &slots[0]; s.size > 0 {
+			each(s.id, p.bytes(s))
+		}
+		slots = slots[1:]
+	}
+}
+
+// pack packs all idle producers, and frees the memory of removed ones. Earlier results of get become invalid.
+func (t *producerTable) pack() {
+	var idle []kafkaproto.ProducerID
+	busy := map[kafkaproto.ProducerID]*producer{}
+	for id, p := range t.byID {
+		if p.inFlight == 0 && p.written.txnStart < 0 && p.written.known() {
+			idle = append(idle, id)
+		} else {
+			busy[id] = p
+		}
+	}
+	count := t.packed.count + len(idle)
+	slots := make([]packedSlot, 0, count)
+	data := make([]byte, 0, count*(len(t.packed.data)/max(len(t.packed.slots), 1)+1))
+	t.packed.merge(t.byID, idle, func(id kafkaproto.ProducerID, encoded []byte) {
+		slots = append(slots, packedSlot{id, uint32(len(data)), uint32(len(encoded))})
+		data = append(data, encoded...)
+	})
+	t.packed = packedProducers{data: data, slots: slots, count: count}
+	t.byID = busy
+	t.added = 0
+	t.changed = nil
+}
+
+// size returns the number of producers.
+func (t *producerTable) size() int { return len(t.byID) + t.packed.count }
+
+// find returns a producer for reading, or nil if it is unknown.
+func (t *producerTable) find(id kafkaproto.ProducerID) *producer {
+	if p := t.byID[id]; p != nil {
+		return p
+	}
+	s := t.packed.find(id)
+	if s == nil {
+		return nil
+	}
+	d := t.packed.decode(s)
+	return &producer{assigned: d, written: d}
+}
+
+// all yields the producers for reading, in any order. Each is valid until the next one.
+func (t *producerTable) all() iter.Seq2[kafkaproto.ProducerID, *producer] {
+	return func(yield func(kafkaproto.ProducerID, *producer) bool) {
+		for id, p := range t.byID {
+			if !yield(id, p) {
+				return
+			}
+		}
+		var p producer
+		for s, d := range t.packed.all() {
+			p = producer{assigned: d, written: d}
+			if !yield(s.id, &p) {
+				return
+			}
+		}
+	}
+}
