@@ -8,6 +8,11 @@ import (
 // Compaction by key cleans only segments that Kafka would have closed (segments.go). The active segment keeps every update of a key until
 // an append rolls it, or until its first batch is older than max.compaction.lag.ms. Sealing the shared WAL file does not close it.
 //
+// Kafka compares segment.ms with record timestamps only, so it never compacts a partition that has gone idle or whose timestamps stand
+// still. Here the segment also closes once the cleaner has watched it for segment.ms, if its first batch is that old too. No consumer can
+// rely on the difference: in Kafka, any append with the current time would roll it then. The timestamp alone would not do, because a
+// backfill of old records would be compacted at once.
+//
 // Compaction removes the batches that segment boundaries follow from. So the search does not begin at the log start, but at the end of the
 // cleaned part, which was a boundary when it was cleaned.
 
@@ -33,6 +38,15 @@ type pendingSegment struct {
 	segment    segment
 	closed     bool  // see segmentWalk
 	below      int64 // likewise
+	since      int64 // when a search first saw it, in ms since 1970
+}
+
+// firstSeen returns when a search first saw the segment that begins at an offset.
+func (p *pendingSegment) firstSeen(from offset, now time.Time) int64 {
+	if p != nil && p.from == from {
+		return p.since
+	}
+	return now.UnixMilli()
 }
 
 // resume continues a walk behind the offsets that were seen, if the walk is at their beginning.
@@ -71,10 +85,13 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 	}
 	olderThan := func(t int64, age time.Duration) bool { return millis(t) <= now.Add(-age).UnixMilli() }
 	w.ended = func() bool {
-		closed := w.next < w.end || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
+		begin := max(from, known.end)
+		since := known.pending.firstSeen(begin, now)
+		aged := w.cfg.SegmentTime > 0 && olderThan(since, w.cfg.SegmentTime) && olderThan(w.segment.first, w.cfg.SegmentTime)
+		closed := w.next < w.end || aged || w.cfg.MaxCompactionLag > 0 && olderThan(w.segment.first, w.cfg.MaxCompactionLag)
 		young := w.cfg.MinCompactionLag > 0 && !olderThan(w.segment.maxTime, w.cfg.MinCompactionLag)
 		if !closed || young || w.next > stable {
-			known.pending = &pendingSegment{from: max(from, known.end), next: seen, segment: w.segment, closed: w.closed, below: w.below}
+			known.pending = &pendingSegment{from: begin, next: seen, segment: w.segment, closed: w.closed, below: w.below, since: since}
 			return false
 		}
 		known.end = w.next

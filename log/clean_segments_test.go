@@ -119,7 +119,7 @@ func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 				l.mu.Lock()
 				l.ownRare().cleanable = known
 				l.mu.Unlock()
-				end, err := cleanableEnd(l, l.Ends().Written, at)
+				end, err := cleanableEnd(l, l.Ends().Written, w.clock.Now())
 				must(t, err)
 				return end, l.rare().cleanable
 			}
@@ -144,4 +144,24 @@ func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
 	mustClean(t, e)
 	write(t, l, w.clock.Now(), "a", "c")
 	mustClean(t, e)
+}
+
+func TestIdleSegmentClosesByWallClock(t *testing.T) {
+	t.Parallel()
+	for skew, left := range map[time.Duration]int{0: 1, -24 * time.Hour: 1, 24 * time.Hour: 3} {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := logWith(t, e, 1, LogConfig{Compact: true, SegmentTime: time.Hour})
+		for i := range 3 {
+			write(t, l, testTime.Add(skew), "a", "b")
+			mustClean(t, e)
+			wantRecords(t, i+1)("within segment.ms", l)
+			w.clock.Advance(25 * time.Minute)
+		}
+		mustClean(t, e)
+		wantRecords(t, left)("after segment.ms", l)
+		write(t, l, testTime.Add(skew), "a", "c")
+		mustClean(t, e)
+		wantRecords(t, left+1)("in the next segment", l)
+	}
 }
