@@ -71,6 +71,8 @@ type replay struct {
 	toLoad    []unloadedFile // ordered by place
 	cleaned   []extent       // of the inserted runs that were compacted by key
 
+	claims map[tp][]extent // see replay_holes.go
+
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
 	missingLinks []linkPiece
@@ -87,6 +89,9 @@ func (r *replay) inChain(id uint32) bool {
 
 func (r *replay) run(ids []uint32) error {
 	if err := r.open(ids); err != nil {
+		return err
+	}
+	if err := r.checkNeededFiles(ids); err != nil {
 		return err
 	}
 	r.end = at(r.state.sealed, r.state.end)
@@ -120,9 +125,6 @@ func (r *replay) run(ids []uint32) error {
 		if err := r.scanTornFile(s); err != nil {
 			return err
 		}
-	}
-	if err := r.checkNeededFiles(ids); err != nil {
-		return err
 	}
 	if err := r.forgetAborted(); err != nil {
 		return err
@@ -473,6 +475,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 			return err
 		}
 	}
+	r.noteClaim(extent{l.id, h.first - offset(h.gap), h.first - 1})
 	if h.first > l.written && h.gap == 0 && l.written > 0 {
 		r.noteGap(s, l, h)
 		if r.stopped {
@@ -487,7 +490,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 }
 
 // noteGap notes that the frames between the log's end and this frame are lost. In a rebuild this is no damage: they may have been in
-// files that were unlinked because nothing in them was live.
+// files that were unlinked because nothing in them was live. markLostOffsets decides at the end.
 func (r *replay) noteGap(s *scanner, l *Log, h *frameHeader) {
 	if r.rebuild {
 		return
@@ -591,6 +594,7 @@ func (r *replay) scanTornFile(s *scanner) (err error) {
 
 // reportDamage reports the damage below D as corruption. Damage at D or above is normal after a crash.
 func (r *replay) reportDamage() error {
+	var corruption []*CorruptionError
 	var errs []error
 	for _, d := range r.damage {
 		if _, kind, _ := parseFileName(filepath.Base(d.File)); kind == fileWAL && r.positionOf(d) >= r.durable {
@@ -599,10 +603,11 @@ func (r *replay) reportDamage() error {
 		if r.e.opts.Events.Corruption != nil {
 			r.e.opts.Events.Corruption(d)
 		}
+		corruption = append(corruption, d)
 		errs = append(errs, d)
 	}
-	if len(errs) == 0 || r.e.opts.AcceptCorruption {
-		return nil
+	if len(corruption) > 0 && r.e.opts.AcceptCorruption {
+		return r.markLostOffsets(corruption)
 	}
 	return errors.Join(errs...)
 }
@@ -615,7 +620,7 @@ func (r *replay) positionOf(d *CorruptionError) position {
 var errFileGone = errors.New("the file is missing")
 
 // checkNeededFiles finds missing files that the index needs: sealed files with live records, and the newest WAL file. The index names
-// the newest one because no other WAL file does yet.
+// the newest one because no other WAL file does yet. It must precede the first seal, which removes missing files from the index.
 func (r *replay) checkNeededFiles(ids []uint32) error {
 	var errs []error
 	missing := func(info *fileInfo) {
@@ -625,16 +630,18 @@ func (r *replay) checkNeededFiles(ids []uint32) error {
 		}
 		errs = append(errs, c)
 	}
+	lost := map[uint32]*fileInfo{}
 	for _, info := range r.e.seal.catalog.infos {
 		if info.live > 0 && info.kind != fileLinked && !info.among(ids, r.sortedIDs) {
 			missing(info)
+			lost[info.id] = info
 		}
 	}
 	if newest := r.state.newest; newest > 0 && !slices.Contains(ids, newest) {
 		missing(&fileInfo{id: newest})
 	}
 	if r.e.opts.AcceptCorruption {
-		return nil
+		return r.markLostFiles(lost)
 	}
 	return errors.Join(errs...)
 }

@@ -200,6 +200,7 @@ func (r *replay) insertRuns(before uint32) error {
 		for _, i := range runs {
 			t := &p.file.table[i]
 			r.extendLog(p.file, t, before)
+			r.noteClaim(extent{t.log, t.first, t.last})
 			if t.cleaned {
 				r.cleaned = append(r.cleaned, extent{t.log, t.first, t.last})
 			}

@@ -1,0 +1,111 @@
+package log
+
+import (
+	"cmp"
+	"slices"
+)
+
+// How a start turns accepted corruption of sealed files into holes. Without them consumers would skip the lost records, and a follower
+// would rejoin the ISR without fetching them again.
+//
+// An intact index knows what a missing file held. During a rebuild a gap proves nothing: the records may have been deleted, or may follow
+// in a sorted file. But at the end, every offset of a log must have an entry, or be claimed as unused by a frame or by a sorted run.
+
+// markLostFiles makes holes of the runs of missing files. It also removes their entries, so that nothing tries to read them.
+func (r *replay) markLostFiles(files map[uint32]*fileInfo) error {
+	runs, err := r.e.index.runsIn(files)
+	if err != nil || len(runs) == 0 {
+		return err
+	}
+	change := r.e.seal.newChange()
+	for _, x := range runs {
+		h := hole{first: x.base, last: x.last, file: x.file, kind: files[x.file].kind}
+		change.set(offsetKey(nil, keyHole, x.log, h.last), h.encode())
+		change.set(offsetKey(nil, keyRun, x.log, x.last), nil)
+		change.del(offsetKey(nil, keyEntry, x.log, x.base), offsetKey(nil, keyEntry, x.log, x.last+1))
+		change.countRun(x.log, &x.run, -1)
+		if l := r.e.lookup(x.log); l != nil {
+			l.addHole(h)
+		}
+	}
+	change.setFiles()
+	if err := r.e.index.ingest(change.write()); err != nil {
+		return err
+	}
+	change.updateCatalog()
+	return nil
+}
+
+// noteClaim notes that an intact file accounts for some offsets.
+func (r *replay) noteClaim(x extent) {
+	if !r.e.opts.AcceptCorruption || x.first > x.last {
+		return
+	}
+	if r.claims == nil {
+		r.claims = map[tp][]extent{}
+	}
+	r.claims[x.log] = append(r.claims[x.log], x)
+}
+
+// markLostOffsets adds the holes at the end of a rebuild.
+func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
+	if !r.e.fresh || !r.rebuild {
+		return nil // see noteGap
+	}
+	change := r.e.seal.newChange()
+	for _, l := range r.e.all() {
+		i := slices.IndexFunc(corruption, func(c *CorruptionError) bool { return c.Known && c.Log == l.id })
+		at := r.positionOf(corruption[max(i, 0)]) // one corrupt range can span frames of several logs
+		l.mu.Lock()
+		lost, err := r.lostOffsets(l)
+		for _, x := range lost {
+			h := hole{first: x.first, last: x.last, file: at.file(), pos: at.off()}
+			l.addHole(h)
+			change.set(offsetKey(nil, keyHole, l.id, h.last), h.encode())
+		}
+		l.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	if len(change.sets) == 0 {
+		return nil
+	}
+	return r.e.index.ingest(change.write())
+}
+
+// lostOffsets returns the offsets of a log that nothing accounts for. The log's lock is held.
+func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
+	known := []extent{{l.id, 0, l.start - 1}}
+	wasLinked := false
+	add := func(e *entry) (bool, error) {
+		linked := r.e.linked.has(e.file) // Kafka's cleaner leaves gaps around its segments
+		if last := &known[len(known)-1]; e.base <= last.last+1 || linked || wasLinked {
+			last.last = max(last.last, e.last)
+		} else {
+			known = append(known, extent{l.id, e.base, e.last})
+		}
+		wasLinked = linked
+		return true, nil
+	}
+	if err := r.e.index.entries(l.id, l.start, l.sealed, add); err != nil {
+		return nil, err
+	}
+	for i := range l.unsealed.entries {
+		_, _ = add(&l.unsealed.entries[i])
+	}
+	for _, h := range l.rare().holes {
+		known = append(known, extent{l.id, h.first, h.last})
+	}
+	known = append(known, r.claims[l.id]...)
+	known = append(known, extent{l.id, l.written, l.written})
+	slices.SortFunc(known, func(a, b extent) int { return cmp.Compare(a.first, b.first) })
+	next := l.start
+	for _, x := range known {
+		if next < x.first && x.first <= l.written {
+			lost = append(lost, extent{l.id, next, x.first - 1})
+		}
+		next = max(next, x.last+1)
+	}
+	return lost, nil
+}
