@@ -51,20 +51,23 @@ func (d *dirtyPart) ratio(withWaiting bool) float64 {
 }
 
 // due returns the logs that should be cleaned now, the dirtiest first. waiting tells that there would be more of them if the active
-// file was sealed.
-func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, err error) {
+// file was sealed. A log that cannot be read is left out, and skipped is the first such error.
+func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error) {
 	now := c.e.env.Clock.Now()
+	unreadable := func(r run) bool { return c.e.compact.faults.isUnreadable(r.file, now) }
 	for _, l := range logs {
 		d, err := c.dirtyPart(l, now)
 		if err != nil {
-			return nil, false, err
+			skipped = cmp.Or(skipped, err)
+			continue
 		}
-		if d == nil {
+		if d == nil || slices.ContainsFunc(d.runs, unreadable) {
 			continue
 		}
 		late, err := d.late(now)
 		if err != nil {
-			return nil, false, err
+			skipped = cmp.Or(skipped, err)
+			continue
 		}
 		if d.dirty > 0 && (late || d.ratio(false) > d.cfg.MinDirtyRatio) {
 			due = append(due, *d)
@@ -74,7 +77,7 @@ func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, err error) {
 		}
 	}
 	slices.SortStableFunc(due, func(a, b dirtyPart) int { return cmp.Compare(b.ratio(false), a.ratio(false)) })
-	return due, waiting, nil
+	return due, waiting, skipped
 }
 
 // dirtyPart finds out how much of a log can be cleaned: closed segments (clean_segments.go), or else whole runs, below the last stable
@@ -94,7 +97,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		d.overdue = d.cfg.MaxCompactionLag > 0 && millis(l.unsealed.entries[0].maxTime) < now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
 	}
 	l.mu.Unlock()
-	if !usable || c.e.compact.isCorrupt(l) {
+	if !usable || c.e.compact.faults.isCorrupt(l) {
 		return nil, nil
 	}
 	if d.cfg.keepsActiveSegment() {

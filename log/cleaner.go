@@ -69,14 +69,12 @@ func (e *Engine) Clean() error {
 
 // round cleans the dirtiest logs that are due. more is false if there were none.
 func (c *cleaner) round(background bool) (more bool, err error) {
-	due, waiting, err := c.due(c.e.all())
-	if err == nil && waiting {
-		if err = c.e.sealActive(); err == nil {
-			due, _, err = c.due(c.e.all())
+	due, waiting, skipped := c.due(c.e.all())
+	if waiting {
+		if err := c.e.sealActive(); err != nil {
+			return false, err
 		}
-	}
-	if err != nil {
-		return false, err
+		due, _, skipped = c.due(c.e.all())
 	}
 	backlog := int64(0)
 	for i := range due {
@@ -84,7 +82,7 @@ func (c *cleaner) round(background bool) (more bool, err error) {
 	}
 	c.backlog.Store(backlog)
 	if len(due) == 0 {
-		return false, nil
+		return false, skipped
 	}
 	j := newJob(c.e, jobClean, background)
 	if due, err = c.claim(j, due); err != nil || len(due) == 0 {
@@ -95,8 +93,8 @@ func (c *cleaner) round(background bool) (more bool, err error) {
 	for i := range due {
 		some, err := j.clean(&due[i])
 		if errors.Is(err, ErrCorrupt) {
-			c.e.compact.report("compact by key", c.e.compact.noteDamage(due[i].l.id, err))
-			continue // noteDamage excludes the log from compaction
+			c.e.compact.report("compact by key", c.e.compact.faults.noteCorrupt(due[i].l.id, err))
+			continue // noteCorrupt excludes the log from compaction
 		}
 		if err != nil {
 			return false, err
@@ -130,13 +128,16 @@ func (c *cleaner) claim(j *job, due []dirtyPart) ([]dirtyPart, error) {
 		logs = append(logs, d.l)
 	}
 	due, _, err := c.due(logs)
+	if err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range due {
 		d := &due[i]
 		c.claimed[d.l.id] = d.runs[len(d.runs)-1].last + 1
 	}
-	return due, err
+	return due, nil
 }
 
 func (c *cleaner) release(parts []dirtyPart) {

@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 )
@@ -33,15 +32,13 @@ const (
 type compactor struct {
 	e       *Engine
 	cleaner cleaner
+	faults  readFaults
 	stop    chan struct{}
 	workers sync.WaitGroup
 
 	planning fifoLock // held during a step, and while a cleaner claims logs; guards the next two fields
 	turn     int
 	wasLow   bool
-
-	mu      sync.Mutex
-	corrupt map[tp]offset // logs with a corrupt record somewhere below that offset
 }
 
 // fifoLock is a mutex that is granted in the order of the requests, and may be held while waiting for the clock or the disk.
@@ -54,7 +51,7 @@ func (l fifoLock) unlock()  { <-l }
 func (c *compactor) init() {
 	c.stop = make(chan struct{})
 	c.planning = newFIFOLock()
-	c.corrupt = map[tp]offset{}
+	c.faults.init(c.e)
 	c.cleaner.e = c.e
 	c.cleaner.claimed = map[tp]offset{}
 }
@@ -195,32 +192,4 @@ func (c *compactor) addStats(s *Stats) {
 	s.Backlog.OverdueFiles = p.catalog.deleted.countUpTo(overdue)
 	s.Backlog.Reclaim, s.Backlog.Sort = p.backlogs()
 	s.CompactionBacklog = s.Backlog.Reclaim + s.Backlog.Sort
-}
-
-// isCorrupt reports whether a job has found corruption in a log that retention may not have deleted yet.
-func (c *compactor) isCorrupt(l *Log) bool {
-	c.mu.Lock()
-	end, found := c.corrupt[l.id]
-	c.mu.Unlock()
-	return found && l.Ends().Local < end
-}
-
-// noteDamage handles an error in reading records. If they are damaged, it reports that and excludes the log from compaction.
-func (c *compactor) noteDamage(id tp, err error) error {
-	if !errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	end := c.sourceLog(id).end
-	c.mu.Lock()
-	c.corrupt[id] = max(c.corrupt[id], end)
-	c.mu.Unlock()
-	var damage *CorruptionError
-	if !errors.As(err, &damage) {
-		return fmt.Errorf("log %s is not compacted any more: %w", id, err)
-	}
-	damage.Known, damage.Log = true, id
-	if report := c.e.opts.Events.Corruption; report != nil {
-		report(damage)
-	}
-	return fmt.Errorf("log %s is excluded from compaction: %w", id, damage)
 }

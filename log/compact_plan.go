@@ -68,18 +68,25 @@ type sourceLog struct {
 	cfg         *LogConfig
 	incarnation uint64
 	end         offset
-	movable     bool // it exists and has no known corruption
+	exists      bool
+	holes       []hole // above its start
 }
 
 func (c *compactor) sourceLog(id tp) sourceLog {
 	l := c.e.lookup(id)
-	if l == nil || c.isCorrupt(l) {
+	if l == nil {
 		return sourceLog{cfg: &noConfig}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	intact := !slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.last >= l.start })
-	return sourceLog{l.cfg, l.incarnation, l.written, l.dead == nil && l.created && intact}
+	holes := slices.DeleteFunc(slices.Clone(l.rare().holes), func(h hole) bool { return h.last < l.start })
+	return sourceLog{l.cfg, l.incarnation, l.written, l.dead == nil && l.created, holes}
+}
+
+// movable reports whether a run may be copied. Runs around a hole stay: their copy would claim its offsets, and a rebuild of the index
+// would take them for an ordinary gap.
+func (l *sourceLog) movable(r *sourceRun) bool {
+	return l.exists && !slices.ContainsFunc(l.holes, func(h hole) bool { return h.last+1 >= r.after && h.first <= r.last+1 })
 }
 
 // expiresSoon reports whether a run is among the next that retention deletes.
@@ -115,7 +122,7 @@ func (c *compactor) plan(s step) ([]move, error) {
 		if l.expiresSoon(&r.run, now) {
 			expiring[r.file] += r.bytes
 		}
-		stays := !l.movable || r.base < claimed[r.log]
+		stays := !l.movable(&r) || r.base < claimed[r.log] || c.faults.isUnreadable(r.file, now)
 		pinned[r.file] = pinned[r.file] || stays
 		return stays
 	})

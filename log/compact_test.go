@@ -298,8 +298,11 @@ func TestCompactionLeavesDamageWhereItIs(t *testing.T) {
 	}
 	runs := runsOf(t, e, topic(5, 0))
 	mustCompact(t, e)
-	if now := runsOf(t, e, topic(5, 0)); now != runs || e.Stats().SortedFiles == 0 {
+	if now := runsOf(t, e, topic(5, 0)); now >= runs || e.Stats().SortedFiles == 0 {
 		t.Errorf("the damaged log's runs are %d now, were %d; %+v", now, runs, e.Stats())
+	}
+	if err := e.lookup(topic(5, 0)).CheckAt(0, 1<<20); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the corruption is no longer detected: %v", err)
 	}
 	delete(want, topic(5, 0))
 	for id := range want {

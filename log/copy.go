@@ -134,7 +134,7 @@ func (j *job) fill(w *sortedWriter, moves []move) error {
 		}
 		if m.filter != nil {
 			if b, err = m.filter(b); err != nil || len(b) == 0 {
-				return j.e.compact.noteDamage(m.log, err)
+				return j.e.compact.faults.noteCorrupt(m.log, err)
 			}
 		}
 		if w.size() > maxSorted {

@@ -120,7 +120,7 @@ func (j *job) flush(each batchFunc) error {
 			continue // the file was unlinked since the lookup: its records are dead
 		}
 		if err != nil {
-			return j.e.compact.noteDamage(f.move.log, err)
+			return j.e.compact.faults.noteUnreadable(f.move.log, f.file, err)
 		}
 		if h.maxTime, err = j.e.files.timeIn(f.file, h.maxTime); err != nil {
 			h.maxTime = writtenAt(j.e.env.Clock.Now().UnixMilli()) // later than it was, so nothing expires too early

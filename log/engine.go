@@ -174,8 +174,7 @@ func (e *Engine) Close() error {
 	}
 	e.sync.close()
 	if e.Failed() != nil {
-		// The sealer may be in a call that never returns (indexLogger). So don't wait for it, and don't close the index.
-		e.files.closeAll()
+		closeFailed(e)
 		return e.Failed()
 	}
 	e.wg.Wait()
@@ -184,6 +183,24 @@ func (e *Engine) Close() error {
 	e.sync.releaseFiles()
 	e.files.closeAll()
 	return errors.Join(err, e.index.close())
+}
+
+// closeFailed releases the files and the index of a failed engine. After a fatal error of Pebble, the sealer or closing the index may
+// never return (indexLogger). The index then stays open.
+func closeFailed(e *Engine) {
+	defer e.files.closeAll()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		e.wg.Wait()
+		e.closeLogs()
+		e.sync.releaseFiles()
+		_ = e.index.close() // Close reports the failure
+	}()
+	select {
+	case <-done:
+	case <-e.index.fatal:
+	}
 }
 
 func (e *Engine) closeLogs() {

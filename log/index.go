@@ -28,7 +28,8 @@ type index struct {
 	// changes rises before and after each change, so it is odd during one.
 	changes   atomic.Uint32
 	sizes     sizeCache
-	hasDeltas atomic.Bool // see engineState
+	hasDeltas atomic.Bool     // see engineState
+	fatal     <-chan struct{} // closed after a fatal error of Pebble
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
@@ -201,17 +202,18 @@ func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) er
 	return nil
 }
 
-// entries calls fn with the entries of a log that hold offsets at from and above, below upTo.
+// entries calls fn with the entries of a log that hold offsets at from and above, below upTo. Each is valid during the call.
 func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error)) error {
 	if from >= upTo {
 		return nil
 	}
+	var e entry
 	return x.scan(offsetKey(nil, keyEntry, id, from), afterLog(nil, keyEntry, id), func(k, v []byte) (bool, error) {
 		_, last, err := decodeOffsetKey(k)
 		if err != nil {
 			return false, err
 		}
-		var e entry
+		e = entry{}
 		if err := e.decode(last, v); err != nil {
 			return false, err
 		}

@@ -149,11 +149,14 @@ func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
 			if err != nil || p.last < max(start, p.base) {
 				return err
 			}
-			return j.e.compact.noteDamage(m.log, j.e.linked.damage(p))
+			return j.e.compact.faults.noteCorrupt(m.log, j.e.linked.damage(p))
 		})
 	}
 	if errors.Is(err, errUnlinked) {
 		return nil // its records are dead
+	}
+	if isIO(err) {
+		return j.e.compact.faults.noteUnreadable(m.log, of.file, err)
 	}
 	return err
 }

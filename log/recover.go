@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sync"
 )
 
 // recover opens the index, replays the files that are not sealed (replay.go), and begins a new WAL file that says where the WAL ended.
@@ -101,13 +102,19 @@ func (e *Engine) rebuildIndex(reason error) error {
 }
 
 func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
-	o := indexOptions(e.fs, false, e.fail)
+	fatal := make(chan struct{})
+	var once sync.Once
+	o := indexOptions(e.fs, false, func(err error) {
+		e.fail(err)
+		once.Do(func() { close(fatal) })
+	})
 	o.CacheSize = cmp.Or(e.opts.IndexCacheBytes, o.CacheSize)
 	o.MaxOpenFiles = cmp.Or(e.opts.IndexOpenFiles, o.MaxOpenFiles)
 	x, err := openIndexWith(e.dir, o)
 	if err != nil {
 		return engineState{}, err
 	}
+	x.fatal = fatal
 	e.index = x
 	state, err := e.loadIndex(ids, sorted)
 	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) {
