@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
@@ -26,5 +27,49 @@ func TestACopyLeavesOutATopicThatIsDeletedMeanwhile(t *testing.T) {
 	}
 	if names := to.Names(""); len(names) != 1 || names[0] != stays {
 		t.Errorf("copied are %q", names)
+	}
+}
+
+func TestCopyProtectsTheDestination(t *testing.T) {
+	const manifest = "C/log/a/0/" + tier.ManifestName
+	current := (&tier.Manifest{Epoch: 2, Counter: 5}).Encode()
+	for name, c := range map[string]struct {
+		object string
+		source []byte
+		want   string
+	}{
+		"newer manifest":   {manifest, (&tier.Manifest{Epoch: 2, Counter: 6}).Encode(), ""},
+		"tiered again":     {manifest, (&tier.Manifest{Epoch: 2, Counter: 1, Start: 9}).Encode(), ""},
+		"older counter":    {manifest, (&tier.Manifest{Epoch: 2, Counter: 4}).Encode(), "newer version"},
+		"older epoch":      {manifest, (&tier.Manifest{Epoch: 1, Counter: 9}).Encode(), "newer version"},
+		"corrupt manifest": {manifest, current[1:], "is not copied"},
+		"empty source":     {manifest, nil, "no backup"},
+		"different size":   {chunkName("C", 1, 1, 0, true), []byte("x"), "verify both"},
+	} {
+		from, to := objstore.NewMem(env.System().Clock), objstore.NewMem(env.System().Clock)
+		from.Poke(c.object, c.source)
+		to.Poke(c.object, current)
+		o := objstore.Options{Env: env.System(), Attempts: 1}
+		_, err := Copy(t.Context(), from.Store("", o), to.Store("", o), func(int64) {})
+		kept := bytes.Equal(to.Peek(c.object), current)
+		if fails := c.want != ""; kept != fails || (err != nil) != fails || fails && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: destination kept: %v, error %v; want %q", name, kept, err, c.want)
+		}
+	}
+}
+
+func TestInterruptedCopyHasNoRoundWithoutMetadata(t *testing.T) {
+	from, to := objstore.NewMem(env.System().Clock), objstore.NewMem(env.System().Clock)
+	from.Poke(chunkName("C", 1, 1, 0, true), []byte("x"))
+	from.Poke("C"+metadataFolder+timeName(1), []byte("x"))
+	to.SetFaults(func(_, name string) (f objstore.Fault) {
+		if strings.Contains(name, metadataFolder) {
+			f.Status = 503
+		}
+		return f
+	})
+	o := objstore.Options{Env: env.System(), Attempts: 1}
+	if _, err := Copy(t.Context(), from.Store("", o), to.Store("", o), func(int64) {}); err == nil || len(to.Names("")) > 0 {
+		t.Errorf("copied %q, error %v", to.Names(""), err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -59,8 +60,8 @@ func (t *Topic) Plan(ctx context.Context) error {
 	return nil
 }
 
-// Read calls emit with all records that consumers with read_committed could have read then, each partition's in order. dir is an empty directory for what is
-// in between.
+// Read calls emit with all records except those of aborted and open transactions, each partition's in order. dir is an empty directory for
+// temporary files.
 func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(partition int32, r kafkaproto.Record) error) error {
 	if t.plan == nil {
 		if err := t.Plan(ctx); err != nil {
@@ -94,13 +95,17 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 			}
 		}
 	}
-	return t.c.eachPiece(ctx, t.c.needed(logs, t.plan.timestamp()), pieceReader{
+	err = t.c.eachPiece(ctx, t.c.needed(logs, t.plan.timestamp()), pieceReader{
 		wants: func(id chunkID, p *piece) bool { return logs[p.log()] != nil && logs[p.log()].needs(rankOf(id, p), p) },
 		take: func(id kafkaproto.TopicPartition, batches []byte) error {
 			return readers[id.Partition].take(logs[id], batches)
 		},
 		skip: skip,
 	})
+	for i := 0; err == nil && i < len(readers); i++ {
+		err = readers[i].finish()
+	}
+	return err
 }
 
 // committedReader gives the records of committed transactions, and those of none, in the order of their offsets.
@@ -169,6 +174,16 @@ func (r *committedReader) end(marker kafkaproto.Batch) error {
 	return err
 }
 
+// finish aborts the transactions that were open at the restore point, and so releases the records after them.
+func (r *committedReader) finish() error {
+	for i := range r.waiting {
+		if r.waiting[i].state == open {
+			r.waiting[i].state = aborted
+		}
+	}
+	return r.release()
+}
+
 // release gives what no open transaction comes before.
 func (r *committedReader) release() error {
 	n := 0
@@ -189,6 +204,6 @@ func (r *committedReader) release() error {
 			return err
 		}
 	}
-	r.waiting = append(r.waiting[:0], r.waiting[n:]...)
+	r.waiting = slices.Delete(r.waiting, 0, n)
 	return nil
 }
