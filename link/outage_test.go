@@ -4,7 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -156,4 +158,26 @@ func TestRetentionOvertakesOpenTransaction(t *testing.T) {
 		must(t, errors.Join(err, deleted.Error()))
 	})
 	mirror.awaitCommitted("b=1")
+}
+
+func TestMirrorDoesNotCompactUnderStaleConfig(t *testing.T) {
+	t.Parallel()
+	source := startCompactedSource(t, "86400000")
+	mirror := startCluster(t, 1)
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	source.produce(source.local, "a=1")
+	mirror.awaitLog("a=1")
+	source.produce(source.local, "a=2")
+	eventually(t, func() error {
+		source.produce(source.local, filler)
+		return mirror.has(topic, false, "a=2")
+	})
+
+	_, err := source.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: kadm.StringPtr("delete")}}, topic)
+	must(t, err)
+	for _, record := range []string{"b=1", "b=2", "b=3", "b=4"} {
+		source.produce(source.local, record)
+		time.Sleep(300 * time.Millisecond) // closes the segment, and lets the cleaner run
+	}
+	mirror.awaitLog("a=2 b=1 b=2 b=3 b=4")
 }

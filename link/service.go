@@ -121,6 +121,7 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *running {
 		r.close()
 	}
 	all.Go(func() { r.copier.run(ctx) })
+	all.Go(func() { r.runCompactionGrants(ctx) })
 	all.Go(func() { r.repeat(ctx, "state", stateInterval, r.syncState) })
 	all.Go(func() { r.repeat(ctx, "metadata", metadataInterval, r.syncMetadata) })
 	all.Go(func() { r.repeat(ctx, "authorization", metadataInterval, r.checkAuthorizer) })

@@ -23,6 +23,12 @@ type ReplicaChecker interface {
 	FullyReplicated(kafkaproto.TopicPartition) bool
 }
 
+// CompactionLimiter is a ReplicaChecker that also holds compaction back.
+type CompactionLimiter interface {
+	// CompactionLimit returns the first offset that compaction must not read. The log's lock is not held.
+	CompactionLimit(kafkaproto.TopicPartition) kafkaproto.Offset
+}
+
 // dirtyPart describes how much of a log is cleaned and how much could be.
 type dirtyPart struct {
 	l           *Log
@@ -100,10 +106,14 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	if !usable || c.e.compact.faults.isCorrupt(l) {
 		return nil, nil
 	}
-	if d.cfg.keepsActiveSegment() {
-		return d, d.addClosedSegments(l.LastStable(high), now)
+	stable := l.LastStable(high)
+	if limiter, ok := d.cfg.Replicas.(CompactionLimiter); ok {
+		stable = min(stable, max(limiter.CompactionLimit(l.id), d.start))
 	}
-	limit := min(sealed, l.LastStable(high))
+	if d.cfg.keepsActiveSegment() {
+		return d, d.addClosedSegments(stable, now)
+	}
+	limit := min(sealed, stable)
 	lag := now.Add(-d.cfg.MinCompactionLag).UnixMilli()
 	cleaned := true
 	err := c.e.index.runs(l.id, d.start, limit, func(r *run) (bool, error) {

@@ -20,11 +20,12 @@ import (
 //	mu     guards everything else, and is held briefly. The engine's writer and syncer lock it in logMoved, so the engine
 //	       must not be called while it is held.
 type Partition struct {
-	id      kafkaproto.TopicPartition
-	manager *Manager
-	at      atomic.Pointer[stored]
-	topic   atomic.Pointer[topic]
-	tiering atomic.Pointer[tiering] // nil unless this node leads and an object store gets the log
+	id          kafkaproto.TopicPartition
+	manager     *Manager
+	at          atomic.Pointer[stored]
+	topic       atomic.Pointer[topic]
+	tiering     atomic.Pointer[tiering] // nil unless this node leads and an object store gets the log
+	compactable atomic.Int64            // of a mirror: see CompactionGrant
 
 	verifications verifications
 

@@ -14,9 +14,8 @@ import (
 
 // link is a standby cluster that copies the live one.
 type link struct {
-	standby  *site
-	paired   bool
-	replaced map[*topic][]topicConfig // since the last switch
+	standby *site
+	paired  bool
 }
 
 // linkCommand runs a `streambus link` command. All its errors are retriable.
@@ -79,7 +78,7 @@ func (r *run) createLink(standby *site, paired bool) {
 		req.Back = &cli.LinkAccess{Bootstrap: standby.addrs}
 	}
 	r.awaitLink("link is created", standby, "following", func(cli.LinkStatus) cli.LinkRequest { return req })
-	r.link = &link{standby, paired, map[*topic][]topicConfig{}}
+	r.link = &link{standby, paired}
 }
 
 func (r *run) deleteLink(s *site) {
@@ -167,7 +166,6 @@ func (r *run) migrate() *run {
 func (r *run) switchToStandby() {
 	r.startAllNodes()
 	r.verifyCluster()
-	r.link.allowStaleCompaction()
 	// A standby sends other clients to the source.
 	operator := newClient(r.link.standby.addrs)
 	operator.id = "streambus"
@@ -176,20 +174,6 @@ func (r *run) switchToStandby() {
 		r.await("stale mirrors are deleted", func() error { return r.deleteStaleMirrors(operator, status) })
 		return cli.LinkRequest{Op: "switch", MaxLag: 100_000, HoldMillis: 10_000}
 	})
-}
-
-// allowStaleCompaction models a documented limit: configs reach a mirror later than records, so it may compact under a replaced config.
-func (l *link) allowStaleCompaction() {
-	for t, configs := range l.replaced {
-		current := t.config
-		for _, c := range configs {
-			c.RetentionMs = 0
-			c.RetentionBytes = 0
-			t.setConfig(c)
-		}
-		t.setConfig(current)
-	}
-	clear(l.replaced)
 }
 
 // deleteStaleMirrors applies the documented remedy to the mirrors that may stop: those of deleted topics, and those that may have missed a

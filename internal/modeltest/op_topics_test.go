@@ -172,9 +172,6 @@ func (r *run) configure(t *topic, c topicConfig) {
 		c.Policy = "delete" // tiered topics can't be compacted
 	}
 	if c != t.config {
-		if r.link != nil {
-			r.link.replaced[t] = append(r.link.replaced[t], t.config)
-		}
 		t.setConfig(c)
 		r.setConfigs(kmsg.ConfigResourceTypeTopic, t.name, c.properties())
 	}

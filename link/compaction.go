@@ -1,0 +1,75 @@
+package link
+
+import (
+	"context"
+	"slices"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
+)
+
+// compactionConfigs decide which records compaction may remove.
+var compactionConfigs = []string{"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms"}
+
+// runCompactionGrants runs on every broker, because followers compact by themselves.
+func (s *source) runCompactionGrants(ctx context.Context) {
+	for s.sleep(ctx, metadataInterval) {
+		if err := s.grantCompaction(ctx); err != nil && ctx.Err() == nil && s.Retrying != nil {
+			s.Retrying("link_sync_metadata", err, "link", s.opened.Name)
+		}
+	}
+}
+
+// grantCompaction lets this broker's replicas compact their records, if the source still has the same configs. See partition.CompactionGrant.
+func (s *source) grantCompaction(ctx context.Context) error {
+	if s.following() == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	image := s.Quorum.Image()
+	var topics []controller.MirrorTopic
+	grants := map[string][]partition.CompactionGrant{}
+	for _, t := range mirrorsOf(image, s.opened.Name) {
+		if pending := s.pendingGrants(t); len(pending) > 0 {
+			grants[t.Name] = pending
+			topics = append(topics, controller.MirrorTopic{Name: t.Name})
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	if _, err := s.metadata(ctx, []string{s.sourceName(topics[0].Name)}); err != nil { // checks the source's cluster id
+		return err
+	}
+	for some := range slices.Chunk(topics, topicsAtOnce) {
+		configs, err := s.readConfigs(ctx, some, &plan{}) // syncMetadata reports the errors of single topics
+		if err != nil {
+			return err
+		}
+		for name, want := range configs {
+			have := image.Config(controller.TopicConfig, name)
+			if slices.ContainsFunc(compactionConfigs, func(key string) bool { return have[key] != want[key] }) {
+				continue
+			}
+			for _, g := range grants[name] {
+				g.Confirm()
+			}
+		}
+	}
+	return nil
+}
+
+func (s *source) pendingGrants(t *controller.Topic) (grants []partition.CompactionGrant) {
+	for _, part := range t.Partitions {
+		p, err := s.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: part.ID})
+		if err != nil {
+			continue // no replica here
+		}
+		if g, ok := partition.PendingCompaction(p); ok {
+			grants = append(grants, g)
+		}
+	}
+	return grants
+}
