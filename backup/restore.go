@@ -179,6 +179,9 @@ func (r *restore) openDirectories() error {
 			return err
 		}
 		r.dirs = append(r.dirs, d)
+		if err := d.MarkForked(); err != nil {
+			return err
+		}
 		e, err := log.Open(log.Options{Directory: d, Env: r.o.Env, FlushPolicy: log.FlushNever, ReserveBytes: -1})
 		if err != nil {
 			return err

@@ -161,6 +161,9 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, linkDecision{d}.alter(c)
 	case MirrorTopics:
 		return linkDecision{d}.mirrorTopics(c)
+	case BindStore:
+		bindStore(d)
+		return nil, nil
 	}
 	return securityDecision{d}.decide(c)
 }

@@ -81,3 +81,18 @@ func emitTopicDeleted(d *decision, id kafkaproto.TopicID) {
 		d.emit(&ConfigChanged{Resource: ConfigResource{timelineConfig, id.String()}, Key: "generation"})
 	}
 }
+
+// BindStore records that the cluster has written its marker to an object store. A store without the marker is then the wrong one.
+// Answered with nil.
+type BindStore struct{}
+
+func (BindStore) command() {}
+
+// StoreBound reports whether a BindStore has been committed.
+func StoreBound(img *Image) bool { return img.Config(timelineConfig, "")["store"] != "" }
+
+func bindStore(d *decision) {
+	if !StoreBound(d.img) {
+		d.emit(timelineRecord("", "store", "bound"))
+	}
+}

@@ -86,6 +86,7 @@ var commandCodecs = []commandCodec{
 	codecOf[AlterQuorum, none](codeAlterQuorum, nil),
 	codecOf[AlterLink, none](codeAlterLink, nil),
 	codecOf(codeMirrorTopics, codeMirrorTopicsAnswer),
+	codecOf[BindStore, none](func(*coder, *BindStore) {}, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -145,6 +146,8 @@ func commandKind(c Command) uint64 {
 		return 26
 	case MirrorTopics:
 		return 27
+	case BindStore:
+		return 28
 	}
 	return 0
 }
@@ -153,7 +156,7 @@ func commandKind(c Command) uint64 {
 // sent again when it is not known whether the first attempt was committed.
 func Repeatable(c Command) bool {
 	switch c.(type) {
-	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged:
+	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore:
 		return true
 	}
 	return false

@@ -68,6 +68,7 @@ var exchanges = []struct {
 	{AlterQuotas{Entities: []AlterQuota{{security.QuotaEntity{User: security.Named("a"), ClientID: security.AllOthers}, []QuotaValue{{"x", 0.1, false}, {"y", 0, true}}}}, ValidateOnly: true},
 		[]AlterQuotasAnswer{{security.QuotaEntity{IP: security.Named("::1")}, kafkaproto.ErrInvalidRequest.With("no")}}},
 	{AlterQuorum{Change: RemoveVoter, ID: 3, Directory: [16]byte{4}}, nil},
+	{BindStore{}, nil},
 	{AlterLink{Link: aLink, PeerEpoch: 5, Copied: -1, ValidateOnly: true, Seed: 6}, nil},
 	{MirrorTopics{Link: "l", Seed: 1, Topics: []MirrorTopic{{"t", kafkaproto.TopicID{1}, Origin{Link: "l"}, []int32{2}, []int32{0}, 3, map[string]*string{"k": ptr("v")}}}},
 		[]MirrorTopicAnswer{{}, {kafkaproto.ErrTopicAlreadyExists.With("no")}}},

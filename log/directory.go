@@ -34,7 +34,8 @@ type metaProperties struct {
 	node      int32
 	directory [16]byte
 	cluster   string
-	imported  bool     // the version is importedMetaVersion
+	imported  bool     // it has linked files
+	forked    bool     // see MarkForked
 	extra     []string // lines this version does not know are kept
 }
 
@@ -46,6 +47,9 @@ const (
 
 	// importedMetaVersion is that of a directory with linked files. Releases that don't know them would take its logs for empty.
 	importedMetaVersion = 2
+	// These replace the two versions above after MarkForked.
+	forkedMetaVersion         = 3
+	forkedImportedMetaVersion = 4
 )
 
 // OpenDirectory locks a data directory. It creates the directory if it does not exist.
@@ -217,6 +221,19 @@ func (d *Directory) markImported() error {
 	return d.store(m)
 }
 
+// MarkForked raises the directory's version, so that releases without timelines refuse it. They would read and overwrite the objects of the
+// cluster's initial timeline.
+func (d *Directory) MarkForked() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.meta.forked {
+		return nil
+	}
+	m := d.meta
+	m.forked = true
+	return d.store(m)
+}
+
 // indexVersion returns the version that the directory's index has.
 func (d *Directory) indexVersion() uint64 {
 	if d.Imported() {
@@ -234,7 +251,12 @@ func (d *Directory) Close() error { return d.lock.Close() }
 func (m *metaProperties) encode() string {
 	var b strings.Builder
 	version := metaVersion
-	if m.imported {
+	switch {
+	case m.forked && m.imported:
+		version = forkedImportedMetaVersion
+	case m.forked:
+		version = forkedMetaVersion
+	case m.imported:
 		version = importedMetaVersion
 	}
 	fmt.Fprintf(&b, "version=%d\nnode.id=%d\ndirectory.id=%s\n", version, m.node, kafkaproto.TopicID(m.directory))
@@ -337,10 +359,11 @@ func (m *metaProperties) decodeVersion(text string) error {
 	if err != nil {
 		return fmt.Errorf("%w: version %q", ErrCorrupt, text)
 	}
-	if v > importedMetaVersion {
-		return fmt.Errorf("%w: version %d, this release supports up to %d", ErrNewerFormat, v, importedMetaVersion)
+	if v > forkedImportedMetaVersion {
+		return fmt.Errorf("%w: version %d, this release supports up to %d", ErrNewerFormat, v, forkedImportedMetaVersion)
 	}
-	m.imported = v == importedMetaVersion
+	m.imported = v == importedMetaVersion || v == forkedImportedMetaVersion
+	m.forked = v >= forkedMetaVersion
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/partition"
@@ -427,4 +428,53 @@ func TestIdleLogIsNotCopiedAgainAfterRestarts(t *testing.T) {
 		}
 	}
 	b.expectBackup("t", time.Time{}, "a")
+}
+
+func TestTopicRestoreKeepsRecordsAfterOpenTransaction(t *testing.T) {
+	b := newBackupTest(t)
+	b.start(env.NewMem())
+	produce(b, b.client, "t", "a")
+	writer := client(b, b.node, kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))
+	b.check(writer.BeginTransaction())
+	produce(b, writer, "t", "x")
+	produce(b, b.client, "t", "b")
+	at, _ := b.round()
+	b.expectBackup("t", at, "ab")
+}
+
+// Release 8e9ee6e supports versions up to 2.
+func TestOnlyForkedDirectoryHasNewVersion(t *testing.T) {
+	b := newBackupTest(t)
+	initial := env.NewMem()
+	b.start(initial)
+	b.round()
+	restored, err := b.restore(backup.Selection{}, false)
+	b.check(err)
+	configured := env.NewMem()
+	startNode(b, configured, "cluster.id=MkU3OEVBNTcwNTJENDM2Qg", "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir)
+	for disk, want := range map[env.FS]string{initial: "version=1\n", restored: "version=3\n", configured: "version=3\n"} {
+		if meta, err := disk.ReadFile("data/meta.properties"); !strings.HasPrefix(string(meta), want) {
+			t.Errorf("got %q (%v), want %q", meta, err, want)
+		}
+	}
+}
+
+func TestOnlyClusterWithoutTieredTopicsMovesToEmptyStore(t *testing.T) {
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.start(disk)
+	for _, want := range []error{nil, timeline.ErrWrongStore} {
+		await(t, "the store is bound", []*Node{b.node}, controller.StoreBound)
+		if want != nil {
+			b.createTiered()
+		}
+		stopNode(t, b.node)
+		b.dir = t.TempDir()
+		b.start(disk)
+		binding := &storeBinding{n: b.node}
+		b.check(binding.bind(t.Context(), time.Minute))
+		if err := binding.check(t.Context()); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -62,7 +61,7 @@ func openStore(ctx context.Context, n *Node) error {
 		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
 		n.running.Go(func() { probeAgain(n, store) })
 	}
-	if err := timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, n.quorum.Image().Timeline().ID); err != nil {
+	if err := markDirectories(n); err != nil {
 		return err
 	}
 	n.objects.store = store
@@ -95,7 +94,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),
-		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(),
+		ReadBack: c.Bool("remote.log.storage.read.back"), Events: n.metrics.TierEvents(), CheckStore: bindStore(ctx, n).check,
 	})
 	return err
 }

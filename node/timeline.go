@@ -34,6 +34,20 @@ func whileActiveController(n *Node, name string, delay, interval time.Duration, 
 	}
 }
 
+// markDirectories records the timeline in the data directories.
+func markDirectories(n *Node) error {
+	id := n.quorum.Image().Timeline().ID
+	for _, d := range n.partitionDirs() {
+		if id == timeline.Initial || d.Directory == nil || d.Err != nil {
+			continue
+		}
+		if err := d.Directory.MarkForked(); err != nil {
+			return err
+		}
+	}
+	return timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, id)
+}
+
 // maintainStore starts the timeline's heartbeat and the sweep.
 func maintainStore(n *Node) {
 	n.running.Go(func() {
@@ -50,6 +64,12 @@ func storageID(image *controller.Image, t *controller.Topic) kafkaproto.TopicID 
 	return timeline.StorageID(kafkaproto.TopicPartition{Topic: t.ID}, image.Generation(t.ID)).Topic
 }
 
+// isTiered reports whether a topic may have tiered records.
+func isTiered(n *Node, image *controller.Image, t *controller.Topic) bool {
+	c, err := n.o.Config.Topic(image.Config(controller.TopicConfig, t.Name))
+	return err != nil || c.Tiering.Enable
+}
+
 func describeTimeline(n *Node) timeline.Descriptor {
 	image := n.quorum.Image()
 	own := image.Timeline()
@@ -62,7 +82,7 @@ func describeTimeline(n *Node) timeline.Descriptor {
 	}
 	d.ForkedAt = time.UnixMilli(int64(own.ForkedAt)).UTC()
 	for t := range image.Topics() {
-		if c, err := n.o.Config.Topic(image.Config(controller.TopicConfig, t.Name)); err != nil || c.Tiering.Enable {
+		if isTiered(n, image, t) {
 			id := storageID(image, t)
 			d.Tiered = append(d.Tiered, hex.EncodeToString(id[:]))
 		}

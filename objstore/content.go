@@ -8,6 +8,8 @@ import (
 
 // Content is what a Put sends. It is read several times, for the checksum and for retries, so its bytes must not change until Put returns.
 // bytes.Reader, strings.Reader and io.SectionReader (a part of a file) are such.
+//
+// If it has a method ForChecksum() Content, the checksum is computed from the result. A rate limiter can so tell that pass from the upload.
 type Content interface {
 	io.ReaderAt
 	Size() int64
@@ -15,6 +17,9 @@ type Content interface {
 
 // checksum hashes the content. The sum goes in a request header, so this is a separate pass before the upload.
 func checksum(h hash.Hash, content Content) ([]byte, error) {
+	if c, ok := content.(interface{ ForChecksum() Content }); ok {
+		content = c.ForChecksum()
+	}
 	if _, err := io.CopyN(h, io.NewSectionReader(content, 0, content.Size()), content.Size()); err != nil {
 		return nil, permanent(err)
 	}

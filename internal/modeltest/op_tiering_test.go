@@ -120,7 +120,7 @@ func (op *emptyStore) apply(r *run) {
 		}
 		time.Sleep(200 * time.Millisecond) // lets uploads and local retention run
 	}
-	r.must("store is remounted", r.store.remount())
+	r.store.mount(r.store.bucket)
 	r.verifyCluster()
 }
 

@@ -40,6 +40,9 @@ func (r *run) startSite(name, dir string) *site {
 		s.client.close()
 		r.must("cluster stops", cluster.Close())
 	})
+	if r.store != nil {
+		r.awaitStoreMarker(s)
+	}
 	return s
 }
 

@@ -3,14 +3,15 @@ package modeltest
 import (
 	"net/http"
 	"net/http/httptest"
-	"path"
 	"sync"
 	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 )
 
@@ -96,27 +97,16 @@ func (s *objectStore) mount(b *bucket) {
 	s.mounted = b
 }
 
-// remount brings the real bucket back, and moves the stray objects into it. A partition without tiered records, because it is new or they
-// have all expired, cannot know that it wrote to the wrong place. Its stray manifest replaces the old one; no other object is overwritten.
-func (s *objectStore) remount() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	stray, err := s.mounted.ListBucket(bucketName, nil, gofakes3.ListBucketPage{})
-	if err != nil {
-		return err
-	}
-	for _, item := range stray.Contents {
-		if _, err := s.bucket.HeadObject(bucketName, item.Key); err == nil && path.Base(item.Key) != "manifest" {
-			continue
-		}
-		o, err := s.mounted.GetObject(bucketName, item.Key, nil)
+// awaitStoreMarker waits until a running cluster has reached the store. Before that it cannot tell which store is its own.
+func (r *run) awaitStoreMarker(s *site) {
+	operator := newClient(s.addrs)
+	operator.id = "streambus" // a standby sends other clients to the source
+	defer operator.close()
+	r.await("the store is marked", func() error {
+		resp, err := send[*kmsg.DescribeClusterResponse](operator, anyBroker{}, kmsg.NewPtrDescribeClusterRequest())
 		if err != nil {
 			return err
 		}
-		if _, err := s.bucket.PutObject(bucketName, item.Key, o.Metadata, o.Contents, o.Size, nil); err != nil {
-			return err
-		}
-	}
-	s.mounted = s.bucket
-	return nil
+		return timeline.CheckStore(r.t.Context(), r.store.direct, resp.ClusterID)
+	})
 }

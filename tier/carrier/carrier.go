@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -24,6 +25,8 @@ type Options struct {
 	// Timeline is where the carrier writes; empty means the initial timeline. It also reads the objects of Ancestors, parent first.
 	Timeline  string
 	Ancestors []string
+	// CheckStore, if set, returns an error unless Store is the one that the cluster has been using.
+	CheckStore func(context.Context) error
 	// DataDir is the data directory in which a restore has left manifests. It may be empty.
 	DataDir string
 	// BackedUp makes Forget keep objects for DeleteDelay, because restore points refer to them.
@@ -69,7 +72,8 @@ type Carrier struct {
 	incarnation                       tier.Incarnation
 	copiers, readers, metadataWorkers pool
 	copyPace, readPace                pace
-	evenPace                          pace
+	evenPace, checksumPace            pace
+	wrongStore                        atomic.Bool // result of the last checkStore
 	lineage                           timeline.Lineage
 	inherited                         memory[int] // index in lineage of recently read objects of ancestors
 	cache                             *cache
@@ -92,6 +96,7 @@ func New(o Options) (*Carrier, error) {
 	c.copyPace.burst, c.readPace.burst = time.Second, time.Second
 	c.SetLimits(o.Limits)
 	c.evenPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
+	c.checksumPace = pace{clock: o.Env.Clock, burst: evenBurst, rate: o.EvenRate}
 	c.footers.maxSize = cmp.Or(o.IndexCacheBytes, memoryBytes)
 	c.pages.maxSize = c.footers.maxSize / 4
 	c.lineage = timeline.LineageOf(o.ClusterID, o.Timeline, o.Ancestors)

@@ -61,7 +61,7 @@ func (d *draft) put(header, footer []byte, replaces objstore.Version) error {
 	if err := d.c.copyPace.take(d.ctx, content.Size()); err != nil {
 		return err
 	}
-	_, err := d.c.o.Store.Put(d.ctx, d.path, even{content, d.ctx, &d.c.evenPace}, replaces)
+	_, err := d.c.put(d.ctx, d.path, even{content, d.ctx, &d.c.evenPace, &d.c.checksumPace}, replaces)
 	return err
 }
 

@@ -49,6 +49,9 @@ func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 
 // deleteLog deletes the manifest first, so that nothing is named that is not there.
 func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
+	if err := c.checkStore(c.ctx); err != nil {
+		return err
+	}
 	data, version, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
 		return err

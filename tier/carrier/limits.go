@@ -78,8 +78,15 @@ const evenBurst = 5 * time.Millisecond
 // even is the content of an upload that is read at Options.EvenRate, together with all others.
 type even struct {
 	objstore.Content
-	ctx  context.Context
-	pace *pace
+	ctx          context.Context
+	pace         *pace
+	checksumPace *pace
+}
+
+// ForChecksum paces the store's checksum pass separately, so that it does not lower the upload rate.
+func (e even) ForChecksum() objstore.Content {
+	e.pace = e.checksumPace
+	return e
 }
 
 func (e even) ReadAt(p []byte, off int64) (int, error) {

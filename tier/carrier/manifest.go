@@ -37,6 +37,11 @@ func (l *Lead) readManifest() (tier.Input, error) {
 		l.src.Arrived()
 		return nil, err
 	}
+	if data == nil {
+		if err := l.confirmAbsent(); err != nil {
+			return nil, err
+		}
+	}
 	if l.unavailable.Swap(nil) != nil {
 		return nil, ErrMoved // uploads that were in flight may have gone to the wrong store
 	}

@@ -39,7 +39,7 @@ func (l *Lead) readPage(a tier.ReadPage) (tier.Input, error) {
 }
 
 func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
-	_, err := l.c.o.Store.Put(l.ctx, l.path(a.Name.String()), bytes.NewReader(a.Data), objstore.Absent)
+	_, err := l.c.put(l.ctx, l.path(a.Name.String()), bytes.NewReader(a.Data), objstore.Absent)
 	if errors.Is(err, objstore.ErrConflict) {
 		err = nil // an earlier try has made it
 	}
@@ -47,7 +47,7 @@ func (l *Lead) putPage(a tier.PutPage) (tier.Input, error) {
 }
 
 func (l *Lead) writeManifest(a tier.WriteManifest) (tier.Input, error) {
-	version, err := l.c.o.Store.Put(l.ctx, l.path(tier.ManifestName), bytes.NewReader(a.Data), objstore.Version(a.Replaces))
+	version, err := l.c.put(l.ctx, l.path(tier.ManifestName), bytes.NewReader(a.Data), objstore.Version(a.Replaces))
 	if errors.Is(err, objstore.ErrConflict) || errors.Is(err, objstore.ErrUncertain) {
 		return tier.ManifestRefused{}, nil
 	}
