@@ -54,8 +54,14 @@ func (s *Server) changeLogger(asked *kmsg.IncrementalAlterConfigsRequestResource
 	if err := s.mustBeThisNode(asked.ResourceName, "Unexpected node id. Expected %d, but received %s"); err != nil {
 		return err
 	}
+	// Operations are checked before names: a request may also name loggers that only Kafka has, where its invalid operation decides the error.
 	for i := range asked.Configs {
-		if err := checkLogger(&asked.Configs[i]); err != nil {
+		if err := checkLoggerOperation(&asked.Configs[i]); err != nil {
+			return err
+		}
+	}
+	for i := range asked.Configs {
+		if err := checkLoggerLevel(&asked.Configs[i]); err != nil {
 			return err
 		}
 	}
@@ -67,7 +73,7 @@ func (s *Server) changeLogger(asked *kmsg.IncrementalAlterConfigsRequestResource
 	return errComplete
 }
 
-func checkLogger(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
+func checkLoggerOperation(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 	switch {
 	case c.Op == kmsg.IncrementalAlterConfigOpAppend || c.Op == kmsg.IncrementalAlterConfigOpSubtract:
 		return kafkaproto.ErrInvalidRequest.With("%s operation is not allowed for the BROKER_LOGGER resource", c.Op)
@@ -75,7 +81,12 @@ func checkLogger(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 		return kafkaproto.ErrInvalidRequest.With("Removing the log level of the root logger is not allowed")
 	case c.Op != kmsg.IncrementalAlterConfigOpSet && c.Op != kmsg.IncrementalAlterConfigOpDelete:
 		return kafkaproto.ErrInvalidRequest.With("Unknown operation type %d is not allowed for the BROKER_LOGGER resource", int8(c.Op))
-	case c.Name != rootLogger:
+	}
+	return nil
+}
+
+func checkLoggerLevel(c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
+	if c.Name != rootLogger {
 		return kafkaproto.ErrInvalidConfig.With("Logger %s does not exist!", c.Name)
 	}
 	if _, ok := config.ParseLevel(*c.Value); !ok {

@@ -79,6 +79,8 @@ func TestIncrementalAlterConfigsRefusesInKafkasWords(t *testing.T) {
 	b.createTopic("t", 1)
 	c := b.dial()
 	invalid, config := kafkaproto.ErrInvalidRequest, kafkaproto.ErrInvalidConfig
+	setThenAppend := setConfig(loggerType, "1", "kafka.server", "INFO")
+	setThenAppend.Configs = append(setThenAppend.Configs, changeConfig(loggerType, "1", opAppend, "kafka.network", ptr("INFO")).Configs...)
 	for _, row := range []struct {
 		r    kmsg.IncrementalAlterConfigsRequestResource
 		code *kafkaproto.Error
@@ -116,6 +118,7 @@ func TestIncrementalAlterConfigsRefusesInKafkasWords(t *testing.T) {
 		{setConfig(loggerType, "2", "root", "INFO"), invalid, "Unexpected node id. Expected 1, but received 2"},
 		{changeConfig(loggerType, "1", opDelete, "root", nil), invalid, "Removing the log level of the root logger is not allowed"},
 		{changeConfig(loggerType, "1", opAppend, "root", ptr("INFO")), invalid, "APPEND operation is not allowed for the BROKER_LOGGER resource"},
+		{setThenAppend, invalid, "APPEND operation is not allowed for the BROKER_LOGGER resource"},
 		{changeConfig(loggerType, "1", opSet, "root", nil), invalid, "Null value not supported for : root"},
 		{changeConfig(loggerType, "1", 9, "root", ptr("INFO")), invalid, "Unknown operation type 9 is not allowed for the BROKER_LOGGER resource"},
 		{setConfig(brokerType, "1", "log.roll.ms", "0"), invalid, "log.roll.ms must be greater than or equal to 1"},
