@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lays out the files of the image below docker/rootfs: StreamBus, Debian's static busybox and bash, and what is in docker/files. Needs Go and a Debian.
+# Lays out the files of the image below docker/rootfs: StreamBus, Debian's static busybox and bash, its CA bundle, and what is in docker/files. Needs Go and a Debian.
 # rootfs.sh [FOLDER] [BINARY]: another folder, and a binary that is there already.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
@@ -8,6 +8,9 @@ binary="${2:-}"
 
 rm -rf "$root"
 mkdir -p "$root"/{bin,tmp,usr/bin,usr/local/bin,opt/kafka/bin,opt/bitnami/kafka,home/appuser} "$root"/{etc/kafka/secrets,var/lib/kafka/data,mnt/shared/config}
+# A new named volume inherits its owner from the image, so the data directories of the other images must exist.
+mkdir -p "$root"/{bitnami/kafka/data,kafka,tmp/kraft-combined-logs,tmp/kafka-logs} "$root"/opt/{kafka/config,bitnami/kafka/config,bitnami/scripts/kafka}
+chmod 1777 "$root"/tmp/* # as if any user had created them
 chmod 1777 "$root/tmp"
 cp -r "$here/files/." "$root"
 chmod -R a+rX "$root/etc"
@@ -26,7 +29,7 @@ fi
 packages="$(mktemp -d)"
 trap 'rm -rf "$packages"' EXIT
 chmod a+rwx "$packages" # apt downloads as a user of its own
-(cd "$packages" && apt-get download -qq busybox-static bash-static >/dev/null && for p in *.deb; do dpkg -x "$p" .; done)
+(cd "$packages" && apt-get download -qq busybox-static bash-static ca-certificates >/dev/null && for p in *.deb; do dpkg -x "$p" .; done)
 # Debian 12 has these programs in /bin, later releases in /usr/bin.
 cp "$(find "$packages" -type f -path '*/bin/busybox')" "$root/bin/busybox"
 cp "$(find "$packages" -type f -path '*/bin/bash-static')" "$root/bin/bash"
@@ -34,6 +37,13 @@ for name in $("$root/bin/busybox" --list); do
   [ "$name" = busybox ] || [ -e "$root/bin/$name" ] || ln -s busybox "$root/bin/$name"
 done
 ln -s /bin/env "$root/usr/bin/env"
+# For HTTPS to object stores and JWKS endpoints. awk ends each file with a line break.
+mkdir -p "$root/etc/ssl/certs"
+awk 1 "$packages"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
+
+# The start scripts of the other images, which custom commands call.
+for path in run.sh opt/bitnami/scripts/kafka/run.sh usr/bin/start-kafka.sh; do ln -s /etc/kafka/docker/run "$root/$path"; done
+for path in entrypoint.sh opt/bitnami/scripts/kafka/entrypoint.sh __cacert_entrypoint.sh; do ln -s /etc/kafka/docker/entrypoint "$root/$path"; done
 
 # Kafka's tools by all the names and paths by which images have them.
 for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage \

@@ -1,3 +1,6 @@
+// Java accepts certificates with negative serial numbers, which some private CAs issue.
+//go:debug x509negativeserial=1
+
 // Command streambus is the server and its command line in one binary: it binds flags to package node (serve), to
 // package cli (topic, partition, group, config, produce, consume, ...), to package bench and to package log (verify).
 //
@@ -33,7 +36,7 @@ func main() {
 func runsLong(args []string) bool {
 	c, _, err := newRoot(&app{}).Find(args)
 	for ; err == nil && c != nil; c = c.Parent() {
-		if c.Name() == "serve" || c.Name() == "bench" {
+		if c.Name() == "serve" || c.Name() == "entrypoint" || c.Name() == "bench" {
 			return true
 		}
 	}

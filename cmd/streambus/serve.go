@@ -47,15 +47,20 @@ SIGTERM or SIGINT starts a graceful shutdown. A second signal exits immediately.
 		if err != nil {
 			return err
 		}
-		logger := newLogger(a.err, cfg)
-		for _, w := range warnings {
-			logger.Warn(w.Text, "key", w.Key)
-		}
-		signal.Notify(a.signals, os.Interrupt, syscall.SIGTERM)
-		defer signal.Stop(a.signals)
-		return serve(cfg, logger, startNode, a.signals)
+		return a.serve(cfg, warnings, startNode)
 	}
 	return c
+}
+
+// serve logs the configuration's warnings, and runs a node until it ends or the process gets a signal.
+func (a *app) serve(cfg *config.Config, warnings []config.Warning, start starter) error {
+	logger := newLogger(a.err, cfg)
+	for _, w := range warnings {
+		logger.Warn(w.Text, "key", w.Key)
+	}
+	signal.Notify(a.signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(a.signals)
+	return serve(cfg, logger, start, a.signals)
 }
 
 // server has the methods of a node that serve needs.

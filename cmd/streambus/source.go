@@ -17,6 +17,9 @@ type sourceFlags struct {
 	file  string
 	set   []string
 	users []string // --add-scram
+
+	// translate, if set, completes the sources before they are loaded.
+	translate func(config.Sources) (config.Sources, []config.Warning, error)
 }
 
 // flagKeys names the property that each flag sets.
@@ -71,6 +74,12 @@ func (s *sourceFlags) load(c *cobra.Command) (*config.Config, []config.Warning, 
 		sources.Hostname = name
 		sources.CanonicalName = func() string { return canonicalName(name) }
 	}
+	var translated []config.Warning
+	if s.translate != nil {
+		if sources, translated, err = s.translate(sources); err != nil {
+			return nil, nil, &cli.UsageError{Err: err}
+		}
+	}
 	if err := advertise(&sources); err != nil {
 		return nil, nil, usage(c, err)
 	}
@@ -78,7 +87,7 @@ func (s *sourceFlags) load(c *cobra.Command) (*config.Config, []config.Warning, 
 	if err != nil {
 		return nil, warnings, &cli.UsageError{Err: err}
 	}
-	return cfg, warnings, nil
+	return cfg, append(translated, warnings...), nil
 }
 
 // firstUsers are the users of --add-scram, a line for each.

@@ -29,6 +29,7 @@ var lines = map[string]int{
 	"controller/quorum":    5,
 	"internal/timeline/gc": 4,
 	"partition":            4,
+	"internal/container":   4,
 	"takeover":             4,
 	"replication":          3,
 	"groups":               3,

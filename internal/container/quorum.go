@@ -1,0 +1,85 @@
+package container
+
+import (
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/streambus/streambus/config"
+)
+
+const votersKey = "controller.quorum.voters"
+
+// directoryID matches the last field of ID@HOST:PORT:DIRECTORY.
+var directoryID = regexp.MustCompile(`(:\d+):[\w-]{22}`)
+
+// deriveVoters translates the initial controllers with which Bitnami formats a dynamic quorum.
+func (t *translation) deriveVoters() error {
+	const name = "KAFKA_INITIAL_CONTROLLERS"
+	t.derive(votersKey, directoryID.ReplaceAllString(t.env[name], "$1"), name)
+	return nil
+}
+
+// standalone reports whether the configuration names no quorum.
+func (t *translation) standalone() bool {
+	return t.get(votersKey) == "" && t.get("controller.quorum.bootstrap.servers") == ""
+}
+
+// checkZooKeeper rejects a broker that relies on ZooKeeper to find other brokers. A container sees only its own settings, so this is a
+// heuristic; config.Load warns about every zookeeper.connect.
+func (t *translation) checkZooKeeper() error {
+	if t.get("zookeeper.connect") == "" || !t.standalone() {
+		return nil
+	}
+	if evidence := t.evidenceOfOtherBrokers(); evidence != "" {
+		return fmt.Errorf("%s indicates several brokers, but ZooKeeper is not used, so each would be a separate cluster: "+
+			"set KAFKA_CONTROLLER_QUORUM_VOTERS (%s) on all of them to their ids and hosts with an unused port, "+
+			"such as 1@kafka1:9099,2@kafka2:9099,3@kafka3:9099. If this is the only broker, remove zookeeper.connect", evidence, votersKey)
+	}
+	return nil
+}
+
+// numberedHost matches a listener on a host such as kafka2 or broker-1.example.com.
+var numberedHost = regexp.MustCompile(`://[A-Za-z][A-Za-z_-]*0?[1-9][.:]`)
+
+func (t *translation) evidenceOfOtherBrokers() string {
+	const offsetsFactor = "offsets.topic.replication.factor"
+	for _, key := range []string{"default.replication.factor", offsetsFactor, "min.insync.replicas"} {
+		if n, _ := strconv.Atoi(t.get(key)); n > 1 {
+			return key + "=" + t.get(key)
+		}
+	}
+	// Brokers are numbered from 0, 1, 101 or 1001, so 2, 102 and 1002 are rarely the first.
+	id, _ := strconv.Atoi(t.get("broker.id"))
+	looksSingle := t.get(offsetsFactor) == "1" && !numberedHost.MatchString(t.get("advertised.listeners"))
+	if id%100 >= 2 && id%100 <= 9 && !looksSingle {
+		return "broker.id=" + t.get("broker.id")
+	}
+	return ""
+}
+
+// deriveClusterListener makes a voter without a controller listener listen where the other voters expect it. Setting the voters is then
+// enough to convert a ZooKeeper configuration.
+func (t *translation) deriveClusterListener(cfg *config.Config) error {
+	voters, err := cfg.Voters()
+	if err != nil || len(voters) == 0 || t.get("cluster.listener") != "" {
+		return err
+	}
+	l, err := cfg.ClusterListener()
+	if err != nil || slices.Contains(cfg.List("controller.listener.names"), l.Name) {
+		return err
+	}
+	i := slices.IndexFunc(voters, func(v config.Voter) bool { return int(v.ID) == cfg.Int("node.id") })
+	switch {
+	case i < 0:
+		t.derive("process.roles", "broker", votersKey)
+	case len(voters) > 1 || t.get("zookeeper.connect") != "":
+		address := voters[i].Addr
+		t.set("cluster.listener", net.JoinHostPort(t.layout.BindHost, address[strings.LastIndexByte(address, ':')+1:]), votersKey)
+		t.derive("cluster.advertised.listener", address, votersKey)
+	}
+	return nil
+}
