@@ -31,7 +31,7 @@ run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C
 .PHONY: image
 image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's (needs Docker and a Debian host)
 	@docker/rootfs.sh
-	@docker build -t streambus/streambus docker
+	@docker build -t streambus/streambus -t "streambus/streambus:$$(sed -n 's/^appVersion: //p' deploy/helm/streambus/Chart.yaml)" docker
 
 .PHONY: deb rpm
 deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
@@ -140,15 +140,16 @@ check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, 
 	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./... && $(VET_DARWIN) ./...
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
+	cd compat-tests/helm && go vet -tags=apiserver ./...
 	cd tools/apicheck && go vet ./...
-	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck; do (cd $$module && "$$tool" ./...) || exit; done
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding compat-tests/helm tools/apicheck; do (cd $$module && "$$tool" -tags=apiserver ./...) || exit; done
 
 .PHONY: proto
 proto: ## Generate the Go code of the admin API from its .proto files
 	go run ./admin/api/generate
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./internal/kerberos/... ./link ./log ./node/... ./partition ./peer \
+RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./internal/kerberos/... ./link/... ./log ./node/... ./objstore/... ./internal/resources/... ./partition ./peer \
   ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
 RACEFLAGS ?= -short
 
@@ -200,6 +201,10 @@ bench-go: ## Run the Go microbenchmarks (BENCH=regexp)
 .PHONY: compat
 compat: build setup ## Run only the client compatibility tests, verbosely (RUN=regexp)
 	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=60m -run='$(RUN)' ./...
+
+.PHONY: helm-apiserver
+helm-apiserver: build ## Submit each variant of the Helm chart to a local Kubernetes API server (needs kube-apiserver, etcd and kubectl in PATH)
+	cd compat-tests/helm && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -tags=apiserver -run='^TestAPIServer' .
 
 .PHONY: shots
 shots: build setup ## Write screenshots of the console's pages, light and dark, into bin/shots

@@ -112,6 +112,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	addSection(root, "diagnostics", "Monitoring and troubleshooting:", newDoctor(a), newVerify(a), newDebug(a), newTelemetry(a), newBench(a))
 	addSection(root, "cli", "CLI setup:", newProfile(a), newVersion(a))
 	addSection(root, "kafka", "Apache Kafka tools (same flags and output):", newKafkaTools(a)...)
+	root.AddCommand(newKubernetes(a))
 	root.SetHelpCommandGroupID("cli")
 	root.SetCompletionCommandGroupID("cli")
 	group(root)

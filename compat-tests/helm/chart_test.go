@@ -1,5 +1,5 @@
-// Package helm tests the chart in deploy/helm: it renders it with Helm's own engine, and starts what comes of it. It is a module of its own,
-// because Helm brings many others.
+// Package helm renders the chart in deploy/helm with Helm's engine, validates the objects, and runs their containers as local processes.
+// It is a separate module because of Helm's dependencies.
 package helm
 
 import (
@@ -17,7 +17,7 @@ import (
 
 const folder = "../../deploy/helm/streambus"
 
-// object is one of Kubernetes. kinds finds it by its kind and name.
+// object is a Kubernetes object.
 type object = map[string]any
 
 func load(t *testing.T) *chart.Chart {
@@ -38,7 +38,7 @@ func render(t *testing.T, values string) map[string]object {
 	}
 	objects := map[string]object{}
 	for name, text := range files {
-		if strings.HasSuffix(name, ".tpl") {
+		if !strings.HasSuffix(name, ".yaml") {
 			continue
 		}
 		for part := range strings.SplitSeq("\n"+text, "\n---") {
@@ -211,6 +211,18 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		"tls: {secret: x}":                "secret",
 		"service: {type: Ingress}":        "type",
 		"config: {num.partitions: [1,2]}": "num.partitions",
+
+		"config: {log.retention.ms: 9223372036854775807}":                           "quote the value",
+		"external: {gateway: {enabled: true, host: k.test}}":                        "needs authentication",
+		"admin: {service: {type: LoadBalancer}}":                                    "needs authentication",
+		"external: {allowUnauthenticated: true, gateway: {enabled: true}}":          "external.gateway.host",
+		"external: {allowUnauthenticated: true, brokers: {enabled: true, host: k}}": "{id}",
+		"external: {brokers: {host: '$(reboot)'}}":                                  "host",
+		"backup: {enabled: true}":                                                   "objectStore.url",
+		"preflight: {enabled: false}":                                               "clusterSecret.secretName",
+		"rack: {enabled: true}":                                                     "serviceAccount",
+		"topics: [{name: t, replicationFactor: 4}]":                                 "replicationFactor",
+		"acls: [{principal: a, resource: cluster, operations: [all]}]":              "authorizer",
 	} {
 		if _, err := tryRender(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", values, err)

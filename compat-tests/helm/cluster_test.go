@@ -1,180 +1,139 @@
 package helm
 
 import (
-	"context"
-	"encoding/base64"
-	"fmt"
-	"net"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
 
-// program is the binary under test.
-var program = func() string {
-	if path := os.Getenv("STREAMBUS_BIN"); path != "" {
-		return path
-	}
-	return "../../bin/streambus"
-}()
+const adminPassword = `a $ecret'&\1`
 
-const secured = "{tls: {secretName: certs}, sasl: {secretName: users}, config: {num.partitions: 6}}"
-
-// Three processes on 127.0.0.1 get the arguments, variables and files that the chart gives to three nodes. Only names and ports are others.
-func TestTheNodesOfTheChartFormACluster(t *testing.T) {
-	for name, values := range map[string]string{"open": "", "secured": secured} {
-		t.Run(name, func(t *testing.T) { formCluster(t, values) })
+// install runs the preflight hook, starts the nodes and waits for their readiness probes.
+func install(t *testing.T, values string) (*kubelet, map[string]object) {
+	k, objects := newKubelet(t), render(t, values)
+	run(t, "", "cert", "create-ca", "--dir", k.dir)
+	run(t, "", "cert", "create", "node", "--host", "127.0.0.1", "--dir", k.dir)
+	write(t, k.dir+"/password", adminPassword)
+	if err := os.Mkdir(k.dir+"/store", 0o700); err != nil {
+		t.Fatal(err)
 	}
+	// Before the other Secrets exist, as with cert-manager.
+	if out, err := k.runHook(objects, "preflight"); err != nil {
+		t.Fatalf("preflight: %v: %s", err, out)
+	}
+	k.deploy(objects)
+	k.secrets["certs"] = map[string]string{"tls-combined.pem": read(t, k.dir+"/node.pem"), "ca.crt": read(t, k.dir+"/ca.pem")}
+	k.secrets["users"] = map[string]string{"users": "SCRAM-SHA-512=[name=admin2,password=other]\r\nSCRAM-SHA-512=[name=admin,password=" + adminPassword + "]\r\n"}
+	k.secrets["backup"] = map[string]string{"key": strings.Repeat("made-up ", 8)}
+	nodes := int(get[float64](t, objects["StatefulSet/streambus"], "spec", "replicas"))
+	for id := range nodes {
+		k.startNode(objects, id)
+	}
+	for id := range nodes {
+		k.awaitReady(objects, id)
+	}
+	return k, objects
 }
 
-func formCluster(t *testing.T, values string) {
-	objects := render(t, values)
-	set := objects["StatefulSet/streambus"]
-	dir := t.TempDir()
-	run(t, "", "cert", "create-ca", "--dir", dir)
-	run(t, "", "cert", "create", "node", "--host", "127.0.0.1", "--dir", dir)
-	password := filepath.Join(dir, "password")
-	write(t, password, "admin-secret\n")
-	secret, err := base64.StdEncoding.DecodeString(get[string](t, objects["Secret/streambus-cluster"], "data", "secret"))
-	if err != nil || len(secret) < 32 {
-		t.Fatalf("the cluster's secret is %q, %v", secret, err)
-	}
-	// The volumes' files, and where their folders are here.
-	files := map[string]string{
-		"/etc/streambus/cluster/secret":         string(secret),
-		"/etc/streambus/users/users":            "SCRAM-SHA-512=[name=admin,password=admin-secret]",
-		"/etc/streambus/tls/tls-combined.pem":   read(t, filepath.Join(dir, "node.pem")),
-		"/etc/streambus/tls/ca.crt":             read(t, filepath.Join(dir, "ca.pem")),
-		"/etc/streambus/server.properties":      get[string](t, objects["ConfigMap/streambus"], "data", "server.properties"),
-		"/var/lib/kafka/data/a-volume-has-this": "",
-	}
-	ports := freePorts(t, 9)
-	var bootstrap []string
-	for node := range 3 {
-		root := filepath.Join(dir, fmt.Sprint(node))
-		here := strings.NewReplacer(
-			"/etc/streambus", root+"/etc/streambus", "/var/lib/kafka", root+"/var/lib/kafka",
-			"CLIENTS://:9092", "CLIENTS://127.0.0.1:"+ports[node*3], "CONTROLLER://:9093", "CONTROLLER://127.0.0.1:"+ports[node*3+1],
-			"0.0.0.0:8080", "127.0.0.1:"+ports[node*3+2],
-			address(0)+":9092", "127.0.0.1:"+ports[0], address(1)+":9092", "127.0.0.1:"+ports[3], address(2)+":9092", "127.0.0.1:"+ports[6],
-			address(0)+":9093", "127.0.0.1:"+ports[1], address(1)+":9093", "127.0.0.1:"+ports[4], address(2)+":9093", "127.0.0.1:"+ports[7],
-		)
-		for path, content := range files {
-			write(t, root+path, here.Replace(content))
-		}
-		var args []string
-		for _, arg := range get[[]any](t, set, "spec", "template", "spec", "containers", 0, "command") {
-			args = append(args, here.Replace(arg.(string)))
-		}
-		env := []string{"HOME=" + root}
-		for name, value := range environment(t, set, fmt.Sprint(node)) {
-			env = append(env, name+"="+here.Replace(value))
-		}
-		start(t, root, args[1:], env)
-		bootstrap = append(bootstrap, "127.0.0.1:"+ports[node*3])
-	}
-	login := []string{"-b", strings.Join(bootstrap, ",")}
-	if values != "" {
-		login = append(login, "--tls-ca", filepath.Join(dir, "ca.pem"), "--sasl-mechanism", "SCRAM-SHA-512", "--sasl-user", "admin", "--sasl-password-file", password)
-	}
-	// A topic on three nodes with acks=all works only if they reach each other.
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		out, err := try(t, "", append([]string{"topic", "create", "orders"}, login...)...)
-		if err == nil || strings.Contains(out, "TOPIC_ALREADY_EXISTS") {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("no cluster of three nodes: %s", out)
-		}
-	}
-	run(t, "one\ntwo\n", append([]string{"produce", "orders"}, login...)...)
-	if out := run(t, "", append([]string{"consume", "orders", "-e"}, login...)...); !strings.Contains(out, "one") || !strings.Contains(out, "two") {
-		t.Errorf("read: %q", out)
-	}
-	if out := run(t, "", append([]string{"topic", "describe", "orders", "-o", "json"}, login...)...); strings.Count(out, `"replicas"`) == 0 {
-		t.Errorf("described: %s", out)
-	}
+func (k *kubelet) awaitReady(objects map[string]object, id int) {
+	k.t.Helper()
+	probe := nodePod(k.t, objects).Containers[0].ReadinessProbe.HTTPGet
+	k.httpGet(string(probe.Scheme)+"://"+k.listeners[id][8080]+probe.Path, "")
 }
 
-func address(node int) string {
-	return fmt.Sprintf("streambus-%d.streambus-nodes.prod.svc.cluster.local", node)
-}
-
-// start runs a node, which ends with the test.
-func start(t *testing.T, root string, args, env []string) {
-	t.Helper()
-	log, err := os.Create(filepath.Join(root, "log"))
+// httpGet waits for status 200. A request with the name of a Service also authenticates, if it uses TLS.
+func (k *kubelet) httpGet(url, service string) {
+	k.t.Helper()
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(read(k.t, k.dir+"/ca.pem")))
+	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	req, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
-		t.Fatal(err)
+		k.t.Fatal(err)
 	}
-	cmd := exec.Command(program, args...)
-	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = env, root, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+	req.Host = service
+	if service != "" && req.URL.Scheme == "https" {
+		req.SetBasicAuth("admin", adminPassword)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		_ = log.Close()
-		if t.Failed() {
-			t.Logf("%s\n%s", args, read(t, log.Name()))
+	eventually(k.t, func() (string, error) {
+		resp, err := client.Do(req)
+		if err != nil {
+			return "", err
 		}
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		if resp.StatusCode != http.StatusOK {
+			err = errors.New(resp.Status)
+		}
+		return string(body), err
 	})
 }
 
-func try(t *testing.T, in string, args ...string) (string, error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Stdin = strings.NewReader(in)
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+func (k *kubelet) login() []string {
+	return []string{"--tls-ca", k.dir + "/ca.pem", "--sasl-mechanism", "SCRAM-SHA-512", "--sasl-user", "admin", "--sasl-password-file", k.dir + "/password"}
 }
 
-func run(t *testing.T, in string, args ...string) string {
+func produceAndConsume(t *testing.T, bootstrap string, flags ...string) {
 	t.Helper()
-	out, err := try(t, in, args...)
-	if err != nil {
-		t.Fatalf("streambus %s: %v: %s", strings.Join(args, " "), err, out)
-	}
-	return out
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	record := "through " + bootstrap + "\n"
+	eventually(t, func() (string, error) {
+		return try(t, record, append([]string{"produce", "orders", "-b", bootstrap}, flags...)...)
+	})
+	if out := run(t, "", append([]string{"consume", "orders", "-e", "-b", bootstrap}, flags...)...); !strings.Contains(out, record) {
+		t.Errorf("consumed %q, want %q", out, record)
 	}
 }
 
-func freePorts(t *testing.T, n int) (ports []string) {
-	t.Helper()
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		_, port, _ := net.SplitHostPort(l.Addr().String())
-		ports = append(ports, port)
+func TestDefaultCluster(t *testing.T) {
+	k, objects := install(t, variants["default"])
+	k.cli(objects, "topic create orders --if-not-exists", "orders")
+	produceAndConsume(t, k.listeners[0][9092])
+	k.httpGet("http://"+k.listeners[0][8080]+"/v1/topics", "streambus:8080")
+}
+
+func TestNodePortsWithMutualTLS(t *testing.T) {
+	k, objects := install(t, variants["node ports"])
+	k.cli(objects, "topic create orders -p 4 -r 2 --if-not-exists", "orders")
+	produceAndConsume(t, k.listeners[1][9095], "--tls-ca", k.dir+"/ca.pem", "--tls-cert", k.dir+"/node.pem", "--tls-key", k.dir+"/node.pem")
+}
+
+func TestProductionClusterServesClientsAndScales(t *testing.T) {
+	k, objects := install(t, variants["production"])
+	for range 2 { // an installation and an upgrade
+		eventually(t, func() (string, error) { return k.runHook(objects, "provision") })
 	}
-	return ports
+	k.cli(objects, "config describe topic orders", "0.3")
+	k.cli(objects, "acl list", `User:o'brien $(POD_NAME) $$`)
+	k.cli(objects, "cluster describe", "zone-2")
+	for _, port := range []int{9092, 9094, 9095} {
+		produceAndConsume(t, k.listeners[0][port], k.login()...)
+	}
+	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "streambus-admin.prod.svc:8080")
+
+	if out, err := k.runHook(render(t, variants["production"]+"replicas: 1"), "preflight"); err == nil || !strings.Contains(out, "cannot change from 3 to 1") {
+		t.Errorf("fewer voters: %v: %s", err, out)
+	}
+	larger := render(t, variants["production"]+"brokers: {replicas: 1}")
+	if out, err := k.runHook(larger, "preflight"); err != nil {
+		t.Fatalf("scale up: %v: %s", err, out)
+	}
+	k.deploy(larger)
+	stop := k.startNode(larger, 3)
+	k.awaitReady(larger, 3)
+	k.cli(larger, "partition move orders:0 --to 3,1,2", "")
+	produceAndConsume(t, k.listeners[3][9095], k.login()...)
+	if out, err := k.runHook(objects, "preflight"); err == nil || !strings.Contains(out, "streambus cluster drain 3") {
+		t.Fatalf("scale down before the drain: %v: %s", err, out)
+	}
+	k.cli(larger, "cluster drain 3", "has no replicas")
+	eventually(t, func() (string, error) { return k.runHook(objects, "preflight") })
+	stop()
+	k.cli(objects, "cluster remove 3", "")
+	produceAndConsume(t, k.listeners[1][9095], k.login()...)
 }

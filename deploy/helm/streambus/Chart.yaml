@@ -1,7 +1,7 @@
 apiVersion: v2
 name: streambus
-description: A cluster of StreamBus, a Kafka-compatible broker
+description: StreamBus, a Kafka-compatible broker
 type: application
-version: 0.1.0
-appVersion: latest
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.28.0-0"

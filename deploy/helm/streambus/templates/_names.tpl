@@ -13,7 +13,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{/* What follows a pod's name in its address. */}}
+{{/* The DNS suffix of the pods. */}}
 {{- define "streambus.domain" -}}
 {{ include "streambus.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
@@ -22,12 +22,52 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ .Values.clusterSecret.secretName | default (printf "%s-cluster" (include "streambus.name" .)) }}
 {{- end }}
 
-{{/* The protocol of the listener for clients, which nodes use among themselves, too. */}}
-{{- define "streambus.protocol" -}}
-{{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- define "streambus.nodeCount" -}}
+{{ add .Values.replicas .Values.brokers.replicas }}
 {{- end }}
 
-{{/* The admin listener uses TLS if it has its own key store. */}}
+{{- define "streambus.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (ternary (include "streambus.name" .) "" .Values.serviceAccount.create) }}
+{{- end }}
+
+{{/* The DNS names of the Services, as a YAML list. */}}
+{{- define "streambus.serviceHosts" -}}
+{{- range list "" "-admin" }}
+{{- $service := print (include "streambus.name" $) . }}
+- {{ $service }}
+- {{ $service }}.{{ $.Release.Namespace }}
+- {{ $service }}.{{ $.Release.Namespace }}.svc
+- {{ $service }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}
+{{- end }}
+{{- end }}
+
+{{/* Empty if TLS is off. */}}
+{{- define "streambus.tlsSecret" -}}
+{{ .Values.tls.secretName | default (ternary (printf "%s-tls" (include "streambus.name" .)) "" .Values.tls.certManager.enabled) }}
+{{- end }}
+
+{{- define "streambus.mutualTLS" -}}
+{{ if and (include "streambus.tlsSecret" .) (eq (get .Values.config "ssl.client.auth" | toString | lower) "required") }}true{{ end }}
+{{- end }}
+
+{{/* The security protocol of all Kafka listeners. */}}
+{{- define "streambus.protocol" -}}
+{{ if .Values.sasl.secretName }}SASL_{{ end }}{{ if include "streambus.tlsSecret" . }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end }}
+
+{{/* Not empty if config gives the admin listener its own key store. */}}
+{{- define "streambus.adminKeystore" -}}
+{{ if or (hasKey .Values.config "listener.name.admin.ssl.keystore.location") (hasKey .Values.config "listener.name.admin.ssl.keystore.key") }}true{{ end }}
+{{- end }}
+
 {{- define "streambus.adminScheme" -}}
-{{ if or (hasKey .Values.config "listener.name.admin.ssl.keystore.location") (hasKey .Values.config "listener.name.admin.ssl.keystore.key") }}HTTPS{{ else }}HTTP{{ end }}
+{{ if or (include "streambus.adminKeystore" .) (and .Values.admin.tls (include "streambus.tlsSecret" .)) }}HTTPS{{ else }}HTTP{{ end }}
+{{- end }}
+
+{{/* A property value. Helm reads all numbers as floats, and would print 86400000 as 8.64e+07. */}}
+{{- define "streambus.value" -}}
+{{- if kindIs "float64" . }}
+{{- if or (gt . 9007199254740992.0) (lt . -9007199254740992.0) }}{{ fail (printf "quote the value %v: Helm rounds numbers of this size" .) }}{{ end }}
+{{- toJson . }}
+{{- else }}{{ toString . }}{{ end }}
 {{- end }}

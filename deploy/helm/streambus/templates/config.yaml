@@ -1,23 +1,30 @@
+{{- include "streambus.validate" . }}
+{{- $tls := include "streambus.tlsSecret" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "streambus.name" . }}
   labels: {{- include "streambus.labels" . | nindent 4 }}
+# Nothing here may depend on brokers.replicas, because any change restarts all nodes.
 data:
-  # What is the same on all nodes. The StatefulSet sets the rest in the environment.
+  # Properties common to all nodes. The StatefulSet and start.sh set the rest in the environment.
   server.properties: |
     log.dirs=/var/lib/kafka/data/streambus
     admin.listener=0.0.0.0:8080
+    admin.hosts={{ concat (include "streambus.serviceHosts" . | fromYamlArray) .Values.admin.hosts | join "," }}
     cluster.secret.file=/etc/streambus/cluster/secret
     {{- if gt (int .Values.replicas) 1 }}
     default.replication.factor=3
     min.insync.replicas=2
     {{- end }}
-    {{- if .Values.tls.secretName }}
+    {{- if $tls }}
     ssl.keystore.type=PEM
     ssl.keystore.location=/etc/streambus/tls/{{ .Values.tls.keystore }}
     ssl.truststore.type=PEM
     ssl.truststore.location=/etc/streambus/tls/{{ .Values.tls.truststore }}
+    {{- if and .Values.admin.tls (not (include "streambus.adminKeystore" .)) }}
+    listener.name.admin.ssl.keystore.location=/etc/streambus/tls/{{ .Values.tls.keystore }}
+    {{- end }}
     {{- end }}
     {{- if .Values.sasl.secretName }}
     sasl.enabled.mechanisms=SCRAM-SHA-512
@@ -27,6 +34,48 @@ data:
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     super.users={{ range $i, $user := .Values.sasl.superUsers }}{{ if $i }};{{ end }}User:{{ $user }}{{ end }}
     {{- end }}
-    {{- range $key, $value := .Values.config }}
-    {{ $key }}={{ if kindIs "float64" $value }}{{ int64 $value }}{{ else }}{{ $value | toString | replace "\n" "\\n" }}{{ end }}
+    {{- if .Values.external.gateway.enabled }}
+    listener.name.gateway.gateway=true
     {{- end }}
+    {{- if .Values.rack.enabled }}
+    replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
+    {{- end }}
+    {{- with .Values.objectStore.url }}
+    remote.log.storage.url={{ . }}
+    {{- end }}
+    {{- if .Values.tieredStorage.enabled }}
+    remote.log.storage.system.enable=true
+    {{- end }}
+    {{- if .Values.backup.enabled }}
+    backup.enable=true
+    {{- end }}
+    {{- if .Values.backup.keySecretName }}
+    backup.key.file=/etc/streambus/backup/key
+    {{- end }}
+    {{- range $key, $value := .Values.config }}
+    {{ $key }}={{ include "streambus.value" $value | replace "\r" "\\r" | replace "\n" "\\n" }}
+    {{- end }}
+  # Settings that depend on the pod's ordinal or machine.
+  start.sh: |
+    set -eu
+    if [ "$KAFKA_NODE_ID" -ge {{ .Values.replicas }} ]; then
+      export KAFKA_PROCESS_ROLES=broker
+      export KAFKA_LISTENERS="${KAFKA_LISTENERS%,CONTROLLER:*}"
+      export KAFKA_CLUSTER_LISTENER=0.0.0.0:9093
+      export KAFKA_CLUSTER_ADVERTISED_LISTENER="$POD_NAME.{{ include "streambus.domain" . }}:9093"
+    fi
+    {{- with .Values.external.brokers }}{{ if .enabled }}
+    host="{{ .host | replace "{id}" "${KAFKA_NODE_ID}" | default "$HOST_IP" }}"
+    case "$host" in *:*) host="[$host]" ;; esac
+    port={{ if eq .type "NodePort" }}$(({{ .port }} + KAFKA_NODE_ID)){{ else }}{{ .port }}{{ end }}
+    export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,EXTERNAL://$host:$port"
+    {{- end }}{{ end }}
+    {{- if .Values.rack.enabled }}
+    KAFKA_BROKER_RACK=$(cat /etc/streambus/rack/name)
+    export KAFKA_BROKER_RACK
+    {{- end }}
+    exec "$@"
+  # For operators: kubectl exec POD -- sh /etc/streambus/cli.sh cluster health
+  cli.sh: |
+    {{- include "streambus.cli" . | nindent 4 }}
+    cli "$@"

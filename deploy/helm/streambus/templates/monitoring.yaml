@@ -18,8 +18,12 @@ spec:
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
       scheme: {{ include "streambus.adminScheme" . | lower }}
-      {{- with .Values.serviceMonitor.tlsConfig }}
-      tlsConfig: {{- toYaml . | nindent 8 }}
+      {{- if .Values.serviceMonitor.tlsConfig }}
+      tlsConfig: {{- toYaml .Values.serviceMonitor.tlsConfig | nindent 8 }}
+      {{- else if and .Values.admin.tls (include "streambus.tlsSecret" .) }}
+      tlsConfig:
+        serverName: {{ include "streambus.name" . }}
+        ca: {secret: {name: {{ include "streambus.tlsSecret" . }}, key: {{ .Values.tls.truststore }}}}
       {{- end }}
       {{- with .Values.serviceMonitor.basicAuth }}
       basicAuth: {{- toYaml . | nindent 8 }}

@@ -1,4 +1,4 @@
-# Gives each node a name of its own.
+# Gives each node a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -16,7 +16,7 @@ spec:
     - {name: cluster, port: 9093, targetPort: cluster}
     - {name: admin, port: 8080, targetPort: admin}
 ---
-# Where clients begin.
+# The bootstrap address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,10 +30,25 @@ spec:
   selector: {{- include "streambus.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
-    {{- if dig "admin" true .Values.service }}
+    {{- if and .Values.service.admin (eq .Values.service.type "ClusterIP") }}
     - {name: admin, port: 8080, targetPort: admin}
     {{- end }}
-{{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicas) 1) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "streambus.name" . }}-admin
+  labels: {{- include "streambus.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.admin.service.annotations }}
+spec:
+  type: {{ .Values.admin.service.type }}
+  {{- if eq .Values.admin.service.type "LoadBalancer" }}
+  loadBalancerSourceRanges: {{ toJson .Values.external.loadBalancerSourceRanges }}
+  {{- end }}
+  selector: {{- include "streambus.selector" . | nindent 4 }}
+  ports:
+    - {name: admin, port: 8080, targetPort: admin}
+{{- if and .Values.podDisruptionBudget.enabled (gt (int (include "streambus.nodeCount" .)) 1) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/cmd/streambus/internal/kube"
+)
+
+// newKubernetes returns the commands that the Helm chart runs in its hooks and init containers. compat-tests/helm tests them.
+func newKubernetes(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "kubernetes", Short: "Commands for the Helm chart's hooks", Hidden: true,
+		Example: "  streambus kubernetes node-label worker-1 topology.kubernetes.io/zone"}
+	dir := c.PersistentFlags().String("service-account-dir", kube.ServiceAccountDir, "directory with the pod's token, ca.crt and namespace")
+	add := func(sub *cobra.Command, run func(context.Context, *kube.Client, []string) error) *cobra.Command {
+		sub.ValidArgsFunction = cobra.NoFileCompletions
+		sub.RunE = func(_ *cobra.Command, args []string) error {
+			client, err := kube.InCluster(*dir, os.Getenv)
+			if err != nil {
+				return err
+			}
+			ctx, stop := interruptible()
+			defer stop()
+			return run(ctx, client, args)
+		}
+		c.AddCommand(sub)
+		return sub
+	}
+	add(&cobra.Command{Use: "node-label NODE LABEL", Short: "Print a label of a Kubernetes node", Args: takes(2, 2), Example: c.Example},
+		func(ctx context.Context, client *kube.Client, args []string) error {
+			value, err := client.NodeLabel(ctx, args[0], args[1])
+			if err == nil {
+				_, err = fmt.Fprintln(a.out, value)
+			}
+			return err
+		})
+	add(&cobra.Command{Use: "ensure-secret NAME", Short: "Create the cluster secret unless it exists", Args: takes(1, 1),
+		Example: "  streambus kubernetes ensure-secret streambus-cluster"},
+		func(ctx context.Context, client *kube.Client, args []string) error {
+			return client.EnsureSecret(ctx, args[0])
+		})
+	var wanted kube.Size
+	check := add(&cobra.Command{Use: "check-scale STATEFULSET", Short: "Fail if a new cluster size would remove voters or replicas", Args: takes(1, 1),
+		Example: "  streambus kubernetes check-scale streambus --voters 3 --nodes 5"},
+		func(ctx context.Context, client *kube.Client, args []string) error {
+			deployed, exists, err := client.DeployedSize(ctx, args[0])
+			if err != nil || !exists {
+				return err
+			}
+			return checkScale(ctx, a.target(), deployed, wanted)
+		})
+	check.Flags().IntVar(&wanted.Voters, "voters", 0, "new number of voters")
+	check.Flags().IntVar(&wanted.Nodes, "nodes", 0, "new number of nodes, including the voters")
+	a.cluster(check)
+	group(c)
+	return c
+}
+
+// checkScale connects to the cluster only to scale down, so that an upgrade can still repair a cluster that is unavailable.
+func checkScale(ctx context.Context, target cli.Target, deployed, wanted kube.Size) error {
+	if wanted.Voters != deployed.Voters {
+		return fmt.Errorf("replicas is the number of quorum voters and cannot change from %d to %d: scale with brokers.replicas", deployed.Voters, wanted.Voters)
+	}
+	if wanted.Nodes >= deployed.Nodes {
+		return nil
+	}
+	cluster, err := cli.DescribeCluster(cli.Fresh(ctx), target, cli.DescribeClusterOptions{})
+	if err != nil {
+		return fmt.Errorf("cannot verify that the nodes to remove are drained: %w", err)
+	}
+	var errs []error
+	for _, n := range cluster.Nodes {
+		if int(n.ID) >= wanted.Nodes && int(n.ID) < deployed.Nodes && n.Replicas > 0 {
+			errs = append(errs, fmt.Errorf("node %d still hosts %d replicas: run `streambus cluster drain %d` before scaling down", n.ID, n.Replicas, n.ID))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,128 @@
+package helm
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/client-go/kubernetes/scheme"
+)
+
+const secured = "{tls: {secretName: certs}, sasl: {secretName: users}, config: {num.partitions: 6}}"
+
+var variants = map[string]string{
+	"default":       "",
+	"one node":      "replicas: 1",
+	"secured":       secured,
+	"load balancer": "{replicas: 5, service: {type: LoadBalancer}}",
+	"no hooks":      "{preflight: {enabled: false}, clusterSecret: {secretName: mine}}",
+	"node ports": `
+replicas: 1
+brokers: {replicas: 1}
+tls: {secretName: certs}
+config: {ssl.client.auth: required}
+external: {brokers: {enabled: true, type: NodePort, port: 31000}}
+`,
+	"production": `
+tls: {secretName: certs, certManager: {enabled: true}}
+sasl: {secretName: users}
+external:
+  loadBalancerSourceRanges: [127.0.0.0/8]
+  gateway: {enabled: true, host: kafka.test}
+  brokers: {enabled: true, host: "kafka-{id}.test", annotations: {hostname: "kafka-{id}.test"}}
+rack: {enabled: true}
+serviceAccount: {create: true, annotations: {role: storage}}
+networkPolicy: {enabled: true, admin: [{namespaceSelector: {matchLabels: {team: operations}}}]}
+serviceMonitor: {enabled: true}
+prometheusRule: {enabled: true}
+objectStore: {url: "file:///mnt/store", secretName: store}
+tieredStorage: {enabled: true}
+backup: {enabled: true, keySecretName: backup}
+extraEnv: [{name: TZ, value: UTC}]
+extraEnvFrom: [{configMapRef: {name: more}}]
+extraVolumes: [{name: store, persistentVolumeClaim: {claimName: store}}]
+extraVolumeMounts: [{name: store, mountPath: /mnt/store}]
+podLabels: {team: data}
+tolerations: [{key: dedicated, operator: Exists}]
+topics: [{name: orders, partitions: 3, config: {retention.ms: 86400000, min.cleanable.dirty.ratio: 0.3, remote.storage.enable: true}}]
+acls:
+  - {principal: "User:o'brien $(POD_NAME) $$", resource: topic, name: ord, patternType: prefixed, operations: [read, write]}
+  - {principal: app, resource: cluster, permission: deny, host: 127.0.0.2, operations: [alter]}
+`,
+}
+
+func encode(t *testing.T, o object) []byte {
+	t.Helper()
+	text, err := json.Marshal(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func decode[T any](t *testing.T, o object) (typed T) {
+	t.Helper()
+	if err := json.Unmarshal(encode(t, o), &typed); err != nil {
+		t.Fatal(err)
+	}
+	return typed
+}
+
+func isCustomResource(o object) bool {
+	return o["apiVersion"] == "cert-manager.io/v1" || o["apiVersion"] == "monitoring.coreos.com/v1"
+}
+
+func TestVariantsAreValidAndReproducible(t *testing.T) {
+	strict := serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).UniversalDeserializer()
+	for variant, values := range variants {
+		objects := render(t, values)
+		if !reflect.DeepEqual(objects, render(t, values)) {
+			t.Errorf("%s: two renderings differ", variant)
+		}
+		for name, o := range objects {
+			if _, _, err := strict.Decode(encode(t, o), nil, nil); err != nil && !isCustomResource(o) {
+				t.Errorf("%s: %s: %v", variant, name, err)
+			}
+		}
+	}
+}
+
+func TestScalingRestartsNoPod(t *testing.T) {
+	template := func(values string) object {
+		return get[object](t, render(t, variants["production"]+values)["StatefulSet/streambus"], "spec", "template")
+	}
+	if !reflect.DeepEqual(template(""), template("brokers: {replicas: 7}")) {
+		t.Error("the pod template depends on brokers.replicas")
+	}
+}
+
+func TestNumbersKeepTheirValue(t *testing.T) {
+	objects := render(t, "config: {a: 0.3, b: 604800000000, c: -1, d: '9223372036854775807'}")
+	config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties")
+	if !strings.HasSuffix(config, "a=0.3\nb=604800000000\nc=-1\nd=9223372036854775807\n") {
+		t.Error(config)
+	}
+}
+
+func TestExposedServicesOmitAdminPort(t *testing.T) {
+	for variant, values := range variants {
+		for name, o := range render(t, values) {
+			spec, _ := o["spec"].(object)
+			if (spec["type"] == "LoadBalancer" || spec["type"] == "NodePort") && strings.Contains(fmt.Sprint(spec["ports"]), "admin") {
+				t.Errorf("%s: %s exposes %v", variant, name, spec["ports"])
+			}
+		}
+	}
+}
+
+func TestCertificateCoversAdvertisedNames(t *testing.T) {
+	certificate := string(encode(t, render(t, variants["production"]+"brokers: {replicas: 1}")["Certificate/streambus"]))
+	for _, name := range []string{"*.streambus-nodes.prod.svc.cluster.local", "streambus.prod.svc", "streambus-admin", "kafka.test", "kafka-3.test"} {
+		if !strings.Contains(certificate, `"`+name+`"`) {
+			t.Errorf("%s is missing from %s", name, certificate)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+{{/* Rules that span several values, and so are not in values.schema.json. */}}
+{{- define "streambus.validate" -}}
+{{- $v := .Values }}
+{{- $exposed := or $v.external.gateway.enabled $v.external.brokers.enabled (ne $v.admin.service.type "ClusterIP") }}
+{{- if and $exposed (not (or $v.sasl.secretName (include "streambus.mutualTLS" .) $v.external.allowUnauthenticated)) }}
+{{- fail "external access needs authentication: set sasl.secretName, or accept the risk with external.allowUnauthenticated=true" }}
+{{- end }}
+{{- if and $v.external.gateway.enabled (not $v.external.gateway.host) }}
+{{- fail "set external.gateway.host to the name or IP address that clients connect to" }}
+{{- end }}
+{{- with $v.external.brokers }}
+{{- if and .enabled (ne .type "NodePort") (not (contains "{id}" .host)) }}
+{{- fail "external.brokers.host must contain {id}, as in kafka-{id}.example.com" }}
+{{- end }}
+{{- if and .enabled (not .host) $v.tls.certManager.enabled }}
+{{- fail "set external.brokers.host: the certificate cannot list the IP addresses of Kubernetes nodes" }}
+{{- end }}
+{{- end }}
+{{- if and (or $v.tieredStorage.enabled $v.backup.enabled) (not (or $v.objectStore.url (hasKey $v.config "remote.log.storage.url"))) }}
+{{- fail "tiered storage and backup need objectStore.url" }}
+{{- end }}
+{{- if not (or $v.preflight.enabled $v.clusterSecret.secretName) }}
+{{- fail "preflight.enabled=false needs clusterSecret.secretName" }}
+{{- end }}
+{{- if and $v.rack.enabled (not (include "streambus.serviceAccount" .)) }}
+{{- fail "rack.enabled grants the pods read access to Kubernetes nodes: set serviceAccount.create=true or serviceAccount.name" }}
+{{- end }}
+{{- if and $v.serviceAccount.annotations (not $v.serviceAccount.create) }}
+{{- fail "serviceAccount.annotations needs serviceAccount.create=true" }}
+{{- end }}
+{{- if and $v.acls (not (or $v.sasl.secretName (hasKey $v.config "authorizer.class.name"))) }}
+{{- fail "acls need an authorizer: set sasl.secretName" }}
+{{- end }}
+{{- range $v.topics }}
+{{- if gt (int .replicationFactor) (int (include "streambus.nodeCount" $)) }}
+{{- fail (printf "topic %s: replicationFactor exceeds the number of nodes" .name) }}
+{{- end }}
+{{- end }}
+{{- end }}
