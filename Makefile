@@ -126,7 +126,9 @@ slowest: bin/gotestsum ## List the slowest tests of the last runs
 # vet compiles every dependency only for its types, so optimisation would be wasted.
 VET_DARWIN := GOOS=darwin go vet -gcflags='all=-N -l -dwarf=false'
 
+# GOGC trades memory for less CPU in the compiler and the linters.
 .PHONY: check
+check: export GOGC = 300
 check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, import layers, generated code, Go API, workflow
 	@files="$$(gofmt -l .)"; if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 	go vet ./...
@@ -154,6 +156,7 @@ RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./inte
 RACEFLAGS ?= -short
 
 .PHONY: race
+race: export CGO_ENABLED = 1
 race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
 	@$(call gotest,race) -p=3 -race -gcflags=all=-dwarf=false $(RACEFLAGS) $(RACE)
 	@cd compat-tests/embedding && $(call gotest,race-embedding) -race -gcflags=all=-dwarf=false .
