@@ -44,11 +44,11 @@ func install(t *testing.T, values string) (*kubelet, map[string]object) {
 func (k *kubelet) awaitReady(objects map[string]object, id int) {
 	k.t.Helper()
 	probe := nodePod(k.t, objects).Containers[0].ReadinessProbe.HTTPGet
-	k.httpGet(string(probe.Scheme)+"://"+k.listeners[id][8080]+probe.Path, "")
+	k.httpGet(string(probe.Scheme)+"://"+k.listeners[id][8080]+probe.Path, "", http.StatusOK)
 }
 
-// httpGet waits for status 200. A request with the name of a Service also authenticates, if it uses TLS.
-func (k *kubelet) httpGet(url, service string) {
+// httpGet waits for a status. A request with the name of a Service also authenticates, if it uses TLS.
+func (k *kubelet) httpGet(url, service string, status int) {
 	k.t.Helper()
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(read(k.t, k.dir+"/ca.pem")))
@@ -68,7 +68,7 @@ func (k *kubelet) httpGet(url, service string) {
 		}
 		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)
-		if resp.StatusCode != http.StatusOK {
+		if resp.StatusCode != status {
 			err = errors.New(resp.Status)
 		}
 		return string(body), err
@@ -94,13 +94,14 @@ func TestDefaultCluster(t *testing.T) {
 	k, objects := install(t, variants["default"])
 	k.cli(objects, "topic create orders --if-not-exists", "orders")
 	produceAndConsume(t, k.listeners[0][9092])
-	k.httpGet("http://"+k.listeners[0][8080]+"/v1/topics", "streambus:8080")
+	k.httpGet("http://"+k.listeners[0][8080]+"/v1/topics", "streambus:8080", http.StatusOK)
 }
 
 func TestNodePortsWithMutualTLS(t *testing.T) {
 	k, objects := install(t, variants["node ports"])
 	k.cli(objects, "topic create orders -p 4 -r 2 --if-not-exists", "orders")
 	produceAndConsume(t, k.listeners[1][9095], "--tls-ca", k.dir+"/ca.pem", "--tls-cert", k.dir+"/node.pem", "--tls-key", k.dir+"/node.pem")
+	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "", http.StatusUnauthorized)
 }
 
 func TestProductionClusterServesClientsAndScales(t *testing.T) {
@@ -114,7 +115,7 @@ func TestProductionClusterServesClientsAndScales(t *testing.T) {
 	for _, port := range []int{9092, 9094, 9095} {
 		produceAndConsume(t, k.listeners[0][port], k.login()...)
 	}
-	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "streambus-admin.prod.svc:8080")
+	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "streambus-admin.prod.svc:8080", http.StatusOK)
 
 	if out, err := k.runHook(render(t, variants["production"]+"replicas: 1"), "preflight"); err == nil || !strings.Contains(out, "cannot change from 3 to 1") {
 		t.Errorf("fewer voters: %v: %s", err, out)

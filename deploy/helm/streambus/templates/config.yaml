@@ -25,6 +25,10 @@ data:
     {{- if and .Values.admin.tls (not (include "streambus.adminKeystore" .)) }}
     listener.name.admin.ssl.keystore.location=/etc/streambus/tls/{{ .Values.tls.keystore }}
     {{- end }}
+    {{- if and (eq (include "streambus.adminScheme" .) "HTTPS") (include "streambus.mutualTLS" .) }}
+    # The kubelet's probes have no client certificate. The API still requires one.
+    listener.name.admin.ssl.client.auth=requested
+    {{- end }}
     {{- end }}
     {{- if .Values.sasl.secretName }}
     sasl.enabled.mechanisms=SCRAM-SHA-512
