@@ -6,9 +6,11 @@ package broker
 //
 // Behaviour:
 //   - Without topics, all partitions are described that the group has begun, but for topics that the client may not describe.
-//   - What is not known is -1, and no error.
+//   - A partition without a start offset has -1, and no error.
+//   - If its share coordinator is unavailable, a partition has that error. Kafka reports -1 alone, which a link would take for no offset.
 
 import (
+	"errors"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -93,6 +95,7 @@ func (s *sharing) fillShareOffsets(group string, topics []kmsg.DescribeShareGrou
 	var mu sync.Mutex
 	done := map[machine.Place]int32{} // how many records behind the start are done
 	var places []machine.Place
+	_, stateExists := s.quorum.Image().Topic(kafkaproto.ShareGroupsTopic)
 	for i := range topics {
 		t := &topics[i]
 		for j := range t.Partitions {
@@ -103,6 +106,10 @@ func (s *sharing) fillShareOffsets(group string, topics []kmsg.DescribeShareGrou
 				defer all.Done()
 				p.StartOffset, p.Lag = -1, -1
 				summary, ok := value.(shares.Summary)
+				if stateExists && err != nil && !errors.Is(err, kafkaproto.ErrUnknownTopicOrPartition) && !errors.Is(err, kafkaproto.ErrInvalidRequest) {
+					p.ErrorCode = kafkaproto.Code(err)
+					p.ErrorMessage = coordinatorMessage(withText(err))
+				}
 				if err != nil || !ok {
 					return
 				}
