@@ -55,6 +55,17 @@ func newCatalog(s *objstore.Store, root string, k *Key) *Catalog {
 }
 
 func openRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Catalog, error) {
+	c, err := listRoot(ctx, s, root, k)
+	if err == nil {
+		err = c.checkBegun()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func listRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Catalog, error) {
 	c := newCatalog(s, root, k)
 	for o, err := range s.List(ctx, root+folder) {
 		if err != nil {
@@ -63,10 +74,21 @@ func openRoot(ctx context.Context, s *objstore.Store, root string, k *Key) (*Cat
 		c.add(o)
 	}
 	c.dropIncomplete()
-	if len(c.times) == 0 || len(c.metadata) == 0 {
-		return nil, fmt.Errorf("%w of cluster %s, timeline %s: %s", ErrNoBackup, c.Cluster, c.Timeline, s)
-	}
 	return c, nil
+}
+
+// fullCopyHint explains a backup that has begun, but has no restore point.
+const fullCopyHint = "the first restore point follows when every broker has finished its full copy"
+
+func (c *Catalog) checkBegun() error {
+	if len(c.times) > 0 && len(c.metadata) > 0 {
+		return nil
+	}
+	err := fmt.Errorf("%w of cluster %s, timeline %s: %s", ErrNoBackup, c.Cluster, c.Timeline, c.store)
+	if len(c.rounds) > 0 {
+		return fmt.Errorf("%w; %s", err, fullCopyHint)
+	}
+	return err
 }
 
 // dropIncomplete drops the rounds that are not whole.
@@ -125,7 +147,7 @@ func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
 		}
 	}
 	if upTo.IsZero() {
-		return Point{}, fmt.Errorf("%w: no round of %s includes every live broker", ErrNoBackup, c.root)
+		return Point{}, fmt.Errorf("%w: no round of %s includes every live broker; %s", ErrNoBackup, c.root, fullCopyHint)
 	}
 	return Point{}, fmt.Errorf("%w from before %s", ErrNoBackup, upTo.Format(time.RFC3339))
 }

@@ -38,7 +38,7 @@ func OpenTimeline(ctx context.Context, s *objstore.Store, sel Selection, k *Key)
 	}
 	all = slices.DeleteFunc(all, func(t listed) bool { return t.catalog == nil || t.Retired })
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w of cluster %s: %s", ErrNoBackup, cluster, s)
+		return nil, fmt.Errorf("%w of cluster %s: %s; if the backup is new, %s", ErrNoBackup, cluster, s, fullCopyHint)
 	}
 	all = slices.DeleteFunc(all, func(t listed) bool { return !sel.At.IsZero() && t.Oldest.After(sel.At) })
 	if len(all) == 0 {

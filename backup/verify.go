@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/internal/timeline/gc"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -21,6 +22,8 @@ type Verified struct {
 	Chunks   int
 	Bytes    int64
 	Problems []string
+	// Warnings name the timelines that were too short-lived for a restore point.
+	Warnings []string
 }
 
 // verification looks at the chunks of a backup.
@@ -34,6 +37,8 @@ type verification struct {
 	mu     sync.Mutex
 	found  Verified
 	oldest Point // that is retained; zero if there is none
+	// unrestorable says why the timeline has no restore point, unless the cause is missing or corrupt data.
+	unrestorable []string
 }
 
 // VerifyAll verifies the backups of all clusters in a store.
@@ -51,37 +56,65 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 			all.Problems = append(all.Problems, clustersFolder+root+": it is missing")
 		}
 	}
+	restorable := false
 	for _, root := range roots {
-		if d, err := timeline.Read(ctx, s, root); err != nil {
+		d, err := timeline.Read(ctx, s, root)
+		if err != nil {
 			all.Problems = append(all.Problems, err.Error())
 		} else if d.Retired {
 			continue
 		}
-		c, err := openRoot(ctx, s, root, k)
-		if errors.Is(err, ErrNoBackup) {
-			all.Problems = append(all.Problems, err.Error())
-			continue
-		}
+		c, err := listRoot(ctx, s, root, k)
 		if err != nil {
 			return all, err
 		}
 		c.Progress = read
-		v, err := c.Verify(ctx, deep, read)
-		if err != nil {
+		v := c.verify(ctx, deep, read)
+		all.Chunks += v.found.Chunks
+		all.Bytes += v.found.Bytes
+		all.Problems = append(all.Problems, v.found.Problems...)
+		if len(v.unrestorable) == 0 {
+			restorable = true
+		} else if short, err := shortLived(ctx, s, d); err != nil {
 			return all, err
+		} else if short {
+			all.Warnings = append(all.Warnings, fmt.Sprintf("%s was active only briefly, and has no restore point: %s", root, v.unrestorable[0]))
+		} else {
+			all.Problems = append(all.Problems, v.unrestorable...)
 		}
-		all.Chunks += v.Chunks
-		all.Bytes += v.Bytes
-		all.Problems = append(all.Problems, v.Problems...)
 	}
-	return all, nil
+	if !restorable {
+		all.Problems = append(all.Problems, all.Warnings...)
+		all.Warnings = nil
+	}
+	return all, ctx.Err()
+}
+
+// shortLived reports whether a timeline's last write came soon after its backup began, as with an abandoned restore.
+func shortLived(ctx context.Context, s *objstore.Store, d timeline.Descriptor) (bool, error) {
+	last, err := gc.LastActive(ctx, s, d)
+	if err != nil {
+		return false, err
+	}
+	for marker, err := range s.List(ctx, clustersFolder+d.Root()) {
+		return marker.Name == clustersFolder+d.Root() && last.Sub(marker.Modified) <= maxRoundGap, err
+	}
+	return false, nil
 }
 
 // Verify plans a restore to the newest and the oldest point, and checks that every chunk exists with the right size. With deep it also verifies
 // all checksums, and that the objects of every pinned manifest exist. read is called with the size of each chunk. The cluster may be running.
 func (c *Catalog) Verify(ctx context.Context, deep bool, read func(bytes int64)) (Verified, error) {
+	v := c.verify(ctx, deep, read)
+	v.found.Problems = append(v.found.Problems, v.unrestorable...)
+	return v.found, ctx.Err()
+}
+
+func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64)) *verification {
 	v := &verification{c: c, ctx: ctx, deep: deep, read: read}
-	if err := v.plans(); err != nil {
+	if err := v.plans(); errors.Is(err, ErrNoBackup) {
+		v.unrestorable = []string{err.Error()}
+	} else if err != nil {
 		v.problem("%v", err)
 	}
 	room := make(chan struct{}, readers)
@@ -107,7 +140,7 @@ func (c *Catalog) Verify(ctx context.Context, deep bool, read func(bytes int64))
 	}
 	slices.SortFunc(v.found.Problems, cmp.Compare)
 	v.found.Problems = slices.Compact(v.found.Problems)
-	return v.found, ctx.Err()
+	return v
 }
 
 func (v *verification) problem(format string, args ...any) {
@@ -181,6 +214,9 @@ func (v *verification) pieces(id chunkID, chunk []byte, pieces []piece) error {
 // plans reports the gaps that restores would have.
 func (v *verification) plans() error {
 	c := v.c
+	if err := c.checkBegun(); err != nil {
+		return err
+	}
 	image, err := c.image(v.ctx, c.metadata[len(c.metadata)-1])
 	if err != nil || len(slices.Collect(image.Brokers())) == 0 {
 		return err // a cluster of controllers has no restore points
@@ -206,8 +242,14 @@ func (v *verification) plans() error {
 		return err
 	}
 	for _, pl := range []*plan{first, last} {
+		neverSettled := len(points) <= maxTries && slices.Equal(pl.gaps, pl.unsettled) // the planner has tried every point
 		for _, gap := range pl.gaps {
-			v.problem("restore of %s to %s: %s", c.root, pl.At.Format(time.RFC3339), gap)
+			text := fmt.Sprintf("restore of %s to %s: %s", c.root, pl.At.Format(time.RFC3339), gap)
+			if neverSettled {
+				v.unrestorable = append(v.unrestorable, text)
+			} else {
+				v.problem("%s", text)
+			}
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -126,4 +127,27 @@ func TestVerifyNamesTheLastRoundBeforeAStart(t *testing.T) {
 	if v := verifyDir(t, dir); len(v.Problems) != 1 || !strings.HasPrefix(v.Problems[0], strings.TrimSuffix(names[2], "-000000.end")) {
 		t.Errorf("%q", v.Problems)
 	}
+}
+
+func TestTimelineWithoutRestorePoint(t *testing.T) {
+	dir := t.TempDir()
+	store, err := objstore.Open("file://"+dir, objstore.Options{Env: env.System()})
+	if err == nil {
+		_, err = store.Put(t.Context(), clustersFolder+"C.0123456789abcdef", strings.NewReader("\n"), objstore.Absent)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect := func(name string, lifetime time.Duration, problems, warnings int) {
+		if err := timeline.Write(t.Context(), store, timeline.Descriptor{Cluster: "C", ID: "0123456789abcdef", Heartbeat: time.Now().Add(lifetime)}); err != nil {
+			t.Fatal(err)
+		}
+		if v := verifyDir(t, dir); len(v.Problems) != problems || len(v.Warnings) != warnings {
+			t.Errorf("%s: %+v", name, v)
+		}
+	}
+	expect("the only timeline", 0, 1, 0)
+	writeRounds(t, dir, 3)
+	expect("short-lived", 0, 0, 1)
+	expect("long-lived", time.Hour, 1, 0)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -32,6 +34,12 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	v := verifiedStore{
 		Store: s.String(), Logs: found.Logs, Objects: found.Objects, Bytes: found.Bytes, Unnamed: found.Unnamed,
 		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems),
+		Warnings: chunks.Warnings,
+	}
+	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
+		if err := checkInUse(ctx, s); err != nil {
+			v.Problems = append(v.Problems, err.Error())
+		}
 	}
 	if err := cli.Print(a.out, f, &v); err != nil {
 		return err
@@ -40,6 +48,15 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 		return errSilent
 	}
 	return nil
+}
+
+// checkInUse keeps a wrong URL or a missing mount from passing verification. It is called for a store in which nothing was verified.
+func checkInUse(ctx context.Context, s *objstore.Store) error {
+	roots, err := timeline.Roots(ctx, s, timeline.Folder, "")
+	if err == nil && len(roots) == 0 {
+		return errors.New("the store has no tiered topics and no backup: check the URL")
+	}
+	return err
 }
 
 type verifiedStore struct {
@@ -51,12 +68,16 @@ type verifiedStore struct {
 	BackupChunks int      `json:"backupChunks"`
 	BackupBytes  int64    `json:"backupBytes"`
 	Problems     []string `json:"problems"`
+	Warnings     []string `json:"warnings,omitempty"`
 }
 
 // WriteTable prints one line for each problem, and then a summary.
 func (v *verifiedStore) WriteTable(w io.Writer) error {
 	for _, p := range v.Problems {
 		fmt.Fprintln(w, p)
+	}
+	for _, warning := range v.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
 	}
 	found := "no problems"
 	if n := len(v.Problems); n > 0 {

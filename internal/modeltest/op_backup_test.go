@@ -224,8 +224,7 @@ func (op *drill) apply(r *run) {
 	restored.killAll()
 }
 
-// verifyStore runs deep verification on all tiered data, and on the timelines with a marked restore point. The other clusters may have
-// been destroyed before their first complete round.
+// verifyStore runs the checks of `streambus verify --deep`.
 func (r *run) verifyStore() {
 	result := func(problems []string, err error) error {
 		if len(problems) > 0 {
@@ -238,16 +237,9 @@ func (r *run) verifyStore() {
 		found, err := carrier.Verify(r.t.Context(), r.store.direct, true, func(int64) {})
 		return result(found.Problems, err)
 	})
-	for _, source := range r.timelines {
-		if !slices.ContainsFunc(r.points, func(p *restorePoint) bool { return p.source == source }) {
-			continue
-		}
+	if len(r.points) > 0 {
 		r.await("backup verifies", func() error {
-			catalog, err := backup.OpenTimeline(r.t.Context(), r.store.direct, source, nil)
-			if err != nil {
-				return err
-			}
-			found, err := catalog.Verify(r.t.Context(), true, func(int64) {})
+			found, err := backup.VerifyAll(r.t.Context(), r.store.direct, nil, true, func(int64) {})
 			return result(found.Problems, err)
 		})
 	}
