@@ -153,7 +153,7 @@ func TestTheConsoleOffersOnlyWhatAUserMayDo(t *testing.T) {
 		"reader": {"/group:reset"},
 		"writer": {"/topics/orders", "/topics/orders/replay", "/topics/unseen-topic/replay"},
 		"admin": {
-			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:reset",
+			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/brokers/1/drain", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:reset",
 			"/topics", "/topics/orders", "/topics/orders/partitions", "/topics/orders/replay", "/topics/unseen-topic", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",
 			"/topics:delete", "/transactions/abort", "/transactions/hanging/abort",
 		},

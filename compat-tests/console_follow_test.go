@@ -129,7 +129,7 @@ func TestTheConsoleFollowsABusyTopic(t *testing.T) {
 	run("waiting for the first", shows("new record"))
 	most, clicks := 0, 0
 	for began := time.Now(); writing.Err() == nil; clicks += 2 {
-		run("stopping", clickOn("[data-follow]"), buttonSays("Follow on"))
+		run("stopping", clickOn("[data-follow]"), buttonSays("Resume live tail"))
 		run("going on", clickOn("[data-follow]"), buttonSays("Stop"))
 		memory := 0
 		run("asking for the memory", chromedp.ActionFunc(func(ctx context.Context) (err error) {

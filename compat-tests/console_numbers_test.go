@@ -18,7 +18,7 @@ var (
 	rowOfPage  = regexp.MustCompile(`(?s)<tr>(.*?)</tr>`)
 	cellOfRow  = regexp.MustCompile(`(?s)<t[dh][^>]*>(.*?)</t[dh]>`)
 	tagOfPage  = regexp.MustCompile(`(?s)<svg.*?</svg>|<[^>]*>`)
-	spaceInRow = strings.NewReplacer("\u202f", "", "\n", "")
+	spaceInRow = strings.NewReplacer(",", "", "\n", "")
 )
 
 // rows returns the rows of a page's tables that have a text as a cell, each as the texts of its cells.
@@ -81,7 +81,7 @@ func TestTheConsoleHasTheNumbersOfTheCommandLine(t *testing.T) {
 	for _, p := range topic.Partitions {
 		records += p.End - p.Start
 	}
-	if got := b.rows("/topics", "orders"); len(got) != 1 || got[0][2] != fmt.Sprint(len(topic.Partitions)) || got[0][5] != fmt.Sprint(records) || records == 0 {
+	if got := b.rows("/topics", "orders"); len(got) != 1 || got[0][3] != fmt.Sprint(len(topic.Partitions)) || got[0][5] != fmt.Sprint(records) || records == 0 {
 		t.Errorf("Topics has %q, and the command %+v", got, topic)
 	}
 	group := described[struct {

@@ -32,7 +32,7 @@ func consoleSizes() (topics, groups, visits, records int) {
 // pagesOfALargeCluster are those whose work grows with the cluster.
 var pagesOfALargeCluster = []string{
 	"/", "/topics", "/topics?filter=7", "/topics/topic-00001", "/topics/topic-00001/partitions", "/topics/topic-00001/configs", "/topics/topic-00001/groups", "/groups",
-	"/group?name=group-0001", "/brokers", "/configs", "/access/users", "/access/quotas", "/transactions",
+	"/group?name=group-0001", "/brokers", "/brokers/1", "/configs", "/access/users", "/access/quotas", "/transactions",
 }
 
 // Every page of a cluster of three nodes weighs less than 150 KB, and 20 users who have seen them all leave less than 40 MB in a node's heap. With

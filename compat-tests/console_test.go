@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
@@ -107,73 +106,79 @@ func axe(t *testing.T) string {
 	return string(script)
 }
 
-// axe-core finds nothing on any page, light or dark, and no name or record runs as a script. With SHOTS each page is written there as a picture.
-func TestTheConsoleIsForEverybody(t *testing.T) {
-	script := axe(t)
-	b, browser := startConsole(t)
-	group := "/group?name=" + url.QueryEscape(fmt.Sprintf(markup, 1))
-	pages := map[string]string{
-		"overview": "/", "topics": "/topics", "records": "/topics/orders", "record": "/topics/orders/records/0/0", "empty": "/topics/empty",
-		"partitions": "/topics/orders/partitions", "producers": "/topics/orders/producers", "topic-groups": "/topics/orders/groups", "topic-configs": "/topics/orders/configs",
-		"replay": "/topics/orders/replay?into=payments", "groups": "/groups", "group": group, "brokers": "/brokers", "configs": "/configs",
-		"access": "/access", "users": "/access/users", "quotas": "/access/quotas", "transactions": "/transactions", "hanging": "/transactions/hanging",
-		"audit": "/audit", "slow": "/diagnostics", "metrics": "/diagnostics/metrics", "listeners": "/diagnostics/listeners", "log": "/diagnostics/log",
-		"bundle": "/diagnostics/bundle", "login": "/login", "error": "/nope",
-	}
-	for _, scheme := range []string{"light", "dark"} {
-		for name, path := range pages {
-			var found []string
-			var ran bool
+// auditPage checks the current page in light, in dark and on a phone: axe-core finds nothing, no user text has run as a script, and the
+// page is no wider than the screen. If SHOTS names a directory, it saves screenshots there.
+func auditPage(t *testing.T, browser context.Context, script, path string) {
+	t.Helper()
+	const violations = `axe.run(%s).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join(" | ")))`
+	// Hold the refresh, so that the page does not change under axe-core.
+	browse(t, browser, pageSatisfies(`!refreshing && (refreshing = true)`), chromedp.Evaluate(script, nil))
+	for _, mode := range []struct {
+		name, scheme, check string
+		width               int64
+	}{
+		{"narrow", "light", `document.documentElement.scrollWidth > innerWidth ? ["the page scrolls sideways"] : []`, 390},
+		{"light", "light", fmt.Sprintf(violations, `{}`), 1360},
+		{"dark", "dark", fmt.Sprintf(violations, `{runOnly: ["color-contrast"]}`), 1360},
+	} {
+		var found []string
+		var ran bool
+		browse(t, browser, chromedp.EmulateViewport(mode.width, 900),
+			emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: mode.scheme}}),
+			chromedp.Evaluate(mode.check, &found, awaited), chromedp.Evaluate(`window.ran !== undefined`, &ran))
+		if len(found) > 0 || ran {
+			t.Errorf("%s, %s: a script ran: %v; violations: %s", path, mode.name, ran, strings.Join(found, "\n"))
+		}
+		if folder := os.Getenv("SHOTS"); folder != "" {
 			var picture []byte
-			rules := `{}`
-			if scheme == "dark" { // all else is as in the light
-				rules = `{runOnly: ["color-contrast"]}`
-			}
-			ctx, cancel := context.WithTimeout(browser, time.Minute)
-			err := chromedp.Run(ctx,
-				emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}),
-				chromedp.Navigate("http://"+b.admin+path), chromedp.WaitReady("main"),
-				chromedp.Evaluate(script, nil),
-				chromedp.Evaluate(`axe.run(`+rules+`).then((r) => r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join(" | ")))`, &found,
-					func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }),
-				chromedp.Evaluate(`window.ran !== undefined`, &ran),
-			)
-			if err == nil && os.Getenv("SHOTS") != "" {
-				err = chromedp.Run(ctx, chromedp.FullScreenshot(&picture, 100))
-			}
-			cancel()
-			if err != nil {
-				t.Fatalf("%s: %v", path, err)
-			}
-			if len(found) > 0 || ran {
-				t.Errorf("%s, %s: a script ran: %v; axe-core finds %s", path, scheme, ran, strings.Join(found, "\n"))
-			}
-			if folder := os.Getenv("SHOTS"); folder != "" {
-				if err := os.MkdirAll(folder, 0o755); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(filepath.Join(folder, name+"-"+scheme+".png"), picture, 0o644); err != nil {
-					t.Fatal(err)
-				}
+			browse(t, browser, chromedp.FullScreenshot(&picture, 100))
+			name, _, _ := strings.Cut(strings.ReplaceAll(path, "/", "-"), "?")
+			if err := cmp.Or(os.MkdirAll(folder, 0o755), os.WriteFile(filepath.Join(folder, mode.name+name+".png"), picture, 0o644)); err != nil {
+				t.Fatal(err)
 			}
 		}
 	}
+	browse(t, browser, chromedp.Evaluate(`refreshing = false`, nil))
 }
 
-// shows waits until a page has a text. Meanwhile the browser may go to another page, which is why errors are no reason to end.
+// Every page is accessible, and shows no error on a broker without security.
+func TestTheConsoleIsForEverybody(t *testing.T) {
+	script := axe(t)
+	b, browser := startConsole(t)
+	for _, path := range []string{
+		"/topics", "/topics:new", "/topics/orders", "/topics/orders/records/0/0", "/topics/empty", "/topics/orders/partitions", "/topics/orders/producers",
+		"/topics/orders/groups", "/topics/orders/configs", "/topics/orders/replay?into=payments", "/groups", "/group?name=" + url.QueryEscape(fmt.Sprintf(markup, 1)),
+		"/brokers", "/brokers/1", "/configs", "/tiered-storage", "/backups", "/links", "/access", "/access/users", "/access/quotas",
+		"/transactions", "/transactions/hanging", "/audit", "/diagnostics", "/diagnostics/metrics", "/diagnostics/listeners", "/diagnostics/log",
+		"/diagnostics/bundle", "/login", "/nope", "/?range=15m",
+	} {
+		var shown string
+		browse(t, browser, b.consolePage(path), chromedp.Evaluate(`document.querySelector("#errors").innerText`, &shown))
+		if (shown != "") != (path == "/nope") {
+			t.Errorf("%s shows the errors %q", path, shown)
+		}
+		auditPage(t, browser, script, path)
+	}
+}
+
+// shows waits until the page has a text.
 func shows(text string) chromedp.Action {
 	quoted, _ := json.Marshal(text)
+	return pageSatisfies(fmt.Sprintf("document.querySelector('main').innerText.includes(%s)", quoted))
+}
+
+// pageSatisfies waits until an expression is true. It retries after errors, because the browser may be navigating.
+func pageSatisfies(expression string) chromedp.Action {
 	return chromedp.ActionFunc(func(ctx context.Context) error {
 		for {
-			there := false
-			err := chromedp.Evaluate(fmt.Sprintf("document.querySelector('main')?.innerText.includes(%s) === true", quoted), &there).Do(ctx)
-			if err == nil && there {
+			holds := false
+			if err := chromedp.Evaluate(expression, &holds).Do(ctx); err == nil && holds {
 				return nil
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("the page does not show %q: %w", text, ctx.Err())
-			case <-time.After(20 * time.Millisecond):
+				return fmt.Errorf("waiting for %s: %w", expression, ctx.Err())
+			case <-time.After(50 * time.Millisecond):
 			}
 		}
 	})
@@ -205,8 +210,8 @@ func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
 	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments"), shows("k1"))
 	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
 	step("to the group", palette("billing"), shows("Reset offsets"))
-	step("to the plan of a reset", chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("reads 1 again"))
-	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("lag 1"))
+	step("to the plan of a reset", chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
+	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
 }
 
 // Who follows a topic sees what is written, and after a stop what was written meanwhile.
@@ -225,7 +230,7 @@ func TestTheConsoleFollowsATopic(t *testing.T) {
 	write("before it follows")
 	run(chromedp.Click("[data-follow]"), shows("before it follows"))
 	write("while it follows")
-	run(shows("while it follows"), chromedp.Click("[data-follow]"), shows("Follow on"))
+	run(shows("while it follows"), chromedp.Click("[data-follow]"), shows("Resume live tail"))
 	write("while it has stopped")
 	var rows int
 	run(chromedp.Click("[data-follow]"), shows("while it has stopped"), chromedp.Evaluate(`document.querySelectorAll("tbody tr").length`, &rows))
@@ -243,7 +248,7 @@ func TestTheConsoleShowsTheLagAsItIs(t *testing.T) {
 	defer cancel()
 	b.call("POST", "/v1/groups/billing/offsets:reset", `{"topics":["payments"],"to":"earliest"}`)
 	lag := 0
-	for path, want := range map[string]string{"/group?name=billing": "lag %d", "/groups?filter=billing": "\t%d\t"} {
+	for path, want := range map[string]string{"/group?name=billing": "Total lag\n%d\n", "/groups?filter=billing": "\t0\t1\t%d\t"} {
 		if err := chromedp.Run(ctx, chromedp.Navigate("http://"+b.admin+path), chromedp.WaitVisible("[data-jump]")); err != nil {
 			t.Fatal(err)
 		}
@@ -270,7 +275,7 @@ func TestTheConsoleWorksWithoutScripts(t *testing.T) {
 		at("/topics/orders?filter=note", `a[href="/topics/orders/records/0/0"]`), chromedp.Click(`a[href="/topics/orders/records/0/0"]`), chromedp.WaitVisible(".record .tree"),
 		at("/topics", `input[name=filter]`), chromedp.SendKeys(`input[name=filter]`, "pay\r"), chromedp.WaitNotPresent(`a[href="/topics/orders"]`),
 		at("/topics/payments", "details.folded summary"), chromedp.Click("details.folded summary"), chromedp.SendKeys("textarea[name=value]", "by hand"),
-		chromedp.Click(`//button[text()="Write"]`), chromedp.WaitVisible(".record"),
+		chromedp.Click(`//button[text()="Produce"]`), chromedp.WaitVisible(".record"),
 	)
 	if err != nil {
 		t.Fatal(err)

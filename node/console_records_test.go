@@ -43,13 +43,13 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 	u.must("POST /v1/records?topic=dead", lines.String())
 	u.expect("GET /topics/dead/replay", "", 200, "<option>from</option>")
 	plan := u.must("GET /topics/dead/replay?header=from", "")
-	if !strings.Contains(plan, "Write 10\u202f000 records") || !strings.Contains(plan, "no such topic") {
+	if !strings.Contains(plan, "Replay 10,000 records") || !strings.Contains(plan, "topic not found") {
 		t.Fatalf("the plan is %s", plan)
 	}
 	status, answer := u.post("/topics/dead/replay", fieldsOf(plan)...)
-	u.expectPage(status, answer, 200, "Done: 10\u202f000 records written, each once", "go on from here")
+	u.expectPage(status, answer, 200, "Done: 10,000 records produced", "resume from here")
 	status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...) // somebody loads the page again
-	u.expectPage(status, answer, 400, "carried out already")
+	u.expectPage(status, answer, 400, "has already run")
 	for _, topic := range []string{"orders", "payments"} {
 		var got []string
 		for line := range strings.Lines(u.must("GET /v1/topics/"+topic+"/records", "")) {
@@ -69,12 +69,12 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 
 	plan = u.must("GET /topics/dead/replay?record=0:3&record=0:900&into=payments", "")
 	status, answer = u.post("/topics/dead/replay", fieldsOf(plan)...)
-	u.expectPage(status, answer, 200, "Done: 2 records written")
+	u.expectPage(status, answer, 200, "Done: 2 records produced")
 	if got := u.must("GET /v1/topics/payments/records?from=-2", ""); !strings.Contains(got, `"v3"`) || !strings.Contains(got, `"v900"`) {
 		t.Errorf("the ticked records are %s", got)
 	}
 	u.expect("GET /topics/dead/replay?record=x", "", 400, "is not PARTITION:OFFSET")
-	u.expect("GET /topics/dead/replay?record=0:1&into=nope", "", 200, "no such topic")
+	u.expect("GET /topics/dead/replay?record=0:1&into=nope", "", 200, "topic not found")
 }
 
 // found is an event of the console's stream of records.
@@ -166,5 +166,5 @@ func TestTheConsoleShowsWhatNodesSayOfThemselves(t *testing.T) {
 	fill(u)
 	u.expect("GET /diagnostics", "", 200, "slow.request.ms")
 	u.expect("GET /diagnostics/metrics?filter=streambus_partitions", "", 200, "streambus_partitions")
-	u.expect("GET /audit?event=login", "", 200, "<h1>Audit</h1>")
+	u.expect("GET /audit?event=login", "", 200, "<h1>Audit log</h1>")
 }

@@ -40,20 +40,20 @@ func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
 	t.Parallel()
 	_, u := startAPI(t)
 	fill(u)
-	u.expect("GET /", "", 200, ">All well<")
+	u.expect("GET /", "", 200, ">1 of 1<")
 	u.expect("GET /topics", "", 200, `<a href="/topics/orders">orders</a>`)
-	u.expect("GET /topics?filter=xyz", "", 200, "no such topic")
+	u.expect("GET /topics?filter=xyz", "", 200, "No topics found")
 	u.expect("GET /topics/orders", "", 200, "0xff")
 	u.expect("GET /topics/orders?partition=1&from=0&to=0", "", 200, `<a href="/topics/orders/records/1/0" data-open>1:0</a>`)
 	u.expect("GET /topics/orders/records/1/0", "", 200, "<dt>h</dt><dd>x</dd>")
-	u.expect("GET /topics/orders/records/1/7", "", 400, "there is no record at orders:1:7")
+	u.expect("GET /topics/orders/records/1/7", "", 400, "no record at orders:1:7")
 	u.expect("GET /topics/orders?from=soon", "", 400, "from: ")
 	u.expect("GET /topics/orders?to=soon", "", 400, "soon")
-	u.expect("GET /topics/orders/partitions", "", 200, "In sync")
+	u.expect("GET /topics/orders/partitions", "", 200, ">ISR<")
 	u.expect("GET /topics/orders/groups", "", 200, `<a href="/group?name=billing">billing</a>`)
 	u.expect("GET /topics/orders/configs", "", 200, "100000000")
 	u.expect("GET /topics/nope", "", 404, "UNKNOWN_TOPIC_OR_PARTITION")
-	u.expect("GET /nope", "", 404, "there is no page /nope")
+	u.expect("GET /nope", "", 404, "page /nope not found")
 	u.expect("GET /console.css", "", 200, "color-scheme")
 
 	status, answer := u.post("/topics", "topic", "new", "partitions", "3")
@@ -75,12 +75,12 @@ func TestTheConsoleShowsAndChangesTopics(t *testing.T) {
 	status, answer = u.post("/topics/new/partitions", "count", "2")
 	u.expectPage(status, answer, 400, "INVALID_PARTITIONS")
 	status, answer = u.post("/topics/new/partitions", "count", "4")
-	u.expectPage(status, answer, 200, "has 3 partitions and would have 4", "streambus topic alter new --partitions=4")
+	u.expectPage(status, answer, 200, "from 3 partitions to 4", "streambus topic alter new --partitions=4")
 	u.post("/topics/new/partitions", "count", "4", "sure", "yes")
 	u.expect("GET /v1/topics/new/partitions", "", 200, `"partition":3`)
 
 	status, answer = u.post("/topics:delete", "topic", "new")
-	u.expectPage(status, answer, 200, "would be deleted", "streambus topic delete new")
+	u.expectPage(status, answer, 200, "will be deleted", "streambus topic delete new")
 	u.expect("GET /v1/topics/new", "", 200, "")
 	u.post("/topics:delete", "topic", "new", "sure", "yes")
 	u.expect("GET /v1/topics/new", "", 404, "")
@@ -162,7 +162,7 @@ func TestTheConsoleIsForWhoMay(t *testing.T) {
 	admin.expect("GET /", "", 200, "curl -u admin ")
 	bob.expect("GET /", "", 200, "CLUSTER_AUTHORIZATION_FAILED")
 	for _, path := range []string{"/", "/topics"} {
-		if page := bob.must("GET "+path, ""); strings.Contains(page, "orders") || strings.Contains(page, "All well") {
+		if page := bob.must("GET "+path, ""); strings.Contains(page, "orders") || strings.Contains(page, "Healthy") {
 			t.Errorf("bob sees %s", page)
 		}
 	}

@@ -109,6 +109,8 @@ func TestHealthOfFullDisk(t *testing.T) {
 	o.finds("disk_filling data on node 1")
 	disk.SetUsage(1<<20, 1<<40)
 	o.finds("disk_full data on node 1")
+	o.expect("GET /", "", 200, "<b>Critical</b>")
+	o.expect("GET /brokers/1", "", 200, `data-check="disk_full"`)
 	o.expect("GET /v1/cluster?details=true", "", 200, `"disk":"full"`)
 	o.probes("/metrics", true, `streambus_cluster_health_findings{check="disk_full",severity="critical"} 1`)
 
@@ -286,6 +288,9 @@ func TestHealthOfFailingObjectStore(t *testing.T) {
 		o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr())
 	}
 	o.finds("upload_failing topic orders on node 1", "backup_late node 1")
+	for _, page := range []string{"/backups", "/tiered-storage"} {
+		eventually(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), ">Failing<") })
+	}
 	o.check(os.Symlink(store, mount))
 	o.clears()
 }

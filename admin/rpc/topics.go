@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"slices"
+	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
@@ -16,9 +17,17 @@ var topicColumns = map[string]func(*cli.TopicSummary) column{
 	"partitions":        func(t *cli.TopicSummary) column { return number(int64(t.Partitions)) },
 	"replicationFactor": func(t *cli.TopicSummary) column { return number(int64(t.ReplicationFactor)) },
 	"sizeBytes":         func(t *cli.TopicSummary) column { return optionalNumber(t.SizeBytes) },
-	"retentionMs":       func(t *cli.TopicSummary) column { return optionalLimit(t.RetentionMs) },
-	"retentionBytes":    func(t *cli.TopicSummary) column { return optionalLimit(t.RetentionBytes) },
+	"retentionMs":       func(t *cli.TopicSummary) column { return retentionLimit(t, t.RetentionMs) },
+	"retentionBytes":    func(t *cli.TopicSummary) column { return retentionLimit(t, t.RetentionBytes) },
 	"cleanupPolicy":     func(t *cli.TopicSummary) column { return text(t.CleanupPolicy) },
+}
+
+// retentionLimit sorts a topic without the delete policy as unlimited, because its retention configs have no effect.
+func retentionLimit(t *cli.TopicSummary, limit *int64) column {
+	if limit != nil && !strings.Contains(t.CleanupPolicy, "delete") {
+		limit = new(int64(-1))
+	}
+	return optionalLimit(limit)
 }
 
 // ListTopics implements v1.TopicServiceHandler.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/cli"
 )
 
@@ -31,24 +32,32 @@ func acls(v *visit) error {
 	}
 	v.Command = command(append([]string{"acl", "list"}, flags("--principal", principal, "--topic", topic, "--resource-pattern-type", pattern)...)...)
 	v.Curl = v.curl("/v1/acls", "principals", principal, "topics", topic, "pattern", pattern)
-	v.add("").Form = &form{To: "/access", Button: "Show", Fields: []field{
-		{Name: "principal", Label: "Of the user", Value: principal}, {Name: "topic", Label: "That hold for the topic", Value: topic},
-	}}
 	found, err := ask[*v1.ListACLsResponse](v, v1.AccessServiceListACLsProcedure, request)
+	if err != nil && rpc.DetailOf(rpc.Error(err)).Name == "SECURITY_DISABLED" {
+		v.add("").Notice = &notice{
+			Title: "Authorization is not enabled",
+			Text:  "Every client can perform every operation. To use ACLs, set up authentication, then set these properties on every node:",
+			Code:  "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:admin",
+		}
+		return nil
+	}
+	v.add("").Form = &form{To: "/access", Button: "Apply", Fields: []field{
+		{Name: "principal", Label: "Principal", Value: principal}, {Name: "topic", Label: "Topic", Value: topic},
+	}}
 	if err != nil {
 		return err
 	}
 	list := v.add("")
-	list.Table = &table{Head: head("Principal", "", "Operation", "Resource", "Name", "Pattern", "Host", ""), Empty: "There is no such ACL."}
+	list.Table = &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host", ""), Empty: "No ACLs found."}
 	changes := v.allowed().withCluster("ALTER")
 	for _, a := range found.Acls {
-		permission := text(strings.ToLower(a.Permission))
+		permission := badge(good, "Allow")
 		if a.Permission == "DENY" {
-			permission.Class = "bad"
+			permission = badge(bad, "Deny")
 		}
 		remove := cell{}
 		if changes {
-			remove = cell{Text: "Remove …", To: address("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
+			remove = cell{Text: "Remove…", To: address("/access/remove", "resource", a.ResourceType, "name", a.ResourceName, "pattern", a.PatternType,
 				"principal", a.Principal, "host", a.Host, "operation", a.Operation, "permission", a.Permission)}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
@@ -56,7 +65,7 @@ func acls(v *visit) error {
 			text(a.Host), remove,
 		})
 	}
-	v.turn(list.Table, found.NextPageToken)
+	v.paginate(list.Table, found.NextPageToken)
 	if changes {
 		add := v.add("New ACL")
 		add.Folded, add.Form = true, v.aclForm()
@@ -67,13 +76,13 @@ func acls(v *visit) error {
 func (v *visit) aclForm() *form {
 	given := v.r.PostForm.Get
 	return &form{To: "/access", Post: true, Button: "Add", Fields: []field{
-		{Name: "principal", Label: "User, or User:* for everybody", Value: given("principal"), Required: true},
-		{Name: "permission", Label: "May", Kind: "choice", Value: given("permission"), Choices: []string{"ALLOW", "DENY"}},
+		{Name: "principal", Label: "Principal (User:* for all)", Value: given("principal"), Required: true},
+		{Name: "permission", Label: "Permission", Kind: "choice", Value: given("permission"), Choices: []string{"ALLOW", "DENY"}},
 		{Name: "operation", Label: "Operation", Kind: "choice", Value: given("operation"), Choices: cli.ACLOperations},
-		{Name: "resource", Label: "On a", Kind: "choice", Value: given("resource"), Choices: aclResources},
-		{Name: "name", Label: "Name, or * for all", Value: given("name")},
-		{Name: "pattern", Label: "Pattern", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
-		{Name: "host", Label: "From the address", Value: given("host"), Hint: "all"},
+		{Name: "resource", Label: "Resource type", Kind: "choice", Value: given("resource"), Choices: aclResources},
+		{Name: "name", Label: "Resource name (* for all)", Value: given("name")},
+		{Name: "pattern", Label: "Pattern type", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
+		{Name: "host", Label: "Host", Value: given("host"), Hint: "all"},
 	}}
 }
 
@@ -95,7 +104,7 @@ func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
 	case "user":
 		request.Users = names
 	default:
-		return nil, invalid("resource: %.40q is none that ACLs know", resource)
+		return nil, invalid("unknown resource type %.40q", resource)
 	}
 	var hosts []string
 	if host := v.get("host"); host != "" {
@@ -107,7 +116,7 @@ func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
 	case "DENY":
 		request.DenyPrincipals, request.DenyHosts = []string{v.get("principal")}, hosts
 	default:
-		return nil, invalid("permission: %.40q is neither ALLOW nor DENY", v.get("permission"))
+		return nil, invalid("permission: %.40q must be ALLOW or DENY", v.get("permission"))
 	}
 	return request, nil
 }
@@ -131,7 +140,7 @@ func addACL(v *visit) error {
 
 // removeACL shows one ACL that would be removed, and then removes it.
 func removeACL(v *visit) error {
-	v.access("Remove an ACL")
+	v.access("Remove ACL")
 	one, err := v.aclGiven()
 	if err != nil {
 		return err
@@ -151,7 +160,7 @@ func removeACL(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.Table = &table{Head: head("Principal", "", "Operation", "Resource", "Name", "Pattern", "Host"), Empty: "There is no such ACL any more."}
+	plan.Table = &table{Head: head("Principal", "Permission", "Operation", "Resource type", "Resource name", "Pattern type", "Host"), Empty: "The ACL no longer exists."}
 	for _, a := range answer.Acls {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{
 			text(a.Principal), text(strings.ToLower(a.Permission)), text(a.Operation), text(sourceName(a.ResourceType)), text(a.ResourceName), text(strings.ToLower(a.PatternType)), text(a.Host),

@@ -20,7 +20,7 @@ func (v *visit) allowed(topics ...string) allowed {
 
 // allowedWith is allowed for groups and transactional ids, too. A page asks once for all its rows.
 func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
-	found, err := ask[*v1.ListOperationsResponse](v, v1.AccessServiceListOperationsProcedure, request)
+	found, err := askBriefly[*v1.ListOperationsResponse](v, v1.AccessServiceListOperationsProcedure, request)
 	if err != nil {
 		return allowed{}
 	}
@@ -62,3 +62,5 @@ func (a allowed) withTransaction(id, operation string) bool {
 func (a allowed) abortsHanging() bool {
 	return a.withCluster("ALTER") || a.withCluster("CLUSTER_ACTION")
 }
+
+func (a allowed) createsTopics() bool { return a.withCluster("CREATE") || a.withAnyTopic("CREATE") }

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -8,24 +9,38 @@ import (
 
 // brokers shows the nodes, the metadata quorum and the levels of features.
 func brokers(v *visit) error {
-	v.Title = "Brokers and quorum"
+	v.Title = "Brokers"
 	v.Command, v.Curl = command("cluster", "describe"), v.curl("/v1/cluster")
-	c, err := ask[*v1.DescribeClusterResponse](v, v1.ClusterServiceDescribeClusterProcedure, &v1.DescribeClusterRequest{})
-	if err != nil {
-		return err
+	var f *v1.DescribeFeaturesResponse
+	var featuresErr error
+	var calls callGroup
+	calls.start(func() {
+		f, featuresErr = askBriefly[*v1.DescribeFeaturesResponse](v, v1.ClusterServiceDescribeFeaturesProcedure, &v1.DescribeFeaturesRequest{})
+	})
+	c := loadCluster(v)
+	calls.wait()
+	v.add("").Stats = []stat{
+		{"Nodes up", c.nodesUp()}, {"Active controller", c.controller()}, {"Cluster ID", orDash(cmp.Or(c.health.GetClusterId(), c.description.GetClusterId()))},
 	}
-	v.errors(c.Errors)
-	v.add("").say("", link{fmt.Sprintf("Cluster %s, active controller %s", c.ClusterId, node(c.Controller).Text), ""})
-	v.add("Nodes").Table = nodeTable(c)
-	if c.Totals.NotLedByPreferred > 0 && v.allowed().withCluster("ALTER") {
-		elect := v.add("Leaders")
-		elect.say("", link{plural(int(c.Totals.NotLedByPreferred), "partition") + " not led by the preferred replica.", ""})
-		elect.Form = &form{To: "/brokers:elect", Post: true, Button: "Elect preferred leaders …"}
+	v.add("").Findings = findingsOf(c.health.GetFindings(), "quorum_lost", "quorum_degraded", "reassignment_stalled", "upgrade_unfinished")
+	v.include(c.nodeList())
+	defer v.refreshAll()
+	if moves := c.description.GetMoves(); len(moves) > 0 {
+		t := &table{Head: head("Topic", "Partition#", "Target replicas", "Waiting for")}
+		for _, m := range cut(v, t, moves) {
+			t.addRow(text(m.Topic), number(m.Partition), text(ids(m.To)), text(m.WaitsFor))
+		}
+		v.add("Reassignments in progress").Table = t
 	}
-	if c.Quorum != nil {
-		quorum := v.add("Quorum")
-		quorum.Table = &table{Head: head("Node#", "Role", "Address", "End#", "Lag#", "Last fetch")}
-		for _, m := range c.Quorum.Members {
+	if n := c.description.GetTotals().GetNotLedByPreferred(); n > 0 && v.allowed().withCluster("ALTER") {
+		elect := v.add("Leader imbalance")
+		elect.say("", link{plural(int(n), "partition") + " not led by the preferred replica.", ""})
+		elect.Form = &form{To: "/brokers:elect", Post: true, Button: "Elect preferred leaders…"}
+	}
+	if q := c.description.GetQuorum(); q != nil {
+		quorum := v.add("Metadata quorum")
+		quorum.Table = &table{Head: head("Node", "Role", "Address", "Log end offset#", "Lag#", "Last fetch")}
+		for _, m := range q.Members {
 			role := "observer"
 			switch {
 			case m.Leader:
@@ -33,16 +48,18 @@ func brokers(v *visit) error {
 			case m.Voter:
 				role = "voter"
 			}
-			quorum.Table.Rows = append(quorum.Table.Rows, []cell{node(m.Node), text(role), text(m.GetAddress()), number(m.EndOffset), perhaps(m.Lag), moment(m.LastFetch)})
+			quorum.Table.Rows = append(quorum.Table.Rows, []cell{nodeLink(m.Node), text(role), text(m.GetAddress()), number(m.EndOffset), optional(m.Lag), timestamp(m.LastFetch)})
 		}
 	}
-	f, err := ask[*v1.DescribeFeaturesResponse](v, v1.ClusterServiceDescribeFeaturesProcedure, &v1.DescribeFeaturesRequest{})
-	if err != nil {
-		return err
-	}
-	v.errors(f.Errors)
 	features := v.add("Features")
-	features.Table = &table{Head: head("Name", "Level#", "Lowest#", "Highest#")}
+	if featuresErr != nil {
+		features.say("empty", link{"Feature levels are unavailable: " + errorText(featuresErr), ""})
+		return nil
+	}
+	for _, e := range f.Errors {
+		features.say("faint", link{messageOf(e), ""})
+	}
+	features.Table = &table{Head: head("Name", "Finalized level#", "Min supported#", "Max supported#")}
 	for _, feature := range f.Features {
 		features.Table.Rows = append(features.Table.Rows, []cell{text(feature.Name), number(feature.Level), number(feature.Min), number(feature.Max)})
 	}
@@ -63,7 +80,7 @@ func electLeaders(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.Table = &table{Head: head("Topic", "Partition#", "Leader#", "Next#", "Result"), Empty: "All partitions are led by their preferred replicas."}
+	plan.Table = &table{Head: head("Topic", "Partition#", "Current leader#", "New leader#", "Result"), Empty: "All partitions are led by their preferred replicas."}
 	moving := 0
 	for _, e := range answer.Elections {
 		if e.Next == e.Leader {
@@ -74,10 +91,10 @@ func electLeaders(v *visit) error {
 		}
 	}
 	if moving > pageSize {
-		plan.say("", link{fmt.Sprintf("The first %d of %s.", pageSize, plural(moving, "partition")), ""})
+		plan.say("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(moving, "partition")), ""})
 	}
 	if moving > 0 && !v.sure() {
-		v.confirm(v.add(""), "Elect the leaders of "+plural(moving, "partition"))
+		v.confirm(v.add(""), "Elect leaders for "+plural(moving, "partition"))
 	}
 	v.Command, v.Curl = command("partition", "elect", "--all"), v.curlJSON("POST", "/v1/partitions:elect", request, "dryRun")
 	return nil

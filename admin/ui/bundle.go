@@ -11,8 +11,8 @@ import (
 
 // bundleForm says what is in a bundle, and offers it as a download.
 func bundleForm(v *visit) error {
-	if may := v.diagnostics("Bundle"); !may.withCluster("ALTER") {
-		v.add("").say("empty", link{"A bundle is for those who have the right to ALTER the cluster.", ""})
+	if may := v.diagnostics("Support bundle"); !may.withCluster("ALTER") {
+		v.add("").say("empty", link{"A support bundle requires ALTER permission on the cluster.", ""})
 		return nil
 	}
 	v.offerBundle("5")
@@ -23,11 +23,11 @@ func (v *visit) offerBundle(seconds string) {
 	v.Command = command("debug", "bundle", "--admin="+v.adminAddress(), "--profile-time="+seconds+"s")
 	v.Curl = v.curl("/v1/bundle", "profileSeconds", seconds)
 	offer := v.add("")
-	offer.say("", link{"One file for somebody who looks for the cause of a problem elsewhere: configs without secrets, metadata, metrics, figures of the last day, slow requests, " +
-		"the last lines of each node's log, and profiles of processor, memory, goroutines and locks.", ""})
-	offer.say("", link{"There is no record in it, but there are names of topics, groups, clients and hosts.", ""})
+	offer.say("", link{"An archive for troubleshooting: configs without secrets, metadata, metrics with 24 hours of history, slow requests, " +
+		"recent logs of each node, and CPU, heap, goroutine and mutex profiles.", ""})
+	offer.say("", link{"It contains no records, but it does name topics, groups, clients and hosts.", ""})
 	offer.Form = &form{To: "/diagnostics/bundle", Post: true, Button: "Download", Fields: []field{
-		{Name: "seconds", Label: "Seconds to profile the processors, up to 30", Kind: "number", Class: "short", Value: seconds},
+		{Name: "seconds", Label: "CPU profile duration (0–30 seconds)", Kind: "number", Class: "short", Value: seconds},
 	}}
 }
 
@@ -41,7 +41,7 @@ func (v *visit) adminAddress() string {
 
 // collectBundle answers with the file. An error is shown on the page instead.
 func collectBundle(v *visit) error {
-	v.diagnostics("Bundle")
+	v.diagnostics("Support bundle")
 	seconds, err := strconv.ParseInt(v.get("seconds"), 10, 32)
 	if err != nil {
 		v.offerBundle("5")

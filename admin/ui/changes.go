@@ -7,18 +7,17 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// recentChanges is how many changes the overview has.
-const recentChanges = 10
+const maxRecentChanges = 10
 
-// addChanges shows what was changed last and by whom. Nothing is shown to who may not read the audit log, or where there is none: its own page says so.
-func (v *visit) addChanges() {
-	request := &v1.ListAuditEventsRequest{Events: []string{"changed"}, PageSize: recentChanges}
-	found, err := ask[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
+// recentChanges lists the latest changes in the audit log. It returns nil if there are none, or if the log can't be read: the audit page says why.
+func recentChanges(v *visit) *part {
+	request := &v1.ListAuditEventsRequest{Events: []string{"changed"}, PageSize: maxRecentChanges}
+	found, err := askBriefly[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
 	if err != nil || len(found.Events) == 0 {
-		return
+		return nil
 	}
-	list := v.add("Last changes")
-	list.Table = &table{Head: head("Time", "Who", "Request", "What", "Result")}
+	list := &part{Heading: "Recent changes", Choices: []choice{{link: link{"All changes", "/audit?event=changed"}}}}
+	list.Table = &table{Head: head("Time", "Principal", "Request", "Resource", "Result")}
 	deleted := map[string]bool{} // topics that a later change has taken away
 	for _, e := range found.Events {
 		if e.GetApi() == "DeleteTopics" && e.GetCode() == "" {
@@ -28,15 +27,15 @@ func (v *visit) addChanges() {
 		}
 		what := cell{Text: shortened(e.GetResource(), shortValue), To: changedAt(e, deleted)}
 		if what.Text == "" {
-			what.Text = "the cluster"
+			what.Text = "Cluster"
 		}
-		result := text("done")
+		result := badge(good, "Success")
 		if e.GetCode() != "" {
-			result = cell{Text: e.GetCode(), Class: "bad"}
+			result = badge(bad, e.GetCode())
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{moment(e.Time), text(e.GetPrincipal()), text(e.GetApi()), what, result})
+		list.Table.Rows = append(list.Table.Rows, []cell{timestamp(e.Time), text(e.GetPrincipal()), text(e.GetApi()), what, result})
 	}
-	v.add("").say("", link{"All changes", "/audit?event=changed"})
+	return list
 }
 
 // changedAt is the page of the topic that a request has changed. If it is something else, or gone, it is the audit log's page of such changes.

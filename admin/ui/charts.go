@@ -1,129 +1,199 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"math"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 )
 
-// chart is a figure of the last hour as a line.
+// plot is a time series as SVG paths in a view box of plotWidth by plotHeight.
+type plot struct {
+	Line, Area string
+	last       float64 // the latest sample; NaN if the series has stopped
+}
+
+const plotWidth, plotHeight = 120, 30
+
+// chart is a plot with axes, and the data for its tooltip.
 type chart struct {
-	Name, Now, Most string
-	Path            string // within 120 by 30
+	*plot
+	Name, Now       string
+	XAxis, YAxis    []string // evenly spaced, from the left and from the top
+	BeginMs, StepMs int64
+	Values          string // formatted samples, separated by |; empty where there is none
 }
 
-// figures says how the page calls the metrics of the history, and how it writes them.
-var figures = map[string]struct {
-	name  string
-	write func(float64) string
-}{
-	"bytes.in": {"Written", bytesASecond}, "bytes.out": {"Read", bytesASecond}, "size": {"Size", bytesText},
-	"lag.records": {"Largest lag", func(n float64) string { return grouped(int64(n)) }}, "lag.seconds": {"Lag in time", secondsText},
-	"produce.seconds": {"Produce, 99 %", secondsText},
+// scale formats the values of a metric. units are the ascending magnitudes that format switches between.
+type scale struct {
+	format func(float64) string
+	units  []float64
 }
 
-func bytesText(n float64) string    { return size(ptr(int64(n))).Text }
-func bytesASecond(n float64) string { return bytesText(n) + "/s" }
-func secondsText(n float64) string {
-	d := time.Duration(n * float64(time.Second))
-	switch {
-	case d < time.Millisecond:
-		return d.Round(10 * time.Microsecond).String()
-	case d < time.Second:
-		return d.Round(100 * time.Microsecond).String()
+var (
+	byteUnits = []float64{1, 1 << 10, 1 << 20, 1 << 30, 1 << 40, 1 << 50}
+
+	chartMetrics = map[string]struct {
+		title string
+		scale
+	}{
+		"bytes.in":        {"Bytes in", scale{formatByteRate, byteUnits}},
+		"bytes.out":       {"Bytes out", scale{formatByteRate, byteUnits}},
+		"size":            {"Size of all replicas", scale{formatBytes, byteUnits}},
+		"lag.records":     {"Consumer lag", scale{formatCount, []float64{1}}},
+		"lag.seconds":     {"Time lag", scale{formatSeconds, []float64{1, 60, 3600, 86400}}},
+		"produce.seconds": {"Produce latency p99", scale{formatSeconds, []float64{1e-3, 1, 60}}},
 	}
-	return d.Round(time.Second).String()
-}
+)
 
-// chartStep is the time between two points of a line.
-const chartStep = 60
-
-// lines has series by their metric and the topic or group that they are of.
-type lines struct {
-	ordered []*chart
-	of      map[[2]string]*chart
-}
-
-// lines asks for the last hour. Who may not see it, sees pages without charts.
-func (v *visit) lines(request *v1.ReadHistoryRequest) lines {
-	l := lines{of: map[[2]string]*chart{}}
-	request.StepSeconds = chartStep
-	found, err := ask[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
-	if err != nil {
-		return l
-	}
-	byMetric := map[string][]*chart{}
-	for _, s := range found.Series {
-		c := chartOf(s.Metric, s.Values)
-		if c == nil {
-			continue
+// top returns the upper end of the y axis: a round, even number of units that is at least peak.
+func (s scale) top(peak float64) float64 {
+	unit := s.units[0]
+	for _, u := range s.units {
+		if peak >= u {
+			unit = u
 		}
-		l.of[[2]string{s.Metric, s.GetTopic() + s.GetGroup()}] = c
-		byMetric[s.Metric] = append(byMetric[s.Metric], c)
+	}
+	for peak > 10*unit {
+		unit *= 10
+	}
+	return max(math.Ceil(peak/unit/2), 1) * 2 * unit
+}
+
+type timeRange struct {
+	name        string // a duration
+	stepSeconds int32
+}
+
+var timeRanges = []timeRange{{"15m", 10}, {"1h", 30}, {"6h", 180}, {"24h", 720}}
+
+const defaultRange = "1h"
+
+// chartsOf returns a chart for each requested metric over the time range in the URL. With a node, it shows that node's series.
+// The result is nil if the user may not read the history. It does not modify the page, so it can run beside other calls.
+func chartsOf(v *visit, request *v1.ReadHistoryRequest, node *int32) *part {
+	p := &part{Heading: "Metrics", Fresh: true}
+	request.From = cmp.Or(v.get("range"), defaultRange)
+	request.ByNode = node != nil
+	for _, r := range timeRanges {
+		p.Choices = append(p.Choices, choice{link{r.name, v.with("range", r.name)}, r.name == request.From})
+		if r.name == request.From {
+			request.StepSeconds = r.stepSeconds
+		}
+	}
+	if request.StepSeconds == 0 {
+		p.say("bad", link{fmt.Sprintf("Unknown time range %.20q. Select one above.", request.From), ""})
+		return p
+	}
+	found, err := askBriefly[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
+	if denied(err) {
+		return nil
+	} else if err != nil {
+		p.say("empty", link{"Metrics are unavailable: " + errorText(err), ""})
+		return p
 	}
 	for _, metric := range request.Metrics {
-		l.ordered = append(l.ordered, byMetric[metric]...)
+		for _, s := range found.Series {
+			if s.Metric == metric && (node == nil || s.Node != nil && *s.Node == *node) && slices.ContainsFunc(s.Values, sampled) {
+				p.Charts = append(p.Charts, chartOf(s, found.Begin.AsTime(), time.Duration(found.StepSeconds)*time.Second))
+			}
+		}
 	}
-	return l
-}
-
-// addCharts shows all series of a request, in the order of its metrics. Nothing is there in the first minute of a cluster.
-func (v *visit) addCharts(heading string, request *v1.ReadHistoryRequest) {
-	if l := v.lines(request); len(l.ordered) > 0 {
-		v.add(heading).Charts = l.ordered
+	if len(p.Charts) == 0 {
+		p.say("empty", link{"No samples in this time range yet.", ""})
+	} else if len(found.Errors) > 0 && node == nil {
+		p.say("faint", link{"The charts omit nodes that did not respond.", ""})
 	}
+	return p
 }
 
-// line is a cell with the line of a series, last one with its last value, and cell one with both.
-func (l lines) line(metric, of string) cell {
-	return cell{Line: l.of[[2]string{metric, of}], Class: "number"}
-}
+func sampled(v float32) bool { return !math.IsNaN(float64(v)) && !math.IsInf(float64(v), 0) }
 
-func (l lines) last(metric, of string) cell {
-	if c := l.of[[2]string{metric, of}]; c != nil {
-		return cell{Text: c.Now, Class: "number"}
+func peakOf(values []float32) (peak float64) {
+	for _, v := range values {
+		if sampled(v) {
+			peak = max(peak, float64(v))
+		}
 	}
-	return perhaps(nil)
+	return peak
 }
 
-func (l lines) cell(metric, of string) cell {
-	c := l.last(metric, of)
-	c.Line = l.of[[2]string{metric, of}]
+func chartOf(s *v1.Series, begin time.Time, step time.Duration) *chart {
+	m := chartMetrics[s.Metric]
+	top := m.top(peakOf(s.Values))
+	c := &chart{plot: plotOf(s.Values, top), Name: m.title, BeginMs: begin.UnixMilli(), StepMs: step.Milliseconds()}
+	if s.Metric == "lag.records" && s.Group == nil {
+		c.Name = "Max consumer lag"
+	}
+	c.Now = c.current(s.Metric)
+	c.YAxis = []string{m.format(top), m.format(top / 2), "0"}
+	length := step * time.Duration(len(s.Values)-1)
+	c.XAxis = []string{begin.Format("15:04"), begin.Add(length / 2).Format("15:04"), begin.Add(length).Format("15:04 MST")}
+	texts := make([]string, len(s.Values))
+	for i, v := range s.Values {
+		if sampled(v) {
+			texts[i] = m.format(float64(v))
+		}
+	}
+	c.Values = strings.Join(texts, "|")
 	return c
 }
 
-// chartOf draws values from left to right. What was not measured is left out. nil: nothing was.
-func chartOf(metric string, values []float32) *chart {
-	most, now := 0.0, math.NaN()
-	for _, v := range values {
-		if f := float64(v); !math.IsNaN(f) {
-			most, now = max(most, f), f
+// plotOf draws values between 0 and top. Missing samples leave gaps.
+func plotOf(values []float32, top float64) *plot {
+	p := &plot{last: math.NaN()}
+	x := func(i int) string { return decimal(float64(i) * plotWidth / float64(max(len(values)-1, 1))) }
+	for i := 0; i < len(values); i++ {
+		first := i
+		var points []string
+		for ; i < len(values) && sampled(values[i]); i++ {
+			points = append(points, x(i)+" "+decimal(plotHeight*(1-float64(values[i])/top)))
 		}
-	}
-	if math.IsNaN(now) {
-		return nil
-	}
-	var path strings.Builder
-	move := "M"
-	for i, v := range values {
-		if math.IsNaN(float64(v)) {
-			move = "M"
+		if len(points) == 0 {
 			continue
 		}
-		x := float64(i) * 120 / float64(max(len(values)-1, 1))
-		if move == "M" && path.Len() > 0 {
-			path.WriteString("h0")
+		run := "M" + strings.Join(points, "L")
+		p.Line += run + "h0" // h0 makes a single sample a dot
+		p.Area += fmt.Sprintf("%sV%dH%sZ", run, plotHeight, x(first))
+		if i >= len(values)-1 { // the newest step may not be recorded yet
+			p.last = float64(values[i-1])
 		}
-		fmt.Fprintf(&path, "%s%s %s", move, short(x), short(29-28*float64(v)/max(most, math.SmallestNonzeroFloat32)))
-		move = "L"
 	}
-	path.WriteString("h0") // so that a value that stands alone is a dot
-	about := figures[metric]
-	return &chart{Name: about.name, Now: about.write(now), Most: about.write(most), Path: path.String()}
+	return p
 }
 
-func short(f float64) string { return strconv.FormatFloat(math.Round(f*10)/10, 'f', -1, 64) }
+func (p *plot) current(metric string) string {
+	if p == nil || math.IsNaN(p.last) {
+		return "–"
+	}
+	return chartMetrics[metric].format(p.last)
+}
+
+// sparklines holds the last hour of the rows of a table.
+type sparklines map[seriesName]*plot
+
+type seriesName struct{ metric, topicOrGroup string }
+
+// sparklinesOf returns none if the history is unavailable.
+func sparklinesOf(v *visit, request *v1.ReadHistoryRequest) sparklines {
+	if len(request.Topics)+len(request.Groups) == 0 {
+		return nil
+	}
+	request.StepSeconds = 60
+	found, _ := askBriefly[*v1.ReadHistoryResponse](v, v1.TelemetryServiceReadHistoryProcedure, request)
+	lines := sparklines{}
+	for _, s := range found.GetSeries() {
+		lines[seriesName{s.Metric, s.GetTopic() + s.GetGroup()}] = plotOf(s.Values, max(peakOf(s.Values), 1))
+	}
+	return lines
+}
+
+// cell shows a series and its latest value.
+func (l sparklines) cell(metric, of string) cell {
+	p := l[seriesName{metric, of}]
+	return cell{Text: p.current(metric), Plot: p, Class: "number"}
+}

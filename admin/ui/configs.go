@@ -29,9 +29,12 @@ func (v *visit) configs(kind, name string) error {
 		return err
 	}
 	v.errors(found.Errors)
+	if v.mayConfigure(kind, name) {
+		v.include(&part{Heading: "Edit config", Folded: true, Form: configForm(kind, name, "", "")})
+	}
 	for _, r := range found.Resources {
-		set, others := v.add("Set"), v.add("As by default")
-		set.Table = &table{Head: head("Name", "Value", "Default", "From"), Empty: "Nothing differs from the defaults."}
+		set, others := v.add("Overrides"), v.add("Defaults")
+		set.Table = &table{Head: head("Name", "Value", "Default", "Source"), Empty: "No overrides."}
 		others.Table = &table{Head: head("Name", "Value"), Empty: "None."}
 		var asDefault [][]cell
 		for _, c := range r.Configs {
@@ -40,17 +43,14 @@ func (v *visit) configs(kind, name string) error {
 			}
 			label := cell{Text: c.Name, Detail: aboutConfig(c)}
 			if c.Source == defaultSource {
-				asDefault = append(asDefault, []cell{label, text(configValue(c))})
+				asDefault = append(asDefault, []cell{label, configCell(c.Name, configValue(c))})
 				continue
 			}
-			set.Table.Rows = append(set.Table.Rows, []cell{label, text(configValue(c)), text(c.GetDefault()), text(sourceName(c.Source))})
+			set.Table.Rows = append(set.Table.Rows, []cell{label, configCell(c.Name, configValue(c)), configCell(c.Name, c.GetDefault()), text(sourceName(c.Source))})
 		}
 		if others.Table.Rows = cut(v, others.Table, asDefault); len(asDefault) == 0 {
 			v.Parts = v.Parts[:len(v.Parts)-1]
 		}
-	}
-	if v.mayConfigure(kind, name) {
-		v.add("Change").Form = configForm(kind, name, "", "")
 	}
 	return nil
 }
@@ -68,17 +68,17 @@ func (v *visit) mayConfigure(kind, name string) bool {
 }
 
 func configForm(kind, name, key, value string) *form {
-	return &form{To: "/configs", Post: true, Button: "Change …", Fields: []field{
+	return &form{To: "/configs", Post: true, Button: "Change…", Fields: []field{
 		{Name: "kind", Kind: "hidden", Value: kind}, {Name: "name", Kind: "hidden", Value: name},
 		{Name: "key", Label: "Name", Value: key, Required: true}, {Name: "value", Label: "Value", Value: value},
-		{Name: "unset", Label: "Back to the default", Kind: "check", Value: "true"},
+		{Name: "unset", Label: "Reset to default", Kind: "check", Value: "true"},
 	}}
 }
 
 func configValue(c *v1.ConfigValue) string {
 	switch {
 	case c.Sensitive:
-		return "(secret)"
+		return "(sensitive)"
 	case c.Value == nil:
 		return "–"
 	}
@@ -88,7 +88,7 @@ func configValue(c *v1.ConfigValue) string {
 func aboutConfig(c *v1.ConfigValue) string {
 	lines := []string{c.GetDocumentation(), "Type: " + strings.ToLower(c.GetType())}
 	if c.ReadOnly {
-		lines = append(lines, "A change needs a restart.")
+		lines = append(lines, "Read-only: a change requires a restart.")
 	}
 	return strings.TrimSpace(strings.Join(lines, "\n"))
 }
@@ -123,18 +123,18 @@ func alterConfig(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.Table = &table{Head: head("Name", "Before", "After")}
+	plan.Table = &table{Head: head("Name", "Current value", "New value")}
 	for _, c := range answer.Changes {
-		before, after := text("–"), text("the default")
+		before, after := text("–"), text("(default)")
 		if c.Before != nil {
-			before = text(*c.Before)
+			before = configCell(c.Name, *c.Before)
 		}
 		if c.Value != nil {
-			after = text(*c.Value)
+			after = configCell(c.Name, *c.Value)
 		}
 		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), before, after})
 	}
-	v.confirm(v.add(""), "Change")
+	v.confirm(v.add(""), "Apply change")
 	path := "/v1/configs" + segment(kind)
 	if name != "" {
 		path += segment(name)

@@ -15,17 +15,17 @@ func configsPage(v *visit) error {
 		kind = configKinds[0]
 	}
 	choose := v.add("")
-	choose.Form = &form{To: "/configs", Button: "Show", Fields: []field{
-		{Name: "kind", Label: "Of a", Kind: "choice", Value: kind, Choices: configKinds},
-		{Name: "name", Label: "Name or number", Value: name, Hint: "all brokers"},
-		{Name: "other", Label: "Beside", Value: other, Hint: "another one"},
-		{Name: "filter", Label: "Config contains", Kind: "search", Live: true, Value: v.get("filter")},
+	choose.Form = &form{To: "/configs", Button: "Apply", Fields: []field{
+		{Name: "kind", Label: "Resource type", Kind: "choice", Value: kind, Choices: configKinds},
+		{Name: "name", Label: "Name or broker ID", Value: name, Hint: "Cluster default"},
+		{Name: "other", Label: "Compare with", Value: other, Hint: "Optional"},
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Value: v.get("filter")},
 	}}
 	switch {
 	case other != "":
 		return v.compareConfigs(kind, name, other)
 	case name == "" && kind != "broker":
-		v.add("").say("empty", link{"Name one of them.", ""})
+		v.add("").say("empty", link{"Enter a resource name.", ""})
 		return nil
 	}
 	return v.configs(kind, name)
@@ -40,18 +40,18 @@ func (v *visit) compareConfigs(kind, name, other string) error {
 		return err
 	}
 	list := v.add("")
-	list.Table = &table{Head: head("Name", diff.Left, diff.Right), Empty: "Both have the same configs."}
-	side := func(value *string, secret bool) cell {
+	list.Table = &table{Head: head("Name", diff.Left, diff.Right), Empty: "No differences."}
+	side := func(name string, value *string, secret bool) cell {
 		switch {
 		case value != nil:
-			return text(*value)
+			return configCell(name, *value)
 		case secret:
-			return text("(secret)")
+			return text("(sensitive)")
 		}
 		return text("–")
 	}
 	for _, d := range diff.Differences {
-		list.Table.Rows = append(list.Table.Rows, []cell{text(d.Name), side(d.Left, d.Sensitive), side(d.Right, d.Sensitive)})
+		list.Table.Rows = append(list.Table.Rows, []cell{text(d.Name), side(d.Name, d.Left, d.Sensitive), side(d.Name, d.Right, d.Sensitive)})
 	}
 	return nil
 }

@@ -1,9 +1,9 @@
-// The console works without scripts. This file adds what they alone can do: searches that go on, following a topic, records that open in
-// their list, results while somebody types, keys, and copying. What records hold comes as HTML that the server has escaped, as in the page.
+// The console works without JavaScript. This file adds streaming search, live tail, expandable records, live filters, automatic refresh,
+// chart tooltips, keyboard shortcuts and copying. Record contents arrive as HTML that the server has escaped.
 "use strict";
 
-const mostRows = 500;
-const mostRowsInFlood = 100; // while rows come all the time: each picture costs the browser by the length of the list
+const maxRows = 500;
+const maxRowsInFlood = 100; // while rows come all the time: each picture costs the browser by the length of the list
 
 const all = (selector, root = document) => Array.from(root.querySelectorAll(selector));
 
@@ -43,7 +43,7 @@ function search(box) {
       return;
     }
     body.prepend(...rows.content.children); // without the line ends between them, which would stay when their rows go
-    while (body.rows.length > (update.flood ? mostRowsInFlood : mostRows)) {
+    while (body.rows.length > (update.flood ? maxRowsInFlood : maxRows)) {
       body.deleteRow(-1);
     }
   };
@@ -62,7 +62,7 @@ function search(box) {
       requestAnimationFrame(draw);
     }
     let rows = waiting.reduce((sum, one) => sum + one.count, 0);
-    while (rows - waiting[0].count >= mostRows) {
+    while (rows - waiting[0].count >= maxRows) {
       rows -= waiting.shift().count;
     }
   };
@@ -71,8 +71,8 @@ function search(box) {
     source = null;
     draw();
     going.hidden = at === "";
-    going.textContent = "Go on";
-    following.textContent = followed.found > 0 ? "Follow on" : "Follow";
+    going.textContent = "Load more";
+    following.textContent = followed.found > 0 ? "Resume live tail" : "Live tail";
   };
   const start = (follow) => {
     stop();
@@ -91,7 +91,7 @@ function search(box) {
     (follow ? following : going).textContent = "Stop";
     going.hidden = follow;
     if (follow) {
-      status.textContent = "Following: waiting for records";
+      status.textContent = "Live tail: waiting for records";
     }
     source.addEventListener("message", (event) => {
       const update = JSON.parse(event.data);
@@ -115,7 +115,7 @@ function search(box) {
     });
     source.addEventListener("error", () => {
       stop();
-      status.textContent += " · the connection has ended";
+      status.textContent += " · connection lost";
     });
   };
   going.addEventListener("click", () => (source ? stop() : start(false)));
@@ -177,6 +177,7 @@ async function live(input) {
     mine.slice(mine.indexOf(part) + 1).forEach((old) => old.remove());
     const from = theirs.findIndex((other) => other.querySelector("[data-live]")) + 1;
     part.after(...theirs.slice(from));
+    document.querySelector("#errors").replaceChildren(...all("#errors > *", page));
     document.querySelector("footer")?.replaceWith(...all("footer", page));
     history.replaceState(null, "", address);
     enhance(document);
@@ -187,21 +188,92 @@ async function live(input) {
   }
 }
 
-// refresh replaces the parts of a page whose figures change all the time, unless somebody is at work in them.
-const freshFor = 5000;
-async function refresh() {
-  const mine = all("[data-fresh]");
-  if (mine.length === 0 || document.hidden || !getSelection().isCollapsed || mine.some((part) => part.contains(document.activeElement))) {
+// replaceSection keeps the expanded details and the scroll position. It leaves a section alone while the user is working in it.
+function replaceSection(old, fresh) {
+  const selection = getSelection();
+  if (old.querySelector(":focus-visible, .cursor") || (!selection.isCollapsed && selection.containsNode(old, true))) {
     return;
   }
-  const page = await pageAt(location.href).catch(() => null); // the node may be back when the next time comes
+  const key = (details) => details.closest("[data-check]")?.dataset.check ?? details.firstElementChild.textContent;
+  const expanded = new Set(all("details[open]", old).map(key));
+  const scrolled = old.querySelector(".scroll")?.scrollLeft;
+  all("details", fresh).forEach((details) => { details.open = expanded.has(key(details)); });
+  old.replaceWith(fresh);
+  fresh.querySelector(".scroll")?.scrollTo(scrolled, 0);
+}
+
+// refresh reloads the sections marked data-fresh, which are adjacent. If that fails, it marks them as stale: an old "Healthy" must not look current.
+const refreshInterval = 5000;
+const refreshTimeout = 30000;
+let refreshing = false;
+let refreshedAt = new Date();
+async function refresh() {
+  if (refreshing || document.hidden || !document.querySelector("[data-fresh]")) {
+    return;
+  }
+  const address = location.href;
+  refreshing = true;
+  const page = await pageAt(address, AbortSignal.timeout(refreshTimeout)).catch(() => null);
+  refreshing = false;
+  if (address !== location.href) {
+    return; // the filter has changed
+  }
+  const mine = all("[data-fresh]");
   const theirs = page ? all("[data-fresh]", page) : [];
-  if (theirs.length === mine.length) {
-    mine.forEach((old, i) => old.replaceWith(theirs[i]));
+  const errors = page ? all("#errors > *", page) : [];
+  document.body.classList.toggle("stale", theirs.length === 0);
+  if (theirs.length === 0) {
+    errors.unshift(make("p", `Refresh failed. Showing data from ${clock(refreshedAt)}.`, { className: "problem", role: "alert" }));
+  } else {
+    refreshedAt = new Date();
+    mine.at(-1).after(...theirs.slice(mine.length));
+    mine.forEach((old, i) => (theirs[i] ? replaceSection(old, theirs[i]) : old.remove()));
+  }
+  const box = document.querySelector("#errors");
+  if (box.textContent !== errors.map((error) => error.textContent).join("")) { // screen readers announce each new alert
+    box.replaceChildren(...errors);
   }
 }
-setInterval(refresh, freshFor);
+setInterval(refresh, refreshInterval);
 document.addEventListener("visibilitychange", refresh);
+
+const clock = (date) => date.toISOString().slice(11, 19) + " UTC";
+
+// showTooltip shows one sample of a chart. choose gets the current and the last index, and returns the new one.
+function showTooltip(plot, choose) {
+  const values = plot.dataset.values.split("|");
+  const last = values.length - 1;
+  const cursor = plot.querySelector(".cursor") ?? plot.appendChild(make("output", "", { className: "cursor" }));
+  const index = Math.max(0, Math.min(last, choose(Number(cursor.dataset.index ?? last + 1), last)));
+  const tooltip = make("span", clock(new Date(Number(plot.dataset.begin) + index * plot.dataset.step)));
+  tooltip.prepend(make("b", values[index] || "No data"));
+  cursor.replaceChildren(tooltip);
+  cursor.dataset.index = index;
+  cursor.style.left = (100 * index) / Math.max(last, 1) + "%";
+  cursor.classList.toggle("flipped", index > last / 2);
+}
+
+function pointAtChart(event) {
+  if (event.target.matches?.(".plot")) {
+    showTooltip(event.target, (_, last) => Math.round((last * event.offsetX) / event.target.clientWidth));
+  }
+}
+
+function leaveChart(event) {
+  if (event.target.matches?.(".plot")) {
+    event.target.querySelector(".cursor")?.remove();
+  }
+}
+document.addEventListener("pointermove", pointAtChart);
+document.addEventListener("pointerdown", pointAtChart);
+document.addEventListener("pointerout", leaveChart);
+document.addEventListener("focusout", leaveChart);
+document.addEventListener("keydown", (event) => {
+  const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+  if (step && event.target.matches(".plot")) {
+    showTooltip(event.target, (index) => index + step);
+  }
+});
 
 // enhance adds to new parts of a page what needs a script.
 function enhance(root) {
@@ -213,7 +285,7 @@ function enhance(root) {
   all("thead tr > td:first-child:empty", root).forEach((cell) => {
     const boxes = () => all("tbody input[type=checkbox]", cell.closest("table"));
     if (boxes().length > 0) {
-      const every = make("input", "", { type: "checkbox", ariaLabel: "All" });
+      const every = make("input", "", { type: "checkbox", ariaLabel: "Select all" });
       every.addEventListener("change", () => boxes().forEach((box) => { box.checked = every.checked; }));
       cell.append(every);
     }
@@ -268,9 +340,9 @@ function jump() {
 }
 
 function help() {
-  const dialog = make("dialog", "", { ariaLabel: "Keys" });
+  const dialog = make("dialog", "", { ariaLabel: "Keyboard shortcuts" });
   const list = make("dl", "");
-  for (const [key, what] of [["/", "filter"], ["Ctrl K", "go to a topic, group or page"], ["j, k", "next and previous row"], ["Enter", "open it"], ["x", "tick it"], ["?", "this list"], ["Esc", "close"]]) {
+  for (const [key, what] of [["/", "filter"], ["Ctrl K", "go to a topic, group or page"], ["j, k", "next and previous row"], ["Enter", "open row"], ["x", "select row"], ["?", "show shortcuts"], ["Esc", "close"]]) {
     list.append(make("dt", key), make("dd", what));
   }
   dialog.append(list);
@@ -333,3 +405,7 @@ document.addEventListener("input", (event) => {
 });
 
 enhance(document);
+// On a phone, the menu and the tabs scroll sideways.
+all("nav [aria-current]").forEach((link) => {
+  link.parentElement.scrollLeft = link.offsetLeft - (link.parentElement.clientWidth - link.offsetWidth) / 2;
+});

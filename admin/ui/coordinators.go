@@ -61,7 +61,7 @@ func newerKey(version int16, key []byte) *treeNode {
 	}
 	n := &treeNode{Kind: "object", Kids: []*treeNode{scalar("Type", name), scalar("Group", group)}}
 	if more != "" {
-		n.Kids = append(n.Kids, scalar("Of", more))
+		n.Kids = append(n.Kids, scalar("Key", more))
 	}
 	return n
 }

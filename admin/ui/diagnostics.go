@@ -22,7 +22,7 @@ func (v *visit) diagnostics(title string) allowed {
 		v.Tabs = append(v.Tabs, link{"Log levels", "/diagnostics/log"})
 	}
 	if may.withCluster("ALTER") {
-		v.Tabs = append(v.Tabs, link{"Bundle", "/diagnostics/bundle"})
+		v.Tabs = append(v.Tabs, link{"Support bundle", "/diagnostics/bundle"})
 	}
 	return may
 }
@@ -32,8 +32,8 @@ func slowRequests(v *visit) error {
 	v.diagnostics("Slow requests")
 	request := &v1.ListSlowRequestsRequest{Filter: v.get("filter"), PageToken: v.get("page")}
 	v.Curl = v.curl("/v1/requests:slow", "filter", request.Filter)
-	v.add("").Form = &form{To: "/diagnostics", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "API, client, address or topic contains", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+	v.add("").Form = &form{To: "/diagnostics", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search by API, client, address or topic", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
 	}}
 	found, err := ask[*v1.ListSlowRequestsResponse](v, v1.TelemetryServiceListSlowRequestsProcedure, request)
 	if err != nil {
@@ -41,18 +41,18 @@ func slowRequests(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("Time", "Node#", "Request", "Took#", "Stages", "Client", "Topic"), Empty: "No request has taken longer than slow.request.ms."}
+	list.Table = &table{Head: head("Time", "Node#", "Request", "Duration#", "Stages", "Client", "Topic"), Empty: "No request has taken longer than slow.request.ms."}
 	for _, r := range found.Requests {
 		var stages []string
 		for _, s := range r.Stages {
 			stages = append(stages, s.Name+" "+milliseconds(s.TookMs))
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			moment(r.Time), node(r.Node), text(r.Api), {Text: milliseconds(r.TookMs), Class: "number"}, text(strings.Join(stages, ", ")),
+			timestamp(r.Time), node(r.Node), text(r.Api), {Text: milliseconds(r.TookMs), Class: "number"}, text(strings.Join(stages, ", ")),
 			text(strings.TrimSpace(r.ClientId + " " + r.Peer)), text(r.GetTopic()),
 		})
 	}
-	v.turn(list.Table, found.NextPageToken)
+	v.paginate(list.Table, found.NextPageToken)
 	return nil
 }
 
@@ -63,17 +63,22 @@ func metrics(v *visit) error {
 	v.diagnostics("Metrics")
 	filter := v.get("filter")
 	v.Curl = v.curl("/v1/metrics", "filter", filter)
-	v.add("").Form = &form{To: "/diagnostics/metrics", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Name contains", Kind: "search", Live: true, Class: "grow", Value: filter},
+	v.add("").Form = &form{To: "/diagnostics/metrics", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: filter},
 	}}
 	found, err := ask[*v1.ListMetricsResponse](v, v1.TelemetryServiceListMetricsProcedure, &v1.ListMetricsRequest{Filter: filter})
 	if err != nil {
 		return err
 	}
 	list := v.add("")
-	list.say("faint", link{fmt.Sprintf("Of node %d. Prometheus gets the same at ", found.Node), ""}, link{"/metrics", "/metrics"})
-	list.Table = &table{Head: head("Name", "Labels", "Value#"), Empty: "There is no such metric."}
-	for _, m := range cut(v, list.Table, found.Metrics) {
+	list.say("faint", link{fmt.Sprintf("Metrics of node %d. Prometheus endpoint: ", found.Node), ""}, link{"/metrics", "/metrics"})
+	list.Table = &table{Head: head("Name", "Labels", "Value#"), Empty: "No metrics found."}
+	isRuntime := func(m *v1.Metric) bool {
+		return strings.HasPrefix(m.Name, "go_") || strings.HasPrefix(m.Name, "process_")
+	}
+	brokerFirst := slices.DeleteFunc(slices.Clone(found.Metrics), isRuntime)
+	brokerFirst = append(brokerFirst, slices.DeleteFunc(found.Metrics, func(m *v1.Metric) bool { return !isRuntime(m) })...)
+	for _, m := range cut(v, list.Table, brokerFirst) {
 		var labels []string
 		for name, value := range m.Labels {
 			labels = append(labels, name+"="+value)
@@ -94,21 +99,25 @@ func measured(f float64) string {
 
 // auditEvents shows who has logged in, was refused, and has changed what.
 func auditEvents(v *visit) error {
-	v.Title = "Audit"
+	v.Title = "Audit log"
 	request := &v1.ListAuditEventsRequest{Filter: v.get("filter"), From: v.get("from"), PageToken: v.get("page")}
 	event := v.get("event")
 	if event != "" && event != "all" {
 		request.Events = []string{event}
 	}
 	v.Curl = v.curl("/v1/audit", "filter", request.Filter, "events", strings.Join(request.Events, ","), "from", request.From)
-	v.add("").Form = &form{To: "/audit", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Words that it has", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+	v.add("").Form = &form{To: "/audit", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
 		{Name: "event", Label: "Event", Kind: "choice", Value: event, Choices: []string{"all", "changed", "denied", "login", "login.failed", "validated", "omitted"}},
-		{Name: "from", Label: "From", Class: "short", Value: request.From, Hint: "24h"},
+		{Name: "from", Label: "From", Class: "short", Value: request.From, Hint: "e.g. 24h"},
 	}}
 	found, err := ask[*v1.ListAuditEventsResponse](v, v1.TelemetryServiceListAuditEventsProcedure, request)
 	if e := (*connect.Error)(nil); errors.As(err, &e) && e.Code() == connect.CodeNotFound {
-		v.add("").say("empty", link{"There is no audit log. Set audit.file on the nodes, and they note who logs in, is refused, and changes what.", ""})
+		v.Parts = []*part{{Notice: &notice{
+			Title: "The audit log is not enabled",
+			Text:  "The audit log records logins, denied requests and administrative changes. Set this property on every node:",
+			Code:  "audit.file=audit.log",
+		}}}
 		return nil
 	}
 	if err != nil {
@@ -116,7 +125,7 @@ func auditEvents(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("Time", "Node#", "Event", "Who", "From", "Request", "What", "Why"), Empty: "There are no such events. Nodes note them if audit.file is set."}
+	list.Table = &table{Head: head("Time", "Node#", "Event", "Principal", "Host", "Request", "Resource", "Reason"), Empty: "No events found."}
 	for _, e := range found.Events {
 		name := text(e.Event)
 		if e.GetCount() > 1 {
@@ -126,10 +135,10 @@ func auditEvents(v *visit) error {
 			name.Class = "bad"
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			moment(e.Time), node(e.Node), name, text(e.GetPrincipal() + e.GetUser()), text(e.GetHost()), text(e.GetApi()),
+			timestamp(e.Time), node(e.Node), name, text(e.GetPrincipal() + e.GetUser()), text(e.GetHost()), text(e.GetApi()),
 			text(strings.TrimSpace(e.GetOperation() + " " + e.GetResource() + " " + e.GetDetail())), text(strings.TrimSpace(e.GetCode() + " " + e.GetReason())),
 		})
 	}
-	v.turn(list.Table, found.NextPageToken)
+	v.paginate(list.Table, found.NextPageToken)
 	return nil
 }

@@ -8,51 +8,82 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/internal/health"
 )
 
 // groups shows a page of groups of all kinds.
 func groups(v *visit) error {
-	v.Title = "Groups"
-	request := &v1.ListGroupsRequest{Filter: v.get("filter"), PageToken: v.get("page")}
+	v.Title = "Consumer groups"
+	request := &v1.ListGroupsRequest{Filter: v.get("filter"), OrderBy: v.get("order"), PageToken: v.get("page"), Details: true}
 	kind := v.get("type")
 	if kind != "" && kind != "all" {
 		request.Types = []string{kind}
 	}
 	v.Command = command(append([]string{"group", "list"}, flags("--type", strings.Join(request.Types, ","))...)...)
-	v.Curl = v.curl("/v1/groups", "filter", request.Filter, "types", strings.Join(request.Types, ","))
-	v.add("").Form = &form{To: "/groups", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Name contains", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+	v.Curl = v.curl("/v1/groups", "filter", request.Filter, "types", strings.Join(request.Types, ","), "orderBy", request.OrderBy, "details", "true")
+	v.add("").Form = &form{To: "/groups", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
 		{Name: "type", Label: "Type", Kind: "choice", Value: kind, Choices: []string{"all", "classic", "consumer", "share", "streams"}},
+		{Name: "order", Kind: "hidden", Value: request.OrderBy},
 	}}
 	found, err := ask[*v1.ListGroupsResponse](v, v1.GroupServiceListGroupsProcedure, request)
 	if err != nil {
 		return err
 	}
 	v.errors(found.Errors)
-	names := namesOf(found.Groups)
-	details, err := v.describeGroups(names, "")
-	if err != nil {
-		return err
-	}
 	list := v.add("")
-	list.Table = &table{Head: head("Group", "Type", "State", "Members#", "Last hour#", "Lag#", "In time#", "Coordinator#"), Empty: "There is no such group that you may see."}
-	lines := v.lines(&v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: names})
+	list.Table = &table{Class: "groups", Head: head("Group", "Type", "State", "Members#", "Coordinator#", "Lag#", "Time lag#", "Lag (1h)#"), Empty: "No groups found."}
+	v.sortable(list.Table, "group", map[string]string{"Group": "group", "Type": "type", "State": "state", "Members": "-members", "Coordinator": "coordinator", "Lag": "-lag"})
+	lines := sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: namesOf(found.Groups)})
 	for _, g := range found.Groups {
-		members, lag := cell{Text: "–", Class: "number"}, perhaps(nil)
-		if d := details[g.Group]; d != nil {
-			members, lag = number(d.MemberCount), perhaps(d.TotalLag)
+		members := optional(nil)
+		if g.Members != nil {
+			members = number(*g.Members)
 		}
-		list.Table.Rows = append(list.Table.Rows, []cell{{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), text(g.State), members, lines.line("lag.records", g.Group), lag, lines.last("lag.seconds", g.Group), node(g.Coordinator)})
+		list.Table.addRow(cell{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), members, node(g.Coordinator),
+			lagCell(g.Lag, int(g.GetUncountedPartitions())), timeLag(lines[seriesName{"lag.seconds", g.Group}]),
+			cell{Plot: lines[seriesName{"lag.records", g.Group}], Class: "number"})
 	}
-	v.turn(list.Table, found.NextPageToken)
+	v.paginate(list.Table, found.NextPageToken)
 	list.Fresh = true
 	return nil
+}
+
+// lagCell marks a lag as a lower bound if it omits partitions without a committed offset or a leader.
+func lagCell(lag *int64, uncounted int) cell {
+	if lag != nil && uncounted > 0 {
+		return numeric("≥ " + grouped(*lag))
+	}
+	return optional(lag)
+}
+
+func totalLag(g *v1.GroupDescription) cell {
+	uncounted := 0
+	for _, p := range g.Partitions {
+		if p.Lag == nil {
+			uncounted++
+		}
+	}
+	if uncounted == len(g.Partitions) {
+		return optional(nil)
+	}
+	return lagCell(g.TotalLag, uncounted)
+}
+
+// timeLag highlights a lag beyond the threshold of the health check.
+func timeLag(seconds *plot) cell {
+	c := numeric(seconds.current("lag.seconds"))
+	if seconds != nil && seconds.last > health.MaxGroupLag.Seconds() {
+		c.Badge = warn
+	}
+	return c
 }
 
 // group shows the members of a group and its offsets, and the forms that reset and delete it.
 func group(v *visit) error {
 	name := v.get("name")
-	v.Title = "Group " + name
+	v.Title = name
+	v.Parent = link{"Consumer groups", "/groups"}
 	v.Command, v.Curl = command("group", "describe", given(name)), v.curl("/v1/groups"+segment(name))
 	found, err := v.describeGroups([]string{name}, "")
 	if err != nil {
@@ -62,45 +93,39 @@ func group(v *visit) error {
 	if g == nil {
 		return nil // the errors say why
 	}
-	about := []string{g.Type + " group", "state " + g.State, fmt.Sprintf("coordinator %d", g.GetCoordinator().GetId())}
-	if g.GetAssignor() != "" {
-		about = append(about, "assignor "+g.GetAssignor())
+	v.add("").Stats = []stat{
+		{"State", stateBadge(g.State)}, {"Total lag", totalLag(g)}, {"Members", number(g.MemberCount)}, {"Type", text(g.Type)},
+		{"Assignor", orDash(g.GetAssignor())}, {"Coordinator", node(g.GetCoordinator().GetId())},
 	}
-	if g.TotalLag != nil {
-		about = append(about, "lag "+grouped(*g.TotalLag))
-	}
-	v.add("").say("", link{strings.Join(about, ", "), ""})
-	v.addCharts("", &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: []string{name}})
+	v.include(chartsOf(v, &v1.ReadHistoryRequest{Metrics: []string{"lag.records", "lag.seconds"}, Groups: []string{name}}, nil))
 	members := v.add("Members")
-	members.Table = &table{Head: head("Client", "Host", "Member", "Reads"), Empty: "The group has no members."}
+	members.Table = &table{Head: head("Client ID", "Host", "Member ID", "Assignment"), Empty: "The group has no members."}
 	for _, member := range g.Members[:min(len(g.Members), pageSize)] {
 		members.Table.Rows = append(members.Table.Rows, []cell{text(member.ClientId), text(member.Host), text(member.MemberId), text(readBy(member))})
 	}
 	if more := len(g.Members) - pageSize; more > 0 {
-		members.say("", link{fmt.Sprintf("The first %d of %s.", pageSize, plural(len(g.Members), "member")), ""})
+		members.say("", link{fmt.Sprintf("Showing the first %d of %s.", pageSize, plural(len(g.Members), "member")), ""})
 	}
 	list := v.add("Offsets")
-	list.Table = &table{Head: head("Topic", "Partition#", "Committed#", "End#", "Lag#", "Client"), Empty: "The group has committed nothing."}
+	list.Table = &table{Head: head("Topic", "Partition#", "Committed offset#", "Log end offset#", "Lag#", "Client ID"), Empty: "The group has no committed offsets."}
 	for _, p := range cut(v, list.Table, g.Partitions) {
 		client := text(p.GetClientId())
 		if p.Error != nil {
 			client = cell{Text: *p.Error, Class: "bad"}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			{Text: p.Topic, To: topicPage(p.Topic, "")}, number(p.Partition), perhaps(p.Committed), perhaps(p.LogEnd), perhaps(p.Lag), client,
+			{Text: p.Topic, To: topicPage(p.Topic, "")}, number(p.Partition), optional(p.Committed), optional(p.LogEnd), optional(p.Lag), client,
 		})
 	}
-	for _, p := range v.Parts {
-		p.Fresh = true
-	}
+	v.refreshAll()
 	may := v.allowedWith(&v1.ListOperationsRequest{Groups: []string{name}})
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
-		reset.say("empty", link{"To is earliest, latest, an offset, +10 or -10 from what is committed, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago. The group must have no members.", ""})
+		reset.say("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
 		reset.Form = resetForm(name, "", "")
 	}
 	if may.withGroup(name, "DELETE") {
-		v.add("Delete").Form = &form{To: "/group:delete", Post: true, Button: "Delete group …", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
+		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
 	}
 	return nil
 }
@@ -121,10 +146,10 @@ func readBy(m *v1.GroupMember) string {
 }
 
 func resetForm(name, topics, to string) *form {
-	return &form{To: "/group:reset", Post: true, Button: "Reset …", Fields: []field{
+	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: []field{
 		{Name: "name", Kind: "hidden", Value: name},
-		{Name: "topics", Label: "Topics, or partitions as orders:0,3-5", Value: topics, Hint: "all"},
-		{Name: "to", Label: "To", Value: to, Hint: "earliest", Required: true},
+		{Name: "topics", Label: "Topics or partitions (orders:0,3-5)", Value: topics, Hint: "all"},
+		{Name: "to", Label: "Reset to", Value: to, Hint: "e.g. earliest", Required: true},
 	}}
 }
 
@@ -145,19 +170,19 @@ func resetGroup(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.Table = &table{Head: head("Topic", "Partition#", "Before#", "After#", "Effect", "Note"), Empty: "There is nothing to reset."}
+	plan.Table = &table{Head: head("Topic", "Partition#", "Current offset#", "New offset#", "Effect", "Note"), Empty: "No offsets to reset."}
 	for _, o := range answer.Offsets {
 		effect := ""
 		switch {
 		case o.Before == nil:
 		case o.Offset > *o.Before:
-			effect = "skips " + grouped(o.Offset-*o.Before)
+			effect = "skip " + grouped(o.Offset-*o.Before)
 		case o.Offset < *o.Before:
-			effect = "reads " + grouped(*o.Before-o.Offset) + " again"
+			effect = "rewind " + grouped(*o.Before-o.Offset)
 		default:
-			effect = "as it is"
+			effect = "unchanged"
 		}
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(o.Topic), number(o.Partition), perhaps(o.Before), number(o.Offset), text(effect), text(o.GetWarning())})
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text(o.Topic), number(o.Partition), optional(o.Before), number(o.Offset), text(effect), text(o.GetWarning())})
 	}
 	if !v.sure() && len(answer.Offsets) > 0 {
 		v.confirm(v.add(""), "Reset "+plural(len(answer.Offsets), "offset"))
@@ -209,8 +234,8 @@ func deleteGroup(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{"The group and all that it has committed would be deleted. There is no way back.", ""})
-	v.confirm(plan, "Delete the group")
+	plan.say("", link{"The group and its committed offsets will be deleted. This cannot be undone.", ""})
+	v.confirm(plan, "Delete group")
 	v.Command, v.Curl = command("group", "delete", given(name)), v.curlDelete("/v1/groups"+segment(name), "", nil)
 	return nil
 }

@@ -16,21 +16,21 @@ func listeners(v *visit) error {
 		return err
 	}
 	state, list := v.add(""), v.add("")
-	list.Table = &table{Head: head("Broker#", "Listener", "Protocol", "Address", "Resolves to", "State"), Empty: "No broker is active."}
+	list.Table = &table{Head: head("Broker#", "Listener", "Protocol", "Address", "Resolves to", "State"), Empty: "No active brokers."}
 	var addresses []string
 	for _, l := range found.Listeners {
 		addresses = append(addresses, l.Address)
-		worst, all := cell{Text: "well"}, []string{}
+		worst, all := badge(good, "Healthy"), []string{}
 		for _, f := range l.Findings {
 			all = append(all, f.What)
 			if f.Severity == "ok" {
 				continue
 			}
-			if worst.Text != "problem" {
-				worst = cell{Text: f.Severity, Class: "bad"}
+			if worst.Badge != bad {
+				worst = stateBadge(f.Severity)
 			}
 			state.say("bad", link{fmt.Sprintf("Broker %d, %s at %s: %s.", l.Broker, l.Name, l.Address, f.What), ""})
-			state.say("", link{fmt.Sprintf("Why it matters: %s. What to do: %s.", f.GetWhy(), f.GetDo()), ""})
+			state.say("", link{fmt.Sprintf("Explanation: %s. Next step: %s.", f.GetWhy(), f.GetDo()), ""})
 		}
 		worst.Detail = strings.Join(all, "\n")
 		list.Table.Rows = append(list.Table.Rows, []cell{
@@ -38,9 +38,9 @@ func listeners(v *visit) error {
 		})
 	}
 	if len(state.Lines) == 0 && len(addresses) > 0 {
-		state.say("good", link{"Clients find every broker where it says that it is.", ""})
+		state.Banner = &banner{good, "Healthy", "Every broker is reachable at its advertised listeners."}
 	}
-	state.say("faint", link{fmt.Sprintf("That is what node %d sees. A client elsewhere may see something else: run the command below there, with its settings.", found.Node), ""})
+	state.say("faint", link{fmt.Sprintf("Checked from node %d. To test a client's network, run the command below on its host.", found.Node), ""})
 	if len(addresses) > 0 {
 		v.Command = command("doctor", "-b", strings.Join(addresses, ","))
 	}

@@ -19,7 +19,7 @@ func logLevels(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("Node#", "Logger", "Level"), Empty: "No node tells."}
+	list.Table = &table{Head: head("Node#", "Logger", "Level"), Empty: "No node responded."}
 	nodes := []string{everyNode}
 	for _, r := range found.Resources {
 		nodes = append(nodes, r.Name)
@@ -30,8 +30,8 @@ func logLevels(v *visit) error {
 	if !may.withCluster("ALTER_CONFIGS") || len(list.Table.Rows) == 0 {
 		return nil
 	}
-	change := v.add("Change")
-	change.say("faint", link{"It takes effect at once and until the node ends. From its next start on, log.level holds again.", ""})
+	change := v.add("Set log level")
+	change.say("faint", link{"The change applies immediately. After a restart, the node uses log.level again.", ""})
 	change.Form = &form{To: "/diagnostics/log", Post: true, Button: "Set", Fields: []field{
 		{Name: "node", Label: "Node", Kind: "choice", Choices: nodes},
 		{Name: "level", Label: "Level", Kind: "choice", Value: "INFO", Choices: []string{"ERROR", "WARN", "INFO", "DEBUG"}},

@@ -50,7 +50,7 @@ func loginForm(v *visit) error {
 	v.w.Header().Del("WWW-Authenticate")
 	v.add("").Form = &form{To: loginPath, Post: true, Button: "Log in", Fields: []field{
 		{Name: "to", Kind: "hidden", Value: backTo(v.get("to"))},
-		{Name: "user", Label: "User of Kafka", Value: v.get("user"), Required: true, Complete: "username"},
+		{Name: "user", Label: "Username", Value: v.get("user"), Required: true, Complete: "username"},
 		{Name: "password", Label: "Password", Kind: "password", Required: true, Complete: "current-password"},
 	}}
 	return nil

@@ -1,7 +1,7 @@
 package ui
 
 import (
-	"fmt"
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -11,13 +11,16 @@ import (
 
 // page is what page.html writes.
 type page struct {
-	Title  string
-	Path   string // of the request
-	User   string // empty: nobody had to log in
-	Bare   bool   // without the menu
-	Errors []string
-	Tabs   []link
-	Parts  []*part
+	Title   string
+	Path    string // of the request
+	User    string // empty: nobody had to log in
+	Bare    bool   // without the menu
+	Errors  []string
+	Parent  link   // the breadcrumb
+	Action  link   // the primary action
+	Summary []stat // above the tabs
+	Tabs    []link
+	Parts   []*part
 	// Command and Curl give the same as the page.
 	Command, Curl string
 }
@@ -26,16 +29,70 @@ type link struct{ Text, To string }
 
 // part is a piece of a page: a heading, lines of text, fields, a table. If it has a form, fields and table are in it.
 type part struct {
-	Heading string
-	Folded  bool // it shows its heading alone until it is opened
-	Fresh   bool // a script replaces it every few seconds
-	Lines   []line
-	Search  *searched
-	Record  *recordShown
-	Charts  []*chart
-	Form    *form
-	Table   *table
-	Help    []string // lines that the page shows when it is asked to
+	Heading  string
+	Folded   bool     // it shows its heading alone until it is opened
+	Fresh    bool     // a script replaces it every few seconds
+	Choices  []choice // beside the heading
+	Banner   *banner
+	Findings []finding
+	Stats    []stat
+	Notice   *notice
+	Lines    []line
+	Code     string
+	Search   *searched
+	Record   *recordShown
+	Charts   []*chart
+	Form     *form
+	Table    *table
+	Help     *help
+}
+
+// choice is one of several links that select a view.
+type choice struct {
+	link
+	Current bool
+}
+
+// stat is a labeled value in a summary.
+type stat struct {
+	Label string
+	Value cell
+}
+
+// notice is an empty state: it says why a page has no content, and what to do.
+type notice struct {
+	Title string
+	Text  prose
+	Code  string
+	Link  link
+}
+
+// help is collapsed text.
+type help struct {
+	Title string
+	Lines []prose
+}
+
+// prose is text in which backticks enclose code.
+type prose string
+
+type proseSpan struct {
+	Text string
+	Code bool
+}
+
+// Spans splits the text at its backticks.
+func (p prose) Spans() (spans []proseSpan) {
+	for i, s := range strings.Split(string(p), "`") {
+		spans = append(spans, proseSpan{s, i%2 == 1})
+	}
+	return spans
+}
+
+// meter is a usage bar.
+type meter struct {
+	Tone    tone
+	Percent int
 }
 
 // line is a sentence whose pieces may be links.
@@ -85,7 +142,11 @@ type cell struct {
 	Class    string // number, code, good, bad, or empty
 	Check    string // a box to tick, of this name, and Text as its value
 	Detail   string // shown when the cell is opened
-	Line     *chart // beside the text
+	Badge    tone   // shows the text as a badge
+	Note     string // secondary text
+	Sort     string // of a heading: ascending or descending
+	Plot     *plot
+	Meter    *meter
 }
 
 // longWord is from how many bytes on a word may be broken. If shorter ones could be, too, one long name would squeeze all other columns.
@@ -106,6 +167,48 @@ func (p *page) add(heading string) *part {
 	return added
 }
 
+// include appends the parts that are not nil.
+func (p *page) include(parts ...*part) {
+	p.Parts = append(p.Parts, slices.DeleteFunc(parts, func(one *part) bool { return one == nil })...)
+}
+
+// refreshAll makes the parts added so far refresh automatically.
+func (p *page) refreshAll() {
+	for _, one := range p.Parts {
+		one.Fresh = true
+	}
+}
+
+// addRow appends a row. Missing cells are shown as unknown.
+func (t *table) addRow(cells ...cell) {
+	for _, h := range t.Head[len(cells):] {
+		cells = append(cells, cell{Text: "–", Class: h.Class})
+	}
+	t.Rows = append(t.Rows, cells)
+}
+
+// sortable turns headings into links that sort the table. orders maps a heading to the orderBy of its first click; a second click reverses it.
+func (v *visit) sortable(t *table, defaultOrder string, orders map[string]string) {
+	current, descending := strings.CutPrefix(cmp.Or(v.get("order"), defaultOrder), "-")
+	query := v.r.URL.Query()
+	query.Del("page")
+	for i := range t.Head {
+		h := &t.Head[i]
+		order, ok := orders[h.Text]
+		switch {
+		case !ok:
+			continue
+		case strings.TrimPrefix(order, "-") != current:
+		case descending:
+			h.Sort, order = "descending", current
+		default:
+			h.Sort, order = "ascending", "-"+current
+		}
+		query.Set("order", order)
+		h.To = v.r.URL.EscapedPath() + "?" + query.Encode()
+	}
+}
+
 func (p *part) say(class string, pieces ...link) { p.Lines = append(p.Lines, line{class, pieces}) }
 
 // head makes a row of headings. One that ends with # is of numbers.
@@ -122,12 +225,16 @@ func head(names ...string) (cells []cell) {
 
 func text(s string) cell { return cell{Text: s} }
 
+func orDash(s string) cell { return cell{Text: cmp.Or(s, "–"), Class: "whole"} }
+
+func numeric(s string) cell { return cell{Text: s, Class: "number"} }
+
 func number[N int | int32 | int64](n N) cell {
 	return cell{Text: grouped(int64(n)), Class: "number"}
 }
 
-// perhaps is a number that may be unknown.
-func perhaps(n *int64) cell {
+// optional is a number that may be unknown.
+func optional(n *int64) cell {
 	if n == nil {
 		return cell{Text: "–", Class: "number"}
 	}
@@ -140,32 +247,6 @@ func node(id int32) cell {
 		return cell{Text: "none", Class: "number bad"}
 	}
 	return cell{Text: strconv.Itoa(int(id)), Class: "number"}
-}
-
-func size(n *int64) cell {
-	if n == nil {
-		return cell{Text: "–", Class: "number"}
-	}
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
-	f, unit := float64(*n), 0
-	for f >= 1024 && unit < len(units)-1 {
-		f, unit = f/1024, unit+1
-	}
-	if unit == 0 {
-		return cell{Text: fmt.Sprintf("%d B", *n), Class: "number"}
-	}
-	return cell{Text: fmt.Sprintf("%.1f %s", f, units[unit]), Class: "number"}
-}
-
-const timeFormat = "2006-01-02 15:04:05.000Z"
-
-// grouped writes a number with spaces between thousands.
-func grouped(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "\u202f" + s[i:]
-	}
-	return s
 }
 
 func ids(list []int32) string {
@@ -213,8 +294,8 @@ func (v *visit) with(name, value string) string {
 	return v.r.URL.EscapedPath() + "?" + query.Encode()
 }
 
-// turn sets the links to other pages of a list.
-func (v *visit) turn(t *table, next string) {
+// paginate sets the links to other pages of a list.
+func (v *visit) paginate(t *table, next string) {
 	if next != "" {
 		t.Next = v.with("page", next)
 	}
@@ -242,7 +323,7 @@ func (v *visit) confirm(p *part, button string) {
 // confirmIf is confirm for who may do what the page shows. Others, whom a link has led here, are told that they may not.
 func (v *visit) confirmIf(may bool, p *part, button string) {
 	if !may {
-		p.say("empty", link{"You may look at this, but not do it.", ""})
+		p.say("empty", link{"You are not authorized to perform this action.", ""})
 		return
 	}
 	v.confirm(p, button)
@@ -257,6 +338,6 @@ func cut[T any](v *visit, t *table, list []T) []T {
 	if to < len(list) {
 		next = strconv.Itoa(to)
 	}
-	v.turn(t, next)
+	v.paginate(t, next)
 	return list[from:to]
 }

@@ -11,13 +11,13 @@ type plans struct {
 	open map[string]bool
 }
 
-// mostPlans is how many may wait. When there are more, the others have to be made again.
-const mostPlans = 1000
+// maxPlans is how many may wait. When there are more, the others have to be made again.
+const maxPlans = 1000
 
 func (p *plans) new() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.open) >= mostPlans || p.open == nil {
+	if len(p.open) >= maxPlans || p.open == nil {
 		p.open = map[string]bool{}
 	}
 	id := rand.Text()

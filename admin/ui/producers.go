@@ -9,14 +9,17 @@ import (
 // topicProducers shows the producers that the leaders of a topic's partitions remember.
 func topicProducers(v *visit) error {
 	name, partition := v.topic(), v.get("partition")
+	if _, err := v.describeTopic(name); err != nil {
+		return err
+	}
 	request, selection := &v1.ListProducersRequest{Topic: name}, name
-	v.add("").Form = &form{To: topicPage(name, "/producers"), Button: "Show", Fields: []field{
+	v.add("").Form = &form{To: topicPage(name, "/producers"), Button: "Apply", Fields: []field{
 		{Name: "partition", Label: "Partition", Kind: "number", Class: "short", Value: partition, Hint: "all"},
 	}}
 	if partition != "" {
 		n, err := strconv.ParseInt(partition, 10, 32)
 		if err != nil || n < 0 {
-			return invalid("partition: %.40q is not a number from 0 on", partition)
+			return invalid("partition: %.40q is not a valid partition number", partition)
 		}
 		request.Partitions, selection = []int32{int32(n)}, name+":"+partition
 	}
@@ -28,17 +31,17 @@ func topicProducers(v *visit) error {
 	v.errors(found.Errors)
 	list := v.add("")
 	list.Table = &table{
-		Head:  head("Partition#", "Producer id#", "Epoch#", "Last sequence#", "Last record", "Open transaction from#"),
-		Empty: "No producer is remembered here. Partitions remember those that are idempotent, as Java's are by default, or write in transactions, for a day after their last record.",
+		Head:  head("Partition#", "Producer ID#", "Epoch#", "Last sequence#", "Last timestamp", "Transaction start offset#"),
+		Empty: "No active producers. Only idempotent and transactional producers are listed, until producer.id.expiration.ms after their last write.",
 	}
 	for _, p := range cut(v, list.Table, found.Producers) {
-		open := perhaps(p.TransactionStart)
+		open := optional(p.TransactionStart)
 		if p.TransactionStart != nil {
 			at := strconv.FormatInt(*p.TransactionStart, 10)
 			open.To = address(topicPage(name, ""), "partition", strconv.Itoa(int(p.Partition)), "from", at)
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			number(p.Partition), {Text: strconv.FormatInt(p.ProducerId, 10), Class: "number"}, number(p.ProducerEpoch), number(p.LastSequence), moment(p.LastTimestamp), open,
+			number(p.Partition), {Text: strconv.FormatInt(p.ProducerId, 10), Class: "number"}, number(p.ProducerEpoch), number(p.LastSequence), timestamp(p.LastTimestamp), open,
 		})
 	}
 	return nil

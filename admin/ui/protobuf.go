@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// mostField is the highest field that is taken for one: bytes that are no message often seem to have higher ones.
-const mostField = 10_000
+// maxField is the highest field that is taken for one: bytes that are no message often seem to have higher ones.
+const maxField = 10_000
 
 // treeOfProtobuf shows a message by the numbers of its fields, because their names are not in it. It returns nil for bytes that can be no message.
 func treeOfProtobuf(b []byte) *treeNode { return message("", b, 0, &growth{}) }
@@ -21,7 +21,7 @@ func message(name string, b []byte, depth int, g *growth) *treeNode {
 	n := &treeNode{Name: name, Kind: "object"}
 	for len(b) > 0 {
 		number, kind, size := protowire.ConsumeTag(b)
-		if size < 0 || number > mostField {
+		if size < 0 || number > maxField {
 			return nil
 		}
 		b = b[size:]

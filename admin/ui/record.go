@@ -30,7 +30,7 @@ func record(v *visit) error {
 	partition, err1 := strconv.ParseInt(v.r.PathValue("partition"), 10, 32)
 	offset, err2 := strconv.ParseInt(v.r.PathValue("offset"), 10, 64)
 	if err1 != nil || err2 != nil || partition < 0 || offset < 0 {
-		return invalid("%.40s/%.40s is not a partition and an offset", v.r.PathValue("partition"), v.r.PathValue("offset"))
+		return invalid("invalid partition or offset: %.40s/%.40s", v.r.PathValue("partition"), v.r.PathValue("offset"))
 	}
 	place := fmt.Sprintf("%d:%d-%d", partition, offset, offset+1)
 	one := &oneRecord{}
@@ -40,7 +40,7 @@ func record(v *visit) error {
 	}
 	r := one.record
 	if r == nil {
-		return kafkaproto.ErrOffsetOutOfRange.With("there is no record at %s:%d:%d: it was deleted or compacted, or is the marker of a transaction", name, partition, offset)
+		return kafkaproto.ErrOffsetOutOfRange.With("no record at %s:%d:%d: it was deleted or compacted, or is a transaction marker", name, partition, offset)
 	}
 	longest, whole := longestText, v.get("whole") != ""
 	if whole {
@@ -60,11 +60,11 @@ func record(v *visit) error {
 		{fmt.Sprintf("%d:%d", partition, offset), recordPage(name, int32(partition), offset)},
 		{time.UnixMilli(r.GetTimestamp()).UTC().Format(timeFormat) + " " + r.GetTimestampType(), ""},
 		{"key " + sizeOf(r.Key) + ", value " + sizeOf(r.Value), ""},
-		{"Those around it", address(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
+		{"Surrounding records", address(topicPage(name, ""), "at", fmt.Sprintf("%d:%d-%d", partition, max(offset-pageSize/2, 0), offset+pageSize/2))},
 	}
 	may := v.allowed(name)
 	if may.withAnyTopic("WRITE") {
-		shown.About = append(shown.About, link{"Replay …", address(topicPage(name, "/replay"), "record", fmt.Sprintf("%d:%d", partition, offset))})
+		shown.About = append(shown.About, link{"Replay…", address(topicPage(name, "/replay"), "record", fmt.Sprintf("%d:%d", partition, offset))})
 	}
 	if !whole && len(r.Value) > longest {
 		shown.Whole = v.with("whole", "true")
@@ -83,7 +83,7 @@ func record(v *visit) error {
 		if err != nil {
 			return err
 		}
-		again := v.add("Write it again, edited")
+		again := v.add("Edit and produce a copy")
 		again.Folded, again.Form = true, produceForm(v, partitionChoices(t), r)
 	}
 	return nil

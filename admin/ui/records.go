@@ -33,9 +33,12 @@ func records(v *visit) error {
 	}
 	s, request, err := v.searchFor(t)
 	partitions := partitionChoices(t)
+	may := v.allowed(name)
+	if may.with(name, "WRITE") {
+		v.include(&part{Heading: "Produce record", Folded: true, Form: produceForm(v, partitions, nil)})
+	}
 	v.recordsForm(request, partitions)
 	v.recordCommands(request)
-	may := v.allowed(name)
 	if err == nil {
 		s.ticks = may.withAnyTopic("WRITE")
 		most := firstTime
@@ -49,22 +52,18 @@ func records(v *visit) error {
 	}
 	found := v.add("")
 	found.Search = v.searched(s, t, request)
-	found.Table = &table{Class: "records", Head: head("", "Time", "Partition:offset", "Key", "Value"), Keep: true, Empty: v.nothingFound(t, may)}
+	found.Table = &table{Class: "records", Head: head("", "Timestamp", "Partition:offset", "Key", "Value"), Keep: true, Empty: v.nothingFound(t, may)}
 	var problem error
 	if found.Table.Rows, problem = s.rows(v.r.Context()); problem != nil {
 		found.say("faint", link{remark(problem), ""})
 	}
 	if s.ticks {
-		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay ticked records …", Below: true}
+		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay selected records…", Below: true}
 	}
 	older, newer := s.neighbours(t)
 	found.Table.Older, found.Table.Newer = v.at(older, true), v.at(newer, false)
 	if s.back && v.get("at") != "" {
 		found.Table.Newest = address(topicPage(name, ""), "filter", request.Filter)
-	}
-	if may.with(name, "WRITE") {
-		write := v.add("Write a record")
-		write.Folded, write.Form = true, produceForm(v, partitions, nil)
 	}
 	return nil
 }
@@ -79,27 +78,27 @@ func partitionChoices(t *v1.TopicDescription) []string {
 
 func (v *visit) recordsForm(request *v1.ReadRequest, partitions []string) {
 	ask := v.add("")
-	ask.Form = &form{To: topicPage(request.Topic, ""), Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "paid key:42 header.trace:ab1 value.total>100 -test"},
-		{Name: "from", Label: "From", Value: v.get("from"), Hint: "the newest", Class: "short"},
-		{Name: "to", Label: "To", Value: v.get("to"), Hint: "end", Class: "short"},
+	ask.Form = &form{To: topicPage(request.Topic, ""), Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Filter", Kind: "search", Class: "grow", Value: request.Filter, Hint: "e.g. paid key:42 value.total>100"},
+		{Name: "from", Label: "From", Value: v.get("from"), Hint: "Newest", Class: "short"},
+		{Name: "to", Label: "To", Value: v.get("to"), Hint: "End", Class: "short"},
 		{Name: "partition", Label: "Partition", Kind: "choice", Value: v.get("partition"), Choices: partitions},
 	}}
-	ask.Help = []string{
-		"Filter: words that must all hold. Text is looked for in key, value and headers; -text must not be there; \"two words\" are one.",
-		"key:42, value:paid and header.trace:ab1 look in one place; value.total>100 compares a field of JSON, with one of : = < > <= >=.",
-		"Without From, the newest records come first. From and to: an offset, a time such as 2026-01-31T12:00:00Z, or 15m for so long ago. From is also earliest, or -10 for the last ten of each partition.",
-	}
+	ask.Help = &help{"Search syntax", []prose{
+		"A record must match all terms. `text` searches the key, value and headers, `-text` excludes, and `\"two words\"` matches a phrase.",
+		"`key:42`, `value:paid` and `header.trace:ab1` search one part. `value.total>100` compares a JSON field, using one of `: = < > <= >=`.",
+		"From and To accept an offset, a timestamp such as `2026-01-31T12:00:00Z`, or an age such as `15m`. From also accepts `earliest`, or `-10` for the last ten records of each partition.",
+	}}
 }
 
 func (v *visit) nothingFound(t *v1.TopicDescription, may allowed) string {
 	if v.get("filter")+v.get("from")+v.get("to")+v.get("at") != "" {
-		return "No record was found here."
+		return "No matching records."
 	}
 	if !may.with(t.Name, "WRITE") {
 		return "The topic has no records."
 	}
-	return "The topic has no records. Write one below, or: " + command("produce", given(t.Name))
+	return "The topic has no records. Select Produce record, or run: " + command("produce", given(t.Name))
 }
 
 func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequest) *searched {
@@ -111,7 +110,7 @@ func (v *visit) searched(s *search, t *v1.TopicDescription, request *v1.ReadRequ
 	}
 	end.Stream = address(topicPage(t.Name, "/stream"), "filter", request.Filter, "back", back)
 	if s.dropped > 0 {
-		end.Text += fmt.Sprintf("; the newest %d are here", s.most)
+		end.Text += fmt.Sprintf("; showing the newest %d", s.most)
 	}
 	if !s.done {
 		end.Runs, end.On = !s.full, v.at(s.left, s.back)
@@ -187,12 +186,12 @@ func produceForm(v *visit, partitions []string, like *v1.Record) *form {
 			headers += string(h.Key) + ": " + string(h.Value) + "\n"
 		}
 	}
-	return &form{To: topicPage(v.r.PathValue("topic"), ""), Post: true, Button: "Write", Fields: []field{
-		{Name: "key", Label: "Key", Value: key, Hint: "none"},
+	return &form{To: topicPage(v.r.PathValue("topic"), ""), Post: true, Button: "Produce", Fields: []field{
+		{Name: "key", Label: "Key", Value: key, Hint: "null"},
 		{Name: "into", Label: "Partition", Kind: "choice", Value: given("into"), Choices: choices},
 		{Name: "value", Label: "Value", Kind: "area", Value: value},
-		{Name: "headers", Label: "Headers, one in a line", Kind: "area", Value: headers, Hint: "name: value"},
-		{Name: "null", Label: "Null value, which deletes the key in a compacted topic", Kind: "check", Value: "true"},
+		{Name: "headers", Label: "Headers (one per line)", Kind: "area", Value: headers, Hint: "name: value"},
+		{Name: "null", Label: "Null value (tombstone)", Kind: "check", Value: "true"},
 	}}
 }
 
@@ -216,7 +215,7 @@ func produce(v *visit) error {
 			v.status = http.StatusConflict
 		}
 	}
-	v.add("Write a record").Form = produceForm(v, choices, nil)
+	v.add("Produce record").Form = produceForm(v, choices, nil)
 	return err
 }
 

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	replayBatch  = 500              // records that are written at a time
-	replayBytes  = 8 << 20          // and their bytes
-	mostTargets  = 1000             // topics that the headers of one replay may name
-	replayLook   = 20 * time.Second // how long a plan counts
-	mostFailures = 1000             // records that the page names because they were not written
+	replayBatch = 500              // records that are written at a time
+	replayBytes = 8 << 20          // and their bytes
+	maxTargets  = 1000             // topics that the headers of one replay may name
+	replayLook  = 20 * time.Second // how long a plan counts
+	maxFailures = 1000             // records that the page names because they were not written
 )
 
 // replay is a selection of records that are to be written again, each to a topic of its own or all to one.
@@ -108,8 +108,8 @@ func (p *replayPlan) Send(msg any) error {
 		}
 	}
 	target := p.target(m.Record)
-	if _, known := p.counts[target]; !known && len(p.counts) > mostTargets {
-		return invalid("the header %.60q names more than %d topics", p.header, mostTargets)
+	if _, known := p.counts[target]; !known && len(p.counts) > maxTargets {
+		return invalid("the header %.60q names more than %d topics", p.header, maxTargets)
 	}
 	p.counts[target]++
 	return nil
@@ -130,7 +130,7 @@ func isTopic(s string) bool {
 // planReplay asks where records are to go, and shows how many would be written where.
 func planReplay(v *visit) error {
 	name := v.topic()
-	v.Title = "Replay records of " + name
+	v.Title = "Replay records from " + name
 	t, err := v.describeTopic(name)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func planReplay(v *visit) error {
 		return err
 	}
 	if p.records == 0 {
-		v.add("").say("empty", link{"There is no record to replay.", ""})
+		v.add("").say("empty", link{"No records to replay.", ""})
 		return nil
 	}
 	v.replayForm(p)
@@ -162,17 +162,17 @@ func planReplay(v *visit) error {
 	}
 	may := v.allowed(topics...)
 	plan := v.add("Plan")
-	plan.Table = &table{Head: head("To the topic", "Records#", "")}
+	plan.Table = &table{Head: head("Destination topic", "Records#", "Note")}
 	writes := int64(0)
 	for _, target := range slices.Sorted(maps.Keys(p.counts)) {
-		note := text("keys, values and headers as they are, with new times")
+		note := text("Same keys, values and headers; new timestamps")
 		switch {
 		case target == "":
-			note = cell{Text: "left out: they have no header " + r.header, Class: "bad"}
+			note = cell{Text: "Skipped: missing header " + r.header, Class: "bad"}
 		case !known[target]:
-			note = cell{Text: "left out: there is no such topic that you may see", Class: "bad"}
+			note = cell{Text: "Skipped: topic not found or not authorized", Class: "bad"}
 		case !may.with(target, "WRITE"):
-			note = cell{Text: "left out: you may not write to it", Class: "bad"}
+			note = cell{Text: "Skipped: no WRITE permission", Class: "bad"}
 			delete(known, target)
 		default:
 			writes += p.counts[target]
@@ -180,7 +180,7 @@ func planReplay(v *visit) error {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: target, To: topicPage(target, "")}, number(p.counts[target]), note})
 	}
 	if !p.done {
-		plan.say("", link{fmt.Sprintf("Counting has ended after %v: there are more records, which would be written, too.", replayLook), ""})
+		plan.say("", link{fmt.Sprintf("Counting stopped after %v. The remaining records will also be replayed.", replayLook), ""})
 	}
 	if writes == 0 {
 		return nil
@@ -197,7 +197,7 @@ func planReplay(v *visit) error {
 		v.r.Form.Add("target", target)
 	}
 	v.r.Form.Set("plan", v.plans.new())
-	v.confirm(v.add(""), "Write "+plural(int(writes), "record"))
+	v.confirm(v.add(""), "Replay "+plural(int(writes), "record"))
 	return nil
 }
 
@@ -212,15 +212,15 @@ func topicsOf(counts map[string]int64) (topics []string) {
 
 func (v *visit) replayForm(p *replayPlan) {
 	where := v.add("")
-	where.say("", link{plural(int(p.records), "record") + " of ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Where are they to go?", ""})
-	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Show the plan"}
+	where.say("", link{plural(int(p.records), "record") + " selected from ", ""}, link{p.request.Topic, topicPage(p.request.Topic, "")}, link{". Choose a destination.", ""})
+	where.Form = &form{To: v.r.URL.EscapedPath(), Button: "Preview"}
 	for _, name := range []string{"record", "at", "from", "to", "partition", "filter"} {
 		for _, value := range v.r.Form[name] {
 			where.Form.Fields = append(where.Form.Fields, field{Name: name, Kind: "hidden", Value: value})
 		}
 	}
-	where.Form.Fields = append(where.Form.Fields, field{Name: "into", Label: "Into the topic", Value: p.into},
-		field{Name: "header", Label: "or to the topic that this header names", Kind: "choice", Value: p.header, Choices: append([]string{""}, slices.Sorted(maps.Keys(p.headers))...)})
+	where.Form.Fields = append(where.Form.Fields, field{Name: "into", Label: "Destination topic", Value: p.into},
+		field{Name: "header", Label: "Or take the topic from a header", Kind: "choice", Value: p.header, Choices: append([]string{""}, slices.Sorted(maps.Keys(p.headers))...)})
 }
 
 // replayRun writes the records of a selection, batch by batch, and says after each on the page what went.
@@ -287,9 +287,9 @@ func (r *replayRun) write() error {
 	}
 	r.written += int64(len(r.batch) - wrong)
 	r.batch, r.places, r.bytes = r.batch[:0], r.places[:0], 0
-	line := []link{{fmt.Sprintf("%s written, %s to %s", plural(int(r.written), "record"), first, last), ""}}
+	line := []link{{fmt.Sprintf("%s produced, %s to %s", plural(int(r.written), "record"), first, last), ""}}
 	if on := r.on(); on != "" {
-		line = append(line, link{" · ", ""}, link{"go on from here", on})
+		line = append(line, link{" · ", ""}, link{"resume from here", on})
 	}
 	return r.v.line("", line...)
 }
@@ -312,9 +312,9 @@ func runReplay(v *visit) error {
 		return planReplay(v)
 	}
 	name := v.topic()
-	v.Title = "Replay records of " + name
+	v.Title = "Replay records from " + name
 	if !v.plans.use(v.get("plan")) {
-		return invalid("this plan was carried out already, or another node has made it: make a new one")
+		return invalid("this replay has already run, or was previewed on another node: preview it again")
 	}
 	planned, err := v.replayOf(&v1.TopicDescription{Name: name})
 	if err != nil {
@@ -327,7 +327,7 @@ func runReplay(v *visit) error {
 	if err := v.begin(); err != nil {
 		return err
 	}
-	_ = v.line("faint", link{"Each line says what was written. If this page ends before the last one, go on from there. To stop, close the page.", ""})
+	_ = v.line("faint", link{"Close this page to stop the replay. If it is interrupted, resume from the last line.", ""})
 	err = v.Server.Call(v.r.Context(), v1.RecordServiceReadProcedure, nil, r)
 	if err == nil {
 		err = r.write()
@@ -343,28 +343,28 @@ func (r *replayRun) end(err error) error {
 		r.last = err
 	}
 	if r.skipped > 0 {
-		_ = v.line("", link{plural(int(r.skipped), "record") + " left out, as the plan says.", ""})
+		_ = v.line("", link{plural(int(r.skipped), "record") + " skipped as planned.", ""})
 	}
 	if len(r.failed) == 0 && err == nil {
-		return v.end("good", link{"Done: " + plural(int(r.written), "record") + " written, each once. ", ""}, link{"Back to the records", topicPage(r.request.Topic, "")})
+		return v.end("good", link{"Done: " + plural(int(r.written), "record") + " produced. ", ""}, link{"Back to records", topicPage(r.request.Topic, "")})
 	}
-	why := "The replay has ended early"
+	why := "Replay incomplete"
 	if r.last != nil {
 		why += ": " + r.last.Error()
 	}
 	_ = v.line("bad", link{why, ""})
 	if on := r.on(); on != "" && err != nil {
-		_ = v.line("", link{"The records after these were not tried: ", ""}, link{"go on with them", on})
+		_ = v.line("", link{"The remaining records were not attempted: ", ""}, link{"resume", on})
 	}
 	if r.ticked != nil {
 		r.failed = slices.Sorted(maps.Keys(r.ticked))
 	}
 	if len(r.failed) > 0 {
 		pairs := []string{"into", r.into, "header", r.header}
-		for _, place := range r.failed[:min(len(r.failed), mostFailures)] {
+		for _, place := range r.failed[:min(len(r.failed), maxFailures)] {
 			pairs = append(pairs, "record", place)
 		}
-		_ = v.line("", link{plural(len(r.failed), "record") + " not acknowledged: ", ""}, link{"plan these again", address(v.r.URL.EscapedPath(), pairs...)})
+		_ = v.line("", link{plural(len(r.failed), "record") + " not acknowledged: ", ""}, link{"retry", address(v.r.URL.EscapedPath(), pairs...)})
 	}
-	return v.end("", link{plural(int(r.written), "record") + " written.", ""})
+	return v.end("", link{plural(int(r.written), "record") + " produced.", ""})
 }

@@ -28,9 +28,9 @@ func (v *visit) explain(ctx context.Context, r *v1.Record) (key, value *viewOfBy
 	return key, value, errors.Join(wrongKey, wrongValue)
 }
 
-// remark tells who looks at records why he sees bytes.
+// remark explains why records are shown as raw bytes.
 func remark(problem error) string {
-	return "Not everything is shown by its schema. " + strings.ReplaceAll(problem.Error(), "\n", "; ")
+	return "Some records could not be deserialized: " + strings.ReplaceAll(problem.Error(), "\n", "; ")
 }
 
 // treeView returns nil for no tree.

@@ -126,7 +126,7 @@ func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, err
 	if p := v.get("partition"); p != "" && p != "all" {
 		n, err := strconv.ParseInt(p, 10, 32)
 		if err != nil || n < 0 {
-			return s, request, invalid("partition: %.40q is not the number of one", p)
+			return s, request, invalid("partition: %.40q is not a valid partition number", p)
 		}
 		request.Partitions = []int32{int32(n)}
 	}
@@ -179,11 +179,11 @@ func (s *search) summary(before, found int64) string {
 	found += s.found
 	switch filter := s.asked.GetFilter(); {
 	case filter == "" && s.back && !s.done:
-		return fmt.Sprintf("The newest %s of %s", grouped(found), plural(int(before+whole), "record"))
+		return fmt.Sprintf("Newest %s of %s", grouped(found), plural(int(before+whole), "record"))
 	case filter == "":
 		return plural(int(found), "record")
 	}
-	return fmt.Sprintf("Looked at %s, found %s", about(before+looked, before+whole), grouped(found))
+	return fmt.Sprintf("Scanned %s, matched %s", about(before+looked, before+whole), grouped(found))
 }
 
 // about writes how much of a number was reached: 1.2 of 3 million.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	mostFound    = 2 * pageSize           // records of one window; if more are found, it is made smaller
+	maxFound     = 2 * pageSize           // records of one window; if more are found, it is made smaller
 	shortWindow  = 150 * time.Millisecond // a window that took less is followed by a much larger one
 	longWindow   = 400 * time.Millisecond // and one that took more by a smaller one: what it finds is shown when it ends
 	windowGrowth = 8
@@ -29,14 +29,14 @@ func (v *visit) runBack(ctx context.Context, s *search, t *v1.TopicDescription) 
 		for p, its := range s.left {
 			window[p] = cli.OffsetRange{Start: max(its.Start, its.End-step), End: its.End}
 		}
-		part := &search{longest: s.longest, most: max(mostFound, len(s.left)), left: ranges{}}
+		part := &search{longest: s.longest, most: max(maxFound, len(s.left)), left: ranges{}}
 		part.request = &v1.ReadRequest{Topic: request.Topic, Filter: request.Filter, Ranges: cli.FormatRanges(window), Announce: true}
 		began := time.Now()
 		err := v.Server.Call(ctx, v1.RecordServiceReadProcedure, nil, part)
 		took := time.Since(began)
 		switch {
-		case part.full && size > mostFound:
-			size = max(size/windowGrowth, mostFound)
+		case part.full && size > maxFound:
+			size = max(size/windowGrowth, maxFound)
 			continue
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return nil

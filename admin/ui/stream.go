@@ -92,12 +92,12 @@ func (s *search) update(ctx context.Context, state string, follows bool, looked,
 	reached, _ := s.reached()
 	u := update{Text: s.summary(looked, found), Share: s.share(looked), At: joined(s.left), State: state, Found: found + s.found, Looked: looked + reached, Below: s.back && !follows}
 	if follows {
-		u.Text, u.Share, u.Next = "Following: "+plural(int(u.Found), "new record"), 100, map[int32]int64{}
+		u.Text, u.Share, u.Next = "Live tail: "+plural(int(u.Found), "new record"), 100, map[int32]int64{}
 		for p, its := range s.left {
 			u.Next[p] = its.Start
 		}
 		if s.dropped > 0 {
-			u.Text += " · too many to show them all"
+			u.Text += " · showing only the newest"
 		}
 		if u.Flood = s.flooded && s.dropped > 0; u.Flood {
 			s.records = s.records[:floodRows]

@@ -18,21 +18,26 @@ const groupsAtOnce = 1000
 func (v *visit) topic() string {
 	name := v.r.PathValue("topic")
 	v.Title = name
+	v.Parent = link{"Topics", "/topics"}
 	v.Tabs = []link{
 		{"Records", topicPage(name, "")}, {"Partitions", topicPage(name, "/partitions")}, {"Producers", topicPage(name, "/producers")},
-		{"Groups", topicPage(name, "/groups")}, {"Configs", topicPage(name, "/configs")},
+		{"Consumer groups", topicPage(name, "/groups")}, {"Configs", topicPage(name, "/configs")},
 	}
 	return name
 }
 
-// describeTopic returns one topic with its partitions.
+// describeTopic returns one topic with its partitions, and puts its summary on the page.
 func (v *visit) describeTopic(name string) (*v1.TopicDescription, error) {
 	found, err := ask[*v1.DescribeTopicsResponse](v, v1.TopicServiceDescribeTopicsProcedure, &v1.DescribeTopicsRequest{Topics: []string{name}})
 	if err != nil {
 		return nil, err
 	}
 	v.errors(found.Errors)
-	return found.Topics[0], nil
+	t := found.Topics[0]
+	v.Summary = []stat{
+		{"Status", topicStatus(t)}, {"Partitions", number(len(t.Partitions))}, {"Replication factor", number(t.ReplicationFactor)}, {"Records", recordCount(t)},
+	}
+	return t, nil
 }
 
 // partitions shows the partitions of a topic with their replicas.
@@ -43,9 +48,9 @@ func partitions(v *visit) error {
 	if err != nil {
 		return err
 	}
-	v.addCharts("", &v1.ReadHistoryRequest{Metrics: []string{"bytes.in", "bytes.out", "size"}, Topics: []string{name}})
-	list := v.add("")
-	list.Table = &table{Head: head("Partition#", "Leader#", "Replicas", "In sync", "Start#", "End#", "Size#", "Replicas that lag")}
+	v.include(chartsOf(v, &v1.ReadHistoryRequest{Metrics: []string{"bytes.in", "bytes.out", "size"}, Topics: []string{name}}, nil))
+	list := v.add("Partitions")
+	list.Table = &table{Head: head("Partition#", "Leader#", "Replicas", "ISR", "Log start offset#", "High watermark#", "Size#", "Replica lag")}
 	request := &v1.DescribePartitionsRequest{Topic: name}
 	for _, p := range cut(v, list.Table, t.Partitions) {
 		request.Partitions = append(request.Partitions, p.Partition)
@@ -58,35 +63,35 @@ func partitions(v *visit) error {
 	for _, p := range found.Partitions {
 		isr := text(ids(p.Isr))
 		if len(p.Isr) < len(p.Replicas) {
-			isr.Class = "bad"
+			isr.Badge = warn
 		}
 		var lagging []string
 		for _, r := range p.ReplicaStates {
 			switch {
 			case r.Offline:
-				lagging = append(lagging, fmt.Sprintf("%d is offline", r.Broker))
+				lagging = append(lagging, fmt.Sprintf("broker %d: offline", r.Broker))
 			case r.GetLag() > 0:
-				lagging = append(lagging, fmt.Sprintf("%d by %s", r.Broker, grouped(r.GetLag())))
+				lagging = append(lagging, fmt.Sprintf("broker %d: %s", r.Broker, grouped(r.GetLag())))
 			}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
 			{Text: grouped(int64(p.Partition)), To: address(topicPage(name, ""), "partition", fmt.Sprint(p.Partition)), Class: "number"},
-			node(p.Leader), text(ids(p.Replicas)), isr, perhaps(p.Start), perhaps(p.End), size(p.Size), text(strings.Join(lagging, ", ")),
+			node(p.Leader), text(ids(p.Replicas)), isr, optional(p.Start), optional(p.End), size(p.Size), text(strings.Join(lagging, ", ")),
 		})
 	}
 	if !v.allowed(name).with(name, "ALTER") {
 		return nil
 	}
-	more := v.add("More partitions")
+	more := v.add("Add partitions")
 	more.Folded = true
-	more.say("empty", link{"Keys may go to other partitions from then on, and there is no way back.", ""})
+	more.say("faint", link{"Adding partitions changes which partition a key maps to, and cannot be undone.", ""})
 	more.Form = partitionsForm(name, "")
 	return nil
 }
 
 func partitionsForm(topic, count string) *form {
-	return &form{To: topicPage(topic, "/partitions"), Post: true, Button: "Add …", Fields: []field{
-		{Name: "count", Label: "Partitions in all", Kind: "number", Value: count, Required: true},
+	return &form{To: topicPage(topic, "/partitions"), Post: true, Button: "Add…", Fields: []field{
+		{Name: "count", Label: "Total partitions", Kind: "number", Value: count, Required: true},
 	}}
 }
 
@@ -96,7 +101,7 @@ func addPartitions(v *visit) error {
 	count, err := strconv.ParseInt(v.get("count"), 10, 32)
 	if err != nil || count < 1 {
 		v.add("").Form = partitionsForm(name, v.get("count"))
-		return invalid("partitions: %.40q is not a number above 0", v.get("count"))
+		return invalid("partitions: %.40q is not a positive integer", v.get("count"))
 	}
 	request := &v1.AlterTopicRequest{Topic: name, Partitions: int32(count), DryRun: !v.sure()}
 	answer, err := ask[*v1.AlterTopicResponse](v, v1.TopicServiceAlterTopicProcedure, request)
@@ -109,7 +114,7 @@ func addPartitions(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("%s has %s and would have %d.", name, plural(int(answer.PartitionsBefore), "partition"), count), ""})
+	plan.say("", link{fmt.Sprintf("Topic %s will grow from %s to %d. This cannot be undone.", name, plural(int(answer.PartitionsBefore), "partition"), count), ""})
 	v.confirm(plan, "Add partitions")
 	v.Command = command("topic", "alter", given(name), fmt.Sprintf("--partitions=%d", count))
 	v.Curl = v.curlJSON("PATCH", "/v1/topics"+segment(name), request, "dryRun", "topic")
@@ -129,10 +134,10 @@ func topicGroups(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("Group", "Type", "State", "Members#", "Partitions#", "Lag#"), Empty: "No group that you may see reads this topic."}
-	v.turn(list.Table, found.NextPageToken)
+	list.Table = &table{Head: head("Group", "Type", "State", "Members#", "Partitions#", "Lag#"), Empty: "No consumer groups found for this topic."}
+	v.paginate(list.Table, found.NextPageToken)
 	if found.NextPageToken != "" {
-		list.Table.Empty = fmt.Sprintf("None of these %d groups reads this topic.", groupsAtOnce)
+		list.Table.Empty = fmt.Sprintf("None of these %d groups consumes this topic.", groupsAtOnce)
 	}
 	details, err := v.describeGroups(namesOf(found.Groups), name)
 	if err != nil {
@@ -144,7 +149,7 @@ func topicGroups(v *visit) error {
 			continue
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), text(g.State), number(g.MemberCount), number(len(g.Partitions)), number(g.GetTotalLag()),
+			{Text: g.Group, To: groupPage(g.Group)}, text(g.Type), stateBadge(g.State), number(g.MemberCount), number(len(g.Partitions)), totalLag(g),
 		})
 	}
 	return nil
@@ -178,5 +183,8 @@ func (v *visit) describeGroups(names []string, topic string) (map[string]*v1.Gro
 // topicConfigs shows and changes the configs of a topic.
 func topicConfigs(v *visit) error {
 	name := v.topic()
+	if _, err := v.describeTopic(name); err != nil && !denied(err) { // DESCRIBE_CONFIGS does not imply DESCRIBE
+		return err
+	}
 	return v.configs("topic", name)
 }

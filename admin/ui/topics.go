@@ -14,7 +14,7 @@ import (
 // topics shows a page of topics, and the forms that delete and create them.
 func topics(v *visit) error {
 	v.Title = "Topics"
-	request := &v1.ListTopicsRequest{Filter: v.get("filter"), Internal: v.get("internal") != "", OrderBy: v.get("order"), PageToken: v.get("page")}
+	request := &v1.ListTopicsRequest{Filter: v.get("filter"), Internal: v.get("internal") != "", OrderBy: v.get("order"), PageToken: v.get("page"), Details: true}
 	internal := ""
 	if request.Internal {
 		internal = "true"
@@ -24,10 +24,11 @@ func topics(v *visit) error {
 		pattern = "(?i).*" + regexpQuote(request.Filter) + ".*"
 	}
 	v.Command = command(append([]string{"topic", "list"}, append(flags("--topic", pattern), when(request.Internal, "--internal")...)...)...)
-	v.Curl = v.curl("/v1/topics", "filter", request.Filter, "internal", internal, "orderBy", request.OrderBy)
-	v.add("").Form = &form{To: "/topics", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Name contains", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
-		{Name: "internal", Label: "Also internal topics", Kind: "check", Value: "true", Checked: request.Internal},
+	v.Curl = v.curl("/v1/topics", "filter", request.Filter, "internal", internal, "orderBy", request.OrderBy, "details", "true")
+	v.add("").Form = &form{To: "/topics", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: request.Filter},
+		{Name: "internal", Label: "Show internal topics", Kind: "check", Value: "true", Checked: request.Internal},
+		{Name: "order", Kind: "hidden", Value: request.OrderBy},
 	}}
 	found, err := ask[*v1.ListTopicsResponse](v, v1.TopicServiceListTopicsProcedure, request)
 	if err != nil {
@@ -37,37 +38,64 @@ func topics(v *visit) error {
 	for i, t := range found.Topics {
 		names[i] = t.Name
 	}
+	var may allowed
+	var lines sparklines
+	var calls callGroup
+	calls.start(func() { may = v.allowed(names...) })
+	calls.start(func() { lines = sparklinesOf(v, &v1.ReadHistoryRequest{Metrics: []string{"bytes.in"}, Topics: names}) })
 	details, err := v.describe(names)
+	calls.wait()
 	if err != nil {
 		return err
 	}
 	list := v.add("")
-	list.Table = &table{Head: head("", "Name", "Partitions#", "Replicas#", "Written, last hour#", "Records#", "State"), Empty: "There is no such topic that you may see."}
-	for i, order := range map[int]string{1: "", 2: "-partitions", 3: "-replicationFactor"} {
-		list.Table.Head[i].To = address("/topics", "filter", request.Filter, "internal", internal, "order", order)
+	if may.createsTopics() {
+		v.Action = link{"New topic", "/topics:new"}
+		if len(names) == 0 && request.Filter+request.PageToken == "" {
+			list.Notice = &notice{Title: "No topics yet", Text: "Select New topic, or run:", Code: "streambus topic create orders"}
+			return nil
+		}
 	}
-	may, lines := v.allowed(names...), v.lines(&v1.ReadHistoryRequest{Metrics: []string{"bytes.in"}, Topics: names})
-	deletes := false
+	list.Table = &table{
+		Class: "topics", Empty: "No topics found.",
+		Head: head("", "Name", "Status", "Partitions#", "Replicas#", "Records#", "Size#", "Retention#", "Cleanup policy", "Bytes in (1h)#"),
+	}
+	v.sortable(list.Table, "name", map[string]string{
+		"Name": "name", "Partitions": "-partitions", "Replicas": "-replicationFactor", "Size": "-sizeBytes", "Retention": "-retentionMs", "Cleanup policy": "cleanupPolicy",
+	})
 	for _, t := range found.Topics {
-		tick := cell{}
+		checkbox := cell{}
 		if may.with(t.Name, "DELETE") {
-			tick, deletes = cell{Check: "topic", Text: t.Name}, true
+			checkbox = cell{Check: "topic", Text: t.Name}
+			list.Form = &form{To: "/topics:delete", Post: true, Button: "Delete selected topics…", Danger: true}
 		}
-		row := []cell{tick, {Text: t.Name, To: topicPage(t.Name, "")}, number(t.Partitions), number(t.ReplicationFactor)}
-		list.Table.Rows = append(list.Table.Rows, append(row, append([]cell{lines.cell("bytes.in", t.Name)}, stateOf(details[t.Name])...)...))
-	}
-	v.turn(list.Table, found.NextPageToken)
-	if deletes {
-		list.Form = &form{To: "/topics:delete", Post: true, Button: "Delete ticked topics …", Danger: true}
-	}
-	if may.withCluster("CREATE") || may.withAnyTopic("CREATE") {
-		create := v.add("New topic")
-		create.Folded, create.Form = true, v.topicForm()
-		if len(found.Topics) == 0 && request.Filter == "" {
-			create.Folded, list.Table.Empty = false, "There is no topic that you may see yet. Make the first one here, or with: streambus topic create orders"
+		name := cell{Text: t.Name, To: topicPage(t.Name, "")}
+		if t.GetTiered() {
+			name.Note = "tiered"
 		}
+		list.Table.addRow(checkbox, name, topicStatus(details[t.Name]), number(t.Partitions), number(t.ReplicationFactor), recordCount(details[t.Name]),
+			size(t.SizeBytes), retention(t), orDash(t.GetCleanupPolicy()), lines.cell("bytes.in", t.Name))
 	}
+	v.paginate(list.Table, found.NextPageToken)
 	return nil
+}
+
+// retention shows the time and size limits of a topic. They apply only with the delete policy.
+func retention(t *v1.Topic) cell {
+	if t.RetentionMs == nil {
+		return optional(nil)
+	}
+	var limits []string
+	if *t.RetentionMs >= 0 {
+		limits = append(limits, formatMillis(*t.RetentionMs))
+	}
+	if t.RetentionBytes != nil && *t.RetentionBytes >= 0 {
+		limits = append(limits, size(t.RetentionBytes).Text)
+	}
+	if len(limits) == 0 || !strings.Contains(t.GetCleanupPolicy(), "delete") {
+		return numeric("Unlimited")
+	}
+	return numeric(strings.Join(limits, " / "))
 }
 
 func when(is bool, words ...string) []string {
@@ -97,50 +125,67 @@ func (v *visit) describe(names []string) (map[string]*v1.TopicDescription, error
 	return byName, nil
 }
 
-// stateOf returns two cells: how many records a topic has, and what is wrong with it. Compaction and transactions leave gaps in the offsets, so
-// the number may be too high.
-func stateOf(t *v1.TopicDescription) []cell {
-	if t == nil {
-		return []cell{{Text: "–", Class: "number"}, text("–")}
-	}
+// recordCount is the sum of the offset ranges. Compaction and transaction markers make it an overestimate.
+func recordCount(t *v1.TopicDescription) cell {
 	var records int64
-	leaderless, lagging, unknown := 0, 0, false
-	for _, p := range t.Partitions {
+	known := 0
+	for _, p := range t.GetPartitions() {
+		if p.Start != nil && p.End != nil {
+			records += *p.End - *p.Start
+			known++
+		}
+	}
+	switch known {
+	case 0:
+		return optional(nil)
+	case len(t.Partitions):
+		return number(records)
+	}
+	return numeric("≥ " + grouped(records))
+}
+
+// topicStatus counts the partitions that are in the worst state.
+func topicStatus(t *v1.TopicDescription) cell {
+	var offline, unavailable, underReplicated int
+	for _, p := range t.GetPartitions() {
 		switch {
 		case p.Leader < 0:
-			leaderless++
+			offline++
+		case p.End == nil: // the leader does not respond
+			unavailable++
 		case len(p.Isr) < len(p.Replicas):
-			lagging++
+			underReplicated++
 		}
-		if p.Start == nil || p.End == nil {
-			unknown = true
-			continue
-		}
-		records += *p.End - *p.Start
 	}
-	count := number(records)
-	if unknown {
-		count.Text = "at least " + count.Text
+	switch {
+	case t == nil:
+		return badge(neutral, "Unknown")
+	case offline > 0:
+		return badge(bad, fmt.Sprintf("%d offline", offline))
+	case unavailable > 0:
+		return badge(bad, fmt.Sprintf("%d unavailable", unavailable))
+	case underReplicated > 0:
+		return badge(warn, fmt.Sprintf("%d under-replicated", underReplicated))
 	}
-	var wrong []string
-	if leaderless > 0 {
-		wrong = append(wrong, plural(leaderless, "partition")+" without leader")
+	return badge(good, "In sync")
+}
+
+func newTopic(v *visit) error {
+	v.Title = "New topic"
+	v.Parent = link{"Topics", "/topics"}
+	if !v.allowed().createsTopics() {
+		return kafkaproto.ErrTopicAuthorizationFailed.With("creating a topic requires CREATE permission on the topic or the cluster")
 	}
-	if lagging > 0 {
-		wrong = append(wrong, plural(lagging, "partition")+" with replicas out of sync")
-	}
-	if len(wrong) == 0 {
-		return []cell{count, text("well")}
-	}
-	return []cell{count, {Text: strings.Join(wrong, ", "), Class: "bad", To: topicPage(t.Name, "/partitions")}}
+	v.add("").Form = v.topicForm()
+	return nil
 }
 
 func (v *visit) topicForm() *form {
-	return &form{To: "/topics", Post: true, Button: "Create …", Fields: []field{
+	return &form{To: "/topics", Post: true, Button: "Create…", Fields: []field{
 		{Name: "topic", Label: "Name", Value: v.r.PostForm.Get("topic"), Required: true},
-		{Name: "partitions", Label: "Partitions", Kind: "number", Value: v.r.PostForm.Get("partitions"), Hint: "as the brokers say"},
-		{Name: "replicas", Label: "Replicas of each", Kind: "number", Value: v.r.PostForm.Get("replicas"), Hint: "as the brokers say"},
-		{Name: "configs", Label: "Configs, one in a line", Kind: "area", Value: v.r.PostForm.Get("configs"), Hint: "retention.ms=86400000"},
+		{Name: "partitions", Label: "Partitions", Kind: "number", Value: v.r.PostForm.Get("partitions"), Hint: "Broker default"},
+		{Name: "replicas", Label: "Replication factor", Kind: "number", Value: v.r.PostForm.Get("replicas"), Hint: "Broker default"},
+		{Name: "configs", Label: "Configs (one per line)", Kind: "area", Value: v.r.PostForm.Get("configs"), Hint: "e.g. retention.ms=86400000"},
 	}}
 }
 
@@ -170,7 +215,7 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 		}
 		n, err := strconv.ParseInt(v.get(name), 10, 32)
 		if err != nil || n < 1 {
-			return nil, invalid("%s: %.40q is not a number above 0", name, v.get(name))
+			return nil, invalid("%s: %.40q is not a positive integer", name, v.get(name))
 		}
 		*to = int32(n)
 	}
@@ -190,18 +235,20 @@ func (v *visit) topicToCreate() (*v1.CreateTopicRequest, error) {
 func (v *visit) planTopic(request *v1.CreateTopicRequest, made *v1.CreateTopicResponse) {
 	words := append([]string{"topic", "create", given(request.Topic)}, flags("--partitions", v.get("partitions"), "--replication-factor", v.get("replicas"))...)
 	plan := v.add("")
-	plan.Table = &table{Head: head("", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
+	plan.Table = &table{Head: head("Setting", "Value"), Rows: [][]cell{{text("Name"), text(request.Topic)}}}
 	if made.Partitions != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), number(*made.Partitions)})
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Partitions"), text(fmt.Sprint(*made.Partitions))})
 	}
 	if made.ReplicationFactor != nil {
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Replicas of each"), number(*made.ReplicationFactor)})
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text("Replication factor"), text(fmt.Sprint(*made.ReplicationFactor))})
 	}
 	for _, name := range slices.Sorted(maps.Keys(request.Configs)) {
 		words = append(words, flags("--config", name+"="+request.Configs[name])...)
-		plan.Table.Rows = append(plan.Table.Rows, []cell{text(name), text(request.Configs[name])})
+		plan.Table.Rows = append(plan.Table.Rows, []cell{text(name), configCell(name, request.Configs[name])})
 	}
-	v.confirm(v.add(""), "Create")
+	confirmation := v.add("")
+	v.confirm(confirmation, "Create topic")
+	confirmation.Form.Danger = false
 	v.Command, v.Curl = command(words...), v.curlJSON("POST", "/v1/topics", request, "dryRun")
 }
 
@@ -210,7 +257,7 @@ func deleteTopics(v *visit) error {
 	v.Title = "Delete topics"
 	request := &v1.DeleteTopicsRequest{Topics: v.r.PostForm["topic"], DryRun: !v.sure()}
 	if len(request.Topics) == 0 {
-		return invalid("no topic was ticked")
+		return invalid("no topics selected")
 	}
 	answer, err := ask[*v1.DeleteTopicsResponse](v, v1.TopicServiceDeleteTopicsProcedure, request)
 	if err != nil {
@@ -233,14 +280,14 @@ func deleteTopics(v *visit) error {
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("%s would be deleted with all records. There is no way back.", plural(len(answer.Deleted), "topic")), ""})
-	plan.Table = &table{Head: head("Name", "Partitions#", "Records#", "State")}
+	plan.say("", link{fmt.Sprintf("%s will be deleted, including all records. This cannot be undone.", plural(len(answer.Deleted), "topic")), ""})
+	plan.Table = &table{Head: head("Name", "Partitions#", "Records#", "Status")}
 	for _, name := range answer.Deleted {
 		partitions := cell{Text: "–", Class: "number"}
 		if d := details[name]; d != nil {
 			partitions = number(len(d.Partitions))
 		}
-		plan.Table.Rows = append(plan.Table.Rows, append([]cell{{Text: name, To: topicPage(name, "")}, partitions}, stateOf(details[name])...))
+		plan.Table.Rows = append(plan.Table.Rows, []cell{{Text: name, To: topicPage(name, "")}, partitions, recordCount(details[name]), topicStatus(details[name])})
 	}
 	v.r.Form["topic"] = answer.Deleted
 	v.confirm(v.add(""), "Delete "+plural(len(answer.Deleted), "topic"))

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/cli"
 )
 
 func (v *visit) transactions(title string) {
 	v.Title = title
-	v.Tabs = []link{{"Transactional ids", "/transactions"}, {"Hanging", "/transactions/hanging"}}
+	v.Tabs = []link{{"Transactional IDs", "/transactions"}, {"Hanging", "/transactions/hanging"}}
 }
 
 // transactions shows a page of transactional ids and what is open under them.
@@ -24,10 +25,10 @@ func transactions(v *visit) error {
 	states := strings.Join(request.States, ",")
 	v.Command = command(append([]string{"txn", "list"}, flags("--state", states, "--longer-than", request.LongerThan)...)...)
 	v.Curl = v.curl("/v1/transactions", "filter", request.Filter, "states", states, "longerThan", request.LongerThan)
-	v.add("").Form = &form{To: "/transactions", Button: "Show", Fields: []field{
-		{Name: "filter", Label: "Id contains", Kind: "search", Live: true, Value: request.Filter},
-		{Name: "state", Label: "State", Kind: "choice", Value: state, Choices: []string{"all", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Empty", "Dead", "PrepareEpoch"}},
-		{Name: "longer", Label: "Open for longer than", Value: request.LongerThan, Hint: "15m"},
+	v.add("").Form = &form{To: "/transactions", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Value: request.Filter},
+		{Name: "state", Label: "State", Kind: "choice", Value: state, Choices: append([]string{"all"}, cli.TransactionStates...)},
+		{Name: "longer", Label: "Open for longer than", Value: request.LongerThan, Hint: "e.g. 15m"},
 	}}
 	found, err := ask[*v1.ListTransactionsResponse](v, v1.TransactionServiceListTransactionsProcedure, request)
 	if err != nil {
@@ -35,11 +36,11 @@ func transactions(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("Id", "State", "Began", "Open for#", "Partitions", "Producer#", "Coordinator#", ""), Empty: "There is no such transactional id that you may see."}
-	v.turn(list.Table, found.NextPageToken)
+	list.Table = &table{Head: head("Transactional ID", "State", "Start time", "Duration#", "Partitions", "Producer ID#", "Coordinator#", ""), Empty: "No transactions found."}
+	v.paginate(list.Table, found.NextPageToken)
 	if len(found.Transactions) == 0 {
 		if request.Filter+request.LongerThan+states == "" {
-			list.Table.Empty = "There is no transactional id that you may see. A producer has one if its transactional.id is set: then all that it writes together is read, or nothing of it."
+			list.Table.Empty = "No transactions found. Producers that set transactional.id appear here."
 		}
 		return nil
 	}
@@ -54,20 +55,20 @@ func transactions(v *visit) error {
 	v.errors(details.Errors)
 	may := v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: wanted.TransactionalIds})
 	for _, t := range details.Transactions {
-		open, end := perhaps(nil), text("")
+		open, end := optional(nil), text("")
 		ongoing := t.DurationMs != nil && t.State == "Ongoing"
 		if ongoing {
-			open.Text = span(*t.DurationMs)
+			open.Text = formatMillis(*t.DurationMs)
 		}
 		if ongoing && may.withTransaction(t.TransactionalId, "WRITE") {
-			end = cell{Text: "Abort …", To: address("/transactions/abort", "id", t.TransactionalId)}
+			end = cell{Text: "Abort…", To: address("/transactions/abort", "id", t.TransactionalId)}
 		}
 		var partitions []string
 		for _, p := range t.Topics {
 			partitions = append(partitions, p.Topic+": "+ids(p.Partitions))
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			text(t.TransactionalId), text(t.State), moment(t.Start), open, text(strings.Join(partitions, "; ")),
+			text(t.TransactionalId), stateBadge(t.State), timestamp(t.Start), open, text(strings.Join(partitions, "; ")),
 			{Text: strconv.FormatInt(t.ProducerId, 10), Class: "number"}, node(t.Coordinator), end,
 		})
 	}
@@ -77,7 +78,7 @@ func transactions(v *visit) error {
 // terminate asks once more, and then aborts what is open under a transactional id.
 func terminate(v *visit) error {
 	id := v.get("id")
-	v.transactions("Abort the transaction of " + id)
+	v.transactions("Abort transaction " + id)
 	request := &v1.TerminateTransactionsRequest{TransactionalIds: []string{id}}
 	if v.sure() {
 		answer, err := ask[*v1.TerminateTransactionsResponse](v, v1.TransactionServiceTerminateTransactionsProcedure, request)
@@ -94,8 +95,8 @@ func terminate(v *visit) error {
 		return err
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("Its state is %s. What is open would be aborted, and the producer that runs would be refused from then on.", found.Transactions[0].State), ""})
-	v.confirmIf(v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds}).withTransaction(id, "WRITE"), plan, "Abort the transaction")
+	plan.say("", link{fmt.Sprintf("State: %s. The open transaction will be aborted and its producer fenced.", found.Transactions[0].State), ""})
+	v.confirmIf(v.allowedWith(&v1.ListOperationsRequest{TransactionalIds: request.TransactionalIds}).withTransaction(id, "WRITE"), plan, "Abort transaction")
 	v.Command, v.Curl = command("txn", "terminate", given(id)), v.curlJSON("POST", "/v1/transactions:terminate", request)
 	return nil
 }
@@ -111,17 +112,17 @@ func hanging(v *visit) error {
 	v.errors(found.Errors)
 	list := v.add("")
 	if len(found.Transactions) > 0 {
-		list.say("", link{"No coordinator will end these, and who reads only committed records waits for them.", ""})
+		list.say("", link{"No coordinator will complete these transactions. They block read_committed consumers.", ""})
 	}
-	list.Table = &table{Head: head("Topic", "Partition#", "From offset#", "Last record", "Idle for#", "Producer#", ""), Empty: "None hangs. A transaction would if no coordinator were going to end it: who reads only committed records would wait for it."}
+	list.Table = &table{Head: head("Topic", "Partition#", "Start offset#", "Last timestamp", "Idle for#", "Producer ID#", ""), Empty: "No hanging transactions."}
 	aborts := v.allowed().abortsHanging()
 	for _, t := range cut(v, list.Table, found.Transactions) {
 		end := text("")
 		if aborts && t.TransactionStart != nil {
-			end = cell{Text: "Abort …", To: address("/transactions/hanging/abort", "topic", t.Topic, "partition", strconv.Itoa(int(t.Partition)), "offset", strconv.FormatInt(*t.TransactionStart, 10))}
+			end = cell{Text: "Abort…", To: address("/transactions/hanging/abort", "topic", t.Topic, "partition", strconv.Itoa(int(t.Partition)), "offset", strconv.FormatInt(*t.TransactionStart, 10))}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{
-			{Text: t.Topic, To: topicPage(t.Topic, "")}, number(t.Partition), perhaps(t.TransactionStart), moment(t.LastTimestamp), {Text: span(t.DurationMs), Class: "number"},
+			{Text: t.Topic, To: topicPage(t.Topic, "")}, number(t.Partition), optional(t.TransactionStart), timestamp(t.LastTimestamp), {Text: formatMillis(t.DurationMs), Class: "number"},
 			{Text: strconv.FormatInt(t.ProducerId, 10), Class: "number"}, end,
 		})
 	}
@@ -130,7 +131,7 @@ func hanging(v *visit) error {
 
 // abortHanging asks once more, and then ends a hanging transaction in one partition.
 func abortHanging(v *visit) error {
-	v.transactions("Abort a hanging transaction")
+	v.transactions("Abort hanging transaction")
 	partition, err := strconv.ParseInt(v.get("partition"), 10, 32)
 	if err != nil {
 		return invalid("partition: %.40q is not a number", v.get("partition"))
@@ -148,8 +149,8 @@ func abortHanging(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{fmt.Sprintf("The transaction that begins at offset %d of %s:%d would be aborted: readers skip its records.", offset, request.Topic, partition), ""})
-	v.confirmIf(v.allowed().abortsHanging(), plan, "Abort the transaction")
+	plan.say("", link{fmt.Sprintf("The transaction that starts at offset %d of %s:%d will be aborted. read_committed consumers will skip its records.", offset, request.Topic, partition), ""})
+	v.confirmIf(v.allowed().abortsHanging(), plan, "Abort transaction")
 	v.Command = command("txn", "abort", given(fmt.Sprintf("%s:%d", request.Topic, partition)), fmt.Sprintf("--start-offset=%d", offset))
 	v.Curl = v.curlJSON("POST", "/v1/transactions:abort", request)
 	return nil

@@ -18,8 +18,8 @@ type treeNode struct {
 
 // Limits of what a page shows as a tree. The text has all of it.
 const (
-	mostNodes = 2000
-	mostDepth = 60
+	maxNodes = 2000
+	maxDepth = 60
 )
 
 // growth counts the pieces of a tree that is being made.
@@ -28,7 +28,7 @@ type growth struct{ nodes int }
 // take tells whether there is room for one more piece at a depth.
 func (g *growth) take(depth int) bool {
 	g.nodes++
-	return g.nodes <= mostNodes && depth <= mostDepth
+	return g.nodes <= maxNodes && depth <= maxDepth
 }
 
 // Size says how much is in a list or an object.

@@ -1,9 +1,8 @@
-// Package ui is the web console: pages of HTML about the cluster, with forms that change it. It has no state and no rights of its own. All that
-// a page shows or does is a call of package admin/rpc, as the user who looks at it, and package admin finds out who that is before a request
-// comes here. The address has all that a page depends on, and only following a topic needs a script.
+// Package ui is the web console: server-rendered HTML pages, with forms that change the cluster. It has no permissions of its own. Pages call
+// package admin/rpc as the user that package admin has authenticated. The URL holds the state of a page, and JavaScript is optional.
 //
-// Read ui.go first: what happens around each page. parts.go has what pages are made of, page.html writes them, commands.go makes the lines at
-// their foot. Then there is a file for each page.
+// Read ui.go first: it handles each request. parts.go defines the components of a page, page.html renders them, and commands.go builds the
+// equivalent shell commands. views.go lists the routes; each page has its own file.
 package ui
 
 import (
@@ -14,7 +13,6 @@ import (
 	"strconv"
 
 	"connectrpc.com/connect/v2"
-	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rest"
@@ -23,7 +21,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-//go:embed page.html console.css console.js
+//go:embed page.html console.css console.js favicon.svg
 var files embed.FS
 
 var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
@@ -31,8 +29,8 @@ var pageTemplate = template.Must(template.ParseFS(files, "page.html"))
 // policy lets a page load files of this listener alone, and be framed by nobody.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// mostForm limits the bytes of a form. A record to write is in one.
-const mostForm = 4 << 20
+// maxForm limits the bytes of a form. A record to write is in one.
+const maxForm = 4 << 20
 
 // view makes a page, or answers a form. An error is shown in place of what the page lacks.
 type view func(*visit) error
@@ -63,7 +61,7 @@ func New(o Options) http.Handler {
 	for pattern, v := range views {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { c.serve(v, w, r) })
 	}
-	for _, name := range []string{"console.css", "console.js"} {
+	for _, name := range []string{"console.css", "console.js", "favicon.svg"} {
 		mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
 			setHeaders(w)
 			w.Header().Set("Cache-Control", "no-cache")
@@ -72,8 +70,8 @@ func New(o Options) http.Handler {
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		c.serve(func(v *visit) error {
-			v.Title = "No such page"
-			return kafkaproto.ErrResourceNotFound.With("there is no page %.200s", r.URL.Path)
+			v.Title = "Page not found"
+			return kafkaproto.ErrResourceNotFound.With("page %.200s not found", r.URL.Path)
 		}, w, r)
 	})
 	return mux
@@ -100,7 +98,7 @@ type visit struct {
 
 func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	setHeaders(w)
-	r.Body = http.MaxBytesReader(w, r.Body, mostForm)
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	v := &visit{console: c, r: r, w: w, status: http.StatusOK}
 	v.Title, v.Path = "StreamBus", r.URL.Path
 	user, err := rpc.UserOf(r.Context())
@@ -115,7 +113,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 			v.User = user.Principal.Name
 		}
 		if err = r.ParseForm(); err != nil {
-			err = kafkaproto.ErrInvalidRequest.With("the form can't be read: %w", err)
+			err = kafkaproto.ErrInvalidRequest.With("invalid form data: %w", err)
 		} else {
 			err = show(v)
 		}
@@ -176,15 +174,14 @@ func (v *visit) fail(err error) {
 // errors shows what a call could not do or find out.
 func (v *visit) errors(list []*v1.Error) {
 	for _, e := range list {
-		v.Errors = append(v.Errors, e.Message+" ("+e.Name+")")
+		v.Errors = append(v.Errors, messageOf(e))
 	}
 }
 
-// ask makes a call of the API as the user of the page.
-func ask[A proto.Message](v *visit, procedure string, request proto.Message) (answer A, err error) {
-	c := &call{request: request}
-	if err := v.Server.Call(v.r.Context(), procedure, nil, c); err != nil {
-		return answer, err
-	}
-	return c.answer.(A), nil
+func messageOf(e *v1.Error) string { return e.Message + " (" + e.Name + ")" }
+
+func errorText(err error) string { return messageOf(rpc.DetailOf(rpc.Error(err))) }
+
+func denied(err error) bool {
+	return err != nil && rpc.Error(err).Code() == connect.CodePermissionDenied
 }

@@ -43,30 +43,32 @@ func TestBytesAreReadable(t *testing.T) {
 	}
 }
 
-func TestTheOverviewNamesTheWorstFirst(t *testing.T) {
-	two := int32(2)
-	found := findingsOf(&v1.DescribeClusterResponse{
-		Nodes:  []*v1.Node{{Id: 1, State: "up"}, {Id: 2, State: "fenced"}},
-		Quorum: &v1.Quorum{Leader: 1},
-		TroubledPartitions: []*v1.TroubledPartition{
-			{Topic: "a", Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1, 3}, MinIsr: &two},
-			{Topic: "b", Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1}, MinIsr: &two},
-			{Topic: "c", Partition: 3, Leader: -1, Replicas: []int32{2}, Isr: []int32{2}},
-			{Topic: "a", Partition: 1, Leader: 1, Replicas: []int32{1, 2, 3}, Isr: []int32{1, 3}, MinIsr: &two},
-			{Topic: "d", Leader: 2, Replicas: []int32{1, 2}, Isr: []int32{1, 2}}, // another than the preferred leader is no trouble
-		},
-	})
-	var lines []string
-	for _, pieces := range found {
-		text := ""
-		for _, p := range pieces {
-			text += p.Text
+func TestConfigUnits(t *testing.T) {
+	for config, want := range map[string]string{
+		"retention.ms=86400000": "1 day", "segment.ms=5400000": "1.5 hours", "log.retention.hours=168": "7 days", "segment.bytes=1073741824": "1 GiB",
+		"retention.bytes=-1": "unlimited", "flush.ms=9223372036854775807": "unlimited", "retention.ms=31536000000000": "1000 years",
+		"producer_byte_rate=1536": "1.5 KiB/s", "local.retention.ms=-2": "", "num.partitions=5000": "", "retention.ms=x": "",
+	} {
+		name, value, _ := strings.Cut(config, "=")
+		if got := configUnit(name, value); got != want {
+			t.Errorf("%s: got %q, want %q", config, got, want)
 		}
-		lines = append(lines, text)
 	}
-	want := "Node 2 is fenced\nc:3 has no leader\nb:0 has 1 of 3 replicas in sync, too few to write with acks=all\n2 partitions of a have 2 of 3 replicas in sync"
-	if got := strings.Join(lines, "\n"); got != want {
-		t.Errorf("%s\nwant\n%s", got, want)
+}
+
+func TestUnknownValuesAreNotShownAsZero(t *testing.T) {
+	noQuorum := &clusterView{health: &v1.GetHealthResponse{Controller: -1}, gaps: []*v1.Error{{}}}
+	for _, s := range noQuorum.totals()[1:] {
+		if s.Value.Text != "–" {
+			t.Errorf("%s is %q", s.Label, s.Value.Text)
+		}
+	}
+	lag := ptr(int64(98))
+	if got := totalLag(&v1.GroupDescription{TotalLag: lag, Partitions: []*v1.GroupPartition{{Lag: lag}, {}}}).Text; got != "≥ 98" {
+		t.Errorf("a partial lag is %q", got)
+	}
+	if got := backupStatus(&v1.NodeHealth{State: "unreachable"})[0].Text; got != "Unreachable" {
+		t.Errorf("the backup of an unreachable node is %q", got)
 	}
 }
 
@@ -93,7 +95,7 @@ func TestValuesShowWhatTheyAre(t *testing.T) {
 		{"\x00\x00\x00\x00\x2a\x00\x08\x05", "Protobuf, schema 42", `{1: 5}`},
 		{"\x00\x00\x00\x00\x07{\"a\":1}", "JSON, schema 7", `{a: 1}`},
 		{"\x00\x01\x02", "Hex", ""},
-		{strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000), "JSON", strings.Repeat("[", mostDepth+1) + strings.Repeat("]", mostDepth+1)},
+		{strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000), "JSON", strings.Repeat("[", maxDepth+1) + strings.Repeat("]", maxDepth+1)},
 	} {
 		first := viewsOf([]byte(c.bytes), nil, longestText)[0]
 		line := ""
@@ -111,7 +113,7 @@ func TestValuesOfSchemasBecomeTrees(t *testing.T) {
 	if got, want := treeOfValue("", value, 0, &growth{}).Line(1000), `{b: [null, true, 1, 1.50, 0x01], a: "1970-01-01T00:00:00Z"}`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if n := treeOfValue("", make([]any, 2*mostNodes), 0, &growth{}); len(n.Kids) != mostNodes-1 || !n.More {
+	if n := treeOfValue("", make([]any, 2*maxNodes), 0, &growth{}); len(n.Kids) != maxNodes-1 || !n.More {
 		t.Errorf("%d pieces, more: %v", len(n.Kids), n.More)
 	}
 }

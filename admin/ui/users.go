@@ -20,17 +20,17 @@ func users(v *visit) error {
 	}
 	v.errors(found.Errors)
 	list := v.add("")
-	list.Table = &table{Head: head("User", "Mechanism", "Iterations#", ""), Empty: "No user has a password in the cluster."}
+	list.Table = &table{Head: head("User", "Mechanism", "Iterations#", ""), Empty: "No SCRAM users."}
 	changes := v.allowed().withCluster("ALTER")
 	for _, u := range cut(v, list.Table, found.Users) {
 		remove := cell{}
 		if changes {
-			remove = cell{Text: "Remove …", To: address("/access/users/remove", "user", u.User)}
+			remove = cell{Text: "Remove…", To: address("/access/users/remove", "user", u.User)}
 		}
 		list.Table.Rows = append(list.Table.Rows, []cell{{Text: u.User, To: address("/access", "principal", u.User)}, text(u.Mechanism), number(u.Iterations), remove})
 	}
 	if changes {
-		v.add("New user, or another password").Form = passwordForm("")
+		v.add("Create a user or change a password").Form = passwordForm("")
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func setPassword(v *visit) error {
 
 // removeUser shows the passwords that a user would lose, and then removes them.
 func removeUser(v *visit) error {
-	v.access("Remove a user")
+	v.access("Remove user")
 	user := v.get("user")
 	answer, err := ask[*v1.UserChanges](v, v1.AccessServiceRemoveUsersProcedure, &v1.RemoveUsersRequest{Users: []string{user}, DryRun: !v.sure()})
 	if err != nil {
@@ -74,7 +74,7 @@ func removeUser(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.say("", link{user + " could no longer log in with a password. ACLs and quotas stay.", ""})
+	plan.say("", link{"The SCRAM credentials of " + user + " will be deleted. ACLs and quotas are kept.", ""})
 	v.confirmIf(v.allowed().withCluster("ALTER"), plan, "Remove "+user)
 	v.Command, v.Curl = command("user", "remove", given(user)), v.curlDelete("/v1/users"+segment(user), "", nil)
 	return nil
@@ -89,20 +89,20 @@ func quotas(v *visit) error {
 		return err
 	}
 	list := v.add("")
-	list.Table = &table{Head: head("User", "Client id", "Address", "Quota", "Value#"), Empty: "There are no quotas."}
+	list.Table = &table{Head: head("User", "Client ID", "IP address", "Quota", "Value"), Empty: "No quotas."}
 	var rows [][]cell
 	for _, q := range found.Quotas {
 		e := q.Entity
 		for _, name := range slices.Sorted(maps.Keys(q.Quotas)) {
 			rows = append(rows, []cell{
 				quotaOf(e.User, e.DefaultUser), quotaOf(e.ClientId, e.DefaultClientId), quotaOf(e.Ip, e.DefaultIp), text(name),
-				{Text: strconv.FormatFloat(q.Quotas[name], 'f', -1, 64), Class: "number"},
+				configCell(name, strconv.FormatFloat(q.Quotas[name], 'f', -1, 64)),
 			})
 		}
 	}
 	list.Table.Rows = cut(v, list.Table, rows)
 	if v.allowed().withCluster("ALTER_CONFIGS") {
-		v.add("Set a quota").Form = v.quotaForm()
+		v.add("Set quota").Form = v.quotaForm()
 	}
 	return nil
 }
@@ -122,16 +122,16 @@ func quotaOf(name *string, isDefault bool) cell {
 
 func (v *visit) quotaForm() *form {
 	given := v.r.PostForm.Get
-	return &form{To: "/access/quotas", Post: true, Button: "Set …", Fields: []field{
-		{Name: "user", Label: "User, * for all others", Value: given("user")}, {Name: "client", Label: "Client id, * for all others", Value: given("client")},
-		{Name: "ip", Label: "Address, * for all others", Value: given("ip")},
-		{Name: "quota", Label: "Quota", Kind: "choice", Value: given("quota"), Choices: cli.QuotaNames}, {Name: "value", Label: "Value", Value: given("value"), Hint: "none"},
+	return &form{To: "/access/quotas", Post: true, Button: "Set…", Fields: []field{
+		{Name: "user", Label: "User (* for default)", Value: given("user")}, {Name: "client", Label: "Client ID (* for default)", Value: given("client")},
+		{Name: "ip", Label: "IP address (* for default)", Value: given("ip")},
+		{Name: "quota", Label: "Quota", Kind: "choice", Value: given("quota"), Choices: cli.QuotaNames}, {Name: "value", Label: "Value", Value: given("value"), Hint: "Empty to remove"},
 	}}
 }
 
 // setQuota shows a quota before and after, and then sets or removes it.
 func setQuota(v *visit) error {
-	v.access("Set a quota")
+	v.access("Set quota")
 	request := &v1.AlterQuotasRequest{DryRun: !v.sure()}
 	words := []string{"quota", "set"}
 	for _, part := range []struct {
@@ -152,7 +152,7 @@ func setQuota(v *visit) error {
 	}
 	quota, value := v.get("quota"), v.get("value")
 	if !slices.Contains(cli.QuotaNames, quota) {
-		return invalid("quota: there is none called %.40q", quota)
+		return invalid("unknown quota %.40q", quota)
 	}
 	if value == "" {
 		words[1] = "remove"
@@ -175,17 +175,17 @@ func setQuota(v *visit) error {
 		return nil
 	}
 	plan := v.add("")
-	plan.Table = &table{Head: head("Quota", "Before#", "After#"), Empty: "Nothing would change."}
+	plan.Table = &table{Head: head("Quota", "Current value#", "New value#"), Empty: "No changes."}
 	figure := func(n *float64) cell {
 		if n == nil {
-			return perhaps(nil)
+			return optional(nil)
 		}
 		return cell{Text: strconv.FormatFloat(*n, 'f', -1, 64), Class: "number"}
 	}
 	for _, c := range answer.Changes {
 		plan.Table.Rows = append(plan.Table.Rows, []cell{text(c.Name), figure(c.Before), figure(c.Value)})
 	}
-	v.confirm(v.add(""), "Change the quota")
+	v.confirm(v.add(""), "Apply change")
 	v.Command, v.Curl = command(words...), v.curlJSON("PATCH", "/v1/quotas", request, "dryRun")
 	return nil
 }

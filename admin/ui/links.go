@@ -1,0 +1,48 @@
+package ui
+
+import (
+	"strings"
+
+	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/internal/health"
+)
+
+// clusterLinks shows the state and lag of the links to other clusters.
+func clusterLinks(v *visit) error {
+	v.Title = "Cluster links"
+	v.Command, v.Curl = command("link", "describe"), v.curl("/v1/links")
+	found, err := ask[*v1.ListLinksResponse](v, v1.HealthServiceListLinksProcedure, &v1.ListLinksRequest{})
+	if err != nil {
+		return err
+	}
+	defer v.refreshAll()
+	if len(found.Links) == 0 {
+		v.add("").Notice = &notice{
+			Title: "No cluster links",
+			Text:  "A link replicates topics and group offsets from a Kafka or StreamBus cluster into this one, for migration, disaster recovery or sharing topics.",
+			Code:  "streambus link create NAME --from HOST:9092 --readable",
+		}
+		return nil
+	}
+	t := &table{Head: head("Name", "Status", "State", "Mode", "Source", "Partitions#", "Stalled#", "Lag#", "Time lag#")}
+	v.add("").Table = t
+	problems := &table{Head: head("Link", "Problem")}
+	for _, l := range found.Links {
+		status := badge(good, "Healthy")
+		switch {
+		case l.StalledPartitions > 0 || len(l.Problems) > 0:
+			status = badge(bad, "Failing")
+		case l.LagSeconds > health.MaxLinkLag.Seconds():
+			status = badge(warn, "Lagging")
+		}
+		t.addRow(text(l.Name), status, text(l.State), text(l.Mode), text(strings.Join(l.Source, ", ")),
+			number(l.Partitions), number(l.StalledPartitions), number(l.LagRecords), numeric(formatSeconds(l.LagSeconds)))
+		for _, problem := range l.Problems {
+			problems.addRow(text(l.Name), text(problem))
+		}
+	}
+	if len(problems.Rows) > 0 {
+		v.add("Problems").Table = problems
+	}
+	return nil
+}

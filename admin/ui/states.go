@@ -1,0 +1,50 @@
+package ui
+
+import "strings"
+
+// tone is the color of a badge or banner. Its value is a CSS class.
+type tone string
+
+const (
+	good    tone = "good"
+	warn    tone = "warn"
+	bad     tone = "bad"
+	info    tone = "info"
+	neutral tone = "neutral"
+)
+
+// toneOf returns the color for a severity, or for the state of a node, disk, group or transaction.
+func toneOf(state string) tone {
+	switch strings.ToLower(state) {
+	case "healthy", "up", "stable", "completecommit":
+		return good
+	case "warning", "starting", "stopping", "fenced", "filling", "preparingrebalance", "completingrebalance", "assigning", "reconciling", "notready":
+		return warn
+	case "critical", "problem", "unreachable", "missing", "full", "failed", "dead":
+		return bad
+	case "info", "ongoing":
+		return info
+	}
+	return neutral
+}
+
+func badge(t tone, label string) cell { return cell{Text: label, Badge: t} }
+
+// stateBadge shows a state as the API reports it.
+func stateBadge(state string) cell {
+	switch state {
+	case "ok":
+		state = "healthy"
+	case "silent":
+		state = "unreachable"
+	}
+	return badge(toneOf(state), capitalized(state))
+}
+
+// capitalized expects ASCII.
+func capitalized(s string) string {
+	if s == "" {
+		return ""
+	}
+	return strings.ToUpper(s[:1]) + s[1:]
+}
