@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -12,7 +13,7 @@ import (
 func addProbes(mux *http.ServeMux, o *Options) {
 	mux.HandleFunc("GET /healthz", probe(func(*http.Request) error { return o.Alive() }))
 	mux.HandleFunc("GET /readyz", probe(func(r *http.Request) error {
-		if err := o.Ready(); err != nil || o.CaughtUp == nil || !r.URL.Query().Has("caught-up") {
+		if err := o.Ready(); err != nil || o.CaughtUp == nil || !wantsCaughtUp(r) {
 			return err
 		}
 		return o.CaughtUp()
@@ -20,6 +21,17 @@ func addProbes(mux *http.ServeMux, o *Options) {
 	if o.CheckRestart != nil {
 		mux.HandleFunc("GET /restartz", probe(func(r *http.Request) error { return o.CheckRestart(r.Context(), r.URL.Query()["ignore"]) }))
 	}
+}
+
+// wantsCaughtUp accepts the usual spellings of the parameter. Unknown parameters are ignored, so another spelling would silently weaken the probe.
+func wantsCaughtUp(r *http.Request) bool {
+	for name := range r.URL.Query() {
+		switch strings.ToLower(name) {
+		case "caught-up", "caught_up", "caughtup":
+			return true
+		}
+	}
+	return false
 }
 
 // probe responds with ok, or with the error of the check.
