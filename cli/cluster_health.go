@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -58,41 +59,56 @@ func requestHealth[T any](ctx context.Context, t Target, req health.Request, eva
 		return nil, err
 	}
 	type outcome struct {
-		target Target
+		index  int
 		result *T
 		err    error
 	}
 	requests, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	outcomes := make(chan outcome, len(targets))
-	for _, one := range targets {
+	for i, one := range targets {
 		go func() {
 			result := new(T)
 			err := requestHealthFrom(requests, one, req, result)
-			outcomes <- outcome{one, result, err}
+			outcomes <- outcome{i, result, err}
 		}()
 	}
 	var unsupported *Target
+	errs := make([]error, len(targets))
 	for range targets {
 		o := <-outcomes
 		if o.err == nil {
 			return o.result, nil
 		}
 		if errors.Is(o.err, wire.ErrUnsupported) {
-			unsupported = &o.target
+			unsupported = &targets[o.index]
 		}
-		if fromBroker, _ := BrokerError(err); fromBroker == nil { // a broker's error says more than a failed connection
-			err = o.err
-		}
+		errs[o.index] = o.err
 	}
 	if unsupported == nil || evaluate == nil {
-		return nil, err
+		return nil, healthRequestError(errs)
 	}
 	snapshot, err := metadataSnapshot(ctx, *unsupported)
 	if err != nil {
 		return nil, err
 	}
 	return evaluate(snapshot)
+}
+
+// healthRequestError summarizes the errors of all bootstrap addresses. The result does not depend on which failed first, because --watch
+// prints every change. A broker's error says more than a failed connection.
+func healthRequestError(errs []error) error {
+	for _, err := range errs {
+		if code, _ := BrokerError(err); code == kerr.ClusterAuthorizationFailed {
+			return &brokerError{code, "DESCRIBE permission on the cluster is required"}
+		} else if code != nil {
+			return err
+		}
+	}
+	if len(errs) > 1 {
+		return fmt.Errorf("all %d bootstrap addresses failed: %w", len(errs), errs[0])
+	}
+	return errors.Join(errs...)
 }
 
 // perAddress returns one target for each bootstrap address.

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"io"
+	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
@@ -28,6 +31,17 @@ func TestRetentionIsNotRounded(t *testing.T) {
 	for ms, want := range map[int64]string{-1: "unlimited", 0: "0ms", 1500: "1500ms", 129_600_000: "36h", 604_800_000: "7d"} {
 		if got := formatRetention(ms); got != want {
 			t.Errorf("%d: %s, want %s", ms, got, want)
+		}
+	}
+}
+
+func TestHealthRequestError(t *testing.T) {
+	for want, errs := range map[string][]error{
+		"all 2 bootstrap addresses failed: EOF": {io.EOF, io.ErrClosedPipe},
+		"DESCRIBE permission":                   {io.EOF, kafkaError(kerr.ClusterAuthorizationFailed.Code, nil)},
+	} {
+		if got := Explain(healthRequestError(errs)); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (e *retriedErrors) timeoutError(topic string, timeout time.Duration) error 
 	text := fmt.Sprintf("not acknowledged within %s", timeout)
 	switch last := e.last(topic, time.Now().Add(-timeout-maxOverhead)); last { // kgo notices a timeout only at its next retry
 	case nil:
-		return &brokerError{kerr.RequestTimedOut, text}
+		return &brokerError{kerr.RequestTimedOut, text + "; see `streambus cluster health`"}
 	case kerr.KafkaStorageError:
 		return &brokerError{last, text + ": the leader's disk is full or has failed; see `streambus cluster health`"}
 	default:
