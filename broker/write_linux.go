@@ -14,8 +14,8 @@ import (
 
 // sendfileBytes is the length from which a piece of a file is sent with sendfile. For a shorter one, reading it into the buffer costs less
 // CPU, because it is written together with the bytes around it: a fetch of 4 KiB took 8.3 us that way and 12.5 us with sendfile, one of 64
-// KiB 33 us against 27 us (two cores, loopback).
-const sendfileBytes = 64 << 10
+// KiB 33 us against 27 us (two cores, loopback). It must stay below the size of sorted frames, which are just under 64 KiB.
+const sendfileBytes = 32 << 10
 
 // sendsFile says whether a span is sent with sendfile.
 func (c *conn) sendsFile(span env.Span) bool {
