@@ -1,8 +1,8 @@
-// Package admin serves HTTP beside Kafka's protocol: health checks, metrics and profiles of the process, and the admin API, as gRPC, gRPC-Web,
-// Connect and JSON for curl. It has no state, and never decides who may do what. Package node starts it, and passes the functions that check
-// the health and the logins. Read this file first, then guard.go, which finds out who makes a request of the API. The calls are in rpc/, their
-// addresses for curl in rest/, and their messages in api/. ui/ has the web console, schemas/ reads records for it by the
-// schemas of a registry, and proxy/ has the calls of another product's API. nodes.go serves what other nodes ask for.
+// Package admin is the HTTP server of a node: probes, metrics, profiles, and the admin API over gRPC, gRPC-Web, Connect and JSON. It makes no
+// authorization decisions. Package node starts it and supplies the health and authentication functions.
+//
+// Read this file first, then guard.go, which authenticates requests. rpc/ implements the API, rest/ maps it to URLs, and api/ defines its
+// messages. ui/ is the console, schemas/ decodes records, and proxy/ is the REST proxy. nodes.go serves requests from other nodes.
 package admin
 
 import (

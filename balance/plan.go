@@ -1,10 +1,8 @@
-// Package balance plans which replicas should be on other brokers: those of dead and drained brokers, those that share a rack, a disk
-// that is nearly full, and what makes the brokers' shares unequal.
+// Package balance plans replica moves: off dead and drained brokers, across racks, off nearly full disks, and towards an even load.
 //
-// It is pure: a Cluster in, moves out. The commands of cli/ and the balancer of node/ ask it, and carry the moves out as ordinary
-// reassignments. It never moves anything, and knows no protocol.
+// It is pure: it takes a Cluster and returns moves. The CLI and the node's balancer execute them as ordinary reassignments.
 //
-// Read plan.go for the goals and their order, state.go for how a broker is chosen.
+// Read plan.go for the goals and their priority, and state.go for how a target broker is chosen.
 package balance
 
 import "cmp"

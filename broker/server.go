@@ -1,9 +1,8 @@
-// Package broker is the Kafka face of a node: it accepts connections, reads frames, finds the row of the API table that
-// a request belongs to, and writes answers in the order of their requests. It never keeps records or metadata itself:
-// those are partition's and the quorum's, and what the broker holds between two requests is only fetch sessions.
+// Package broker is the Kafka protocol server of a node. It accepts connections, reads frames, dispatches requests through the API table, and
+// writes responses in request order. Records belong to package partition, and metadata to the quorum.
 //
-// node drives it (NewServer, Serve, Drain, Close). Read apis.go first, the table of what is served, then conn.go, the
-// life of a connection; each API key has a file NN_name.go of its own.
+// Package node drives it (NewServer, Serve, Drain, Close). Read the API table in apis.go first, then conn.go for a connection's life cycle.
+// Each API key has a file NN_name.go.
 package broker
 
 import (

@@ -1,16 +1,12 @@
-// Package groups is the group coordinator as a pure state machine: which groups there are, and the offsets that they commit.
-// Step turns an input into records of __consumer_offsets (Kafka's own formats), replies and timers; Replay is the only way that
-// hard state changes, at load as in operation. The package has no goroutine, lock, clock, file or randomness: time and new ids
-// come in with the inputs.
+// Package groups is the group coordinator as a pure state machine: groups and their committed offsets. Step turns an input into
+// __consumer_offsets records (in Kafka's formats), responses and timers. Only Replay changes persistent state, both while loading and in
+// operation. The package has no goroutine, lock, clock, file or randomness: inputs carry times and new IDs.
 //
-// What members do is decided by the group's kind, each of which has a package of its own: classic, consumer, share and streams. All kinds share one space of
-// ids and keep offsets in the same way. All but classic groups replay their own records within the Step that decides them, because what comes next in the Step
-// builds on them.
+// Each group type has its own package: classic, consumer, share and streams. They share one ID namespace and the offset storage. All but
+// classic groups replay their records within the Step that produces them, because the rest of the Step depends on them.
 //
-// Driven by package shard, one Machine for each partition of __consumer_offsets. It never asks who leads that partition, and knows of the cluster only
-// what it is told (Metadata).
+// Package shard runs one Machine per partition of __consumer_offsets. A Machine sees the cluster only through Metadata.
 //
-// Read inputs.go for what can be asked and what is answered, kind.go for what a kind of group has to know, then machine.go: members.go finds the group of
-// a member's request, offsets_* are the committed offsets, group_* what admin clients ask, records.go and replay.go the log. assign/ has the assignors,
-// topics/ what groups see of topics, format/ the layout of newer records.
+// Read inputs.go for requests and responses, kind.go for the interface of a group type, then machine.go. members.go routes member requests,
+// offsets_* handle offsets, group_* admin requests, and records.go and replay.go the log.
 package groups

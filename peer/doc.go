@@ -1,8 +1,6 @@
-// Package peer sends Kafka requests to the client listeners of the cluster's other nodes. Many requests can be in flight on one
-// connection; the correlation id says which answer belongs to which. The package asks each node for the API versions that it
-// serves, backs off from a node that does not answer, and says with every failure whether the request may have arrived. It
-// never retries, and it knows nothing of partitions: its callers, package partition's fetch loop and package broker's
-// forwarding, decide what to ask.
+// Package peer sends Kafka requests to the inter-broker listeners of other nodes. Requests are pipelined, and matched to responses by
+// correlation ID. The package negotiates API versions, backs off from unresponsive nodes, and reports with every failure whether the request
+// may have been delivered. It never retries; that is left to callers such as the replica fetchers.
 //
-// Read pool.go first. link.go makes connections, conn.go runs one, frame.go has the buffers that hold answers.
+// Read pool.go first. link.go opens connections, conn.go runs one, and frame.go has the response buffers.
 package peer

@@ -1,8 +1,8 @@
-// Package security decides who somebody is, what they may do and how much of it: principals, ACLs, SASL mechanisms, names in
-// certificates, and the choice of a quota. It answers as Apache Kafka does; where it does not, the comment says "not as Kafka".
+// Package security implements authentication, authorization and quota selection: principals, ACLs, SASL mechanisms and principal mapping. It
+// behaves like Apache Kafka, except where a comment says "not as Kafka".
 //
-// The package is pure: it has no goroutine, lock, clock, randomness or socket. What is slow is done when a rule changes or a client
-// logs in, never for each request. controller/ keeps its values in the metadata image; broker/ asks them.
+// The package is pure: it has no goroutine, lock, clock, randomness or socket. Expensive work happens when a rule changes or a client
+// authenticates, never per request. The controller keeps its values in the metadata image, and the broker evaluates them.
 //
-// Read rules.go and authorizer.go for ACLs, login.go for logins, principal_mapping.go for the names of certificates.
+// Read rules.go and authorizer.go for ACLs, login.go for SASL, and principal_mapping.go for certificate names.
 package security

@@ -1,13 +1,10 @@
-// Package sim runs a whole cluster from one number: a seed. Each node has the real partition manager, storage engine, group
-// coordinators and controller machine; what is outside of them is modelled here: clocks, disks, the network, raft, and the
-// clients. The simulator owns time. It lets one thing happen (a timer, a message, the end of a disk operation, a fault), waits
-// until every goroutine of the product has come to rest, and goes on with the next. So a seed is one run, and a run that
-// breaks a promise can be had again.
+// Package sim is a deterministic cluster simulator. Each node runs the real partition manager, storage engine, coordinators and controller
+// state machine; clocks, disks, the network, Raft and clients are modelled. The simulator delivers one event (a timer, message, disk
+// completion or fault), waits until all goroutines are blocked, and delivers the next. A seed therefore reproduces a run.
 //
-// It never looks into the product to decide: checkers (check_*.go) know what clients were told and what the disks hold, and
-// share no code with what they check. It is driven by its tests and by `make sim`; docs/HACKING.md says how to read what a
-// failure prints.
+// Checkers (check_*.go) see only client responses and disk contents, and share no code with the product. Tests and `make sim` drive it;
+// docs/HACKING.md explains the output of a failure.
 //
-// Read sim.go first: the loop; then plan.go: what a seed becomes; node.go, disk.go, network.go and quorum.go are the world,
-// producer.go, member.go and member_consumer.go the clients, faults.go what goes wrong.
+// Read the event loop in sim.go, then plan.go, which expands a seed. node.go, disk.go, network.go and quorum.go model the environment;
+// producer.go and member*.go the clients; and faults.go the faults.
 package sim

@@ -1,11 +1,10 @@
-// Package telemetry turns the events of the layers below into metrics for Prometheus and lines of the log. It never influences what it
-// observes: an event handler counts, observes or writes one line, and returns. Package node makes one Metrics for the process. It
-// passes the event handlers to the other packages, and Handler to the admin listener. This file has the registry and
-// what it asks at scrape time; broker.go, log.go, tiers.go, metadata.go and shard.go have the events of each layer, cluster.go, replicas.go,
-// topics.go, sizes.go and exporter.go what is read of the metadata and the partitions, groups.go the lag of groups, which package lag finds
-// out; clients.go has what clients push, which otlp.go reads. page.go answers a scrape, series.go writes what has many series, and selection.go
-// chooses the topics that have some of their own. mbeans.go serves the same under the names that others gave to Kafka's metrics. requests.go has
-// what is told of single requests: slow ones are logged, and spans.go makes spans of those that are traced. record.go feeds the history. docs/metrics.md explains every metric.
+// Package telemetry turns events from lower layers into Prometheus metrics and log lines. Event handlers only record and return. Package node
+// creates one Metrics, and passes its event handlers to the other packages and Handler to the admin listener.
+//
+// This file has the registry. broker.go, log.go, tiers.go, metadata.go and shard.go handle each layer's events. cluster.go, replicas.go,
+// topics.go, sizes.go, exporter.go and groups.go collect at scrape time; clients.go and otlp.go receive client metrics. page.go serves a
+// scrape, series.go writes high-cardinality metrics, selection.go selects topics, and mbeans.go adds Kafka's metric names. requests.go logs
+// slow requests, spans.go traces them, and record.go feeds the history. docs/metrics.md lists every metric.
 package telemetry
 
 import (

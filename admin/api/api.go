@@ -1,8 +1,7 @@
-// Package api has the messages of the admin API in JSON, and what is said of them in their .proto files. It knows no call and no
-// connection: package admin/rpc does what the services promise, package admin/rest gives them addresses for curl. The messages are in
-// streambus/v1, from which `make proto` makes the Go code (generate/).
+// Package api encodes the admin API's messages as JSON and exposes the documentation in their .proto files. It handles no requests: admin/rpc
+// implements the services, and admin/rest maps them to URLs. `make proto` generates the Go code in streambus/v1.
 //
-// Read write_json.go first, which says how JSON differs from protobuf's own, then read_json.go.
+// Read write_json.go first, which lists the differences from protobuf's JSON mapping, then read_json.go.
 package api
 
 import (

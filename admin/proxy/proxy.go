@@ -1,9 +1,8 @@
-// Package proxy serves those calls of Confluent's REST Proxy v2 that move records, because many scripts and devices have them built in:
-// POST /topics/T, and consumers that live on this node under /consumers/G/instances/I. Redpanda's proxy and Strimzi's bridge have the same calls.
-// It has no access of its own: package admin finds out who calls, and gives it the users' Kafka clients of admin/rpc. It doesn't know
-// schemas; records are JSON or bytes.
+// Package proxy implements the produce and consume endpoints of Confluent's REST Proxy v2: POST /topics/T, and node-local consumer instances
+// under /consumers/G/instances/I. It has no privileges of its own: package admin authenticates the caller and supplies that user's Kafka
+// client from admin/rpc.
 //
-// Read proxy.go first, then produce.go and topics.go. consumer.go is the life of one consumer, consumers.go has its calls.
+// Read proxy.go first, then produce.go and topics.go. consumer.go has a consumer's life cycle, and consumers.go its endpoints.
 package proxy
 
 import (

@@ -1,8 +1,7 @@
-// Package rest gives the calls of the admin API addresses for curl: /v1, with JSON. It is a table of method, path and call, and one handler
-// that makes the request's message of path, query and body and writes the answer. It knows nothing of what the calls do: they are those of
-// package admin/rpc, and package admin mounts the handler.
+// Package rest maps the admin API to JSON over HTTP under /v1. A table lists method, path and RPC; one handler builds the request message from
+// path, query and body, and writes the response. Package admin/rpc implements the RPCs, and package admin mounts the handler.
 //
-// Read routes.go first, the table; then handler.go for calls with one answer, stream.go for the others. openapi.go describes it all.
+// Read routes.go first, then handler.go for unary calls and stream.go for streams. openapi.go generates the OpenAPI document.
 package rest
 
 import (

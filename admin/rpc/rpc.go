@@ -1,12 +1,11 @@
-// Package rpc does what the services of streambus.v1 promise, each call once, with the functions of package cli that the command line uses.
-// It has no port and no address: package admin serves its calls as gRPC, gRPC-Web and Connect, package admin/rest as JSON for curl.
+// Package rpc implements the streambus.v1 services with the same functions of package cli that the command line uses. It has no listener:
+// package admin serves it as gRPC, gRPC-Web and Connect, and admin/rest as JSON.
 //
-// Whatever a call does reaches brokers as Kafka requests of the user who made it (clients.go). So no rule, quota or limit has to be repeated
-// here, and nothing here decides who may do what, but for those calls that need a login (rpc.go).
+// Each call reaches the brokers as Kafka requests under the caller's principal (clients.go), so ACLs, quotas and limits are not repeated here.
+// Data that has no Kafka request is fetched from other nodes with the same RPCs (nodes.go).
 //
-// Read rpc.go first: what happens around each call. errors.go makes Kafka's errors of all others, pages.go cuts lists. Then there is a file for
-// each service; the streams of records are in records_read.go, records_produce.go and records_consume.go, and filter.go has their filter.
-// What Kafka has no request for is asked of other nodes by the same calls (nodes.go).
+// Read rpc.go first for what wraps each call. errors.go maps errors to Kafka's, and pages.go paginates. Each service has its own file; record
+// streams are in records_*.go, and their filter in filter.go.
 package rpc
 
 import (

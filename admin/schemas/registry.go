@@ -1,8 +1,7 @@
-// Package schemas reads what serializers of a schema registry have written, for the pages of the console: a zero, the id of a schema, and a value
-// that only this schema explains. It asks the registry of the configuration, remembers what that has answered, and gives up early: whoever looks at
-// a record sees its bytes in any case.
+// Package schemas decodes records in the schema registry wire format: a zero byte, a schema ID and the encoded value. It fetches schemas from
+// the configured registry and caches them. Timeouts are short, because the console can always show the raw bytes.
 //
-// Read registry.go first: how schemas are found and kept. avro.go and protobuf.go read values by them, and value.go says what these become.
+// Read registry.go first. avro.go and protobuf.go decode values into the types of value.go.
 package schemas
 
 import (

@@ -1,12 +1,11 @@
-// Package gateway lets one address stand for the whole cluster. Clients of a gateway listener are told of a single broker,
-// kafkaproto.GatewayID, that leads and coordinates everything. This package divides their requests among the nodes that really do, and joins
-// the answers.
+// Package gateway serves the whole cluster at one address. Clients of a gateway listener see one virtual broker, kafkaproto.GatewayID, as
+// every leader and coordinator. This package splits their requests among the real brokers and merges the responses.
 //
-// Each client connection has connections of its own to these nodes (link.go), on which a node knows the client's principal and address. So
-// ACLs, quotas, the audit log and the order of requests are as if the client had connected itself. The package checks no right, and never sends
-// a change twice: what a node did not answer gets an error on which clients try again.
+// Each client connection has its own upstream connections (link.go), which carry the client's principal and address. ACLs, quotas, auditing
+// and request order are therefore those of a direct connection. The package does no authorization and never retries a write: a missing
+// response becomes a retriable error.
 //
-// Package broker drives it. Read routes.go first, the table of what goes where; then fetch.go.
+// Package broker drives it. Read the routing table in routes.go first, then fetch.go.
 package gateway
 
 import (

@@ -1,7 +1,6 @@
-// Package assign says which member of a group gets which partitions. Its functions are pure: what they return depends on nothing but
-// their arguments, and for the same arguments it is what Apache Kafka's assignors return.
+// Package assign implements the server-side assignors. They are pure functions, and return the same assignments as Apache Kafka's.
 //
-// Read this file for what goes in and out, then uniform.go. uniform_mixed.go is for members that are subscribed to different topics. sticky.go is for the
+// Read this file for inputs and outputs, then uniform.go. uniform_mixed.go handles heterogeneous subscriptions, and sticky.go assigns the
 // tasks of streams groups.
 package assign
 

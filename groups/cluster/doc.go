@@ -1,5 +1,3 @@
-// Package cluster tells group coordinators what they have to know of the cluster: its topics, and the properties that groups have. Both are made of the
-// controller's metadata and this node's configuration, as immutable values.
-//
-// Called by whoever follows the metadata (package node), which publishes the result to all coordinators. Read topics.go.
+// Package cluster builds the immutable views of topics and group configs that group coordinators use, from the metadata image and the node's
+// configuration. Package node publishes them to all coordinators when the metadata changes. Read topics.go first.
 package cluster

@@ -1,16 +1,13 @@
-// Package consumer is a consumer group (KIP-848): its members, the target assignment that the coordinator makes for them, the steps in which they get
-// there, and the group's records in __consumer_offsets, in Kafka's own formats. A Group decides by calling the machine.Step that it is handed. It has no
-// goroutine, lock, clock, file or randomness, and knows nothing of committed offsets.
+// Package consumer implements consumer groups (KIP-848): members, the target assignment, reconciliation, and the group's records in
+// __consumer_offsets, in Kafka's formats. A Group reports its decisions to a machine.Step. It is pure, and does not handle committed offsets.
+// Package groups routes requests and timers to it.
 //
-// Driven by package groups, which finds the group that a request or a timer belongs to.
+// The group epoch increases when a member, subscription or topic changes. The assignment epoch is the group epoch for which the target was
+// computed. A member's epoch advances to it once the member has revoked the partitions that it lost.
 //
-// There are three epochs. The group's rises when a member, a subscription or a topic changes. The target's is that of the group for which it was made.
-// Each member has its own, which is the target's once it has given up what it had to.
+// It matches Kafka 4.4.0, with these exceptions. A new regular expression is resolved before the response unless there are very many topics. A
+// member, static or not, may rejoin with the same ID and epoch 0. A member's previous epoch is kept until its epoch changes. A tied assignor
+// vote goes to the first in group.consumer.assignors (Kafka uses hash map order).
 //
-// It does what Kafka 4.4.0 does, but for these: topics for a new regular expression are found at once, if there are not very many, and not after the
-// answer; a member that comes again with the same id and epoch 0 is taken back, also a static one; a member keeps its previous epoch until it has another
-// one; where two assignors have as many votes, the one that group.consumer.assignors names first wins (Kafka's order is that of a hash map).
-//
-// Read inputs.go for what members say and are told, membership.go for what is known of a group, then heartbeat.go: validate.go, patterns.go, target.go and
-// reconcile.go are its steps. records.go has what is written.
+// Read inputs.go, membership.go, then heartbeat.go, whose steps are validate.go, patterns.go, target.go and reconcile.go.
 package consumer

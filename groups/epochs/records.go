@@ -1,7 +1,6 @@
-// Package epochs has what consumer, share and streams groups have in common: members with epochs, and a target assignment that they move towards. It is
-// called by the packages of these kinds, decides nothing about members by itself, and keeps no state.
+// Package epochs has the stateless code that consumer, share and streams groups share: member epochs and target assignments.
 //
-// Read records.go for the records that they share, static.go and check.go for what members are refused for, and texts.go for what they say.
+// Read records.go for the common records, static.go and check.go for member validation, and texts.go for error messages.
 package epochs
 
 import (

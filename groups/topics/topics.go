@@ -1,5 +1,5 @@
-// Package topics is what groups know of a cluster's topics. Snapshot is an interface, because groups can't see the metadata that the cluster
-// keeps: whoever drives them makes one of it. The package has no state.
+// Package topics is the group coordinator's view of topic metadata. Snapshot is an interface because the group packages cannot import the
+// controller's image; groups/cluster implements it. The package has no state.
 package topics
 
 import (

@@ -1,5 +1,3 @@
-// Package arch holds the tests that keep the structure of StreamBus what docs/ARCHITECTURE.md says: who may import whom,
-// which packages are pure, that every package says what it is, that the API table and its files agree, which modules may be
-// used and where, and that files and functions stay readable. It has no code of its own; `go test` drives it. Read
-// layers_test.go first.
+// Package arch has the tests that enforce docs/ARCHITECTURE.md: import layers, pure packages, package comments, the API table, allowed
+// dependencies, and size limits. It has no other code. Read layers_test.go first.
 package arch

@@ -1,7 +1,5 @@
-// Package planted is how the tests of the simulator (package sim) show that it finds bugs: known ones are planted in production
-// code, behind the build tag "plantedbugs", and chosen one at a time. It never does anything by itself, and without the tag Is is
-// the constant false, so that nothing of a planted bug is in the program. Only sim's tests choose one; on.go and off.go hold
-// the switch. This file says what each bug is.
+// Package planted injects known bugs into production code, one at a time, to verify that the simulator detects them. Without the build tag
+// "plantedbugs", Is is constant false and the compiler removes them. This file lists the bugs; on.go and off.go hold the switch.
 package planted
 
 // Bug is a bug that can be planted.

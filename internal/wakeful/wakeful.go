@@ -1,17 +1,12 @@
-// Package wakeful restarts a program in a mode in which the monitor thread of Go's runtime never sleeps deeply. The
-// mains of programs that serve or measure call it before all else; it is nothing for a command that ends soon, and it
-// never changes what a program does.
+// Package wakeful re-executes a program so that the Go runtime's monitor thread (sysmon) never enters deep sleep. Servers and benchmarks call
+// it at the start of main. It does not change a program's behaviour.
 //
-// The monitor (sysmon in the runtime's proc.go) goes to sleep once nothing runs. The next system call wakes it, and it
-// then looks around every 20 µs for a millisecond: with a thousand lone requests a second that is half of a broker's
-// CPU and a fifth of a request's time. It is kept from that sleep by the runtime's setting schedtrace alone, which is
-// read at the start of a process and never again. It then looks every 10 ms, and more often only while system calls
-// block.
+// sysmon sleeps when the process is idle. The next system call wakes it, and it then polls every 20 µs for a millisecond. At a thousand
+// isolated requests per second, that is half of a broker's CPU and a fifth of its latency. Only the schedtrace setting, which is read once at
+// startup, prevents the sleep. sysmon then polls every 10 ms, and more often only while system calls block.
 //
-// The price: the trace. It is asked for every 2^31 ms of the machine's time, so a machine that has been up for 25 days
-// gets one line, beginning with SCHED, on standard error at the start and every 25 days after it.
-//
-// Read this file first: there is little else.
+// The side effect is a trace line every 2^31 ms of uptime: a machine that has been up for 25 days prints one line beginning with SCHED to
+// standard error at startup, and another every 25 days.
 package wakeful
 
 import "strings"

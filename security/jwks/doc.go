@@ -1,8 +1,7 @@
-// Package jwks checks the tokens of clients that log in by OAUTHBEARER: it has the keys of the issuer, from a URL or a file, and fetches them
-// anew when they get old or a token names one that it does not know.
+// Package jwks validates OAUTHBEARER tokens. It loads the issuer's keys from a URL or a file, and refreshes them when they expire or a token
+// has an unknown key ID. It verifies signatures locally and never uses token introspection.
 //
-// It is the impure part of security.OAuth, which does the login. It never asks the issuer about a token: the signature says enough. Package
-// node opens an Issuer for each listener that needs one.
+// It does the I/O for security.OAuth. Package node opens an Issuer for each listener that needs one.
 //
-// Read token.go for what makes a token good, and issuer.go for where the keys come from. unsigned.go is for tests of clients.
+// Read token.go for validation and issuer.go for key retrieval. unsigned.go accepts unsecured tokens, for testing clients.
 package jwks

@@ -1,8 +1,8 @@
-// Package nodes lets the nodes of a cluster know one another: all have the same secret, and prove it without sending it. A connection to
-// a cluster listener is also encrypted. What is proved is bound to the connection, so somebody in the middle can't pass the proof on.
+// Package nodes authenticates the nodes of a cluster to each other with a shared secret, which is never transmitted. Connections to the
+// cluster listener are also encrypted. Channel binding prevents an intermediary from relaying a proof.
 //
-// controller/quorum uses Gate for the cluster listener: it adds certificates and a Policy to Channel.
-// peer and broker use Caller and Called for connections to the brokers' listener.
+// controller/quorum uses Gate for the cluster listener: it adds certificates and a Policy to Channel. peer and broker use Caller and Called
+// for the inter-broker listener.
 //
 // Read secret.go for the file, proof.go for the messages, channel.go for the encrypted connection, then gate.go.
 package nodes

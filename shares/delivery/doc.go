@@ -1,11 +1,11 @@
-// Package delivery gives the records of one partition to the members of a share group, as a pure state machine: who has which record, for how long, and what
-// became of it. The leader of the partition drives it (package leader), reads the log for it, and has its state stored (package persister).
+// Package delivery is the state of one share partition as a pure state machine: acquisition locks and delivery states. Package leader drives
+// it and reads the log, and package persister stores its state.
 //
-// The records from start to end are in flight: before, all are done; from end on, nobody has had any. What is in flight is a list of spans, which are runs of
-// records of which the same is true. So the work depends on how many runs there are, not on how many records.
+// Records between the start and end offsets are in flight. Earlier ones are complete, and later ones were never acquired. In-flight records
+// are kept as spans of equal state, so the cost depends on the number of spans, not of records.
 //
-// An acknowledgement counts when it is stored. Until then nobody else gets the record, and if it can't be stored, the member still has it. One write is under way
-// at a time; what comes up meanwhile goes with the next.
+// An acknowledgement takes effect once it is persisted. Until then, and if the write fails, the member keeps the record. One write is in
+// flight at a time, and later changes are batched into the next.
 //
-// Read delivery.go for what there is, then take.go, acknowledge.go and store.go for a record's way.
+// Read delivery.go for the state, then take.go, acknowledge.go and store.go.
 package delivery

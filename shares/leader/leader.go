@@ -1,9 +1,8 @@
-// Package leader delivers the records of the partitions that this node leads to the members of share groups. Who gets what is decided by package delivery. This
-// package reads the log for it, has its state stored, and keeps its timers.
+// Package leader serves share group members from the partitions that this node leads. Package delivery decides which records are acquired;
+// this package reads the log, persists the state and runs the timers. Package broker calls it for requests, and the metadata watcher calls
+// Apply.
 //
-// Called by package broker for what members ask, and by whoever follows the metadata (Apply).
-//
-// Read leader.go for what can be asked, held.go for how a delivery is kept, then load.go, take.go and scan.go.
+// Read leader.go for the API, held.go for the state of a share partition, then load.go, take.go and scan.go.
 package leader
 
 import (

@@ -1,7 +1,6 @@
-// Package letters writes the dead letters of share groups (KIP-1191): one for each record that a member rejected, or that was delivered too often. They go to the topic
-// that the group names, on whatever node.
-//
-// Package leader calls Send. What can't be written after some tries is logged and given up, as in Kafka.
+// Package letters writes the dead-letter queue of share groups (KIP-1191): one record for each that was rejected or reached the delivery
+// limit, to the group's configured topic. Package leader calls Send. As in Kafka, a write that still fails after retries is logged and
+// dropped.
 //
 // Read letters.go, then produce.go.
 package letters

@@ -1,10 +1,9 @@
-// Package persister takes questions to share coordinators, wherever they are, and messages of group coordinators, too. It decides nothing, and keeps no state
-// but what is on its way.
+// Package persister routes requests to local or remote share coordinators. Its only state is the requests in flight.
 //
-// Leaders of partitions ask it to store what members have done (Ask), package shard drives it for coordinators (Deliver), and package broker for requests of
-// other nodes (Serve).
+// Partition leaders use it to persist delivery state (Ask), package shard for messages of group coordinators (Deliver), and package broker for
+// requests from other nodes (Serve).
 //
-// Read persister.go for who is asked and how often, wire.go for the requests between nodes, then courier.go.
+// Read persister.go for routing and retries, wire.go for the inter-broker requests, then courier.go.
 package persister
 
 import (

@@ -1,7 +1,6 @@
-// Package disk works on the directories of a stopped Apache Kafka. Import makes data directories beside them, with hard links to the
-// segments. Open finds those for a node that starts, and keeps Kafka out. Back gives Kafka the records that came since. Finish removes
-// Kafka's files.
+// Package disk imports the log directories of a stopped Apache Kafka broker. Import creates data directories beside them, with hard links to
+// the segments. Open finds those at startup and locks Kafka out. Back exports newer records for a rollback. Finish deletes Kafka's files.
 //
-// Import changes nothing of Kafka's, and nothing here writes into a file that Kafka has made, because the node reads the same inode. The
-// commands under `streambus import` and package node drive it. Read import.go first; ../docs/format/README.md has the files.
+// Import does not modify Kafka's directories, and nothing here writes to a file that Kafka created, because the node reads the same inode.
+// `streambus import` and package node drive it. Read import.go first; ../docs/format/README.md describes the files.
 package disk

@@ -1,6 +1,5 @@
-// Package kafkatest makes the bytes of Apache Kafka's files for tests that need many directories, or broken ones. That Kafka itself writes
-// the same is what compat-tests shows. It starts no Kafka and checks nothing. The tests of takeover, takeover/disk and node use it;
-// start reading at Files.
+// Package kafkatest generates Apache Kafka's on-disk files, for tests that need many or corrupt directories. It starts no broker; compat-tests
+// covers files written by Kafka itself. Start reading at Files.
 package kafkatest
 
 import (

@@ -1,7 +1,7 @@
-// Package history keeps figures of a node in memory, for charts that work without Prometheus: an hour in steps of 5 s, and a day in minutes. It has
-// room for MostSeries series, which take 16 MiB when all are there. What is kept for longer belongs into Prometheus.
+// Package history keeps a node's recent metrics in memory, for charts without Prometheus: one hour at 5 s resolution, and one day at one
+// minute. It holds up to MostSeries series, in 16 MiB.
 //
-// Package telemetry adds a sample every Step. The console and the API read: Store.Names tells what there is, Store.Read returns points.
+// Package telemetry adds a sample every Step. The console and the API call Store.Names and Store.Read.
 package history
 
 import (

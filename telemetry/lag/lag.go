@@ -1,9 +1,8 @@
-// Package lag finds out how far the groups that this node coordinates are behind: in records, and in time, which is the age of the first record
-// that a group has not read. Whenever a sample is taken, which is every 5 s, the Sampler asks the node's group coordinators for committed offsets, and the leaders of these
-// partitions for their ends: the node's own partitions directly, others by one ListOffsets request to each node, with a tagged field for
-// the unread records (kafkaproto.TagUnreadFrom). It keeps nothing but the last Sample, which package telemetry turns into metrics.
+// Package lag measures the consumer lag of the groups that this node coordinates, in records and as the age of the first unread record. Every
+// 5 s, the Sampler reads the committed offsets and the partitions' end offsets: local ones directly, and others with one ListOffsets request
+// per leader (with the tagged field kafkaproto.TagUnreadFrom). It keeps only the last Sample, which package telemetry exports.
 //
-// Read sampler.go first; ask.go has the question to the leaders.
+// Read sampler.go first; ask.go sends the requests.
 package lag
 
 import (

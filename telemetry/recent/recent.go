@@ -1,6 +1,5 @@
-// Package recent keeps the last lines of a node's log in memory, for the bundle of the support: the node may write its log to a place that nobody
-// finds again. It never writes a file, and changes nothing of the log itself. Package node puts a Handler in front of its logger's, and the admin
-// API reads Lines.
+// Package recent keeps a node's latest log lines in memory for support bundles. It writes no files and does not alter the log. Package node
+// wraps its log handler in a Handler, and the admin API reads Lines.
 package recent
 
 import (

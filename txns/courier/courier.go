@@ -1,11 +1,10 @@
-// Package courier carries what the coordinators of transactions and the leaders of partitions have to tell each other, between nodes and
-// within one: the markers that end transactions, and the question whether a partition belongs to an open transaction. It decides
-// nothing about a transaction, and keeps no state but what is on its way.
+// Package courier sends transaction markers and partition verification requests between transaction coordinators and partition leaders, local
+// or remote. Its only state is the requests in flight.
 //
-// package shard drives it for coordinators (Deliver), package partition for the first batch of each transaction (Verify), and package
-// broker for requests of other nodes (WriteMarkers, AddPartitions).
+// Package shard calls Deliver for coordinators, package partition calls Verify for a transaction's first batch, and package broker calls
+// WriteMarkers and AddPartitions for requests from other nodes.
 //
-// Read courier.go for who is asked, then outbox.go, markers.go, questions.go, and serve.go for the answering side.
+// Read courier.go for routing, then outbox.go, markers.go, questions.go, and serve.go for the receiving side.
 package courier
 
 import (

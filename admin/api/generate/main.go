@@ -1,7 +1,7 @@
-// Command generate makes the Go code of the admin API out of its .proto files, and notes every field with its number and type in
-// fields.txt. `make proto` runs it; it needs neither protoc nor a network. With -check, for `make check`, it writes nothing and fails if
-// something is stale. It refuses to take away, renumber or retype a field that fields.txt has, because clients have it built in: who has to
-// do so all the same, before a release, takes the line out by hand. Package api embeds fields.txt, which also has the comments.
+// Command generate compiles the admin API's .proto files to Go, and records each field's number, type and comment in fields.txt, which package
+// api embeds. `make proto` runs it; it needs neither protoc nor a network. With -check it fails if generated files are stale.
+//
+// It rejects removing, renumbering or retyping a recorded field, because that breaks clients. To change an unreleased field, delete its line.
 package main
 
 import (
