@@ -75,7 +75,7 @@ type Stuck struct {
 // is empty.
 func Plan(c Cluster, last Goal) ([]Move, []Stuck) {
 	s := newState(c)
-	for range mostPasses {
+	for range maxPasses {
 		s.changed, s.stuck = false, nil
 		for _, step := range []struct {
 			goal Goal
@@ -102,8 +102,8 @@ func Leaders(c Cluster) []Move {
 	return s.moves()
 }
 
-// mostPasses is how often all goals are looked at. What a later goal moves may make room for an earlier one. Two or three passes are usual.
-const mostPasses = 20
+// maxPasses is how often all goals are looked at. What a later goal moves may make room for an earlier one. Two or three passes are usual.
+const maxPasses = 20
 
 // compareMoves is the order in which moves begin.
 func compareMoves(a, b Move) int {

@@ -106,8 +106,8 @@ func (l *offsetListing) partition(topic string, p *kmsg.ListOffsetsRequestTopicP
 	return out
 }
 
-// mostUnread limits the groups for which one request can ask of a partition what is unread.
-const mostUnread = 10_000
+// maxUnread limits the groups for which one request can ask of a partition what is unread.
+const maxUnread = 10_000
 
 // tellUnread adds what lies between the offsets that the request names and the end.
 func tellUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
@@ -117,7 +117,7 @@ func tellUnread(part *partition.Partition, p *kmsg.ListOffsetsRequestTopicPartit
 			asked = kafkaproto.Int64s(value)
 		}
 	})
-	if len(asked) == 0 || len(asked) > 2*mostUnread {
+	if len(asked) == 0 || len(asked) > 2*maxUnread {
 		return
 	}
 	answer := make([]byte, 0, 8*len(asked))

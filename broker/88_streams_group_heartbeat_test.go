@@ -165,7 +165,7 @@ func TestOldFailuresToCreateTopicsAreForgotten(t *testing.T) {
 		_, failures = c.begin(topics, now)
 		return failures
 	}
-	for i := range mostFailures {
+	for i := range maxFailures {
 		fail(fmt.Sprint("t", i))
 	}
 	now = now.Add(time.Second)

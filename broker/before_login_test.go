@@ -33,11 +33,11 @@ func TestRequestsThatStrangersBeginHoldNobodyUp(t *testing.T) {
 	ready := b.dial()
 	ready.logIn("alice")
 	const size = 500_000
-	for range 5 + strangersBytes/size {
+	for range 5 + unauthenticatedBytes/size {
 		c := b.dial()
 		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
 	}
-	eventually(t, "their memory is used up", func() bool { return b.server.strangersMemory.waiters.Load() > 0 })
+	eventually(t, "their memory is used up", func() bool { return b.server.unauthenticatedMemory.waiters.Load() > 0 })
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	b.dial().logIn("bob")
 	if held := b.server.Stats().HeldBytes; held != 0 {

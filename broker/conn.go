@@ -29,7 +29,7 @@ import (
 // only: that is what keeps answers in order behind a fetch that waits.
 type conn struct {
 	peer
-	entrance
+	listenerSecurity
 	s      *Server
 	nc     net.Conn
 	raw    syscall.RawConn // of the socket; nil where there is no descriptor
@@ -391,11 +391,11 @@ func (c *conn) logClose(reason error) {
 	if c.s.events.ConnectionFailed != nil {
 		c.s.events.ConnectionFailed(c.listener, reason)
 	}
-	_, stranger := errors.AsType[strangerError](reason)
+	_, unauthenticated := errors.AsType[unauthenticatedError](reason)
 	if c.loginUntil.Load() != 0 { // anybody can do that as often as he likes
-		stranger = true
+		unauthenticated = true
 	}
-	if stranger && !c.s.strangers.mayLog(mistakeOf(c.ip, reason), c.s.env.Clock.Now()) {
+	if unauthenticated && !c.s.unauthenticatedClients.mayLog(mistakeOf(c.ip, reason), c.s.env.Clock.Now()) {
 		return
 	}
 	c.s.log.Warn("connection closed", "peer", c.remote, "listener", c.listener, "client", c.software,
@@ -410,7 +410,7 @@ func (c *conn) finish() {
 	}
 	c.close(errPeerClosed)
 	c.s.memory.requests.endOverdraft(c)
-	c.s.strangersMemory.endOverdraft(c)
+	c.s.unauthenticatedMemory.endOverdraft(c)
 	c.s.memory.gateway.endOverdraft(c)
 	if c.gateway != nil {
 		c.gateway.Close()

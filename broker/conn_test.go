@@ -235,7 +235,7 @@ func TestBadFramesCloseTheConnectionWithOneLogLine(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			before := len(b.logged.lines())
-			b.forgetStrangers()
+			b.forgetUnauthenticated()
 			c := b.dial()
 			c.sendRaw(test.send)
 			c.mustBeClosed()

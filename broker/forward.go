@@ -101,7 +101,7 @@ func newGatewayClient(c *conn) *gateway.Client {
 		SendsPipes: c.raw != nil && c.tls == nil,
 		Dial: func(node int32, fetches bool) (net.Conn, error) {
 			nc, err := c.options.Gateway.Dial(node, who, fetches)
-			if err != nil && s.strangers.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
+			if err != nil && s.unauthenticatedClients.mayLog(fmt.Sprint(nodeName, node), s.env.Clock.Now()) {
 				s.log.Warn("the gateway can't reach a node", "listener", c.listener, "node", node, "error", err)
 			}
 			return nc, err

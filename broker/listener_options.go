@@ -25,8 +25,8 @@ type ListenerOptions struct {
 
 var plaintextOptions ListenerOptions
 
-// entrance is how a client comes in to a connection: by TLS, and by logging in. But for loginUntil and credentials it is the reader's own.
-type entrance struct {
+// listenerSecurity is how a client comes in to a connection: by TLS, and by logging in. But for loginUntil and credentials it is the reader's own.
+type listenerSecurity struct {
 	options     *ListenerOptions
 	tls         *tls.Conn // conn.nc, if the listener has TLS
 	gate        int64     // see login.go
@@ -37,15 +37,15 @@ type entrance struct {
 	credentials credentials
 }
 
-// entrances are a server's options for all listeners.
-type entrances struct {
-	listenerOptions map[string]*ListenerOptions
-	nodeLogin       *LoginMechanism
-	onlyNodesAct    bool // requests that only nodes send need a nodeLogin
-	audit           *audit.Log
-	checkListeners  func(next *config.Config) error
-	strangers       strangers
-	strangersMemory memory // of long requests before a login: they must not hold up clients that have logged in
+// securityByListener are a server's options for all listeners.
+type securityByListener struct {
+	listenerOptions        map[string]*ListenerOptions
+	nodeLogin              *LoginMechanism
+	onlyNodesAct           bool // requests that only nodes send need a nodeLogin
+	audit                  *audit.Log
+	checkListeners         func(next *config.Config) error
+	unauthenticatedClients unauthenticatedClients
+	unauthenticatedMemory  memory // of long requests before a login: they must not hold up clients that have logged in
 
 	links Links // where a standby sends its clients
 }

@@ -61,7 +61,7 @@ const minReloginInterval = time.Second
 func (c *conn) needLogin() {
 	c.login.needed = true
 	c.gate = math.MinInt64
-	c.in.mostBytes = int32(min(c.s.config.Int64("sasl.server.max.receive.size"), int64(c.s.limits.frameBytes)))
+	c.in.bytesLimit = int32(min(c.s.config.Int64("sasl.server.max.receive.size"), int64(c.s.limits.frameBytes)))
 }
 
 // passGate looks at a frame of a client that is not logged in, or not any more. If it returns false, the frame is done with, and
@@ -87,7 +87,7 @@ func (c *conn) passGate(f *frame) (pass, goOn bool) {
 	if row := c.s.api(key); row != nil {
 		what = row.name
 	}
-	c.reject(strangerError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
+	c.reject(unauthenticatedError{fmt.Errorf("the client sent %s before SASL authentication: its security.protocol must be SASL_PLAINTEXT or SASL_SSL", what)})
 	return false, false
 }
 
@@ -109,7 +109,7 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 		return kafkaproto.ErrIllegalSaslState
 	}
 	if c.login.running != nil {
-		c.login.failed = strangerError{errTwoLogins}
+		c.login.failed = unauthenticatedError{errTwoLogins}
 		return kafkaproto.ErrIllegalSaslState
 	}
 	if c.login.mechanism != nil {
@@ -165,7 +165,7 @@ func (c *conn) loggedIn(by *LoginMechanism, l *security.Login) (lifetime time.Du
 		c.gate = now.Add(lifetime).UnixNano()
 	}
 	c.loginUntil.Store(0)
-	c.in.mostBytes = c.s.limits.frameBytes
+	c.in.bytesLimit = c.s.limits.frameBytes
 	c.noteLogin(by.Name, nil)
 	return lifetime
 }
@@ -180,7 +180,7 @@ func (c *conn) failLogin(err error) (text string) {
 	c.noteLogin(name, err)
 	text = security.LoginErrorText(err, name, c.login.mechanism != nil)
 	c.login.running = nil
-	c.login.failed = strangerError{fmt.Errorf("SASL authentication failed: %w", err)}
+	c.login.failed = unauthenticatedError{fmt.Errorf("SASL authentication failed: %w", err)}
 	c.s.pause(c.s.config.Duration("connection.failed.authentication.delay.ms"))
 	return text
 }

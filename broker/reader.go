@@ -19,21 +19,21 @@ type frameReader struct {
 	// largest is the size of the largest frame that has arrived as a whole. The next frame gets so much memory at once. If it says that
 	// it is larger, its memory grows as its bytes arrive, because a client can claim any size.
 	largest int
-	// mostBytes is the largest frame that is read.
-	mostBytes int32
+	// bytesLimit is the largest frame that is read.
+	bytesLimit int32
 }
 
 const (
 	readBufferBytes = 8 << 10
 	// frameStep is the memory that the first frame of a connection gets at once, however large it says it is.
 	frameStep = 128 << 10
-	// strangerStep is the same before the client has logged in, since anybody can begin requests and say no more. So much is not counted:
+	// unauthenticatedStep is the same before the client has logged in, since anybody can begin requests and say no more. So much is not counted:
 	// whoever has a short login need not wait for others.
-	strangerStep = 4 << 10
+	unauthenticatedStep = 4 << 10
 )
 
 func (fr *frameReader) init(c *conn) {
-	*fr = frameReader{c: c, buf: make([]byte, readBufferBytes), mostBytes: c.s.limits.frameBytes}
+	*fr = frameReader{c: c, buf: make([]byte, readBufferBytes), bytesLimit: c.s.limits.frameBytes}
 }
 
 // Read returns the bytes in the buffer first, then those of the connection.
@@ -96,10 +96,10 @@ func (fr *frameReader) next() (*frame, error) {
 	c := fr.c
 	if !c.requested {
 		if what := foreignProtocol(fr.buf[fr.r:fr.w]); what != "" {
-			return nil, strangerError{otherProtocol(what)}
+			return nil, unauthenticatedError{otherProtocol(what)}
 		}
 	}
-	size, err := kafkaproto.ReadFrameSize(fr, fr.mostBytes)
+	size, err := kafkaproto.ReadFrameSize(fr, fr.bytesLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	step := min(size, max(frameStep, fr.largest))
 	counted := int64(step)
 	if c.loginUntil.Load() != 0 {
-		m, step, counted = &c.s.strangersMemory, min(size, strangerStep), 0
+		m, step, counted = &c.s.unauthenticatedMemory, min(size, unauthenticatedStep), 0
 	}
 	f := &frame{memory: m}
 	f.refs.Store(1)

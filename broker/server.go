@@ -119,7 +119,7 @@ type Server struct {
 	log        *slog.Logger
 	liveness   Liveness
 	authorizer authorizer // nil: everybody may do everything
-	entrances
+	securityByListener
 	nodeCalls
 
 	quotas        *quotaUse
@@ -181,8 +181,8 @@ type limits struct {
 	traced         uint64        // trace.sample.ratio, as chosen needs it
 }
 
-// strangersBytes limits the memory of requests before authentication.
-const strangersBytes = 32 << 20
+// unauthenticatedBytes limits the memory of requests before authentication.
+const unauthenticatedBytes = 32 << 20
 
 func readLimits(c *config.Config, budget resources.Memory) limits {
 	l := limits{
@@ -209,12 +209,12 @@ func NewServer(o Options) *Server {
 	s := &Server{
 		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
-		entrances:     entrances{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
-		quotas:        newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
-		limits:        readLimits(o.Config, budget),
-		crowd:         taskpool.Pool{Background: true},
-		producerIDs:   newProducerIDs(),
-		clientMetrics: clientmetrics.NewManager(),
+		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
+		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
+		limits:             readLimits(o.Config, budget),
+		crowd:              taskpool.Pool{Background: true},
+		producerIDs:        newProducerIDs(),
+		clientMetrics:      clientmetrics.NewManager(),
 		connections: connections{
 			listeners:   map[net.Listener]string{},
 			conns:       map[*conn]struct{}{},
@@ -234,7 +234,7 @@ func NewServer(o Options) *Server {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.memory.requests.limit = s.limits.heldBytes
 	s.memory.requests.priority = &memory{limit: s.limits.heldBytes / 8}
-	s.strangersMemory.limit = min(strangersBytes, budget.Requests()/8)
+	s.unauthenticatedMemory.limit = min(unauthenticatedBytes, budget.Requests()/8)
 	s.memory.responses.clients = responsePool{limit: budget.ClientResponses(), maxSpans: maxClientSpans}
 	s.memory.responses.replicas = responsePool{limit: budget.ReplicaResponses(), maxSpans: maxReplicaSpans}
 	s.memory.gateway.limit = s.limits.heldBytes

@@ -14,8 +14,8 @@ import (
 	"github.com/streambus/streambus/security/audit"
 )
 
-// mostFailures is how many topics that could not be created are remembered.
-const mostFailures = 1000
+// maxFailures is how many topics that could not be created are remembered.
+const maxFailures = 1000
 
 // internalCreations are the internal topics of Kafka Streams applications that this broker creates.
 type internalCreations struct {
@@ -131,7 +131,7 @@ func (c *internalCreations) end(topics []controller.CreateTopic, refused map[str
 	defer c.mu.Unlock()
 	for _, t := range topics {
 		delete(c.running, t.Name)
-		if err := refused[t.Name]; err != nil && len(c.failed) < mostFailures {
+		if err := refused[t.Name]; err != nil && len(c.failed) < maxFailures {
 			text := err.Error()
 			if message := kafkaproto.Message(err); message != nil {
 				text = *message

@@ -64,7 +64,7 @@ func (c *conn) handshake() bool {
 		name, err := c.options.nameOf(shown[0])
 		if err != nil {
 			noteAuthentication(c, certificateMechanism, security.WithUser(err, shown[0].Subject.String()))
-			c.close(strangerError{err})
+			c.close(unauthenticatedError{err})
 			return false
 		}
 		user := security.User(name)
@@ -75,11 +75,11 @@ func (c *conn) handshake() bool {
 	return true
 }
 
-// strangerError says that a client does not speak what the listener does, or that both sides don't trust each other. Such clients try again
+// unauthenticatedError says that a client does not speak what the listener does, or that both sides don't trust each other. Such clients try again
 // and again, so the log has it once in a while for each address.
-type strangerError struct{ error }
+type unauthenticatedError struct{ error }
 
-func (e strangerError) Unwrap() error { return e.error }
+func (e unauthenticatedError) Unwrap() error { return e.error }
 
 // handshakeError explains a failed handshake.
 func handshakeError(err error) error {
@@ -96,11 +96,11 @@ func handshakeError(err error) error {
 		if what == "" {
 			what = "neither TLS nor the Kafka protocol"
 		}
-		return strangerError{fmt.Errorf("this listener requires TLS, but received %s", what)}
+		return unauthenticatedError{fmt.Errorf("this listener requires TLS, but received %s", what)}
 	case errors.As(err, &alert) || strings.HasPrefix(err.Error(), "remote error"):
-		return strangerError{fmt.Errorf("the client aborted the TLS handshake, perhaps because it does not trust the listener's certificate: %w", err)}
+		return unauthenticatedError{fmt.Errorf("the client aborted the TLS handshake, perhaps because it does not trust the listener's certificate: %w", err)}
 	}
-	return strangerError{fmt.Errorf("TLS handshake failed: %w", err)}
+	return unauthenticatedError{fmt.Errorf("TLS handshake failed: %w", err)}
 }
 
 // closeWrite ends the stream for the client, who may still send.

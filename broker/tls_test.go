@@ -75,7 +75,7 @@ func TestWhatIsNotTLSIsClosedWithoutAWordAndExplainedOnce(t *testing.T) {
 		if lines := b.logged.lines(); len(lines) != 1 || !strings.Contains(lines[0], row.want) {
 			t.Errorf("logged %q", lines)
 		}
-		clock.Advance(strangerInterval)
+		clock.Advance(unauthenticatedInterval)
 		c := b.raw()
 		c.sendRaw([]byte(row.bytes))
 		c.mustBeClosed()
@@ -123,7 +123,7 @@ func TestFailedHandshakesSayWhoRefusesWhom(t *testing.T) {
 		{func(c *tls.Config) { c.Certificates = nil }, "client didn't provide a certificate"},
 		{func(c *tls.Config) { c.InsecureSkipVerify, c.RootCAs = false, nil }, "perhaps because it does not trust the listener's certificate"},
 	} {
-		b.forgetStrangers()
+		b.forgetUnauthenticated()
 		handshake(row.change)
 		eventually(t, row.want, func() bool { return strings.Contains(strings.Join(b.logged.lines(), "\n"), row.want) })
 		eventually(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
@@ -180,9 +180,9 @@ func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	}
 }
 
-// forgetStrangers lets the log have a line about the tests' address again.
-func (b *testBroker) forgetStrangers() {
-	b.server.strangers.mu.Lock()
-	defer b.server.strangers.mu.Unlock()
-	b.server.strangers.logged = nil
+// forgetUnauthenticated lets the log have a line about the tests' address again.
+func (b *testBroker) forgetUnauthenticated() {
+	b.server.unauthenticatedClients.mu.Lock()
+	defer b.server.unauthenticatedClients.mu.Unlock()
+	b.server.unauthenticatedClients.logged = nil
 }

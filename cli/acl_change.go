@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// mostACLs is how many ACLs one request changes. Kafka takes no more than 10,000.
-const mostACLs = 1000
+// maxACLs is how many ACLs one request changes. Kafka takes no more than 10,000.
+const maxACLs = 1000
 
 // AddACLs adds the ACLs of a selection that do not exist yet (CreateAcls, key 30). If some fail, it returns the others and an error that
 // joins the reasons.
@@ -41,7 +41,7 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 		}
 	}
 	var errs []error
-	for some := range slices.Chunk(missing, mostACLs) {
+	for some := range slices.Chunk(missing, maxACLs) {
 		added, err := createACLs(ctx, client, some)
 		changes, errs = append(changes, added...), append(errs, err)
 	}
@@ -123,7 +123,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
 	var errs []error
-	for some := range slices.Chunk(found, mostACLs) {
+	for some := range slices.Chunk(found, maxACLs) {
 		removed, err := deleteACLs(ctx, client, some)
 		changes, errs = append(changes, removed...), append(errs, err)
 	}

@@ -223,7 +223,7 @@ func (c *ClusterDescription) judge(minISR map[string]int) {
 	for i := range c.Troubled {
 		p := &c.Troubled[i]
 		p.MinISR = minISR[p.Topic]
-		p.Troubles = p.troubles()
+		p.Troubles = p.problems()
 		for _, t := range p.Troubles {
 			*c.Totals.of(t)++
 		}
@@ -274,14 +274,14 @@ func (c *ClusterDescription) count(topic string, p *kmsg.MetadataResponseTopicPa
 	}
 	c.Totals.Partitions++
 	c.Totals.Replicas += len(p.Replicas)
-	troubled := TroubledPartition{Topic: topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
-	if len(troubled.troubles()) > 0 {
-		c.Troubled = append(c.Troubled, troubled)
+	unhealthy := TroubledPartition{Topic: topic, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR}
+	if len(unhealthy.problems()) > 0 {
+		c.Troubled = append(c.Troubled, unhealthy)
 	}
 }
 
-func (t *ClusterTotals) of(trouble string) *int {
-	switch trouble {
+func (t *ClusterTotals) of(problem string) *int {
+	switch problem {
 	case withoutLeader:
 		return &t.Leaderless
 	case underMinISR:
@@ -292,8 +292,8 @@ func (t *ClusterTotals) of(trouble string) *int {
 	return &t.NotPreferred
 }
 
-// troubles lists the problems of a partition. If min.insync.replicas is above the number of replicas, all of them are enough, as in Kafka.
-func (p *TroubledPartition) troubles() []string {
+// problems lists the problems of a partition. If min.insync.replicas is above the number of replicas, all of them are enough, as in Kafka.
+func (p *TroubledPartition) problems() []string {
 	var list []string
 	if p.Leader < 0 {
 		list = append(list, withoutLeader)

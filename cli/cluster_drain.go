@@ -58,10 +58,10 @@ func (d *Drained) WriteTable(w io.Writer) error {
 
 // some names the first of many things.
 func some(names []string) string {
-	if len(names) <= mostNamed {
+	if len(names) <= maxNamed {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:mostNamed], ", "), len(names)-mostNamed)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
 }
 
 // Drain moves all replicas, or only the leaderships, away from a broker, and waits for that. The broker stays drained until Undrain: the cluster

@@ -67,7 +67,7 @@ func (c *ClusterDescription) writeMoves(w io.Writer) error {
 	fmt.Fprintln(w)
 	t := NewTableWriter(w, "MOVING", "TO", "WAITS-FOR")
 	for i, m := range c.Moves {
-		if i == mostNamed && !c.whatToShow.Partitions {
+		if i == maxNamed && !c.whatToShow.Partitions {
 			t.Row(fmt.Sprintf("%d more", len(c.Moves)-i), "-", "--partitions lists all")
 			break
 		}

@@ -43,8 +43,8 @@ type QuorumMember struct {
 
 const describeQuorumKey = 55
 
-// mostQuorumAsked limits how many brokers are asked for the quorum. Each one forwards the request to the leader, or waits if there is none.
-const mostQuorumAsked = 3
+// maxQuorumAsked limits how many brokers are asked for the quorum. Each one forwards the request to the leader, or waits if there is none.
+const maxQuorumAsked = 3
 
 // describeQuorum asks a few brokers at once and returns the first good answer (DescribeQuorum, key 55). If all fail, it prefers
 // an error that a broker answered to a timeout.
@@ -53,7 +53,7 @@ func describeQuorum(ctx context.Context, client *kgo.Client, brokers []int32) (*
 		q   *QuorumDescription
 		err error
 	}
-	brokers = brokers[:min(len(brokers), mostQuorumAsked)]
+	brokers = brokers[:min(len(brokers), maxQuorumAsked)]
 	answers := make(chan told, len(brokers))
 	for _, id := range brokers {
 		go func() {

@@ -23,13 +23,13 @@ func (c *ClusterDescription) WriteTable(w io.Writer) error {
 		size = FormatBytes(n.Bytes)
 	}
 	t.Row("partitions", fmt.Sprintf("%d, %d replicas, %s", n.Partitions, n.Replicas, size))
-	for _, trouble := range Troubles {
-		t.Row(trouble, *n.of(trouble))
+	for _, problem := range Troubles {
+		t.Row(problem, *n.of(problem))
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, write := range []func(io.Writer) error{c.writeQuorum, c.writeNodes, c.writeMoves, c.writeTroubled} {
+	for _, write := range []func(io.Writer) error{c.writeQuorum, c.writeNodes, c.writeMoves, c.writeUnhealthy} {
 		if err := write(w); err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func (c *ClusterDescription) writeNodes(w io.Writer) error {
 	return t.Flush()
 }
 
-func (c *ClusterDescription) writeTroubled(w io.Writer) error {
+func (c *ClusterDescription) writeUnhealthy(w io.Writer) error {
 	if !c.whatToShow.Partitions {
 		return nil
 	}

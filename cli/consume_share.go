@@ -40,7 +40,7 @@ func ReadAsSharer(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 // after some deliveries, whether anybody has looked at it or not.
 func (s *sharer) join(ctx context.Context, t Target) error {
 	opts := []kgo.Opt{kgo.ShareGroup(s.o.Group), kgo.ConsumeTopics(s.o.Topics...), kgo.FetchMaxWait(500 * time.Millisecond), kgo.ShareAckCallback(s.acknowledged)}
-	if s.most = mostShared; s.o.Count > 0 {
+	if s.most = maxShared; s.o.Count > 0 {
 		s.most = min(s.most, s.o.Count-s.summary.Records)
 		opts = append(opts, kgo.ShareMaxRecords(int32(s.most)), kgo.ShareMaxRecordsStrict())
 	}
@@ -79,8 +79,8 @@ func (s *sharer) acknowledged(_ *kgo.Client, results kgo.ShareAckResults) {
 	}
 }
 
-// mostShared is how many records are printed before they are acknowledged.
-const mostShared int64 = 500
+// maxShared is how many records are printed before they are acknowledged.
+const maxShared int64 = 500
 
 func (s *sharer) run(ctx context.Context) error {
 	for s.o.Count == 0 || s.o.Count-s.summary.Records >= s.most && !s.finished() {

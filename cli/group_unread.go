@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// mostUnread is for how many groups a broker says what they have not read of one partition.
-const mostUnread = 10_000
+// maxUnread is for how many groups a broker says what they have not read of one partition.
+const maxUnread = 10_000
 
 // countUnread corrects the lag of groups. A difference of offsets counts markers of transactions too, which no consumer reads: it would never
 // reach 0 behind a transaction. The leaders of StreamBus know better (kafkaproto.TagUnreadFrom). Apache Kafka ignores the question, and where
@@ -21,7 +21,7 @@ func countUnread(ctx context.Context, client *kgo.Client, groups GroupDescriptio
 		for j := range groups[i].Partitions {
 			p := &groups[i].Partitions[j]
 			key := topicPartition{p.Topic, p.Partition}
-			if groups[i].Type != shareGroupType && p.Lag != nil && *p.Lag > 0 && len(behind[key]) < mostUnread {
+			if groups[i].Type != shareGroupType && p.Lag != nil && *p.Lag > 0 && len(behind[key]) < maxUnread {
 				behind[key] = append(behind[key], p)
 			}
 		}

@@ -61,8 +61,8 @@ func (b *GivenBack) WriteTable(w io.Writer) error {
 
 const (
 	backPoll = 200 * time.Millisecond
-	// backPatience is how long replicas may differ without any of them moving.
-	backPatience = time.Minute
+	// rollbackTimeout is how long replicas may differ without any of them moving.
+	rollbackTimeout = time.Minute
 )
 
 type goingBack struct {
@@ -192,7 +192,7 @@ func (g *goingBack) doStep(ctx context.Context, step string) error {
 			return nil
 		case working || behind != last:
 			last, since = behind, time.Now()
-		case time.Since(since) > backPatience:
+		case time.Since(since) > rollbackTimeout:
 			return errors.New(behind)
 		}
 	}
@@ -223,7 +223,7 @@ func differingReplicas(states map[int32]BackState) string {
 
 // awaitEnd waits until no broker answers: their locks and ports are free for Kafka then.
 func (g *goingBack) awaitEnd(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, backPatience)
+	ctx, cancel := context.WithTimeout(ctx, rollbackTimeout)
 	defer cancel()
 	_, running := askEach(g.Brokers, func(id int32) (any, error) {
 		for ; ; time.Sleep(backPoll) {

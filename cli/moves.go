@@ -33,7 +33,7 @@ const DefaultMoves = 5
 const (
 	movePoll    = 500 * time.Millisecond
 	moveHangs   = time.Minute
-	mostNamed   = 10 // partitions in one message
+	maxNamed    = 10 // partitions in one message
 	moveStarted = "moving"
 	moveWaits   = "not begun"
 	moveDone    = "done"
@@ -302,7 +302,7 @@ func (m *mover) sayWhatHangs(topics kadm.TopicDetails, going []*PartitionMove) {
 	if m.o.Say == nil {
 		return
 	}
-	for _, p := range going[:min(len(going), mostNamed)] {
+	for _, p := range going[:min(len(going), maxNamed)] {
 		d := topics[p.Topic].Partitions[p.Partition]
 		why := "its new replicas are not in sync yet"
 		if d.Leader < 0 {

@@ -20,7 +20,7 @@ var scramMechanisms = map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.Scram
 // Limits of the iterations that brokers accept. The lower one is Kafka's default.
 const (
 	leastIterations = 4096
-	mostIterations  = 16384
+	maxIterations   = 16384
 )
 
 // Credential says that a user has a password for a mechanism. Nobody can read the password.
@@ -204,8 +204,8 @@ func (o *PasswordOptions) check() error {
 	if o.User == "" {
 		return usagef("the user name is empty")
 	}
-	if o.Iterations != 0 && (o.Iterations < leastIterations || o.Iterations > mostIterations) {
-		return usagef("%d iterations: must be between %d and %d", o.Iterations, leastIterations, mostIterations)
+	if o.Iterations != 0 && (o.Iterations < leastIterations || o.Iterations > maxIterations) {
+		return usagef("%d iterations: must be between %d and %d", o.Iterations, leastIterations, maxIterations)
 	}
 	var err error
 	o.Mechanisms, err = knownNames("mechanism", distinct(o.Mechanisms), SCRAMMechanisms)

@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	strangersMemory = 500 << 20        // of a node, whatever comes before a login
-	welcomeWithin   = time.Second      // for a client that knows its password, meanwhile
-	hangUpWithin    = 30 * time.Second // of a node, after a client has
+	unauthenticatedMemory = 500 << 20        // of a node, whatever comes before a login
+	welcomeWithin         = time.Second      // for a client that knows its password, meanwhile
+	hangUpWithin          = 30 * time.Second // of a node, after a client has
 )
 
 // TestWhatComesBeforeALoginHarmsNobody sends what valid clients send until they have logged in, changed by lot: TLS, ApiVersions, SaslHandshake and
@@ -104,7 +104,7 @@ func (g *gate) unharmed(lasted time.Duration) {
 	log := b.logText()
 	lines := strings.Count(log, "\n")
 	g.t.Logf("the node had %d MB at most, and has logged %d lines", peak>>20, lines)
-	if peak > strangersMemory {
+	if peak > unauthenticatedMemory {
 		g.t.Errorf("the node had %d MB", peak>>20)
 	}
 	if strings.Contains(log, "panic") {

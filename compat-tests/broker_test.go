@@ -285,7 +285,7 @@ func (b *broker) cleanup() {
 		case <-exited:
 		default:
 			if b.t.Failed() && b.admin != "" {
-				b.t.Logf("what the broker counted of errors:\n%s", b.troubles())
+				b.t.Logf("what the broker counted of errors:\n%s", b.problems())
 			}
 			if len(b.wrap) > 0 {
 				syscall.Kill(b.pid(), syscall.SIGKILL)
@@ -299,8 +299,8 @@ func (b *broker) cleanup() {
 	}
 }
 
-// troubles are the metrics that count what went wrong.
-func (b *broker) troubles() string {
+// problems are the metrics that count what went wrong.
+func (b *broker) problems() string {
 	client := http.Client{Timeout: 5 * time.Second}
 	page, err := client.Get("http://" + b.admin + "/metrics")
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// mostPages ends a walk through the console that finds new links on each page.
-const mostPages = 1000
+// maxPages ends a walk through the console that finds new links on each page.
+const maxPages = 1000
 
 var (
 	linkOfPage = regexp.MustCompile(`<a[^>]* href="([^"]*)"`)
@@ -34,8 +34,8 @@ func walkConsole(t *testing.T, b *broker, user string) map[string]string {
 		if _, seen := pages[address]; seen || address == "/metrics" { // which is no page
 			continue
 		}
-		if len(pages) == mostPages {
-			t.Fatalf("%s finds more than %d pages, the last is %s", user, mostPages, address)
+		if len(pages) == maxPages {
+			t.Fatalf("%s finds more than %d pages, the last is %s", user, maxPages, address)
 		}
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+b.admin+address, http.NoBody)
 		if err != nil {

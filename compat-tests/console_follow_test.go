@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	followedRate   = 5000 // records a second
-	mostPageMemory = 300 << 20
+	followedRate  = 5000 // records a second
+	maxPageMemory = 300 << 20
 )
 
 // writeSteadily writes numbered records to a topic until ctx ends. It returns how many there were.
@@ -159,7 +159,7 @@ func TestTheConsoleFollowsABusyTopic(t *testing.T) {
 	slow = append(make([]float64, max(clicks-len(slow), 0)), slow...)
 	p95 := slow[len(slow)*95/100]
 	t.Logf("%d records, %d clicks, p95 %v ms, the slowest %v ms, at most %d MB", records, clicks, p95, slow[len(slow)-1], most>>20)
-	if most > mostPageMemory {
+	if most > maxPageMemory {
 		t.Errorf("the page has %d MB", most>>20)
 	}
 	reportSpeed(t, p95 <= 100, "p95 of clicks: %v ms (target 100 ms)", p95)

@@ -59,9 +59,9 @@ type waited struct {
 	held     time.Duration            // how long the machine let a process wait that did nothing of this
 }
 
-// patience is what a time may be longer by on a machine that lets every process on its way wait: the client, the leader, a
+// waitTimeout is what a time may be longer by on a machine that lets every process on its way wait: the client, the leader, a
 // follower, the controller and its voters one after the other.
-func (w waited) patience() time.Duration { return 5 * w.held }
+func (w waited) waitTimeout() time.Duration { return 5 * w.held }
 
 func startFailover(t *testing.T, net *network, timeout time.Duration, leaders ...int32) *failover {
 	t.Helper()
@@ -202,7 +202,7 @@ func last(d []time.Duration) time.Duration {
 func (f *failover) within(name string, median, most time.Duration) {
 	for _, l := range f.loads {
 		for _, w := range f.rounds[name] {
-			reportLatency(f.t, name+": "+l.name+" waited", f.counts(w)[l.name], most+w.patience())
+			reportLatency(f.t, name+": "+l.name+" waited", f.counts(w)[l.name], most+w.waitTimeout())
 		}
 		all, ones := f.of(name, l.name)
 		if f.single {

@@ -229,13 +229,13 @@ func (q *queue) fill() {
 // drain waits for as long as the group gets on.
 func (q *queue) drain() {
 	q.t.Helper()
-	const patience = time.Minute
+	const waitTimeout = time.Minute
 	for least, since := q.left(), time.Now(); least > 0; time.Sleep(50 * time.Millisecond) {
 		if n := q.left(); n < least {
 			least, since = n, time.Now()
 		}
-		if time.Since(since) > patience {
-			q.t.Fatalf("%d records are not done, and for %v none was\n%s", least, patience, q.state())
+		if time.Since(since) > waitTimeout {
+			q.t.Fatalf("%d records are not done, and for %v none was\n%s", least, waitTimeout, q.state())
 		}
 	}
 }

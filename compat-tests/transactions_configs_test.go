@@ -114,9 +114,9 @@ func TestVerificationOfPartitionsCanBeTurnedOff(t *testing.T) {
 func TestProduceWaitsForTheTransactionBefore(t *testing.T) {
 	parallel(t)
 	const long = 3 * time.Second
-	for name, patience := range map[string]time.Duration{"not at all": 0, "for 3 s": long} {
+	for name, waitTimeout := range map[string]time.Duration{"not at all": 0, "for 3 s": long} {
 		t.Run(name, func(t *testing.T) {
-			_, g := startTransactions(t, "--set", fmt.Sprint("add.partitions.to.txn.retry.backoff.max.ms=", patience.Milliseconds()))
+			_, g := startTransactions(t, "--set", fmt.Sprint("add.partitions.to.txn.retry.backoff.max.ms=", waitTimeout.Milliseconds()))
 			blocked, free := g.topic("blocked", 1)+":0", g.topic("free", 1)+":0"
 			p := g.initialize("waits")
 			g.ask("a", 1, markerOf(p, false, 9, blocked)) // the partition takes no marker of an older coordinator afterwards
@@ -127,7 +127,7 @@ func TestProduceWaitsForTheTransactionBefore(t *testing.T) {
 			g.ask("a", 12, produceOf(g, 12, p, free, 0, "early"))
 			took := time.Since(began)
 			g.mustSay(fmt.Sprintf("ErrorCode:%d", concurrentTransactions))
-			if took < patience-100*time.Millisecond {
+			if took < waitTimeout-100*time.Millisecond {
 				t.Errorf("answered after %v", took)
 			}
 		})

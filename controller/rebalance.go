@@ -7,8 +7,8 @@ import (
 // rebalanceKey is the timer at which leadership goes back to the preferred replicas.
 const rebalanceKey = "leaders"
 
-// mostRebalanced bounds the elections of one batch, as Kafka does; the rest follows in the next.
-const mostRebalanced = 1000
+// maxRebalanced bounds the elections of one batch, as Kafka does; the rest follows in the next.
+const maxRebalanced = 1000
 
 // rebalanceLater sets the timer, if there is anything to look after.
 func (d *decision) rebalanceLater() {
@@ -27,7 +27,7 @@ func (d *decision) rebalanceTimer() {
 			if next == nil {
 				continue
 			}
-			if moved == mostRebalanced {
+			if moved == maxRebalanced {
 				d.timers = append(d.timers, machine.Timer{Key: rebalanceKey, At: d.now})
 				return
 			}

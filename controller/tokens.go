@@ -164,8 +164,8 @@ func (d securityDecision) moveExpiry(t *DelegationToken, to int64) int64 {
 // tokensKey is the timer at which expired tokens are removed.
 const tokensKey = "tokens"
 
-// mostTokensRemoved bounds one batch, as Kafka does.
-const mostTokensRemoved = 1000
+// maxTokensRemoved bounds one batch, as Kafka does.
+const maxTokensRemoved = 1000
 
 func (d securityDecision) removeTokensLater(after time.Duration) {
 	if d.defaults.TokenCheckInterval > 0 {
@@ -179,7 +179,7 @@ func (d securityDecision) tokensTimer() {
 		if !t.expired(d.now.UnixMilli()) {
 			continue
 		}
-		if removed == mostTokensRemoved {
+		if removed == maxTokensRemoved {
 			d.removeTokensLater(0)
 			return
 		}

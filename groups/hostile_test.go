@@ -23,7 +23,7 @@ func TestManyEmptyGroupsExpireInSmallSteps(t *testing.T) {
 	steps, written := 0, 0
 	for written < count {
 		r := d.step(TimerFired{Key: expireKey})
-		if len(r.Records) == 0 || len(r.Records) > mostTombstones {
+		if len(r.Records) == 0 || len(r.Records) > maxTombstones {
 			t.Fatalf("step %d writes %d records", steps, len(r.Records))
 		}
 		steps, written = steps+1, written+len(r.Records)

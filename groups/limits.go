@@ -4,8 +4,8 @@ package groups
 const (
 	// longestString is what fits into a string of a record.
 	longestString = 1<<15 - 1
-	// mostTombstones is how many one step of the expiry writes. The next step follows at once.
-	mostTombstones = 5_000
+	// maxTombstones is how many one step of the expiry writes. The next step follows at once.
+	maxTombstones = 5_000
 	// defaultBatchBytes stands for Options.MaxBatchBytes if that is not set: a little less than Kafka's message.max.bytes.
 	defaultBatchBytes = 1_000_000
 )

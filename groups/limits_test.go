@@ -54,7 +54,7 @@ func TestManyOffsetsExpireInSmallSteps(t *testing.T) {
 	written, steps := 0, 0
 	for written < topics*each+1 {
 		r := d.step(TimerFired{Key: expireKey})
-		if len(r.Records) == 0 || len(r.Records) > mostTombstones+1 {
+		if len(r.Records) == 0 || len(r.Records) > maxTombstones+1 {
 			t.Fatalf("step %d writes %d records", steps, len(r.Records))
 		}
 		written += len(r.Records)

@@ -95,7 +95,7 @@ func (m *Machine) expireGroup(g *group) bool {
 // hasEnoughTombstones tells whether this step has so many tombstones that the next ones are left to another step.
 func (m *Machine) hasEnoughTombstones(g *group, topic string) bool {
 	fit := m.step.BatchBytes / (offsetOverhead + len(g.id) + len(topic))
-	return len(m.step.Result.Records) >= max(min(mostTombstones, fit), 1)
+	return len(m.step.Result.Records) >= max(min(maxTombstones, fit), 1)
 }
 
 // isExpired tells whether an offset has expired. Offsets in open transactions don't, nor those that a member may read.

@@ -30,7 +30,7 @@ func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
 		Topics:       dialer.topics,
 		SlowRequests: func() []*v1.SlowRequest { return slowRequests(n) },
 	}
-	if log := n.entrances.audit; log != nil {
+	if log := n.securityByListener.audit; log != nil {
 		o.AuditLog = func(wanted func([]byte) bool, take func(*v1.AuditEvent) bool) error {
 			return log.Read(wanted, func(e audit.Entry) bool { return take(auditEvent(&e)) })
 		}

@@ -22,7 +22,7 @@ func TestEveryNodeTellsWhatHappenedOnOthers(t *testing.T) {
 			Received: time.UnixMilli(1_700_000_000_000).Add(time.Duration(id) * time.Second), ClientID: &client, Remote: "10.0.0.1", Listener: "PLAINTEXT",
 			Local: 2 * time.Second, Handling: 5 * time.Second, Total: 5500 * time.Millisecond,
 		})
-		n.entrances.audit.Note(audit.Event{Event: audit.Changed, API: "CreateTopics", Resource: fmt.Sprint("topic-", id+1)})
+		n.securityByListener.audit.Note(audit.Event{Event: audit.Changed, API: "CreateTopics", Resource: fmt.Sprint("topic-", id+1)})
 	}
 	slow := u.must("GET /v1/requests:slow?filter=CLIENT-&pageSize=2", "")
 	if want := `{"requests":[{"node":3,"time":"2023-11-14T22:13:22Z","api":"Produce","tookMs":5500,"stages":[{"name":"handle","tookMs":2000},{"name":"wait","tookMs":3000},` +

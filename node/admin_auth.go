@@ -19,7 +19,7 @@ const enabledMechanisms = "sasl.enabled.mechanisms"
 
 // openHTTP opens the key stores and mechanisms of the HTTP listeners. It must run before the node follows configuration changes, which
 // read e without a lock.
-func (e *entrances) openHTTP(n *Node) (err error) {
+func (e *securityByListener) openHTTP(n *Node) (err error) {
 	if n.settings.admin == "" {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (e *entrances) openHTTP(n *Node) (err error) {
 }
 
 // httpAuthenticators returns the authenticators of the HTTP listeners by name.
-func (e *entrances) httpAuthenticators(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
+func (e *securityByListener) httpAuthenticators(n *Node, access *httpAccess, sessions *adminauth.Sessions) (map[string]*adminauth.Authenticator, error) {
 	sources, err := e.httpSources(n.o.Config, &n.settings)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (e *entrances) httpAuthenticators(n *Node, access *httpAccess, sessions *ad
 
 // httpSources divides the Kafka listeners into those for clients and the one reserved for brokers. A node's only listener serves both, and a
 // single node that names no inter-broker listener has none.
-func (e *entrances) httpSources(c *config.Config, s *settings) (adminauth.Sources, error) {
+func (e *securityByListener) httpSources(c *config.Config, s *settings) (adminauth.Sources, error) {
 	var sources adminauth.Sources
 	named := c.IsSet("inter.broker.listener.name") || c.Origin("security.inter.broker.protocol") != config.OriginDefault
 	reserved := len(s.listeners) > 1 && (named || s.hasOthers())

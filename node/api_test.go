@@ -226,7 +226,7 @@ func TestTheAPIKnowsWhoCalls(t *testing.T) {
 			t.Errorf("%v refusals are counted for the %s, want %v", got, reason, want)
 		}
 	}
-	n.entrances.audit.Close()
+	n.securityByListener.audit.Close()
 	log, err := n.o.Env.FS.ReadFile("audit.log")
 	if err != nil || strings.Count(string(log), `"event":"login","principal":"User:admin","host":"127.0.0.1","listener":"ADMIN","api":"/v1/topics"`) != 1 ||
 		!strings.Contains(string(log), `"event":"changed","principal":"User:admin","host":"127.0.0.1","listener":"ADMIN","client":"streambus-admin","api":"CreateTopics"`) {

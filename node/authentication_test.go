@@ -185,7 +185,7 @@ var credentialKinds = map[string]credentialKind{
 		},
 		remove: func(f *authFixture, _ string) {
 			failOn(f.t, f.disk.WriteFileAtomic("trust.pem", []byte(f.trusted.pem())))
-			f.node.entrances.tls.reload()
+			f.node.securityByListener.tls.reload()
 		},
 	},
 }
@@ -366,7 +366,7 @@ func TestFailedAuthenticationNamesOnlyExistingUsers(t *testing.T) {
 			way(t, kind.wrong(f, "misplaced-password"))
 		}
 	}
-	f.node.entrances.audit.Close()
+	f.node.securityByListener.audit.Close()
 	log, err := f.disk.ReadFile("audit.log")
 	failOn(t, err)
 	for text, want := range map[string]int{`"user":"bob"`: 2, `"user":"carol"`: 2, "misplaced-password": 0} {

@@ -11,8 +11,8 @@ import (
 
 // controllerTools are the parts that serve Kafka's tools at a controller.
 type controllerTools struct {
-	server    *broker.ControllerServer // nil: tools are refused
-	entrances entrances                // apart from the broker's, whose users may also log in to the admin listener
+	server             *broker.ControllerServer // nil: tools are refused
+	securityByListener securityByListener       // apart from the broker's, whose users may also log in to the admin listener
 }
 
 // serveTools lets Kafka's tools call a controller's cluster listener (--bootstrap-controller). They come in as the controllers' listener is
@@ -22,17 +22,17 @@ func serveTools(n *Node) {
 		return
 	}
 	t := &controllerTools{}
-	n.entrances.tools = t
+	n.securityByListener.tools = t
 	if err := t.open(n); err != nil {
 		n.log.Info("tools can't use --bootstrap-controller with this node", "reason", err)
 		return
 	}
 	o := broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, Quorum: n.quorum, Logger: n.log,
-		Listeners: t.entrances.options, Audit: cmp.Or(n.entrances.audit, t.entrances.audit),
+		Listeners: t.securityByListener.options, Audit: cmp.Or(n.securityByListener.audit, t.securityByListener.audit),
 	}
 	if n.settings.broker {
-		o.CheckListeners = n.entrances.check
+		o.CheckListeners = n.securityByListener.check
 	}
 	t.server = broker.NewControllerServer(o)
 	n.quorum.ServeTools(t.server.Serve)
@@ -41,7 +41,7 @@ func serveTools(n *Node) {
 func (t *controllerTools) close() {
 	if t != nil {
 		t.server.Close()
-		t.entrances.close()
+		t.securityByListener.close()
 	}
 }
 
@@ -55,8 +55,8 @@ func (t *controllerTools) open(n *Node) error {
 	if !authenticates(l) && (n.secret.secret != nil || slices.ContainsFunc(n.settings.listeners, authenticates)) {
 		return errors.New("authentication is required, but listener " + l.Name + " has neither SASL nor ssl.client.auth=required")
 	}
-	if err := t.entrances.prepare(n, n.entrances.audit == nil); err != nil {
+	if err := t.securityByListener.prepare(n, n.securityByListener.audit == nil); err != nil {
 		return err
 	}
-	return t.entrances.open(n, l)
+	return t.securityByListener.open(n, l)
 }

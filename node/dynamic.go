@@ -17,7 +17,7 @@ func (n *Node) applyDynamicConfig(next *controller.Image, c controller.Changes) 
 	for _, name := range setDynamicConfig(n.o.Config, next, n.settings.nodeID) {
 		n.log.Warn("dynamic broker config is invalid on this broker", "key", name)
 	}
-	n.running.Go(n.entrances.tls.reload) // opening a store takes too long for here
+	n.running.Go(n.securityByListener.tls.reload) // opening a store takes too long for here
 	if sessions := n.http.sessions.Load(); sessions != nil {
 		n.running.Go(sessions.Prune)
 	}

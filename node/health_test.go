@@ -240,7 +240,7 @@ func TestHealthOfExpiringCertificate(t *testing.T) {
 	n, o := startOnCall(t, disk, "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0", "ssl.keystore.type=PEM", "ssl.keystore.location=keys.pem")
 	o.finds("certificate_expiring listener SSL on node 1")
 	issue(90)
-	n.entrances.tls.reload() // as the periodic check does
+	n.securityByListener.tls.reload() // as the periodic check does
 	o.clears()
 }
 

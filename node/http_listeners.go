@@ -95,22 +95,22 @@ func (h *httpListeners) serve(n *Node) error {
 		return nil
 	}
 	if !n.settings.broker { // a broker has done this with its Kafka listeners
-		if err := n.entrances.prepare(n, true); err != nil {
+		if err := n.securityByListener.prepare(n, true); err != nil {
 			return err
 		}
-		if err := n.entrances.openHTTP(n); err != nil {
+		if err := n.securityByListener.openHTTP(n); err != nil {
 			return err
 		}
 	}
 	access := &httpAccess{
-		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.entrances.options, audit: n.entrances.audit,
+		config: n.o.Config, settings: &n.settings, quorum: n.quorum, listeners: n.securityByListener.options, audit: n.securityByListener.audit,
 		ownUsers: slices.ContainsFunc(config.HTTPListeners(n.o.Config), config.Listener.SASL),
 	}
 	sessions := adminauth.NewSessions(adminauth.SessionOptions{
 		NodeID: n.settings.nodeID, ClusterID: n.quorum.Image().ClusterID(), Now: n.o.Env.Clock.Now, DialNode: adminDialer{n}.dialNode,
 	})
 	h.sessions.Store(sessions)
-	authenticators, err := n.entrances.httpAuthenticators(n, access, sessions)
+	authenticators, err := n.securityByListener.httpAuthenticators(n, access, sessions)
 	if err != nil {
 		return err
 	}
@@ -138,10 +138,10 @@ func (h *httpListeners) serve(n *Node) error {
 	if h.starting != nil {
 		h.starting.Finish()
 	}
-	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.entrances.tls[config.AdminHTTP])) })
+	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.securityByListener.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
 	if h.restProxy != nil {
-		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.entrances.tls[config.RESTHTTP])) })
+		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.securityByListener.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
 	if access.moreOpenThanClients() {

@@ -20,8 +20,8 @@ import (
 // listenerTLS are the keys and certificates of the listeners that have TLS, by the listener's name.
 type listenerTLS map[string]*certs.TLS
 
-// entrances are how the listeners encrypt and know their clients.
-type entrances struct {
+// securityByListener are how the listeners encrypt and know their clients.
+type securityByListener struct {
 	options map[string]*broker.ListenerOptions // of the Kafka listeners, by name
 	http    map[string]*broker.ListenerOptions // of the HTTP listeners
 	tls     listenerTLS
@@ -31,33 +31,33 @@ type entrances struct {
 	tools   *controllerTools // nil unless this node is a controller
 }
 
-// openEntrances reads them. They may have been changed while the node ran, so it needs the metadata.
-func (n *Node) openEntrances(context.Context) error {
+// openListenerSecurity reads them. They may have been changed while the node ran, so it needs the metadata.
+func (n *Node) openListenerSecurity(context.Context) error {
 	setDynamicConfig(n.o.Config, n.quorum.Image(), n.settings.nodeID)
 	if err := config.CheckStoredDynamic(n.o.Config); err != nil {
 		return err
 	}
-	if err := n.entrances.prepare(n, true); err != nil {
+	if err := n.securityByListener.prepare(n, true); err != nil {
 		return err
 	}
 	for _, l := range n.settings.listeners {
-		if err := n.entrances.open(n, l); err != nil {
+		if err := n.securityByListener.open(n, l); err != nil {
 			return err
 		}
 	}
-	return n.entrances.openHTTP(n)
+	return n.securityByListener.openHTTP(n)
 }
 
 func newLogins(n *Node) (*saslconfig.Builder, error) {
 	return saslconfig.New(saslconfig.Options{
 		Config: n.o.Config, Env: n.o.Env, Logger: n.log, Listeners: append(config.HTTPListeners(n.o.Config), n.settings.listeners...),
-		Replays: &n.entrances.replays,
+		Replays: &n.securityByListener.replays,
 		Image:   func() *controller.Image { return n.quorum.Image() }, // the quorum may not be open yet
 	})
 }
 
 // prepare opens what listeners share.
-func (e *entrances) prepare(n *Node, withAudit bool) (err error) {
+func (e *securityByListener) prepare(n *Node, withAudit bool) (err error) {
 	e.options, e.tls = map[string]*broker.ListenerOptions{}, listenerTLS{}
 	if e.logins, err = newLogins(n); err != nil {
 		return err
@@ -70,13 +70,13 @@ func (e *entrances) prepare(n *Node, withAudit bool) (err error) {
 	return nil
 }
 
-func (e *entrances) open(n *Node, l config.Listener) (err error) {
+func (e *securityByListener) open(n *Node, l config.Listener) (err error) {
 	e.options[l.Name], err = e.build(n, l)
 	return err
 }
 
 // build opens the TLS stores and SASL mechanisms of a Kafka or HTTP listener.
-func (e *entrances) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
+func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
 	o = &broker.ListenerOptions{}
 	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
@@ -103,7 +103,7 @@ func (e *entrances) build(n *Node, l config.Listener) (o *broker.ListenerOptions
 }
 
 // check returns an error if the listeners could not work with another configuration.
-func (e *entrances) check(next *config.Config) error {
+func (e *securityByListener) check(next *config.Config) error {
 	for name, t := range e.tls {
 		if err := t.Check(next.Listener(name)); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (e *entrances) check(next *config.Config) error {
 	return e.logins.Check(next)
 }
 
-func (e *entrances) close() {
+func (e *securityByListener) close() {
 	e.tools.close()
 	e.audit.Close()
 	for _, t := range e.tls {

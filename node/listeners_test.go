@@ -77,7 +77,7 @@ func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
 	write("new.pem", pem(t, "chain.pem", "key-sec1.pem"))
 	write("bad.pem", "nonsense")
 	n := startNode(t, disk, "listeners=SSL://127.0.0.1:0", "ssl.keystore.location=old.pem")
-	before := n.entrances.tls["SSL"].Server()
+	before := n.securityByListener.tls["SSL"].Server()
 	admin := kadm.NewClient(client(t, n, kgo.DialTLSConfig(clientTLS(t))))
 	set := func(file string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -97,7 +97,7 @@ func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
 	if err := set("new.pem"); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(10 * time.Second); n.entrances.tls["SSL"].Server() == before; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(10 * time.Second); n.securityByListener.tls["SSL"].Server() == before; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the new store is not used")
 		}

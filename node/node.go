@@ -48,31 +48,31 @@ type Options struct {
 
 // Node is one StreamBus process: a broker, a controller or both.
 type Node struct {
-	o         Options
-	log       *slog.Logger
-	settings  settings
-	metrics   *telemetry.Metrics
-	dirs      []*directory
-	dirsMu    sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
-	quorum    *quorum.Quorum
-	manager   *partition.Manager
-	objects   objects
-	peers     *peer.Pool
-	liveness  *liveness.Monitor
-	catchUps  rounds.Group // of sendCatchUpHeartbeat
-	groups    groupParts
-	txns      *shard.Host
-	secret    clusterSecret
-	courier   *courier.Courier
-	server    *broker.Server
-	monitor   *monitor.Monitor
-	lost      lost
-	kafka     formerKafka
-	epoch     int64 // of the broker's registration
-	clients   []net.Listener
-	entrances entrances // how clients come in to the listeners
-	http      httpListeners
-	ready     chan struct{} // closed when clients are served
+	o                  Options
+	log                *slog.Logger
+	settings           settings
+	metrics            *telemetry.Metrics
+	dirs               []*directory
+	dirsMu             sync.Mutex // held to change manager, or a directory's engine, offlineErr or failed: an engine may fail during the start
+	quorum             *quorum.Quorum
+	manager            *partition.Manager
+	objects            objects
+	peers              *peer.Pool
+	liveness           *liveness.Monitor
+	catchUps           rounds.Group // of sendCatchUpHeartbeat
+	groups             groupParts
+	txns               *shard.Host
+	secret             clusterSecret
+	courier            *courier.Courier
+	server             *broker.Server
+	monitor            *monitor.Monitor
+	lost               lost
+	kafka              formerKafka
+	epoch              int64 // of the broker's registration
+	clients            []net.Listener
+	securityByListener securityByListener // how clients come in to the listeners
+	http               httpListeners
+	ready              chan struct{} // closed when clients are served
 
 	ending  context.Context // ends when a stop begins or something fatal happened
 	end     context.CancelCauseFunc
@@ -109,7 +109,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.monitor = monitor.New(n.ending, o.version(), o.Env.Clock.Now())
 	n.log.Info("starting", "version", o.version(), "node", set.nodeID)
 	n.http.openEarly(n)
-	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openEntrances, n.bind, n.register, n.serve}
+	steps := []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.openListenerSecurity, n.bind, n.register, n.serve}
 	if !set.broker {
 		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
 	}
@@ -306,8 +306,8 @@ func (n *Node) serve(ctx context.Context) error {
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, MemoryBytes: int64(n.settings.budget.memory),
-		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.entrances.options, CheckListeners: n.entrances.check,
-		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.entrances.audit,
+		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
+		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit,
 	})
 	n.running.Go(n.sendHeartbeats)
 	startLinks(ctx, n, links)
@@ -320,7 +320,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
 		MemoryBudget: int64(n.settings.budget.memory),
-		Replicas:     n.manager, Groups: n.countGroups, Certificates: n.entrances.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
+		Replicas:     n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.http.serve(n); err != nil {
 		return err

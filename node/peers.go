@@ -14,7 +14,7 @@ import (
 func (n *Node) openPeers() {
 	failed := func(id int32, _ int, err error) { n.liveness.ConnectionFailed(id, err) }
 	n.peers = peer.NewPool(peer.Options{
-		Net: n.entrances.tls.between(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerLogin(),
+		Net: n.securityByListener.tls.between(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerLogin(),
 		Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
 	})
 	n.liveness = liveness.New(n.ending, liveness.Options{

@@ -104,7 +104,7 @@ func openClusterPolicy(n *Node, scope clusterauth.SecretScope) (*clusterauth.Pol
 		BrokerTLS: func() *certs.TLS {
 			select {
 			case <-n.ready:
-				return n.entrances.tls[n.settings.interBroker]
+				return n.securityByListener.tls[n.settings.interBroker]
 			default:
 				return nil
 			}

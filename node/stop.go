@@ -40,7 +40,7 @@ func (n *Node) close(ctx context.Context) error {
 	for _, l := range n.clients {
 		addError(l.Close())
 	}
-	n.entrances.close()
+	n.securityByListener.close()
 	n.secret.policy.Close()
 	if n.txns != nil {
 		n.txns.Close()

@@ -19,8 +19,8 @@ const (
 	probeTime = 5 * time.Second
 	// storeProbePause is how long the node waits before it looks at such a store again.
 	storeProbePause = 30 * time.Second
-	// mostColdBytes bounds what is kept of the store on this disk, unless remote.log.storage.cache.bytes says else.
-	mostColdBytes = 10 << 30
+	// maxColdBytes bounds what is kept of the store on this disk, unless remote.log.storage.cache.bytes says else.
+	maxColdBytes = 10 << 30
 	// evenRate is how many bytes a second two processors read for uploads at most. That takes a third of one.
 	evenRate = 400 << 20
 )
@@ -82,7 +82,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 	cache := c.Int64("remote.log.storage.cache.bytes")
 	if cache < 0 {
 		_, total, err := n.o.Env.FS.Usage(n.dirs[0].path)
-		if cache = mostColdBytes; err == nil {
+		if cache = maxColdBytes; err == nil {
 			cache = min(cache, int64(total/20))
 		}
 	}

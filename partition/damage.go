@@ -14,8 +14,8 @@ import (
 // checkedBytes is how much of its log a leader checks, from the offset at which a follower found damage. One fetch may return that much.
 const checkedBytes = 4 << 20
 
-// mostSuspects bounds the offsets that wait to be checked. More are ignored: the follower reports its one again.
-const mostSuspects = 1000
+// maxSuspects bounds the offsets that wait to be checked. More are ignored: the follower reports its one again.
+const maxSuspects = 1000
 
 // suspects are offsets at which a log may be damaged: a follower has received records whose CRC is wrong, or a read or the scrubber has
 // found a hole. One goroutine checks them, while there are any. If a log is damaged, the goroutine asks the controller to remove the
@@ -40,7 +40,7 @@ func (s *suspects) add(p *Partition, at kafkaproto.Offset) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(s.waiting) >= mostSuspects {
+	if s.closed || len(s.waiting) >= maxSuspects {
 		return
 	}
 	if s.waiting == nil {

@@ -262,13 +262,13 @@ func (r *round) awaitFlushed(appends []appending, errs []error) {
 	}
 }
 
-// mostCuts is how many logs are truncated at the same time. They share their syncs.
-const mostCuts = 16
+// maxTruncations is how many logs are truncated at the same time. They share their syncs.
+const maxTruncations = 16
 
 // finishCuts truncates the logs, and returns when all are done.
 func (r *round) finishCuts(cuts []truncating) {
 	now := r.m.now()
-	room := make(chan struct{}, mostCuts)
+	room := make(chan struct{}, maxTruncations)
 	var all sync.WaitGroup
 	for _, c := range cuts {
 		room <- struct{}{}

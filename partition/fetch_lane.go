@@ -51,15 +51,15 @@ type fetchAnswer struct {
 	full         bool
 }
 
-// mostInFlight bounds the requests of a session without an answer. While the leader holds back its answer to the first one until there
-// are records, a second one with changes makes it answer the first. mostUnanswered bounds the requests of all sessions together.
+// maxInFlight bounds the requests of a session without an answer. While the leader holds back its answer to the first one until there
+// are records, a second one with changes makes it answer the first. maxUnanswered bounds the requests of all sessions together.
 const (
-	mostInFlight   = 2
-	mostUnanswered = 4
+	maxInFlight   = 2
+	maxUnanswered = 4
 )
 
 func (l *lane) run() {
-	r := &round{lane: l, all: make(map[kafkaproto.TopicPartition]*following), answers: make(chan fetchAnswer, mostUnanswered)}
+	r := &round{lane: l, all: make(map[kafkaproto.TopicPartition]*following), answers: make(chan fetchAnswer, maxUnanswered)}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer func() {
@@ -268,7 +268,7 @@ func (r *round) failed(err error) {
 // send sends the next request, if there is anything to fetch and not too many requests are in flight.
 func (r *round) send(now time.Time) {
 	changed := len(r.dirty)+len(r.forget) > 0
-	if r.inFlight >= mostInFlight || r.inFlight+r.inFlightBefore >= mostUnanswered || r.inFlight > 0 && (r.session == 0 || !changed) {
+	if r.inFlight >= maxInFlight || r.inFlight+r.inFlightBefore >= maxUnanswered || r.inFlight > 0 && (r.session == 0 || !changed) {
 		return
 	}
 	req := r.request(now)

@@ -86,8 +86,8 @@ func (q *movers) close() {
 	q.ended.Wait()
 }
 
-// mostPreferred bounds the directories that are remembered for replicas that don't exist yet.
-const mostPreferred = 10000
+// maxPreferred bounds the directories that are remembered for replicas that don't exist yet.
+const maxPreferred = 10000
 
 // MoveReplica begins to move the replica of a partition to another directory, which is given by its absolute path. If a move to a third
 // directory is running, that one is cancelled first. If the replica is in the given directory already, nothing else happens. If this node
@@ -153,7 +153,7 @@ type wanted struct {
 
 // prefer remembers the directory for a replica that does not exist yet, and returns REPLICA_NOT_AVAILABLE. applying is held.
 func (m *Manager) prefer(topic string, id kafkaproto.PartitionID, d *Dir) error {
-	if len(m.wanted) < mostPreferred {
+	if len(m.wanted) < maxPreferred {
 		m.wanted[wanted{topic, id}] = d
 	}
 	return kafkaproto.ErrReplicaNotAvailable

@@ -11,8 +11,8 @@ import (
 	"github.com/streambus/streambus/replication"
 )
 
-// mostProposed bounds the partitions of one AlterPartition command. The others follow in the next one.
-const mostProposed = 2000
+// maxProposed bounds the partitions of one AlterPartition command. The others follow in the next one.
+const maxProposed = 2000
 
 // proposalPause is how long the manager waits after an AlterPartition that failed or has to be sent again.
 const proposalPause = 50 * time.Millisecond
@@ -50,12 +50,12 @@ func (q *proposals) add(p *Partition) {
 	}
 }
 
-// nextBatch removes up to mostProposed partitions from the queue. It returns nil, which ends the goroutine, if the queue is empty or the
+// nextBatch removes up to maxProposed partitions from the queue. It returns nil, which ends the goroutine, if the queue is empty or the
 // manager is closed. A closed manager must not go on: its commands fail at once, and the proposals would be queued again without end.
 func (q *proposals) nextBatch() []*Partition {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := min(len(q.waiting), mostProposed)
+	n := min(len(q.waiting), maxProposed)
 	batch := q.waiting[:n:n]
 	if q.waiting = q.waiting[n:]; n == 0 || q.closed || q.m.ctx.Err() != nil {
 		q.waiting, q.running = nil, false

@@ -33,9 +33,9 @@ type VerifyRequest struct {
 // addsPartitions is the first version of Produce with which the broker adds the partition to the transaction, not the client (KIP-890).
 const addsPartitions = 12
 
-// mostParked bounds the batches of one producer that wait for one verification. Kafka's own producers have at most
+// maxParked bounds the batches of one producer that wait for one verification. Kafka's own producers have at most
 // five requests in flight.
-const mostParked = 64
+const maxParked = 64
 
 // verifications are the transactions of a partition that are being verified.
 type verifications struct {
@@ -109,13 +109,13 @@ func (p *Partition) appendVerified(pd *pending, a log.Append, r *AppendRequest) 
 	case TxnVerifying:
 		u := p.verifications.byProducer[id]
 		a.Inline = false // the parked batches are appended together, so the log's writer writes them
-		full := len(u.parked) >= mostParked
+		full := len(u.parked) >= maxParked
 		if !full {
 			u.parked = append(u.parked, parked{pd, a})
 		}
 		p.verifications.mu.Unlock()
 		if full {
-			pd.refuse(kafkaproto.ErrNotEnoughReplicas.With("%d batches are already waiting for the transaction coordinator", mostParked))
+			pd.refuse(kafkaproto.ErrNotEnoughReplicas.With("%d batches are already waiting for the transaction coordinator", maxParked))
 		}
 	default:
 		p.verifications.park(pd, a, r, id, epoch)
@@ -180,13 +180,13 @@ func (p *Partition) Enter(r VerifyRequest, done func(error)) {
 		return
 	case TxnVerifying:
 		u := p.verifications.byProducer[r.ProducerID]
-		if len(u.entering) < mostParked {
+		if len(u.entering) < maxParked {
 			u.entering = append(u.entering, done)
 			p.verifications.mu.Unlock()
 			return
 		}
 		p.verifications.mu.Unlock()
-		err = kafkaproto.ErrNotEnoughReplicas.With("%d requests are already waiting for the transaction coordinator", mostParked)
+		err = kafkaproto.ErrNotEnoughReplicas.With("%d requests are already waiting for the transaction coordinator", maxParked)
 	default:
 		err = p.verifications.verify(&unverified{epoch: r.ProducerEpoch, entering: []func(error){done}}, r)
 	}

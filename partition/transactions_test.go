@@ -132,10 +132,10 @@ func TestNewerEpochTakesThePlaceOfAnOlderOne(t *testing.T) {
 func TestParkedBatchesAreBounded(t *testing.T) {
 	n, p, v := startVerifying(t)
 	var all []*reply
-	for i := range mostParked {
+	for i := range maxParked {
 		all = append(all, n.send(p, -1, build(producer(1, 0, int32(i), true), "x")))
 	}
-	n.send(p, -1, build(producer(1, 0, mostParked, true), "x")).waitErr(kafkaproto.ErrNotEnoughReplicas)
+	n.send(p, -1, build(producer(1, 0, maxParked, true), "x")).waitErr(kafkaproto.ErrNotEnoughReplicas)
 	(<-v.asked).done(nil)
 	for _, r := range all {
 		r.waitOK()

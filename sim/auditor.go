@@ -12,7 +12,7 @@ import (
 // auditor is a consumer with isolation.level=read_committed. It reads what movers write, from the first record to the last.
 type auditor struct {
 	client
-	positions [mostMovedPartitions]kafkaproto.Offset
+	positions [maxMovedPartitions]kafkaproto.Offset
 }
 
 func (a *auditor) start() {

@@ -36,7 +36,7 @@ func hashName(name string) int32 {
 }
 
 // ask sends a request. After the timeout it closes the connection, so that a message that was not delivered until then never is.
-func (c *client) ask(to int32, lane string, patience time.Duration, handle func(l *process, reply func(any)), done func(any, error)) {
+func (c *client) ask(to int32, lane string, timeout time.Duration, handle func(l *process, reply func(any)), done func(any, error)) {
 	var timer *event
 	r := c.s.ask(clientHost, to, c.name+lane, handle, func(v any, err error) {
 		if timer != nil {
@@ -44,7 +44,7 @@ func (c *client) ask(to int32, lane string, patience time.Duration, handle func(
 		}
 		done(v, err)
 	})
-	timer = c.s.later(patience, "client timeout", func() { r.finish(nil, errNet) })
+	timer = c.s.later(timeout, "client timeout", func() { r.finish(nil, errNet) })
 }
 
 // refresh asks some broker for metadata. done is called when the answer has come, or the request has failed.

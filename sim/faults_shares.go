@@ -6,7 +6,7 @@ import "github.com/streambus/streambus/kafkaproto"
 // given the same records to another member. Then it goes on with the answers, before it hears that it was replaced: what it does with them must not count.
 func (s *Sim) replaceAtAnswers() {
 	s.armed.atAnswers = func(l *process, m *sharer, id kafkaproto.TopicPartition) {
-		if m.patience < 2*sessionTime || s.membersOf(id) < 2 || s.known(s.shareState(id)).Leader == l.n.id {
+		if m.timeout < 2*sessionTime || s.membersOf(id) < 2 || s.known(s.shareState(id)).Leader == l.n.id {
 			return // nobody would see the harm
 		}
 		s.armed.atAnswers = nil

@@ -60,14 +60,14 @@ func (s *Sim) addGroups() {
 }
 
 // coordinator sends a request to the group's coordinator.
-func (m *member) coordinator(input any, patience time.Duration, done func(any, error)) {
+func (m *member) coordinator(input any, timeout time.Duration, done func(any, error)) {
 	to, _ := m.leader(kafkaproto.TopicPartition{Topic: m.s.offsets, Partition: kafkaproto.PartitionID(m.g.shard)})
 	if to == 0 {
 		m.refresh(func() { done(nil, errNet) })
 		return
 	}
 	joins, shard := m.joins, m.g.shard
-	m.ask(to, "/group", patience, func(l *process, reply func(any)) { l.coordinate(shard, input, reply) }, func(v any, err error) {
+	m.ask(to, "/group", timeout, func(l *process, reply func(any)) { l.coordinate(shard, input, reply) }, func(v any, err error) {
 		if m.joins != joins || m.dead {
 			return
 		}

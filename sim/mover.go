@@ -153,7 +153,7 @@ func (r *moverRun) begin() {
 		places = append(places, machine.Place{Topic: r.s.topicOf(part.id), Partition: int32(part.id.Partition)})
 	}
 	places = append(places, machine.Place{Topic: kafkaproto.OffsetsTopic, Partition: r.s.groupShard(r.m.id)})
-	r.coordinate(txns.AddPartitions{TransactionalID: r.m.id, Producer: r.producer, Partitions: places, Version: 1}, patience{requestTimeout, 8}, func(_ any, err error) {
+	r.coordinate(txns.AddPartitions{TransactionalID: r.m.id, Producer: r.producer, Partitions: places, Version: 1}, timeout{requestTimeout, 8}, func(_ any, err error) {
 		if err != nil {
 			r.restartAfter("AddPartitionsToTxn", err)
 			return
@@ -206,7 +206,7 @@ func (r *moverRun) send(part *transactionPart, batch int, done func(error)) {
 		return
 	}
 	id, transactionalID, version := part.id, r.m.id, r.m.produceVersion()
-	r.repeat("write", part.id, r.s.plan.patience, func(l *process, reply func(any)) {
+	r.repeat("write", part.id, r.s.plan.timeout, func(l *process, reply func(any)) {
 		l.produceInTransaction(id, slices.Clone(records), transactionalID, version, reply) // a log stamps what it gets
 	}, func(_ any, err error) {
 		if err != nil {
@@ -240,7 +240,7 @@ func (r *moverRun) commitPosition(done func(error)) {
 	in := groups.TxnOffsetCommit{Group: r.m.id, Producer: r.producer, Generation: -1, Offsets: []groups.CommitOffset{
 		{Topic: inputTopic, Offset: kafkaproto.Offset(r.next + 1), LeaderEpoch: kafkaproto.NoLeaderEpoch},
 	}}
-	r.repeat("commit the position", r.s.groupPartition(r.m.id), r.s.plan.patience, func(l *process, reply func(any)) { l.commitInTransaction(r.m, in, reply) },
+	r.repeat("commit the position", r.s.groupPartition(r.m.id), r.s.plan.timeout, func(l *process, reply func(any)) { l.commitInTransaction(r.m, in, reply) },
 		func(_ any, err error) { done(err) })
 }
 
@@ -298,7 +298,7 @@ func isFenced(err error) bool {
 }
 
 // coordinate sends an input to the coordinator of the transactional id.
-func (r *moverRun) coordinate(in any, until patience, then func(any, error)) {
+func (r *moverRun) coordinate(in any, until timeout, then func(any, error)) {
 	at := r.m.coordinator()
 	r.repeat(fmt.Sprintf("%T", in), at, until, func(l *process, reply func(any)) {
 		go l.txns.Submit(int32(at.Partition), in, func(v any, err error) { reply(answered{v, err}) })
@@ -311,16 +311,16 @@ func (m *mover) coordinator() kafkaproto.TopicPartition {
 	return kafkaproto.TopicPartition{Topic: m.s.transactions, Partition: kafkaproto.PartitionID(shard)}
 }
 
-// patience is how long a mover waits for each answer, and how often it asks; 0: without end.
-type patience struct {
+// timeout is how long a mover waits for each answer, and how often it asks; 0: without end.
+type timeout struct {
 	wait  time.Duration
 	tries int
 }
 
-var endless = patience{wait: requestTimeout}
+var endless = timeout{wait: requestTimeout}
 
 // repeat asks the leader of a partition until there is an answer that is not for the moment only, or its patience ends.
-func (r *moverRun) repeat(what string, at kafkaproto.TopicPartition, until patience, handle func(l *process, reply func(any)), then func(any, error)) {
+func (r *moverRun) repeat(what string, at kafkaproto.TopicPartition, until timeout, handle func(l *process, reply func(any)), then func(any, error)) {
 	tries := 0
 	var try func()
 	answer := func(v any, err error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// mostMovedPartitions is how many partitions movers write to at most.
-const mostMovedPartitions = 3
+// maxMovedPartitions is how many partitions movers write to at most.
+const maxMovedPartitions = 3
 
 // policy is log.flush.policy, of the brokers or of a topic.
 type policy uint8
@@ -63,11 +63,11 @@ type plan struct {
 	movers, movedPartitions, transactionShards int
 	transactionVersion                         int16
 	transactionTimeout                         time.Duration
-	sharers, shareShards                       int      // members of the share group, and partitions of __share_group_state; 0: there is none
-	successions                                int      // leaders that are replaced while they have answers of the share group's members
-	patience                                   patience // of a mover that writes, before it aborts the transaction
-	moves                                      int      // of partitions to other nodes
-	elastic                                    bool     // an operator changes the cluster, and consumers also read from followers
+	sharers, shareShards                       int     // members of the share group, and partitions of __share_group_state; 0: there is none
+	successions                                int     // leaders that are replaced while they have answers of the share group's members
+	timeout                                    timeout // of a mover that writes, before it aborts the transaction
+	moves                                      int     // of partitions to other nodes
+	elastic                                    bool    // an operator changes the cluster, and consumers also read from followers
 	faults                                     faultMix
 	script                                     func(*Sim) // instead of chance, in tests: called when the workload begins
 }
@@ -118,12 +118,12 @@ func makePlan(o Options) plan {
 	for i := range 1 + d.below(3) {
 		p.topics = append(p.topics, makeTopic(d, &p, i))
 	}
-	p.movers, p.movedPartitions, p.transactionShards = d.below(4), 1+d.below(mostMovedPartitions), 1+d.below(3)
+	p.movers, p.movedPartitions, p.transactionShards = d.below(4), 1+d.below(maxMovedPartitions), 1+d.below(3)
 	if p.transactionVersion = 2; d.percent(40) {
 		p.transactionVersion = 1
 	}
 	p.transactionTimeout = []time.Duration{300 * time.Millisecond, time.Second, 4 * time.Second, 20 * time.Second}[d.below(4)]
-	p.patience = patience{[]time.Duration{30 * time.Millisecond, 300 * time.Millisecond, requestTimeout}[d.below(3)], []int{1, 3, 8}[d.below(3)]}
+	p.timeout = timeout{[]time.Duration{30 * time.Millisecond, 300 * time.Millisecond, requestTimeout}[d.below(3)], []int{1, 3, 8}[d.below(3)]}
 	p.faults = makeFaults(d, &p)
 	p.config = makeConfig(d, p.policy)
 	for range p.membersOf {

@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/internal/planted"
 )
 
-// mostSeedsPerBug is within how many seeds each planted bug is to be found.
-const mostSeedsPerBug = 2000
+// maxSeedsPerBug is within how many seeds each planted bug is to be found.
+const maxSeedsPerBug = 2000
 
 // Whoever says that no bug was found has to show that bugs are found.
 func TestPlantedBugsAreFound(t *testing.T) {
@@ -21,7 +21,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(b.String(), func(t *testing.T) {
 			planted.Choose(b)
 			defer planted.Choose(planted.None)
-			for i := range uint64(mostSeedsPerBug) {
+			for i := range uint64(maxSeedsPerBug) {
 				r := Run(Options{Seed: 100_000 + i})
 				collect()
 				if len(r.Findings) > 0 {
@@ -29,7 +29,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("%v is not found by %d seeds", b, mostSeedsPerBug)
+			t.Errorf("%v is not found by %d seeds", b, maxSeedsPerBug)
 		})
 	}
 }

@@ -50,7 +50,7 @@ type outBatch struct {
 }
 
 const (
-	mostUnacked = 5
+	maxUnacked  = 5
 	produceLane = "/produce"
 )
 
@@ -79,7 +79,7 @@ func (p *producer) produce() {
 	d := p.dice()
 	p.s.later(d.between(p.pace/4, p.pace*7/4), "produce", p.produce)
 	l := p.lanes[d.below(len(p.lanes))]
-	if l.ended || len(l.waiting) >= 4*mostUnacked {
+	if l.ended || len(l.waiting) >= 4*maxUnacked {
 		return
 	}
 	b := &outBatch{sequence: l.sequence}
@@ -99,7 +99,7 @@ var padding = strings.Repeat("x", 160)
 func (l *sendLane) send() {
 	most := 1
 	if l.p.idempotent {
-		most = mostUnacked
+		most = maxUnacked
 	}
 	// A broker remembers the last five batches of a producer. So no batch is sent that is more than five after the first unacknowledged one.
 	for i := 0; i < min(len(l.waiting), most) && !l.draining && !l.paused; i++ {

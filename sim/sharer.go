@@ -22,16 +22,16 @@ type sharer struct {
 	// unsure: the last heartbeat was not answered. Like Java's client, the member then says everything, and so is told again what it has.
 	unsure bool
 	conns  map[int32]int // by node: the number of the connection
-	// patience is how long the member waits for an answer before it closes the connection. Some wait until a leader that was paused goes on, while
+	// timeout is how long the member waits for an answer before it closes the connection. Some wait until a leader that was paused goes on, while
 	// others ask the next one.
-	patience time.Duration
+	timeout time.Duration
 }
 
 const shareGroup = "queue"
 
 func (s *Sim) addSharers() {
 	for i := range s.plan.sharers {
-		m := &sharer{client: client{s: s, name: fmt.Sprintf("sharer%d", i)}, conns: map[int32]int{}, patience: []time.Duration{3 * requestTimeout, requestTimeout / 4}[i%2]}
+		m := &sharer{client: client{s: s, name: fmt.Sprintf("sharer%d", i)}, conns: map[int32]int{}, timeout: []time.Duration{3 * requestTimeout, requestTimeout / 4}[i%2]}
 		s.sharers = append(s.sharers, m)
 		s.later(m.dice().between(0, time.Second), "sharer joins", m.join)
 	}
@@ -134,7 +134,7 @@ func (m *sharer) poll(id kafkaproto.TopicPartition) {
 // request asks a partition's leader over the connection to it, which is closed when there is no answer.
 func (m *sharer) request(to int32, handle func(l *process, reply func(any)), done func(any, error)) {
 	lives, conn, member := m.lives, m.conns[to], m.id
-	m.ask(to, "/share", m.patience, func(l *process, reply func(any)) {
+	m.ask(to, "/share", m.timeout, func(l *process, reply func(any)) {
 		if !l.session(shareGroup, member, conn) {
 			reply(answered{err: kafkaproto.ErrShareSessionNotFound})
 			return

@@ -102,7 +102,7 @@ func TestASeedIsOneRun(t *testing.T) {
 		t.Skip("builds with invariants or the race detector are not deterministic")
 	}
 	// Goroutines that wake one another share one slice of the scheduler, so that it may end though no step took long.
-	const fewRuns, mostRuns = 4, 12
+	const fewRuns, maxRuns = 4, 12
 	type outcome struct {
 		hash  uint64
 		steps int
@@ -110,7 +110,7 @@ func TestASeedIsOneRun(t *testing.T) {
 	for seed := uint64(2000); seed < 2000+uint64(few(8)); seed++ {
 		seen := map[outcome]bool{}
 		same, disturbed := false, false
-		for !same && (len(seen) < fewRuns || disturbed && len(seen) < mostRuns) {
+		for !same && (len(seen) < fewRuns || disturbed && len(seen) < maxRuns) {
 			r := run(t, Options{Seed: seed})
 			o := outcome{r.Hash, r.Steps}
 			same, disturbed = seen[o], disturbed || r.Disturbed

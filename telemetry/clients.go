@@ -29,14 +29,14 @@ func (e extent) minus(other extent) extent {
 func (e extent) fits(most extent) bool { return e.series <= most.series && e.bytes <= most.bytes }
 
 var (
-	// mostOfAClient is for one client. Series beyond it are left out.
-	mostOfAClient = extent{2_000, 1 << 20}
-	// mostOfClients is for all clients together. A client that has its place keeps it until it is silent.
-	mostOfClients = extent{20_000, 16 << 20}
+	// maxPerClient is for one client. Series beyond it are left out.
+	maxPerClient = extent{2_000, 1 << 20}
+	// maxForAllClients is for all clients together. A client that has its place keeps it until it is silent.
+	maxForAllClients = extent{20_000, 16 << 20}
 )
 
-// mostLabels is how many labels a series can have. Further ones are left out.
-const mostLabels = 32
+// maxLabels is how many labels a series can have. Further ones are left out.
+const maxLabels = 32
 
 // clientMetrics has what clients pushed last.
 type clientMetrics struct {
@@ -102,10 +102,10 @@ func (c *clientMetrics) push(e broker.ClientMetricsEvent) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(e.Instance)
-	if !c.extent.plus(page.extent).fits(mostOfClients) {
+	if !c.extent.plus(page.extent).fits(maxForAllClients) {
 		c.expire()
 	}
-	page.cut(mostOfClients.minus(c.extent))
+	page.cut(maxForAllClients.minus(c.extent))
 	c.dropped.Add(float64(page.dropped))
 	if len(page.samples) > 0 {
 		page.expires = c.now().Add(e.Expiry)
@@ -140,7 +140,7 @@ func readPage(e broker.ClientMetricsEvent, last *clientPage) (*clientPage, error
 			seen[key] = true
 			page.samples = append(page.samples, s)
 			page.extent = page.extent.plus(s.extent())
-			page.cut(mostOfAClient)
+			page.cut(maxPerClient)
 		}
 	}
 	err := eachPoint(e.OTLP, func(p point) error {
@@ -176,7 +176,7 @@ func labelsOf(e broker.ClientMetricsEvent, p point) (string, error) {
 	var names []string
 	text := []byte{'{'}
 	add := func(name, value string) {
-		if name = safeName(name); name == "" || len(names) == mostLabels || slices.Contains(names, name) {
+		if name = safeName(name); name == "" || len(names) == maxLabels || slices.Contains(names, name) {
 			return
 		}
 		if names = append(names, name); len(names) > 1 {

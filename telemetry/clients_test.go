@@ -120,12 +120,12 @@ func TestMetricsOfClientsAreLimitedAndForgotten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	push(1, mostOfAClient.series+5, "")
+	push(1, maxPerClient.series+5, "")
 	expect(t, scrape(t, m), "streambus_client_metrics_series 2000", "streambus_client_metrics_dropped_total 5")
 	push(1, 20, strings.Repeat("x", 100_000))
 	expect(t, scrape(t, m), "streambus_client_metrics_series 10", "streambus_client_metrics_dropped_total 15")
 	for i := range 11 {
-		push(i, mostOfAClient.series, "")
+		push(i, maxPerClient.series, "")
 	}
 	expect(t, scrape(t, m), "streambus_client_metrics_series 20000", "streambus_client_metrics_clients 10", "streambus_client_metrics_dropped_total 2015")
 	now = now.Add(2 * time.Minute)

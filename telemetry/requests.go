@@ -69,8 +69,8 @@ func (s *slowRequests) keep(e *broker.RequestEvent) {
 	s.next = (s.next + 1) % keptSlowRequests
 }
 
-// mostSlowLines is how many lines a second are logged. When a disk hangs, every request is slow.
-const mostSlowLines = 10
+// maxSlowLines is how many lines a second are logged. When a disk hangs, every request is slow.
+const maxSlowLines = 10
 
 // SetSlowRequests sets the time from which a request is logged; 0: none.
 func (m *Metrics) SetSlowRequests(limit time.Duration) { m.slow.limit.Store(int64(limit)) }
@@ -97,7 +97,7 @@ func (s *slowRequests) observe(e *broker.RequestEvent) {
 	if second := now.Unix(); s.second.Swap(second) != second {
 		s.lines.Store(0)
 	}
-	if s.lines.Add(1) > mostSlowLines {
+	if s.lines.Add(1) > maxSlowLines {
 		s.skipped.Add(1)
 		return
 	}

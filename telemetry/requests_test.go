@@ -41,12 +41,12 @@ func TestSlowRequestsAreLoggedWithTheirStages(t *testing.T) {
 		t.Errorf("a long poll is not slow: %s", &out)
 	}
 	e.Key, e.Received = 3, received.Add(5*time.Second)
-	for range 3 * mostSlowLines {
+	for range 3 * maxSlowLines {
 		request(e)
 	}
 	e.Received = received.Add(6 * time.Second)
 	request(e)
-	if lines := strings.Count(out.String(), "\n"); lines != mostSlowLines+1 || !strings.Contains(out.String(), "notLogged=20") {
+	if lines := strings.Count(out.String(), "\n"); lines != maxSlowLines+1 || !strings.Contains(out.String(), "notLogged=20") {
 		t.Errorf("%d lines, and the last must tell of 20 others: %s", lines, &out)
 	}
 }

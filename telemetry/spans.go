@@ -36,12 +36,12 @@ func (m *Metrics) pushed(e broker.ClientMetricsEvent) error {
 	return err
 }
 
-// mostStages is how many a request has at most.
-const mostStages = 5
+// maxStages is how many a request has at most.
+const maxStages = 5
 
 // sendSpans makes a trace of a request that has a Trace: one span for the whole, and one for each stage.
 func (m *Metrics) sendSpans(e *broker.RequestEvent) {
-	var spans [1 + mostStages]tracing.Span
+	var spans [1 + maxStages]tracing.Span
 	whole := &spans[0]
 	binary.BigEndian.PutUint64(whole.Trace[:], rand.Uint64())
 	binary.BigEndian.PutUint64(whole.Trace[8:], rand.Uint64())
@@ -58,7 +58,7 @@ func (m *Metrics) sendSpans(e *broker.RequestEvent) {
 	if e.Trace.Topic == "" {
 		spans[0].Attributes = spans[0].Attributes[1:]
 	}
-	stages := requestStages(make([]requestStage, 0, mostStages), e)
+	stages := requestStages(make([]requestStage, 0, maxStages), e)
 	for i, st := range stages {
 		spans[1+i] = tracing.Span{Trace: whole.Trace, ID: spanID(), Parent: whole.ID, Name: st.name, Begin: st.begin, End: st.end}
 	}

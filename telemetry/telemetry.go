@@ -58,7 +58,7 @@ type Metrics struct {
 	whole       risingSum     // of all topics, for the same pages
 	series      []series
 	traffic     func() []partition.TopicTraffic
-	mostSeries  int
+	maxSeries   int
 	recorder    *recorder // nil on a node that is no broker
 }
 
@@ -161,7 +161,7 @@ func (m *Metrics) Watch(s Source) {
 		_, ok := s.Image().Topic(topic)
 		return ok
 	}
-	m.source, m.mostSeries, m.cluster = s, s.MostSeries, &clusterState{active: active, image: s.Image}
+	m.source, m.maxSeries, m.cluster = s, s.MostSeries, &clusterState{active: active, image: s.Image}
 	m.otherTopics, m.whole.exists = &topicTraffic{other: risingSum{exists: exists}}, exists
 	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, m.cluster)
 	exporter := &exporterSeries{node: s.NodeID, active: active, image: s.Image, bounds: noBounds}

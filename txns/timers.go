@@ -14,10 +14,10 @@ import (
 
 // Keys of timers: a kind and a transactional id, or the check for expired ids.
 const (
-	timeoutKind  = "timeout "
-	repeatKind   = "markers "
-	patienceKind = "patience "
-	expiryKey    = "expire"
+	timeoutKind = "timeout "
+	repeatKind  = "markers "
+	waitKind    = "patience "
+	expiryKey   = "expire"
 )
 
 func (m *Machine) timerFired(key string) {
@@ -35,8 +35,8 @@ func (m *Machine) timerFired(key string) {
 		m.timeoutFired(t)
 	case repeatKind:
 		m.repeatFired(t)
-	case patienceKind:
-		m.patienceEnds(t)
+	case waitKind:
+		m.waitEnds(t)
 	}
 }
 
@@ -74,7 +74,7 @@ func (m *Machine) armRepeat(t *transaction) {
 		return
 	}
 	t.repeating = true
-	m.timer(repeatKind+t.id, m.now.Add(min(leastBackoff<<min(t.repeats, 10), mostBackoff)))
+	m.timer(repeatKind+t.id, m.now.Add(min(leastBackoff<<min(t.repeats, 10), maxBackoff)))
 	t.repeats++
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// mostWaiting bounds the requests that wait for one transaction; a client has one at a time.
-const mostWaiting = 16
+// maxWaiting bounds the requests that wait for one transaction; a client has one at a time.
+const maxWaiting = 16
 
 // waiter is a request that may have to wait until a transaction is complete.
 type waiter struct {
@@ -26,13 +26,13 @@ func (m *Machine) wait(t *transaction, w waiter) {
 	if w.until.IsZero() {
 		w.until = m.now.Add(m.o.Patience)
 	}
-	if !m.now.Before(w.until) || len(t.waiting) >= mostWaiting {
+	if !m.now.Before(w.until) || len(t.waiting) >= maxWaiting {
 		m.answer(w.ticket, nil, kafkaproto.ErrConcurrentTransactions)
 		return
 	}
 	t.waiting = append(t.waiting, w)
 	if len(t.waiting) == 1 {
-		m.timer(patienceKind+t.id, w.until)
+		m.timer(waitKind+t.id, w.until)
 	}
 }
 
@@ -43,14 +43,14 @@ func (m *Machine) goOn(t *transaction) {
 	}
 	list := t.waiting
 	t.waiting = nil
-	m.timer(patienceKind+t.id, time.Time{})
+	m.timer(waitKind+t.id, time.Time{})
 	for _, w := range list {
 		m.take(w)
 	}
 }
 
-// patienceEnds sends away who has waited for long enough.
-func (m *Machine) patienceEnds(t *transaction) {
+// waitEnds sends away who has waited for long enough.
+func (m *Machine) waitEnds(t *transaction) {
 	var rest []waiter
 	for _, w := range t.waiting {
 		if m.now.Before(w.until) {
@@ -61,6 +61,6 @@ func (m *Machine) patienceEnds(t *transaction) {
 	}
 	t.waiting = rest
 	if len(rest) > 0 {
-		m.timer(patienceKind+t.id, rest[0].until)
+		m.timer(waitKind+t.id, rest[0].until)
 	}
 }

@@ -256,8 +256,8 @@ func (c *consumer) read(ctx context.Context, partitions []topicPartition, at off
 	return err
 }
 
-// mostAnswer limits the bytes of records in one answer, whatever the client asks for.
-const mostAnswer = 8 << 20
+// maxResponseBytes limits the bytes of records in one answer, whatever the client asks for.
+const maxResponseBytes = 8 << 20
 
 func (c *consumer) records(r *http.Request) (any, error) {
 	asked, err := formatOf(r.Header.Get("Accept"))
@@ -267,12 +267,12 @@ func (c *consumer) records(r *http.Request) (any, error) {
 	case c.client == nil:
 		return nil, illegal("Consumer is not subscribed to any topics or assigned any partitions")
 	}
-	timeout, most := c.timeout, mostAnswer
+	timeout, most := c.timeout, maxResponseBytes
 	if ms, err := strconv.ParseInt(r.URL.Query().Get("timeout"), 10, 64); err == nil && ms > 0 {
-		timeout = min(time.Duration(ms)*time.Millisecond, mostTimeout)
+		timeout = min(time.Duration(ms)*time.Millisecond, maxTimeout)
 	}
 	if n, err := strconv.Atoi(r.URL.Query().Get("max_bytes")); err == nil && n > 0 {
-		most = min(n, mostAnswer)
+		most = min(n, maxResponseBytes)
 	}
 	if c.autoCommit && len(c.next) > 0 { // who asks again has the records of the answer before
 		if err := c.commitOffsets(r.Context(), c.next); err != nil && !errors.Is(err, kafkaproto.ErrRebalanceInProgress) {

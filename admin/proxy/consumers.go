@@ -21,7 +21,7 @@ const (
 	instanceTime   = 5 * time.Minute // after which a consumer that nobody uses is closed
 	sweepPeriod    = time.Second
 	defaultTimeout = time.Second // of a request for records
-	mostTimeout    = time.Minute
+	maxTimeout     = time.Minute
 )
 
 // consumerKey identifies a consumer. Another user can't see it.
@@ -161,7 +161,7 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 		}
 	}
 	if body.Timeout > 0 {
-		one.timeout = min(time.Duration(body.Timeout)*time.Millisecond, mostTimeout)
+		one.timeout = min(time.Duration(body.Timeout)*time.Millisecond, maxTimeout)
 	}
 	one.credential = user.Credential
 	one.minBytes = max(body.MinBytes, 1)

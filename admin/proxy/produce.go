@@ -85,7 +85,7 @@ type produced struct {
 	Error     *string `json:"error"`
 }
 
-const mostRecords = 10_000 // in one request
+const maxRecords = 10_000 // in one request
 
 func (s *Server) produce(r *http.Request) (any, error) {
 	f, err := formatOf(r.Header.Get("Content-Type"))
@@ -101,8 +101,8 @@ func (s *Server) produce(r *http.Request) (any, error) {
 	if err := readBody(r, &body, false); err != nil {
 		return nil, err
 	}
-	if len(body.Records) == 0 || len(body.Records) > mostRecords {
-		return nil, unprocessable("records: got %d, expected between 1 and %d", len(body.Records), mostRecords)
+	if len(body.Records) == 0 || len(body.Records) > maxRecords {
+		return nil, unprocessable("records: got %d, expected between 1 and %d", len(body.Records), maxRecords)
 	}
 	of := int32(-1) // the partition that the path names
 	if text := r.PathValue("partition"); text != "" {

@@ -176,19 +176,19 @@ func answering(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	}
 }
 
-const mostBytes = 4 << 20 // of a body
+const maxBytes = 4 << 20 // of a body
 
 // listDepth is where bodies have their lists. Deeper JSON is the keys and values of records, which are not decoded.
 const listDepth = 2
 
 // readBody reads the body of a request into v. An empty one leaves v as it is, and is not an error if it may be empty.
 func readBody(r *http.Request, v any, mayBeEmpty bool) error {
-	text, err := io.ReadAll(io.LimitReader(r.Body, mostBytes+1))
+	text, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
 	switch {
 	case err != nil:
 		return &failure{http.StatusBadRequest, http.StatusBadRequest, "reading the body: " + err.Error()}
-	case len(text) > mostBytes:
-		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", mostBytes)}
+	case len(text) > maxBytes:
+		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
 	case len(text) == 0 && mayBeEmpty:
 		return nil
 	}

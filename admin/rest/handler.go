@@ -25,8 +25,8 @@ type handler struct {
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if len(r.URL.RawQuery)+len(r.URL.Path) > mostQuery {
-		writeError(w, invalid("the path and the query are longer than %d bytes: use the body", mostQuery))
+	if len(r.URL.RawQuery)+len(r.URL.Path) > maxQuery {
+		writeError(w, invalid("the path and the query are longer than %d bytes: use the body", maxQuery))
 		return
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)

@@ -18,7 +18,7 @@ import (
 // Limits of what a client may send.
 const (
 	MostBytes = 4 << 20  // of a body or, in a stream, of a line
-	mostQuery = 64 << 10 // of the path and the query
+	maxQuery  = 64 << 10 // of the path and the query
 )
 
 // New returns the handler of all paths below /v1/. The context of a request must have its user, see rpc.WithUser.

@@ -101,8 +101,8 @@ func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSel
 		quoted, _ := json.Marshal(word)
 		s.wordsInLine = append(s.wordsInLine, quoted[1:len(quoted)-1])
 	}
-	if s.size < 1 || s.size > mostOnPage {
-		return s, invalid("pageSize %d is not between 1 and %d", req.PageSize, mostOnPage)
+	if s.size < 1 || s.size > maxPageSize {
+		return s, invalid("pageSize %d is not between 1 and %d", req.PageSize, maxPageSize)
 	}
 	if req.From != "" {
 		if s.from, err = cli.ParseTime(req.From, now); err != nil {

@@ -24,7 +24,7 @@ type Dial func(ctx context.Context, who security.Client, address string) (net.Co
 const AnyBroker = "cluster:1"
 
 const (
-	mostClients   = 128
+	maxClients    = 128
 	idleTime      = 5 * time.Minute
 	requestTime   = 30 * time.Second // of one call that is no stream
 	clientName    = "streambus-admin"
@@ -51,7 +51,7 @@ type client struct {
 }
 
 func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
-	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(mostClients), open: map[security.Client]*client{}}
+	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}}
 }
 
 // target returns a target for the functions of package cli that acts as a user. release must be called when the call has ended.
@@ -63,8 +63,8 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 	}
 	user := c.open[who]
 	if user == nil {
-		if len(c.open) >= mostClients && !c.closeOldest() {
-			return t, nil, limitError("too many concurrent users (%d): try again later", mostClients)
+		if len(c.open) >= maxClients && !c.closeOldest() {
+			return t, nil, limitError("too many concurrent users (%d): try again later", maxClients)
 		}
 		kafka, err := kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName),
 			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)

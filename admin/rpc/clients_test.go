@@ -38,7 +38,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 	releaseElsewhere()
 
 	var releases []func()
-	for i := range mostClients { // the idle ones make room
+	for i := range maxClients { // the idle ones make room
 		_, release, err := c.target(user(fmt.Sprint("user", i), 3))
 		if err != nil {
 			t.Fatalf("user %d: %v", i, err)
@@ -49,7 +49,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 		t.Errorf("one user too many: %v", err)
 	}
 	releases[7]()
-	if _, _, err := c.target(user("bob", 1)); err != nil || len(c.open) != mostClients {
+	if _, _, err := c.target(user("bob", 1)); err != nil || len(c.open) != maxClients {
 		t.Errorf("%d clients, %v", len(c.open), err)
 	}
 	releases[9]()
@@ -57,7 +57,7 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 	c.open[user("user9", 3)].lastCall = time.Now().Add(-idleTime - time.Second)
 	c.mu.Unlock()
 	c.closeIdle()
-	if len(c.open) != mostClients-1 {
+	if len(c.open) != maxClients-1 {
 		t.Errorf("%d clients are open after one was idle", len(c.open))
 	}
 	c.close()

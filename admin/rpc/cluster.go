@@ -35,9 +35,9 @@ func (c clusterService) DescribeCluster(ctx context.Context, req *v1.DescribeClu
 
 // worst returns the partitions with the worst troubles, no more than some.
 func worst(list []cli.TroubledPartition, limit int) (some []cli.TroubledPartition) {
-	for _, trouble := range cli.Troubles {
+	for _, problem := range cli.Troubles {
 		for i := range list {
-			if len(some) < limit && list[i].Troubles[0] == trouble {
+			if len(some) < limit && list[i].Troubles[0] == problem {
 				some = append(some, list[i])
 			}
 		}

@@ -21,8 +21,8 @@ func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfig
 			return &v1.DescribeConfigsResponse{}, nil
 		}
 	}
-	if len(o.Names) > mostNames {
-		return nil, invalid("names: got %d, the maximum per request is %d", len(o.Names), mostNames)
+	if len(o.Names) > maxNames {
+		return nil, invalid("names: got %d, the maximum per request is %d", len(o.Names), maxNames)
 	}
 	list, err := cli.DescribeConfigs(ctx, target(ctx), o)
 	if len(list) == 0 && err != nil {

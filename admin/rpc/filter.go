@@ -23,8 +23,8 @@ type condition struct {
 	to  string
 }
 
-// mostConditions limits what one record costs.
-const mostConditions = 32
+// maxConditions limits what one record costs.
+const maxConditions = 32
 
 // parseFilter reads words such as: paid key:42 header.trace:ab1 value.total>100 -test "two words".
 func parseFilter(text string) (filter, error) {
@@ -32,8 +32,8 @@ func parseFilter(text string) (filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(words) > mostConditions {
-		return nil, invalid("filter: more than %d conditions", mostConditions)
+	if len(words) > maxConditions {
+		return nil, invalid("filter: more than %d conditions", maxConditions)
 	}
 	var f filter
 	for _, w := range words {

@@ -36,8 +36,8 @@ const (
 	leastStep   = 5 * time.Second
 	fineHistory = time.Hour // for which there are steps of less than a minute
 	allHistory  = 24 * time.Hour
-	// mostValues limits an answer to some 4 MB.
-	mostValues = 1_000_000
+	// maxValues limits an answer to some 4 MB.
+	maxValues = 1_000_000
 	// everything asks for all topics or groups. It counts as if there were countedAll of them.
 	everything = "*"
 	countedAll = 500
@@ -56,8 +56,8 @@ func (t telemetryService) ReadHistory(ctx context.Context, req *v1.ReadHistoryRe
 	if err != nil {
 		return nil, err
 	}
-	if series := max(countNames(req.Topics)+countNames(req.Groups), 1); series*len(metrics)*w.points > mostValues {
-		return nil, invalid("%d points for each of %d series exceed the limit of %d values: increase stepSeconds or narrow the query", w.points, series*len(metrics), mostValues)
+	if series := max(countNames(req.Topics)+countNames(req.Groups), 1); series*len(metrics)*w.points > maxValues {
+		return nil, invalid("%d points for each of %d series exceed the limit of %d values: increase stepSeconds or narrow the query", w.points, series*len(metrics), maxValues)
 	}
 	may, errs := mayRead(ctx, req)
 	if may == nil {
@@ -232,7 +232,7 @@ func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistor
 	from, err1 := strconv.ParseInt(req.From, 10, 64)
 	to, err2 := strconv.ParseInt(req.To, 10, 64)
 	step := time.Duration(req.StepSeconds) * time.Second
-	if err1 != nil || err2 != nil || step < leastStep || to < from || time.Duration(to-from)*time.Millisecond/step > mostValues {
+	if err1 != nil || err2 != nil || step < leastStep || to < from || time.Duration(to-from)*time.Millisecond/step > maxValues {
 		return nil, invalid("invalid inter-node request")
 	}
 	points := int(time.Duration(to-from) * time.Millisecond / step)

@@ -19,8 +19,8 @@ import (
 // user's rights; the others trust it because it has the cluster's secret, and tell only what they have themselves.
 
 const (
-	nodeTime     = 5 * time.Second // for which a node waits for another one
-	mostFromNode = 64 << 20        // bytes of an answer
+	nodeTime    = 5 * time.Second // for which a node waits for another one
+	maxFromNode = 64 << 20        // bytes of an answer
 )
 
 // WithNode returns a context for the calls of another node of the cluster.
@@ -77,7 +77,7 @@ func askNodes[T any](ctx context.Context, s *Server, within time.Duration, own f
 				take(node, answer, err)
 				return
 			}
-			transport := connecthttp.NewTransport(s.nodes, fmt.Sprintf("http://node-%d", node), connecthttp.WithReadMaxBytes(mostFromNode))
+			transport := connecthttp.NewTransport(s.nodes, fmt.Sprintf("http://node-%d", node), connecthttp.WithReadMaxBytes(maxFromNode))
 			answer, err := call(ctx, connect.NewClient(transport))
 			take(node, answer, nodeError(err))
 		})

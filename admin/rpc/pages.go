@@ -17,8 +17,8 @@ import (
 
 const (
 	defaultPage = 100
-	mostOnPage  = 1000
-	mostNames   = 1000 // of things that one request describes
+	maxPageSize = 1000
+	maxNames    = 1000 // of things that one request describes
 )
 
 // pageRequest is a request for a page of a list.
@@ -90,8 +90,8 @@ func pageOf[T any](req pageRequest, orderBy string, rows []T, name func(*T) stri
 	}
 	size := int(req.GetPageSize())
 	switch {
-	case size < 0 || size > mostOnPage:
-		return nil, "", invalid("pageSize %d is not between 1 and %d", size, mostOnPage)
+	case size < 0 || size > maxPageSize:
+		return nil, "", invalid("pageSize %d is not between 1 and %d", size, maxPageSize)
 	case size == 0:
 		size = defaultPage
 	}
@@ -164,8 +164,8 @@ func number(n int64) column { return column{Number: n} }
 
 // checkNames refuses requests for too many things, and for none.
 func checkNames(field string, names []string) error {
-	if len(names) == 0 || len(names) > mostNames {
-		return invalid("%s: specify between 1 and %d names", field, mostNames)
+	if len(names) == 0 || len(names) > maxNames {
+		return invalid("%s: specify between 1 and %d names", field, maxNames)
 	}
 	if slices.Contains(names, "") {
 		return invalid("%s: a name is empty", field)

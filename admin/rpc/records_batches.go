@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	mostBatchesInFlight = 8 // of a stream, without an acknowledgement
+	maxBatchesInFlight = 8 // of a stream, without an acknowledgement
 	// fullBatchBytes ends a batch that is read. gRPC's clients refuse messages above 4 MiB by default.
 	fullBatchBytes = 1 << 20
 )
 
 // ReadBatches implements v1.RecordServiceHandler.
 func (recordService) ReadBatches(ctx context.Context, req *v1.ReadRequest, stream v1.RecordServiceReadBatchesServerStream) error {
-	return read(ctx, req, &batchSender{stream: stream, batch: v1.Batch{Topic: req.Topic, Partition: new(int32)}, room: make([]v1.BatchRecord, mostRecords)})
+	return read(ctx, req, &batchSender{stream: stream, batch: v1.Batch{Topic: req.Topic, Partition: new(int32)}, room: make([]v1.BatchRecord, maxRecords)})
 }
 
 // batchSender gathers the records of one partition in a message. Send has encoded the message when it returns, so its memory serves the next one.
@@ -36,7 +36,7 @@ func (s *batchSender) record(r *kgo.Record) error {
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value)
 	}
-	if r.Partition != *s.batch.Partition || len(s.batch.Records) == mostRecords || s.bytes+size > fullBatchBytes {
+	if r.Partition != *s.batch.Partition || len(s.batch.Records) == maxRecords || s.bytes+size > fullBatchBytes {
 		if err := s.sendHeld(); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (s *batchSender) progress(p *v1.ReadProgress) error {
 
 // ProduceBatches implements v1.RecordServiceHandler.
 func (recordService) ProduceBatches(ctx context.Context, stream v1.RecordServiceProduceBatchesServerStream) error {
-	w := &batchWriter{stream: newProduceStream(ctx, mostBatchesInFlight, stream.Receive, stream.Send)}
+	w := &batchWriter{stream: newProduceStream(ctx, maxBatchesInFlight, stream.Receive, stream.Send)}
 	return w.stream.run(w.next, w.answered)
 }
 
@@ -125,8 +125,8 @@ func (w *batchWriter) answered(p cli.ProducedRecord) {
 
 // batchToWrite returns the records that a message describes.
 func batchToWrite(m *v1.Batch) ([]kgo.Record, error) {
-	if len(m.Records) == 0 || len(m.Records) > mostRecords {
-		return nil, invalid("records: expected between 1 and %d per batch, got %d", mostRecords, len(m.Records))
+	if len(m.Records) == 0 || len(m.Records) > maxRecords {
+		return nil, invalid("records: expected between 1 and %d per batch, got %d", maxRecords, len(m.Records))
 	}
 	place, err := recordToWrite(&v1.Record{Partition: m.Partition}, m.Topic)
 	if err != nil {

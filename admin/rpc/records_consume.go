@@ -40,8 +40,8 @@ func consumeOptions(req *v1.ConsumeRequest) (o cli.ConsumeGroupOptions, err erro
 	switch {
 	case req.Group == "":
 		return o, invalid("group: required in the first request")
-	case len(req.Topics) == 0 || len(req.Topics) > mostNames:
-		return o, invalid("topics: the first request must list between 1 and %d", mostNames)
+	case len(req.Topics) == 0 || len(req.Topics) > maxNames:
+		return o, invalid("topics: the first request must list between 1 and %d", maxNames)
 	case len(req.Commit) > 0:
 		return o, invalid("commit: not allowed in the first request")
 	case req.ManualCommit && (req.Count > 0 || req.UntilEnd):

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	mostRecords  = 1000 // in one request
-	mostInFlight = 1000 // records of a stream without an acknowledgement
+	maxRecords  = 1000 // in one request
+	maxInFlight = 1000 // records of a stream without an acknowledgement
 )
 
 func produceOptions(topic string) cli.ProduceOptions {
@@ -24,8 +24,8 @@ func produceOptions(topic string) cli.ProduceOptions {
 
 // Produce implements v1.RecordServiceHandler.
 func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.ProduceResponse, error) {
-	if len(req.Records) == 0 || len(req.Records) > mostRecords {
-		return nil, invalid("records: expected between 1 and %d per request, got %d", mostRecords, len(req.Records))
+	if len(req.Records) == 0 || len(req.Records) > maxRecords {
+		return nil, invalid("records: expected between 1 and %d per request, got %d", maxRecords, len(req.Records))
 	}
 	records := make([]*kgo.Record, len(req.Records))
 	for i, m := range req.Records {
@@ -64,7 +64,7 @@ func acknowledgement(p cli.ProducedRecord) *v1.Acknowledgement {
 
 // ProduceStream implements v1.RecordServiceHandler.
 func (recordService) ProduceStream(ctx context.Context, stream v1.RecordServiceProduceStreamServerStream) error {
-	s := newProduceStream(ctx, mostInFlight, stream.Receive, stream.Send)
+	s := newProduceStream(ctx, maxInFlight, stream.Receive, stream.Send)
 	next := func() (*kgo.Record, error) {
 		m, err := s.next()
 		if err != nil {

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	answerTime     = 2 * time.Second  // for which a registry is waited for
-	retryTime      = 10 * time.Second // before what has failed is tried again
-	mostSchemas    = 1000             // that are kept
-	mostBytes      = 8 << 20          // of their texts
-	longestSchema  = 1 << 20          // bytes of one answer
-	mostReferences = 100              // other schemas that one may need
+	answerTime    = 2 * time.Second  // for which a registry is waited for
+	retryTime     = 10 * time.Second // before what has failed is tried again
+	maxSchemas    = 1000             // that are kept
+	maxBytes      = 8 << 20          // of their texts
+	longestSchema = 1 << 20          // bytes of one answer
+	maxReferences = 100              // other schemas that one may need
 )
 
 // Options say where the registry is.
@@ -35,9 +35,9 @@ type Options struct {
 
 // Registry finds schemas by their ids.
 type Registry struct {
-	o        Options
-	client   *http.Client
-	patience time.Duration // for one schema, with all that it refers to
+	o       Options
+	client  *http.Client
+	timeout time.Duration // for one schema, with all that it refers to
 
 	mu     sync.Mutex
 	found  map[uint32]*entry
@@ -56,7 +56,7 @@ type entry struct {
 // New returns a registry. It is asked only when a schema is needed.
 func New(o Options) *Registry {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // a schema is asked for once
-	return &Registry{o: o, client: &http.Client{Transport: transport}, patience: answerTime, found: map[uint32]*entry{}}
+	return &Registry{o: o, client: &http.Client{Transport: transport}, timeout: answerTime, found: map[uint32]*entry{}}
 }
 
 // Errors that are meant for who looks at a record. They say nothing of the registry's address.
@@ -84,7 +84,7 @@ func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
 		r.mu.Unlock()
 		return nil, errSilent
 	}
-	if len(r.found) >= mostSchemas || r.bytes >= mostBytes {
+	if len(r.found) >= maxSchemas || r.bytes >= maxBytes {
 		r.found, r.bytes = map[uint32]*entry{}, 0
 	}
 	e = &entry{ready: make(chan struct{})}
@@ -121,7 +121,7 @@ type file struct{ name, text string }
 
 // fetch asks for a schema and for all that it refers to. size is that of their texts.
 func (r *Registry) fetch(ctx context.Context, id uint32) (s *Schema, size int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	a, err := r.ask(ctx, fmt.Sprintf("/schemas/ids/%d", id))
 	if err != nil {
@@ -155,8 +155,8 @@ func (r *Registry) references(ctx context.Context, a *answer, seen map[string]bo
 		if seen[ref.Name] {
 			continue
 		}
-		if seen[ref.Name] = true; len(seen) > mostReferences {
-			return nil, fmt.Errorf("more than %d schema references", mostReferences)
+		if seen[ref.Name] = true; len(seen) > maxReferences {
+			return nil, fmt.Errorf("more than %d schema references", maxReferences)
 		}
 		other, err := r.ask(ctx, fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(ref.Subject), ref.Version))
 		if err != nil {

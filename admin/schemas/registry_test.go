@@ -86,7 +86,7 @@ func TestValuesAreReadByTheirSchemas(t *testing.T) {
 		{1, string(written), `Avro [{total 12.5} {id 7} {note <nil>} {at 2023-11-14 22:13:20 +0000 UTC} {to [{zip 1010} {city Wien}]} {tags [{a 1} {b 2}]}]`},
 		{1, string(written) + "x", "Avro the value does not match its schema"},
 		{1, string(written[:9]), "Avro the value does not match its schema"},
-		{1, strings.Repeat("x", mostValue+1), "Avro values larger than 256 KiB are not decoded"},
+		{1, strings.Repeat("x", maxValue+1), "Avro values larger than 256 KiB are not decoded"},
 		{2, "\x02\x02" + fields, `Protobuf [{to [{city Wien}]} {id 7} {sizes [1 2]} {state SENT} {at 1970-01-01 00:00:01 +0000 UTC} {flags [{x true}]}]`},
 		{2, "\x04\x02\x00\x0a\x01!", `Protobuf [{code [33]}]`},
 		{2, "\x00", `Protobuf []`},
@@ -143,7 +143,7 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 		sent := &countingTransport{next: r.client.Transport} // a request may time out before the server sees it
 		r.client.Transport = sent
 		if what == "slow" {
-			r.patience = 10 * time.Millisecond
+			r.timeout = 10 * time.Millisecond
 		}
 		for range 3 {
 			if _, err := r.Find(t.Context(), 1); !errors.Is(err, c.want) {

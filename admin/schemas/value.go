@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// mostValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
-const mostValue = 256 << 10
+// maxValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
+const maxValue = 256 << 10
 
 // Schema reads the values that were written by it.
 type Schema struct {
@@ -26,8 +26,8 @@ type Field struct {
 // Read returns a value, without the id of the schema before it, as nil, bool, number, json.Number, string, []byte, time.Time, []any or Object.
 // Fields are in the order of the schema.
 func (s *Schema) Read(b []byte) (any, error) {
-	if len(b) > mostValue {
-		return nil, fmt.Errorf("values larger than %d KiB are not decoded", mostValue>>10)
+	if len(b) > maxValue {
+		return nil, fmt.Errorf("values larger than %d KiB are not decoded", maxValue>>10)
 	}
 	v, err := s.read(b)
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// mostFetchBytes limits the records that all leaders together are asked for, since the gateway holds them.
-	mostFetchBytes = 16 << 20
+	// maxFetchBytes limits the records that all leaders together are asked for, since the gateway holds them.
+	maxFetchBytes = 16 << 20
 	// freshTime is how long a leader's answer may be used.
 	freshTime = time.Second
 	// lateTime is how long a Fetch waits for a leader after max.wait.ms.
@@ -98,7 +98,7 @@ func (c *Client) fetch(r Request, req *kmsg.FetchRequest) {
 		return
 	}
 	now := c.o.Clock.Now()
-	f := &fetch{c: c, r: r, req: req, maxBytes: min(max(int(req.MaxBytes), 0), mostFetchBytes), until: now}
+	f := &fetch{c: c, r: r, req: req, maxBytes: min(max(int(req.MaxBytes), 0), maxFetchBytes), until: now}
 	if f.waits = req.MaxWaitMillis > 0 && req.MinBytes > 0; f.waits {
 		f.until = now.Add(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	}

@@ -23,10 +23,10 @@ type linkKey struct {
 }
 
 const (
-	// mostCalls limits the calls of a link. It is above the requests that one connection of a client can have.
-	mostCalls = 1024
-	// mostAnswerBytes limits the frame of an answer.
-	mostAnswerBytes = 1 << 30
+	// maxCalls limits the calls of a link. It is above the requests that one connection of a client can have.
+	maxCalls = 1024
+	// maxResponseBytes limits the frame of an answer.
+	maxResponseBytes = 1 << 30
 	// watchInterval is how often a link with calls looks whether its node was fenced: the connection to a silent node does not break.
 	watchInterval = 200 * time.Millisecond
 	// writeTime is how long a link goes on writing after the client has left. For as long, its failure counts as that of a request with acks=0.
@@ -107,7 +107,7 @@ func (l *link) enqueue(next *call) error {
 	switch {
 	case l.err != nil:
 		return l.err
-	case len(l.unsent)+len(l.unanswered) >= mostCalls:
+	case len(l.unsent)+len(l.unanswered) >= maxCalls:
 		return errTooMany
 	}
 	l.unsent = append(l.unsent, next)
@@ -187,7 +187,7 @@ func (l *link) takeUnsent() (calls []*call) {
 // read gives answers to their calls until the connection fails.
 func (l *link) read(nc net.Conn) error {
 	for r := newFrameReader(&l.c.o, nc); ; {
-		size, err := kafkaproto.ReadFrameSize(r.in, mostAnswerBytes)
+		size, err := kafkaproto.ReadFrameSize(r.in, maxResponseBytes)
 		if err != nil {
 			return err
 		}

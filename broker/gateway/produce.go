@@ -126,8 +126,8 @@ type firstBatch struct {
 const (
 	// retryTime is how long a first batch is expected again. The client may have sent it by another connection.
 	retryTime = 5 * time.Second
-	// mostFirstBatches limits the failed ones that a connection remembers.
-	mostFirstBatches = 10_000
+	// maxFirstBatches limits the failed ones that a connection remembers.
+	maxFirstBatches = 10_000
 )
 
 func firstKeyOf(it item, b kafkaproto.Batch) firstKey {
@@ -147,7 +147,7 @@ func (f *firstBatches) admit(it item, b kafkaproto.Batch, by *link, now time.Tim
 	if f.open == nil {
 		f.open = map[firstKey]firstBatch{}
 	}
-	if len(f.open) == mostFirstBatches-1 {
+	if len(f.open) == maxFirstBatches-1 {
 		maps.DeleteFunc(f.open, func(_ firstKey, first firstBatch) bool { return first.over(now) })
 	}
 	f.open[key] = firstBatch{link: by}
@@ -161,7 +161,7 @@ func (f *firstBatches) answered(it item, b kafkaproto.Batch, code int16, now tim
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	missed := code == kafkaproto.ErrNotLeaderOrFollower.Num || code == kafkaproto.ErrRequestTimedOut.Num || unknown(code)
-	if key := firstKeyOf(it, b); missed && len(f.open) < mostFirstBatches {
+	if key := firstKeyOf(it, b); missed && len(f.open) < maxFirstBatches {
 		f.open[key] = firstBatch{until: now.Add(retryTime)}
 	} else {
 		delete(f.open, key)

@@ -73,7 +73,7 @@ func (f *shareFetch) openSession() error {
 		return kafkaproto.ErrInvalidRequest
 	case first && s != nil:
 		s.epoch, s.partitions = firstEpoch, map[item]bool{}
-	case first && len(f.c.sessions) >= mostSessions:
+	case first && len(f.c.sessions) >= maxSessions:
 		return kafkaproto.ErrShareSessionLimitReached
 	case first:
 		s = &shareSession{partitions: map[item]bool{}, leaders: map[int32]leaderSession{}}
@@ -152,7 +152,7 @@ func (f *shareFetch) divideLimits() {
 	s.turn++
 	for i, p := range f.parts {
 		req := p.req.(*kmsg.ShareFetchRequest)
-		req.MaxBytes = int32((min(max(int(req.MaxBytes), 0), mostFetchBytes) + n - 1) / n)
+		req.MaxBytes = int32((min(max(int(req.MaxBytes), 0), maxFetchBytes) + n - 1) / n)
 		if req.ShareAcquireMode != 1 {
 			req.MaxRecords = int32((records + n - 1) / n)
 			continue

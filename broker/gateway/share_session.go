@@ -20,8 +20,8 @@ const (
 	lastEpoch  int32 = -1
 )
 
-// mostSessions limits the share sessions of one connection. Clients have one.
-const mostSessions = 16
+// maxSessions limits the share sessions of one connection. Clients have one.
+const maxSessions = 16
 
 type member struct{ group, id string }
 

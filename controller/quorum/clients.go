@@ -15,13 +15,13 @@ import (
 // only nodes who somebody is. After the hellos the caller sends a text that says who it is, and from then on the connection speaks Kafka's
 // protocol. docs/format/hello.md has the bytes.
 
-// mostAboutClient limits the text about a client.
-const mostAboutClient = 4096
+// maxAboutClient limits the text about a client.
+const maxAboutClient = 4096
 
 // CallBroker connects to the broker of another node for a client of this node. Its Options.ServeClient gets the connection and the text.
 func (q *Quorum) CallBroker(node int32, client string, timeout time.Duration) (net.Conn, error) {
-	if len(client) > mostAboutClient {
-		return nil, fmt.Errorf("the client's name is longer than %d bytes", mostAboutClient)
+	if len(client) > maxAboutClient {
+		return nil, fmt.Errorf("the client's name is longer than %d bytes", maxAboutClient)
 	}
 	server, err := q.memberOf(node)
 	if err != nil {
@@ -57,7 +57,7 @@ func (q *Quorum) serveClient(c net.Conn) {
 	_ = c.SetReadDeadline(time.Now().Add(helloTimeout))
 	var size [2]byte
 	_, err := io.ReadFull(c, size[:])
-	client := make([]byte, min(binary.BigEndian.Uint16(size[:]), mostAboutClient))
+	client := make([]byte, min(binary.BigEndian.Uint16(size[:]), maxAboutClient))
 	if err == nil {
 		_, err = io.ReadFull(c, client)
 	}

@@ -123,22 +123,22 @@ func writeTaskQuestions(t *testing.T) {
 	}
 }
 
-// mostInProcesses: hash maps of up to so many members have Kafka's order and ours.
-const mostInProcesses = 12
+// maxInProcesses: hash maps of up to so many members have Kafka's order and ours.
+const maxInProcesses = 12
 
 func randomStreamsGroup(r *rand.Rand) *streamsGroup {
 	g := &streamsGroup{standbys: r.IntN(3)}
 	for i := range 1 + r.IntN(4) {
 		g.subtopologies = append(g.subtopologies, Subtopology{ID: string(rune('a' + i)), Tasks: int32(1 + r.IntN(9)), Stateful: r.IntN(3) > 0})
 	}
-	for range 1 + r.IntN(mostInProcesses) {
+	for range 1 + r.IntN(maxInProcesses) {
 		g.join(r)
 	}
 	return g
 }
 
 func (g *streamsGroup) join(r *rand.Rand) {
-	if len(g.members) < mostInProcesses {
+	if len(g.members) < maxInProcesses {
 		w := Worker{Process: fmt.Sprintf("p%03d", r.IntN(6))}
 		g.members = slices.Insert(g.members, r.IntN(len(g.members)+1), w)
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// mostRounds bounds how often uniformMixed goes through all topics. Where every two members are subscribed to the same topics or to none in
+// maxRounds bounds how often uniformMixed goes through all topics. Where every two members are subscribed to the same topics or to none in
 // common, the second round finds nothing to do. Else each round about halves the differences.
-const mostRounds = 16
+const maxRounds = 16
 
 // mixed is the work of uniformMixed.
 type mixed struct {
@@ -68,7 +68,7 @@ func (x *mixed) move(at int, to int32) {
 // balance goes through the topics until nothing has moved since it looked at the same topic the last time.
 func (x *mixed) balance(order []int32) {
 	lastMoved := -1
-	for range mostRounds {
+	for range maxRounds {
 		for i, t := range order {
 			if i == lastMoved {
 				return

@@ -71,7 +71,7 @@ func fitsRecord(in *JoinGroup) error {
 	if len(in.Group) > longestString {
 		return kafkaproto.ErrInvalidGroupID
 	}
-	if len(in.Protocols) > mostProtocols {
+	if len(in.Protocols) > maxProtocols {
 		return kafkaproto.ErrInconsistentGroupProtocol
 	}
 	longest := max(len(in.NewMemberID), len(in.ClientID), len(in.ClientHost), len(in.ProtocolType))
@@ -120,7 +120,7 @@ func (g *Group) joinNew(s *machine.Step, t machine.Ticket, in *JoinGroup) {
 		g.replaceStatic(s, t, in)
 	case in.InstanceID != nil || !in.RequireKnownID:
 		g.addMember(s, t, in, in.NewMemberID)
-	case len(g.pending) >= mostPendingMembers:
+	case len(g.pending) >= maxPendingMembers:
 		refuseJoin(s, t, "", kafkaproto.ErrGroupMaxSizeReached)
 	default:
 		g.addPending(s, in)

@@ -9,10 +9,10 @@ const (
 	newMemberJoinTimeout = 5 * time.Minute
 	// leastJoinWait is the pause between two looks at a group whose members are all away, if their rebalance timeout is shorter.
 	leastJoinWait = time.Second
-	// mostPendingMembers is how many ids a group gives out that have not come back.
-	mostPendingMembers = 10_000
-	// mostProtocols a member may name.
-	mostProtocols = 256
+	// maxPendingMembers is how many ids a group gives out that have not come back.
+	maxPendingMembers = 10_000
+	// maxProtocols a member may name.
+	maxProtocols = 256
 	// longestString is what fits into a string of a record.
 	longestString = 1<<15 - 1
 )

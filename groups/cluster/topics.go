@@ -9,8 +9,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// mostCreations is how many created topics Topics remembers. A group that asks for older ones looks at all topics.
-const mostCreations = 1000
+// maxCreations is how many created topics Topics remembers. A group that asks for older ones looks at all topics.
+const maxCreations = 1000
 
 // Topics shows the topics of an image to group coordinators. It is a topics.Snapshot, and never changes, but for hashes.
 type Topics struct {
@@ -55,7 +55,7 @@ func (t *Topics) After(next *controller.Image, c controller.Changes) *Topics {
 		}
 		changed = true
 	}
-	if more := len(n.created) - mostCreations; more > 0 {
+	if more := len(n.created) - maxCreations; more > 0 {
 		n.since, n.created = n.created[more-1].version, slices.Clone(n.created[more:])
 	}
 	if slices.ContainsFunc(c.Brokers, func(id int32) bool { return rackOf(t.image, id) != rackOf(next, id) }) {

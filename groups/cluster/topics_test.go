@@ -86,14 +86,14 @@ func TestGroupsLearnWhichTopicsAreNew(t *testing.T) {
 	if all != "topic-1 topic-3 topic-4 " {
 		t.Errorf("the topics are %s", all)
 	}
-	for i := range mostCreations {
+	for i := range maxCreations {
 		id := kafkaproto.TopicID{9, byte(i >> 8), byte(i)}
 		h.happen(&controller.TopicCreated{ID: id, Name: fmt.Sprint("new-", i)}, &controller.PartitionChanged{Topic: id})
 	}
 	if _, ok := h.topics.CreatedSince(second); ok {
 		t.Error("it knows of more new topics than it remembers")
 	}
-	if names, ok := h.topics.CreatedSince(h.topics.Version() - mostCreations); len(names) != mostCreations || !ok {
+	if names, ok := h.topics.CreatedSince(h.topics.Version() - maxCreations); len(names) != maxCreations || !ok {
 		t.Errorf("it knows of %d new topics, %v", len(names), ok)
 	}
 }

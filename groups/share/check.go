@@ -11,7 +11,7 @@ import (
 // Check returns what is wrong in what the group knows, and tells each timer that it waits for.
 func (g *Group) Check(timer func(key string, at time.Time)) error {
 	timer(retryTimer+g.id, g.retryAt)
-	timer(patienceTimer+g.id, g.wakeAt)
+	timer(waitTimer+g.id, g.wakeAt)
 	want := map[string]int{}
 	for i, mb := range g.order {
 		timer(mb.session.Key, mb.session.TimerAt)

@@ -43,8 +43,8 @@ func (g *Group) ShareHeartbeat(s *machine.Step, t machine.Ticket, in *Heartbeat)
 	g.raiseEpoch(s, !slices.Equal(old.topics, next.topics) || g.targetEpoch >= g.epoch && g.hasUnassigned())
 	g.extendSession(s, mb)
 	g.initialize(s)
-	if patience := g.patience(s, mb); in.Epoch == 0 && patience > 0 {
-		w.until = s.Now.Add(patience)
+	if timeout := g.timeout(s, mb); in.Epoch == 0 && timeout > 0 {
+		w.until = s.Now.Add(timeout)
 		g.waiting = append(g.waiting, w)
 		g.setWakeTimer(s)
 		return
@@ -250,13 +250,13 @@ func (g *Group) remove(s *machine.Step, mb *member) {
 
 // Keys of timers: "share-session 5:group member", "share-retry group".
 const (
-	sessionTimer  = "share-session "  // a member must be heard of
-	retryTimer    = "share-retry "    // share coordinators that have refused are asked again
-	patienceTimer = "share-patience " // members that have joined wait no longer for their first partitions
+	sessionTimer = "share-session "  // a member must be heard of
+	retryTimer   = "share-retry "    // share coordinators that have refused are asked again
+	waitTimer    = "share-patience " // members that have joined wait no longer for their first partitions
 )
 
 // Timers are the kinds of a share group's timers.
-var Timers = machine.TimerKinds{OfGroup: []string{retryTimer, patienceTimer}, OfMember: []string{sessionTimer}}
+var Timers = machine.TimerKinds{OfGroup: []string{retryTimer, waitTimer}, OfMember: []string{sessionTimer}}
 
 // extendSession begins the time in which the member must be heard of again.
 func (g *Group) extendSession(s *machine.Step, mb *member) {
@@ -274,7 +274,7 @@ func (g *Group) TimerFired(s *machine.Step, key string) {
 			g.retryAt = time.Time{}
 			g.initialize(s)
 		}
-	case patienceTimer:
+	case waitTimer:
 		g.wakeAt = time.Time{}
 		g.wakeWaiting(s, false)
 	default:

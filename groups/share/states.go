@@ -205,9 +205,9 @@ func (g *Group) retryLater(s *machine.Step, outcomes []changed) {
 	s.Timer(retryTimer+g.id, g.retryAt)
 }
 
-// patience is how long a member that joins is to wait for its answer, because it could be given nothing yet, but soon. Else it would have nothing until its
+// timeout is how long a member that joins is to wait for its answer, because it could be given nothing yet, but soon. Else it would have nothing until its
 // next heartbeat.
-func (g *Group) patience(s *machine.Step, mb *member) time.Duration {
+func (g *Group) timeout(s *machine.Step, mb *member) time.Duration {
 	if g.awaitsFirstPartition(mb) {
 		return longestWait
 	}
@@ -243,7 +243,7 @@ func (g *Group) setWakeTimer(s *machine.Step) {
 	}
 	if !at.Equal(g.wakeAt) {
 		g.wakeAt = at
-		s.Timer(patienceTimer+g.id, at)
+		s.Timer(waitTimer+g.id, at)
 	}
 }
 

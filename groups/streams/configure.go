@@ -17,7 +17,7 @@ type configuration struct {
 	subtopologies []Subtopology
 	tasks         []assign.Subtopology // of the same subtopologies
 	missing       []InternalTopic      // internal topics to be created, in order
-	trouble       *Status              // nil: members can be given tasks
+	problem       *Status              // nil: members can be given tasks
 }
 
 // configure makes the configuration anew if topics of the topology have changed.
@@ -43,14 +43,14 @@ func configure(t *Topology, all topics.Snapshot) (*configuration, error) {
 	c := &configurer{all: all, subtopologies: t.inOrder(), decided: map[string]int32{}}
 	missing := c.missingSources()
 	if len(missing) > 0 {
-		return &configuration{trouble: &Status{MissingSourceTopics, "Source topics " + summary(missing) + " are missing."}}, nil
+		return &configuration{problem: &Status{MissingSourceTopics, "Source topics " + summary(missing) + " are missing."}}, nil
 	}
 	for _, step := range []func() error{c.decideRepartition, c.alignCopartitioned, c.decideChangelogs} {
 		if err := step(); err != nil {
 			return nil, err
 		}
-		if c.trouble != nil {
-			return &configuration{trouble: c.trouble}, nil
+		if c.problem != nil {
+			return &configuration{problem: c.problem}, nil
 		}
 	}
 	return c.finish(t.required())
@@ -62,7 +62,7 @@ type configurer struct {
 	subtopologies []Subtopology
 	decided       map[string]int32 // how many partitions internal topics are to have
 	tasks         []assign.Subtopology
-	trouble       *Status
+	problem       *Status
 }
 
 func (c *configurer) missingSources() (names []string) {
@@ -156,7 +156,7 @@ func (c *configurer) alignCopartitioned() error {
 			if err != nil {
 				return err
 			}
-			if c.alignGroup(names, repartition, fixed); c.trouble != nil {
+			if c.alignGroup(names, repartition, fixed); c.problem != nil {
 				return nil
 			}
 		}
@@ -199,7 +199,7 @@ func (c *configurer) alignGroup(names []string, repartition, fixed map[string]bo
 			if onlyRepartition {
 				deciding = names
 			}
-			c.trouble = &Status{IncorrectlyPartitioned, "Following topics do not have the same number of partitions: [" + c.sizes(deciding) + "]"}
+			c.problem = &Status{IncorrectlyPartitioned, "Following topics do not have the same number of partitions: [" + c.sizes(deciding) + "]"}
 			return
 		}
 	}
@@ -211,7 +211,7 @@ func (c *configurer) alignGroup(names []string, repartition, fixed map[string]bo
 	}
 	for _, name := range names {
 		if has, _ := c.partitions(name); fixed[name] && has != n {
-			c.trouble = &Status{IncorrectlyPartitioned, fmt.Sprintf(
+			c.problem = &Status{IncorrectlyPartitioned, fmt.Sprintf(
 				"Number of partitions [%d] of repartition topic [%s] doesn't match number of partitions [%d] of the source topic.", has, name, n)}
 			return
 		}
@@ -282,12 +282,12 @@ func (c *configurer) finish(required []string) (*configuration, error) {
 		case !exists:
 			out.missing = append(out.missing, want)
 		case has.Partitions != want.Partitions:
-			return &configuration{trouble: &Status{IncorrectlyPartitioned, fmt.Sprintf(
+			return &configuration{problem: &Status{IncorrectlyPartitioned, fmt.Sprintf(
 				"Existing topic %s has different number of partitions: expected %d, found %d", name, want.Partitions, has.Partitions)}}, nil
 		}
 	}
 	if len(out.missing) > 0 {
-		out.trouble = &Status{MissingInternalTopics, "Internal topics are missing: " + summary(topicNames(out.missing))}
+		out.problem = &Status{MissingInternalTopics, "Internal topics are missing: " + summary(topicNames(out.missing))}
 	}
 	return out, nil
 }

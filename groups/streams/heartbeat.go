@@ -99,8 +99,8 @@ func (g *Group) complete(answer *HeartbeatAnswer, mb *member, knowsTags bool) {
 	o := g.settings()
 	answer.Epoch, answer.Interval, answer.OffsetInterval, answer.RecoveryLag = mb.epoch, o.HeartbeatInterval, o.OffsetInterval, o.RecoveryLag
 	answer.EndpointEpoch = g.endpointEpoch
-	if trouble := g.configuration.trouble; trouble != nil {
-		answer.Statuses = append(answer.Statuses, *trouble)
+	if problem := g.configuration.problem; problem != nil {
+		answer.Statuses = append(answer.Statuses, *problem)
 		answer.MissingTopics = g.configuration.missing
 	}
 	if g.shutDownBy != "" {
@@ -207,7 +207,7 @@ func cloneOffsets(offsets []assign.TaskOffset) []assign.TaskOffset {
 func (g *Group) raiseEpoch(s *machine.Step, changed bool) {
 	next := g.groupEpoch
 	next.hash, next.configs, next.validated = g.topicsHash, g.settings().configs(), epochs.None
-	if g.configuration.trouble == nil {
+	if g.configuration.problem == nil {
 		next.validated = g.topology.Epoch
 	}
 	if changed || next.hash != g.hash || next.validated != g.validated || !slices.Equal(next.configs, g.configs) {

@@ -172,7 +172,7 @@ func (g *Group) Describe() DescribedGroup {
 	if g.topology != nil {
 		out.Topology = Topology{Epoch: g.topology.Epoch, Subtopologies: g.topology.inOrder()}
 	}
-	if c := g.configuration; c != nil && c.trouble == nil {
+	if c := g.configuration; c != nil && c.problem == nil {
 		out.Topology.Subtopologies = c.subtopologies
 	}
 	for i, mb := range g.order {

@@ -21,7 +21,7 @@ func (g *Group) updateTarget(s *machine.Step) (delayed string) {
 		return "assignment interval"
 	}
 	targets := make([]assign.Work, len(g.order))
-	if g.configuration.trouble == nil {
+	if g.configuration.problem == nil {
 		targets = assign.Sticky(g.configuration.tasks, g.workers(), g.settings().Standbys)
 	}
 	for i, mb := range g.order {

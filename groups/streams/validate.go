@@ -202,7 +202,7 @@ func (mb *member) checkEpoch(in *Heartbeat) error {
 
 // validateTasks refuses tasks that the topology does not have.
 func (c *configuration) validateTasks(in *Heartbeat) error {
-	if c.trouble != nil {
+	if c.problem != nil {
 		return nil
 	}
 	owned, _ := in.owned()

@@ -9,8 +9,8 @@ import (
 // The object that owns both the state and the loop is the one that grows until nobody can change it. A type at its limit
 // is split: state that decides, and a driver that acts.
 const (
-	mostMethods = 60
-	mostFields  = 30
+	maxMethods = 60
+	maxFields  = 30
 )
 
 // typesWithMoreMethods and structsWithMoreFields are the exceptions, by package and name. Each holds the number that the type
@@ -46,8 +46,8 @@ func TestTypesStaySmall(t *testing.T) {
 			return true
 		})
 	}
-	checkSizes(t, "methods", methods, mostMethods, typesWithMoreMethods)
-	checkSizes(t, "fields", fields, mostFields, structsWithMoreFields)
+	checkSizes(t, "methods", methods, maxMethods, typesWithMoreMethods)
+	checkSizes(t, "fields", fields, maxFields, structsWithMoreFields)
 }
 
 // deprecated members are not counted: they exist only for compatibility with a release, and can't be removed.

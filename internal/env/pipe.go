@@ -14,9 +14,9 @@ const (
 	// pipeBytes is the room of a pipe: the most that Linux gives without being set up for more. A pipe is full sooner if the bytes came in pieces
 	// that are shorter than a page.
 	pipeBytes = 1 << 20
-	// mostPipes limits the pipes of the process. By default Linux allows twice as many of this size to a user, and makes all the user's further
+	// maxPipes limits the pipes of the process. By default Linux allows twice as many of this size to a user, and makes all the user's further
 	// pipes small.
-	mostPipes = 32
+	maxPipes = 32
 )
 
 var openPipes atomic.Int32

@@ -37,7 +37,7 @@ func FillPipe(from syscall.RawConn, n int) Span {
 // newPipe returns an empty Pipe and the descriptor that fills it, or nil.
 func newPipe() (p *Pipe, in int) {
 	var ends [2]int
-	if openPipes.Add(1) > mostPipes || unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK) != nil {
+	if openPipes.Add(1) > maxPipes || unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK) != nil {
 		openPipes.Add(-1)
 		return nil, 0
 	}

@@ -65,13 +65,13 @@ func TestPipesAreLimited(t *testing.T) {
 	sender, from := sockets(t)
 	_, _ = sender.Write(make([]byte, 100))
 	var open []File
-	for span := FillPipe(from, 1); span.Len > 0 && len(open) <= mostPipes; span = FillPipe(from, 1) {
+	for span := FillPipe(from, 1); span.Len > 0 && len(open) <= maxPipes; span = FillPipe(from, 1) {
 		open = append(open, span.File)
 	}
 	for _, p := range open {
 		_ = p.Close()
 	}
-	if len(open) != mostPipes || OpenPipes() != 0 {
+	if len(open) != maxPipes || OpenPipes() != 0 {
 		t.Errorf("there were %d, and %d are left", len(open), OpenPipes())
 	}
 }

@@ -46,7 +46,7 @@ const (
 const (
 	repeatTime  = 10 * time.Second
 	queueLength = 10_000
-	mostRepeats = 10_000 // different events that are counted at a time
+	maxRepeats  = 10_000 // different events that are counted at a time
 )
 
 // line is what is written for an event.

@@ -77,7 +77,7 @@ func (l *Log) admitLocked(b *Budget, e Event, now time.Time) bool {
 	}
 	b.lines++
 	l.sources[from]++
-	if (e.Event == Denied || e.Event == Failed) && len(l.repeats) < mostRepeats {
+	if (e.Event == Denied || e.Event == Failed) && len(l.repeats) < maxRepeats {
 		l.countLocked(e, now, 0)
 	}
 	return true
@@ -99,7 +99,7 @@ func (l *Log) omitLocked(e Event, now time.Time, count int) {
 	switch r := l.repeats[summary]; {
 	case r != nil:
 		r.count += count
-	case len(l.repeats) < mostRepeats+maxSources:
+	case len(l.repeats) < maxRepeats+maxSources:
 		l.countLocked(summary, now, count)
 	default:
 		l.lost += count

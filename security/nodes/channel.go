@@ -150,7 +150,7 @@ func readProofs(t *tls.Conn) ([]byte, error) {
 	if _, err := io.ReadFull(t, count[:]); err != nil {
 		return nil, err
 	}
-	if count[0] == 0 || count[0] > mostSecrets {
+	if count[0] == 0 || count[0] > maxSecrets {
 		return nil, errMalformed
 	}
 	proofs := make([]byte, int(count[0])*proofBytes)

@@ -102,7 +102,7 @@ func (c *Called) First() []byte { return c.e.called[:] }
 
 // Check checks the caller's proofs. It returns the caller's id and the last message.
 func (c *Called) Check(message []byte) (node int32, answer []byte, err error) {
-	if len(message) == 0 || len(message)%proofBytes != 0 || len(message) > mostSecrets*proofBytes {
+	if len(message) == 0 || len(message)%proofBytes != 0 || len(message) > maxSecrets*proofBytes {
 		return 0, nil, errMalformed
 	}
 	for _, key := range c.e.secret.keys {

@@ -13,7 +13,7 @@ type Secret struct{ keys [][]byte }
 
 const (
 	leastSecret = 16 // characters
-	mostSecrets = 2
+	maxSecrets  = 2
 )
 
 // ParseSecret reads the content of a secret's file: a line with the secret, and during an exchange a second line with the other one.
@@ -35,8 +35,8 @@ func ParseSecret(file []byte) (*Secret, error) {
 	switch {
 	case len(s.keys) == 0:
 		return nil, errors.New("the file contains no secret: generate one with `openssl rand -hex 32`")
-	case len(s.keys) > mostSecrets:
-		return nil, fmt.Errorf("the file contains %d secrets, at most %d are allowed", len(s.keys), mostSecrets)
+	case len(s.keys) > maxSecrets:
+		return nil, fmt.Errorf("the file contains %d secrets, at most %d are allowed", len(s.keys), maxSecrets)
 	}
 	return s, nil
 }
@@ -49,7 +49,7 @@ func SecretOf(user, password string) (*Secret, error) {
 
 // With returns a secret that also accepts the previous one, unless it has two already. previous may be nil.
 func (s *Secret) With(previous *Secret) *Secret {
-	if previous == nil || len(s.keys) == mostSecrets {
+	if previous == nil || len(s.keys) == maxSecrets {
 		return s
 	}
 	return &Secret{[][]byte{s.keys[0], previous.keys[0]}}

@@ -23,7 +23,7 @@ import (
 
 // A question is repeated while no coordinator can answer it.
 const (
-	patience     = 10 * time.Second // in all
+	timeout      = 10 * time.Second // in all
 	answerTime   = 6 * time.Second  // a coordinator waits up to 5 s for its replicas
 	firstBackoff = 5 * time.Millisecond
 	lastBackoff  = 500 * time.Millisecond
@@ -64,7 +64,7 @@ func (p *Persister) coordinatorOf(k shares.Key) (node, shard int32, err error) {
 // Ask has a share coordinator answer an input of package shares. While there is no coordinator, or it does not answer, the question is repeated for some time.
 // That does no harm, as all inputs can be repeated. done is called once, from any goroutine, perhaps before Ask returns. It must neither block nor ask anything.
 func (p *Persister) Ask(k shares.Key, input any, done func(value any, err error)) {
-	q := &question{p: p, key: k, input: input, done: done, until: p.Clock.Now().Add(patience), backoff: firstBackoff}
+	q := &question{p: p, key: k, input: input, done: done, until: p.Clock.Now().Add(timeout), backoff: firstBackoff}
 	q.ask()
 }
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// mostBytes limits the lines together.
-const mostBytes = 1 << 20
+// maxBytes limits the lines together.
+const maxBytes = 1 << 20
 
 // slowRequest is what the log calls a request that took longer than slow.request.ms. There may be so many that nothing else would stay, and package
 // telemetry remembers them anyway.
@@ -65,11 +65,11 @@ type kept struct {
 func (k *kept) Write(line []byte) (int, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.lines)+len(line) > mostBytes {
+	if len(k.lines)+len(line) > maxBytes {
 		rest := k.lines[len(k.lines)/2:]
 		rest = rest[bytes.IndexByte(rest, '\n')+1:]
 		k.lines = append(k.lines[:0], rest...)
 	}
-	k.lines = append(k.lines, line[:min(len(line), mostBytes/2)]...)
+	k.lines = append(k.lines, line[:min(len(line), maxBytes/2)]...)
 	return len(line), nil
 }

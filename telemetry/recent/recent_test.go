@@ -22,7 +22,7 @@ func TestTheLastLinesStay(t *testing.T) {
 		log.Info("line", "number", i, "text", long)
 	}
 	lines := h.Lines()
-	if len(lines) > mostBytes || len(lines) < mostBytes/2 || !bytes.Contains(lines, []byte("node=1 number=2999")) || !bytes.HasPrefix(lines, []byte("time=")) {
+	if len(lines) > maxBytes || len(lines) < maxBytes/2 || !bytes.Contains(lines, []byte("node=1 number=2999")) || !bytes.HasPrefix(lines, []byte("time=")) {
 		t.Errorf("%d bytes, which begin with %.40s", len(lines), lines)
 	}
 	if strings.Count(out.String(), "\n") != 3002 {

@@ -3,8 +3,8 @@ package courier
 import "sync"
 
 const (
-	mostRequests = 8    // of one kind to one node that have no answer yet
-	mostTogether = 1000 // messages in one request
+	maxRequests = 8    // of one kind to one node that have no answer yet
+	maxBatched  = 1000 // messages in one request
 )
 
 // outbox sends messages to other nodes. A message leaves at once while few requests to its node lack their answer. Else it goes with all
@@ -38,7 +38,7 @@ func (o *outbox[K, M]) add(node int32, messages []M, send func(node int32, messa
 		o.nodes[node] = to
 	}
 	to.waiting = append(to.waiting, messages...)
-	if to.requests == mostRequests {
+	if to.requests == maxRequests {
 		return
 	}
 	to.requests++
@@ -54,9 +54,9 @@ func (o *outbox[K, M]) take(to *outgoing[M]) []M {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var next, rest []M
-	taken := make(map[K]struct{}, min(len(to.waiting), mostTogether))
+	taken := make(map[K]struct{}, min(len(to.waiting), maxBatched))
 	for i, m := range to.waiting {
-		if len(next) == mostTogether {
+		if len(next) == maxBatched {
 			rest = append(rest, to.waiting[i:]...)
 			break
 		}

@@ -53,12 +53,12 @@ func TestTransactionsThatEndTogetherNeedFewRequests(t *testing.T) {
 	}
 	<-n.sizes
 	time.Sleep(10 * time.Millisecond)
-	if unanswered := n.requests.Load(); unanswered > mostRequests {
+	if unanswered := n.requests.Load(); unanswered > maxRequests {
 		t.Errorf("%d requests lack their answer", unanswered)
 	}
 	close(n.answers)
 	all.Wait()
-	if sent := n.requests.Load(); sent > 3*mostRequests {
+	if sent := n.requests.Load(); sent > 3*maxRequests {
 		t.Errorf("%d requests for %d transactions", sent, transactions)
 	}
 }

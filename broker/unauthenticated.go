@@ -19,33 +19,33 @@ func mistakeOf(ip string, reason error) string {
 	return ip
 }
 
-// strangers remembers the addresses of clients whose mistakes were logged.
-type strangers struct {
+// unauthenticatedClients remembers the addresses of clients whose mistakes were logged.
+type unauthenticatedClients struct {
 	mu     sync.Mutex
 	logged map[string]time.Time
 }
 
 const (
-	// strangerInterval is the time between two lines of the log about clients of one address.
-	strangerInterval = 10 * time.Second
-	// maxStrangers bounds the addresses that are remembered. Beyond it nothing is logged until some are forgotten.
-	maxStrangers = 1000
+	// unauthenticatedInterval is the time between two lines of the log about clients of one address.
+	unauthenticatedInterval = 10 * time.Second
+	// maxUnauthenticated bounds the addresses that are remembered. Beyond it nothing is logged until some are forgotten.
+	maxUnauthenticated = 1000
 )
 
 // mayLog tells whether the log may have a line about an address now.
-func (s *strangers) mayLog(ip string, now time.Time) bool {
+func (s *unauthenticatedClients) mayLog(ip string, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last, ok := s.logged[ip]; ok && now.Sub(last) < strangerInterval {
+	if last, ok := s.logged[ip]; ok && now.Sub(last) < unauthenticatedInterval {
 		return false
 	}
-	if len(s.logged) >= maxStrangers {
+	if len(s.logged) >= maxUnauthenticated {
 		for other, last := range s.logged {
-			if now.Sub(last) >= strangerInterval {
+			if now.Sub(last) >= unauthenticatedInterval {
 				delete(s.logged, other)
 			}
 		}
-		if len(s.logged) >= maxStrangers {
+		if len(s.logged) >= maxUnauthenticated {
 			return false
 		}
 	}
