@@ -50,6 +50,125 @@ func TestTypesStaySmall(t *testing.T) {
 	checkSizes(t, "fields", fields, maxFields, structsWithMoreFields)
 }
 
+// effectiveFields and effectiveOperations record the types that exceed the limits once embedded structs, wrappers and functions
+// are counted. Like the exceptions above, each number may only go down.
+var (
+	effectiveFields = map[string]int{
+		"broker.Server":     53,
+		"broker.conn":       53,
+		"log.Log":           35,
+		"partition.Manager": 34,
+		"sim.Sim":           35,
+		"sim.process":       43,
+	}
+	effectiveOperations = map[string]int{
+		"admin/ui.console":         123,
+		"admin/ui.visit":           127,
+		"broker.Server":            175,
+		"broker.conn":              70,
+		"broker.request":           95,
+		"cli/kafkatools.Command":   92,
+		"cli/kafkatools.call":      118,
+		"cli/kafkatools.given":     103,
+		"cmd/streambus.app":        179,
+		"config.Config":            80,
+		"controller.Image":         66,
+		"controller.Machine":       68,
+		"controller.coder":         77,
+		"controller.decision":      93,
+		"controller/quorum.Quorum": 66,
+		"groups.Machine":           61,
+		"groups/classic.Group":     92,
+		"groups/consumer.Group":    94,
+		"groups/share.Group":       68,
+		"groups/streams.Group":     71,
+		"link.Service":             98,
+		"link.source":              95,
+		"log.Engine":               71,
+		"log.Log":                  97,
+		"node.Node":                108,
+		"partition.Partition":      106,
+	}
+)
+
+// TestEmbeddingHidesNoSize counts the fields of structs embedded by value. As operations of a type it counts the methods of those
+// structs, the methods of wrappers that embed a pointer to it, and the functions whose first parameter is a pointer to it.
+func TestEmbeddingHidesNoSize(t *testing.T) {
+	ownFields, ownOperations := map[string]int{}, map[string]int{}
+	embedded, wrappers := map[string][]string{}, map[string][]string{}
+	for _, s := range sources(t) {
+		if s.test {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				if name := operand(n); name != "" && !deprecated(n.Doc) {
+					ownOperations[s.pkg+"."+name]++
+				}
+				return false
+			case *ast.TypeSpec:
+				st, ok := n.Type.(*ast.StructType)
+				if !ok {
+					return false
+				}
+				name := s.pkg + "." + n.Name.Name
+				ownFields[name] = countFields(st)
+				for _, field := range st.Fields.List {
+					if len(field.Names) > 0 {
+						continue
+					}
+					if part, ok := field.Type.(*ast.Ident); ok {
+						embedded[name] = append(embedded[name], s.pkg+"."+part.Name)
+					} else if wrapped := pointee(field.Type); wrapped != "" {
+						wrappers[s.pkg+"."+wrapped] = append(wrappers[s.pkg+"."+wrapped], name)
+					}
+				}
+			}
+			return true
+		})
+	}
+	fields, operations := map[string]int{}, map[string]int{}
+	for name := range ownFields {
+		fields[name] = sumEmbedded(name, ownFields, embedded)
+		operations[name] = sumEmbedded(name, ownOperations, embedded)
+		for _, wrapper := range wrappers[name] {
+			operations[name] += ownOperations[wrapper]
+		}
+	}
+	checkSizes(t, "effective fields", fields, maxFields, effectiveFields)
+	checkSizes(t, "effective operations", operations, maxMethods, effectiveOperations)
+}
+
+func sumEmbedded(name string, own map[string]int, embedded map[string][]string) int {
+	n := own[name]
+	for _, part := range embedded[name] {
+		n += sumEmbedded(part, own, embedded)
+	}
+	return n
+}
+
+// operand is the receiver of a method, or the type that a function's first parameter points to.
+func operand(f *ast.FuncDecl) string {
+	if f.Recv != nil {
+		return receiver(f)
+	}
+	if len(f.Type.Params.List) > 0 {
+		return pointee(f.Type.Params.List[0].Type)
+	}
+	return ""
+}
+
+// pointee returns T for *T, if T belongs to the same package.
+func pointee(expr ast.Expr) string {
+	if pointer, ok := expr.(*ast.StarExpr); ok {
+		if name, ok := pointer.X.(*ast.Ident); ok {
+			return name.Name
+		}
+	}
+	return ""
+}
+
 // deprecated members are not counted: they exist only for compatibility with a release, and can't be removed.
 func deprecated(doc *ast.CommentGroup) bool { return strings.Contains(doc.Text(), "Deprecated: ") }
 
