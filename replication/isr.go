@@ -58,6 +58,7 @@ type tracked struct {
 	caughtUp    time.Time         // the last time at which its log is known to have had all records of the leader's
 	fetched     time.Time         // its last fetch
 	leaderEnd   kafkaproto.Offset // the leader's end at its last fetch
+	unflushed   time.Time         // since when it has had unflushed records without flushing any; zero if it has none
 }
 
 // ISR decides for the leader which replicas should leave the ISR and which may join, in one leader epoch. One proposal is in flight at a
@@ -138,6 +139,12 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 	case t.leaderEnd >= 0 && e.Written >= t.leaderEnd && t.fetched.After(t.caughtUp):
 		t.caughtUp = t.fetched
 	}
+	switch {
+	case e.Flushed >= e.Written:
+		t.unflushed = time.Time{}
+	case t.unflushed.IsZero() || e.Flushed != t.ends.Flushed:
+		t.unflushed = now
+	}
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
 	t.ends = Ends{Written: e.Written, Flushed: min(e.Flushed, e.Written)}
 	t.fetched, t.leaderEnd = now, max(t.leaderEnd, leaderEnd)
@@ -147,6 +154,12 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 // keepsUp returns whether a replica has all records of the leader, or had them less than View.Lag ago.
 func (t *tracked) keepsUp(v View) bool {
 	return t.ends.Written == v.LeaderEnd || !t.caughtUp.IsZero() && v.Now.Sub(t.caughtUp) <= v.Lag
+}
+
+// flushStalled returns whether a replica of a durable topic has flushed nothing for View.Lag. A follower with a hung disk still fetches
+// into its page cache, and so keeps up, but the high watermark waits for its flush.
+func (t *tracked) flushStalled(v View) bool {
+	return v.Durable && !t.unflushed.IsZero() && v.Now.Sub(t.unflushed) > v.Lag
 }
 
 // eligible returns whether a replica's broker may be in an ISR, and has not registered again since its last fetch.
@@ -181,11 +194,11 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 		switch {
 		case t == nil:
 			p.ISR = append(p.ISR, ISRMember{id, s.selfEpoch(v)})
-		case in && !t.keepsUp(v):
+		case in && (!t.keepsUp(v) || t.flushStalled(v) && v.High < t.ends.Written):
 			p.Leaves = append(p.Leaves, id)
 		case in:
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
-		case t.eligible(v) && t.hasCommitted(v):
+		case t.eligible(v) && t.hasCommitted(v) && !t.flushStalled(v):
 			p.Joins = append(p.Joins, id)
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
 		}
@@ -217,7 +230,7 @@ func (s *ISR) CountedToo(v View) []int32 {
 			continue
 		}
 		joins := s.pending != nil && slices.Contains(s.pending.Joins, t.id)
-		if joins || t.keepsUp(v) && t.eligible(v) {
+		if joins || t.keepsUp(v) && t.eligible(v) && !t.flushStalled(v) {
 			out = append(out, t.id)
 		}
 	}

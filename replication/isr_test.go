@@ -1,0 +1,56 @@
+package replication
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// A follower whose fsync hangs keeps fetching into its page cache. It must not hold the high watermark beyond replica.lag.time.max.ms.
+func TestFollowerWithStalledFlushLeavesISR(t *testing.T) {
+	for _, c := range []struct {
+		name                     string
+		durable, flushes, leaves bool
+	}{
+		{"stalled", true, false, true},
+		{"one flush behind", true, true, false},
+		{"topic is not synced", false, false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			v := View{Now: time.Unix(1000, 0), Lag: 30 * time.Second, Durable: c.durable, Peers: []Peer{{1, 1, true}, {2, 1, true}}}
+			d := Decided{Assignment: Assignment{Replicas: []int32{1, 2}, ISR: []int32{1, 2}}}
+			s := NewISR(1, d, v.Now)
+			fetch := func() (Proposal, bool) {
+				if _, err := s.Fetched(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: v.High}, v.LeaderEnd); err != nil {
+					t.Fatal(err)
+				}
+				return s.Propose(v)
+			}
+			fetch()
+			v.Now = v.Now.Add(time.Hour) // idle time is no stall
+			for second := range 32 {
+				v.Now = v.Now.Add(time.Second)
+				if c.flushes {
+					v.High = v.LeaderEnd
+				}
+				v.LeaderEnd++
+				if p, _ := fetch(); slices.Contains(p.Leaves, 2) != (c.leaves && second == 31) {
+					t.Fatalf("after %d s: %+v", second, p)
+				}
+			}
+			if !c.leaves {
+				return
+			}
+			d.ISR = []int32{1}
+			d.PartitionEpoch++
+			s.Decide(d, v.Now)
+			if p, due := fetch(); due || len(s.CountedToo(v)) > 0 {
+				t.Fatalf("still stalled: proposal %+v, counted %v", p, s.CountedToo(v))
+			}
+			v.High = v.LeaderEnd
+			if p, _ := fetch(); !slices.Contains(p.Joins, 2) {
+				t.Fatalf("after the flush: %+v", p)
+			}
+		})
+	}
+}
