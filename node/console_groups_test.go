@@ -18,9 +18,9 @@ func TestTheConsoleShowsNoLagBehindATransaction(t *testing.T) {
 	for _, c := range []struct {
 		offset int64
 		want   string
-	}{{1, "lag 1<"}, {3, "lag 0<"}} { // the markers are at 1 and 3
+	}{{1, "1"}, {3, "0"}} { // the markers are at 1 and 3
 		commitAll(t, adminOf(t, n), c.offset, "billing")
-		u.expect("GET /group?name=billing", "", 200, c.want)
+		u.expect("GET /group?name=billing", "", 200, `<dt>Total lag</dt><dd class="number">`+c.want+"<")
 	}
 	u.expect("GET /v1/groups/billing", "", 200, `"committed":3,"logEnd":4,"lag":0`)
 }
@@ -29,6 +29,7 @@ func TestTheConsoleShowsNoLagBehindATransaction(t *testing.T) {
 func TestTheConsoleShowsMembersOfEachProtocolAlive(t *testing.T) {
 	n, u := startAPI(t, "group.consumer.min.heartbeat.interval.ms=1", "group.consumer.heartbeat.interval.ms=50", "group.consumer.assignment.interval.ms=0")
 	createOrders(t, n)
+	const stable = `<span class="badge good">Stable</span>`
 	for group, option := range map[string]kgo.Opt{"classic": kgo.ConsumerGroup("classic"), "consumer": kgo.ConsumerGroup("consumer"), "share": kgo.ShareGroup("share")} {
 		options := []kgo.Opt{option, kgo.ConsumeTopics("orders")}
 		if group == "consumer" {
@@ -37,8 +38,8 @@ func TestTheConsoleShowsMembersOfEachProtocolAlive(t *testing.T) {
 		client(t, n, options...)
 		eventually(t, "a member of the "+group+" group reads", func() bool {
 			_, page := u.call("GET /group?name="+group, "")
-			return strings.Contains(page, group+" group, state Stable") && strings.Contains(page, "orders: 0")
+			return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
 		})
-		u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>Stable</td><td class=\"number\">1</td>")
+		u.expect("GET /groups?type="+group, "", 200, ">"+group+"</a></td><td>"+group+"</td><td>"+stable+"</td><td class=\"number\">1</td>")
 	}
 }

@@ -154,7 +154,7 @@ func TestTheConsoleShowsAndAbortsTransactions(t *testing.T) {
 	}
 	u.expect("GET /topics/orders/producers?partition="+offset[2], "", 200, ">"+offset[1]+"</a>")
 	u.expect("GET /topics/orders?from="+offset[1]+"&partition="+offset[2], "", 200, "open")
-	u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a number")
+	u.expect("GET /topics/orders/producers?partition=x", "", 400, "is not a valid partition number")
 	u.expect("GET /topics/orders/producers?partition=7", "", 400, "topic orders has no partition 7")
 	u.must("POST /v1/topics", `{"topic":"quiet"}`)
 	u.expect("GET /topics/quiet/producers", "", 200, "No active producers")
