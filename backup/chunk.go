@@ -83,7 +83,7 @@ func tableEnd(head []byte) (int, error) {
 	case len(head) < chunkHead || string(head[:len(chunkMagic)-1]) != chunkMagic[:len(chunkMagic)-1]:
 		return 0, fmt.Errorf("%w: not a backup chunk", ErrDamaged)
 	case head[len(chunkMagic)-1] != chunkMagic[len(chunkMagic)-1]:
-		return 0, fmt.Errorf("%w: a chunk of version %q", ErrNewer, head[len(chunkMagic)-1])
+		return 0, fmt.Errorf("%w: chunk format version %q", ErrNewer, head[len(chunkMagic)-1])
 	}
 	return chunkHead + int(binary.BigEndian.Uint32(head[lengthAt:])), nil
 }

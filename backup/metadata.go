@@ -57,7 +57,7 @@ func decodeMetadata(data []byte, k *Key) (*controller.Image, error) {
 		return nil, fmt.Errorf("%w: not a backup metadata object", ErrDamaged)
 	}
 	if data[n-1] != metadataMagic[n-1] {
-		return nil, fmt.Errorf("%w: metadata of version %q", ErrNewer, data[n-1])
+		return nil, fmt.Errorf("%w: metadata format version %q", ErrNewer, data[n-1])
 	}
 	body, err := k.open(data[n], data[n+1:])
 	if err != nil {

@@ -160,7 +160,7 @@ func (c *Catalog) brokenBefore(id chunkID, t table) brokenRound {
 		return brokenRound{id.at, chunkName(c.root, id.at, id.node, id.seq-1, false) + ": it is missing"}
 	}
 	if r := c.rounds[t.previous]; t.previous >= c.times[0] && (r == nil || r.nodes[id.node] == nil) {
-		return brokenRound{t.previous, fmt.Sprintf("%s%s%s-%d: it, or its last part, is missing", c.root, dataFolder, timeName(t.previous), id.node)}
+		return brokenRound{t.previous, fmt.Sprintf("%s%s%s-%d: the object or its last part is missing", c.root, dataFolder, timeName(t.previous), id.node)}
 	}
 	return brokenRound{}
 }

@@ -81,7 +81,7 @@ type restoredLog struct {
 // error the directories are as they were.
 func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, error) {
 	if _, ok := p.image.Broker(o.NodeID); !ok && o.Broker {
-		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one that it had", c.Cluster, o.NodeID)
+		return Restored{}, fmt.Errorf("cluster %s had no broker %d: set node.id (--node-id) to one of its broker ids", c.Cluster, o.NodeID)
 	}
 	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil && !o.DryRun {
 		return Restored{}, err
@@ -139,7 +139,7 @@ func checkEmpty(f env.FS, dirs []string) error {
 			return err
 		}
 		if names = slices.DeleteFunc(names, func(n string) bool { return n == lostAndFound }); len(names) > 0 {
-			return fmt.Errorf("%s is %w: it has %s. A restore needs empty directories", dir, ErrNotEmpty, names[0])
+			return fmt.Errorf("%s is %w: it contains %s. A restore needs empty directories", dir, ErrNotEmpty, names[0])
 		}
 	}
 	return nil

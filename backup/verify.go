@@ -163,7 +163,7 @@ func (v *verification) chunk(id chunkID) error {
 		size += sealBytes
 	}
 	if size != id.size {
-		return fmt.Errorf("%w: it has %d bytes of %d", ErrDamaged, id.size, size)
+		return fmt.Errorf("%w: size is %d bytes, expected %d", ErrDamaged, id.size, size)
 	}
 	if b := v.c.brokenBefore(id, table{previous: previousOf(chunk)}); b.why != "" {
 		v.problem("%s", b.why)

@@ -70,7 +70,7 @@ func measureClient(ctx context.Context, kind string, o *ClientOptions, reads boo
 		duration: cmp.Or(o.Duration, 10*time.Second), ended: running.Done(), pids: o.PIDs, launch: func() {}, begin: func() {},
 		read: func() counts { return counts{records: done.Load()} },
 	}
-	if err = errors.New("no record was moved"); done.Load() > 0 {
+	if err = errors.New("no records were transferred"); done.Load() > 0 {
 		err = m.run(ctx, r)
 	}
 	stop()

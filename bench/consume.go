@@ -76,7 +76,7 @@ func (l *consumeLoad) connect(ctx context.Context) error {
 			return err
 		}
 		if lane.version < 4 {
-			return fmt.Errorf("the broker serves Fetch only up to version %d, which knows no record batches", lane.version)
+			return fmt.Errorf("the broker serves Fetch only up to version %d, which predates record batches", lane.version)
 		}
 		lane.rewind()
 	}

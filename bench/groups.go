@@ -53,9 +53,9 @@ func (o *GroupsOptions) check() error {
 	case o.Members < 0 || o.Groups*o.Members > maxMembers || o.Groups > maxMembers:
 		return fmt.Errorf("%d groups of %d members: at most %d members in all", o.Groups, o.Members, maxMembers)
 	case o.Committers < 0 || o.Committers > maxConnections:
-		return fmt.Errorf("%d committers: allowed are up to %d", o.Committers, maxConnections)
+		return fmt.Errorf("%d committers: must be at most %d", o.Committers, maxConnections)
 	case o.Connections < 0 || o.Connections > maxConnections:
-		return fmt.Errorf("%d connections: allowed are up to %d", o.Connections, maxConnections)
+		return fmt.Errorf("%d connections: must be at most %d", o.Connections, maxConnections)
 	case o.Groups == 0 && o.Committers == 0:
 		return errors.New("neither groups nor committers: there is nothing to do")
 	}

@@ -40,11 +40,11 @@ func (o *OffsetsOptions) check() error {
 	}
 	switch {
 	case o.Groups < 0 || o.Groups > maxOffsetGroups:
-		return fmt.Errorf("%d groups: allowed are up to %d", o.Groups, maxOffsetGroups)
+		return fmt.Errorf("%d groups: must be at most %d", o.Groups, maxOffsetGroups)
 	case o.Connections < 0 || o.Connections > maxConnections:
-		return fmt.Errorf("%d connections: allowed are 1 to %d", o.Connections, maxConnections)
+		return fmt.Errorf("%d connections: must be from 1 to %d", o.Connections, maxConnections)
 	case o.Batch < 0:
-		return fmt.Errorf("%d groups in a request", o.Batch)
+		return fmt.Errorf("invalid batch size of %d groups", o.Batch)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (l *offsetsLoad) run(ctx context.Context) (*OffsetsResult, error) {
 	err = meter.read(sum, took)
 	l.r.Broker, l.r.Driver = sum.Broker, sum.Driver
 	if l.first == nil && l.r.Done < l.o.Groups {
-		l.first = fmt.Errorf("%d of %d groups have the offset that belongs to them, %d have none, %d another", l.r.Done, l.o.Groups, l.r.Missing, l.r.Wrong)
+		l.first = fmt.Errorf("%d of %d groups have the expected offset, %d have none, %d have a different one", l.r.Done, l.o.Groups, l.r.Missing, l.r.Wrong)
 	}
 	return l.r, errors.Join(l.first, err)
 }
@@ -237,7 +237,7 @@ func (l *offsetsLoad) fetch(ctx context.Context, c *conn, groups []int) error {
 		return err
 	}
 	if version < 8 {
-		return fmt.Errorf("the broker serves OffsetFetch only up to version %d, which asks for one group at a time", version)
+		return fmt.Errorf("the broker serves OffsetFetch only up to version %d, which cannot batch groups", version)
 	}
 	req, resp := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewPtrOffsetFetchResponse()
 	req.Version = version

@@ -29,7 +29,7 @@ func (o *LoginsOptions) check() error {
 		o.Duration = 10 * time.Second
 	}
 	if o.Once && o.WarmUp > 0 {
-		return errors.New("clients that log in once can't warm up")
+		return errors.New("--once cannot be combined with --warm-up")
 	}
 	if o.Connections < 0 || o.Connections > maxConnections {
 		return errors.New("the number of connections is out of range")

@@ -78,15 +78,15 @@ func (o *ProduceOptions) check() error {
 	}
 	switch {
 	case o.Acks < -1 || o.Acks > 1:
-		return fmt.Errorf("acks %d is none of -1, 0, 1", o.Acks)
+		return fmt.Errorf("acks %d: must be -1, 0 or 1", o.Acks)
 	case !slices.Contains(Compressions, o.Compression):
 		return fmt.Errorf("unknown compression %q", o.Compression)
 	case o.RecordSize < 0 || o.BatchRecords < 0 || o.RecordSize*o.BatchRecords > maxBatchBytes || o.BatchRecords > maxBatchBytes:
 		return fmt.Errorf("a batch of %d records of %d bytes is too large", o.BatchRecords, o.RecordSize)
 	case o.Connections < 0 || o.Connections > maxConnections:
-		return fmt.Errorf("%d connections: allowed are 1 to %d", o.Connections, maxConnections)
+		return fmt.Errorf("%d connections: must be from 1 to %d", o.Connections, maxConnections)
 	case o.InFlight < 0 || o.InFlight > maxInFlight:
-		return fmt.Errorf("%d requests in flight: allowed are 1 to %d", o.InFlight, maxInFlight)
+		return fmt.Errorf("%d requests in flight: must be from 1 to %d", o.InFlight, maxInFlight)
 	case o.Rate < 0:
 		return fmt.Errorf("rate %g is negative", o.Rate)
 	}
@@ -120,7 +120,7 @@ func (o *ConsumeOptions) check() error {
 		o.MaxWait = 500 * time.Millisecond
 	}
 	if o.Connections < 0 || o.Connections > maxConnections {
-		return fmt.Errorf("%d connections: allowed are 1 to %d", o.Connections, maxConnections)
+		return fmt.Errorf("%d connections: must be from 1 to %d", o.Connections, maxConnections)
 	}
 	return nil
 }
@@ -151,13 +151,13 @@ func (o *EndToEndOptions) check() error {
 	}
 	switch {
 	case o.Rate < 0 || o.Rate > 10_000_000:
-		return fmt.Errorf("rate %g: allowed are up to 10 million records a second", o.Rate)
+		return fmt.Errorf("rate %g: must be at most 10 million records per second", o.Rate)
 	case o.RecordSize < 8 || o.RecordSize > maxBatchBytes:
-		return fmt.Errorf("record size %d: at least 8 bytes, which carry the time", o.RecordSize)
+		return fmt.Errorf("record size %d: must be at least 8 bytes, to hold the timestamp", o.RecordSize)
 	case o.Acks < -1 || o.Acks > 1:
-		return fmt.Errorf("acks %d is none of -1, 0, 1", o.Acks)
+		return fmt.Errorf("acks %d: must be -1, 0 or 1", o.Acks)
 	case o.Plain && o.Linger > 0:
-		return errors.New("a plain producer sends each record at once: it has no linger")
+		return errors.New("--plain cannot be combined with --linger")
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (o *PairsOptions) check() error {
 	case len(o.A.Bootstrap) == 0 || len(o.B.Bootstrap) == 0:
 		return errors.New("two sides are needed: the addresses of A and of B")
 	case o.Pairs < 0 || o.Pairs > 1000 || o.WarmUpPairs > 1000:
-		return errors.New("pairs: allowed are 1 to 1000")
+		return errors.New("pairs: must be from 1 to 1000")
 	}
 	return nil
 }

@@ -89,11 +89,11 @@ func CPUTime(pid int) (time.Duration, error) {
 func parseStat(stat []byte) (usage, error) {
 	i := bytes.LastIndexByte(stat, ')')
 	if i < 0 {
-		return usage{}, errors.New("unknown form of /proc/PID/stat")
+		return usage{}, errors.New("cannot parse /proc/PID/stat")
 	}
 	fields := strings.Fields(string(stat[i+1:]))
 	if len(fields) < 13 {
-		return usage{}, errors.New("unknown form of /proc/PID/stat")
+		return usage{}, errors.New("cannot parse /proc/PID/stat")
 	}
 	user, err1 := strconv.ParseInt(fields[11], 10, 64)
 	system, err2 := strconv.ParseInt(fields[12], 10, 64)
@@ -148,7 +148,7 @@ func parseIO(text []byte) (int64, error) {
 			return strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 		}
 	}
-	return 0, errors.New("unknown form of /proc/PID/io")
+	return 0, errors.New("cannot parse /proc/PID/io")
 }
 
 // OpenFiles counts a process's descriptors, sockets among them.

@@ -90,7 +90,7 @@ func (l *produceLoad) connect(ctx context.Context, batch []byte) error {
 			return err
 		}
 		if lane.version < 3 {
-			return fmt.Errorf("the broker serves Produce only up to version %d, which knows no record batches", lane.version)
+			return fmt.Errorf("the broker serves Produce only up to version %d, which predates record batches", lane.version)
 		}
 		for _, p := range share.partitions {
 			lane.frames = append(lane.frames, newProduceFrame(lane.version, l.top.topic, p, l.o.Acks, batch))

@@ -228,7 +228,7 @@ func (l *produceLane) peekAnswer() ([]byte, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(size)))
 	if n < 4 || 4+n > l.conn.rd.Size() {
-		return nil, fmt.Errorf("response to Produce of %d bytes", n)
+		return nil, fmt.Errorf("invalid Produce response size of %d bytes", n)
 	}
 	frame, err := l.conn.rd.Peek(4 + n)
 	if err != nil {

@@ -40,9 +40,9 @@ func (o *ReadyOptions) check() error {
 	}
 	switch {
 	case o.Connections < 0 || o.Connections > maxConnections:
-		return fmt.Errorf("%d connections: allowed are 1 to %d", o.Connections, maxConnections)
+		return fmt.Errorf("%d connections: must be from 1 to %d", o.Connections, maxConnections)
 	case o.Batch < 0:
-		return fmt.Errorf("%d partitions in a request", o.Batch)
+		return fmt.Errorf("invalid batch size of %d partitions", o.Batch)
 	case o.RecordSize < 0 || o.RecordSize > maxBatchBytes:
 		return fmt.Errorf("a record of %d bytes is too large", o.RecordSize)
 	}
@@ -134,7 +134,7 @@ func (l *readyLoad) run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: of %d partitions %d are ready; the last trouble: %w", ctx.Err(), len(l.partitions), l.ready(), l.last)
+			return fmt.Errorf("%w: %d partitions expected, %d ready; last error: %w", ctx.Err(), len(l.partitions), l.ready(), l.last)
 		case <-time.After(readyPause):
 		}
 	}
@@ -218,7 +218,7 @@ func (l *readyLoad) locate(ctx context.Context) (map[string][]*readyPartition, e
 		return nil, err
 	}
 	if len(resp.Topics) != 1 {
-		return nil, fmt.Errorf("%w: metadata of %d topics", errReady, len(resp.Topics))
+		return nil, fmt.Errorf("%w: the Metadata response has %d topics", errReady, len(resp.Topics))
 	}
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
 		return nil, fmt.Errorf("topic %s: %w", l.o.Topic, err)

@@ -53,7 +53,7 @@ func (c *conn) logIn(ctx context.Context, m sasl.Mechanism, addr string) error {
 		return err
 	}
 	if err := kerr.ErrorForCode(known.ErrorCode); err != nil {
-		return fmt.Errorf("%w: the broker knows %v", err, known.SupportedMechanisms)
+		return fmt.Errorf("%w: the broker supports %v", err, known.SupportedMechanisms)
 	}
 	session, message, err := m.Authenticate(ctx, addr)
 	if err != nil {

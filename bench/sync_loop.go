@@ -44,7 +44,7 @@ func SyncLoop(ctx context.Context, o SyncLoopOptions) (r *SyncLoopResult, err er
 		return nil, fmt.Errorf("rate %g is negative", o.Rate)
 	}
 	if o.Size < 0 || o.Size > maxSyncFile {
-		return nil, fmt.Errorf("%d bytes a write: allowed are 1 to %d", o.Size, maxSyncFile)
+		return nil, fmt.Errorf("%d bytes per write: must be from 1 to %d", o.Size, maxSyncFile)
 	}
 	f, err := os.CreateTemp(o.Dir, ".streambus-sync-loop-*")
 	if err != nil {

@@ -50,7 +50,7 @@ func prepare(ctx context.Context, t Target) (*topology, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("topic %s does not get ready: %w", t.Topic, err)
+			return nil, fmt.Errorf("topic %s is not ready: %w", t.Topic, err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -59,7 +59,7 @@ func prepare(ctx context.Context, t Target) (*topology, error) {
 func createTopic(ctx context.Context, admin *kadm.Client, t Target) error {
 	details, err := admin.ListTopics(ctx, t.Topic)
 	if err != nil {
-		return fmt.Errorf("look for topic %s: %w", t.Topic, err)
+		return fmt.Errorf("look up topic %s: %w", t.Topic, err)
 	}
 	if details.Has(t.Topic) {
 		return nil

@@ -103,7 +103,7 @@ func (c *conn) readFrame() ([]byte, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(size[:])))
 	if n < 4 || n > maxResponse {
-		return nil, fmt.Errorf("response of %d bytes", n)
+		return nil, fmt.Errorf("invalid response size of %d bytes", n)
 	}
 	if cap(c.in) < n {
 		c.in = make([]byte, n+n/4)

@@ -127,7 +127,7 @@ func (a *LinkAccess) Options() ([]kgo.Opt, error) {
 }
 
 // ErrNoLinks is the response of a broker that does not know requests about links.
-var ErrNoLinks = errors.New("this cluster has no links: it is Apache Kafka, or an older release of StreamBus")
+var ErrNoLinks = errors.New("this cluster does not support links: it is Apache Kafka, or an older release of StreamBus")
 
 // CallLink sends a request about links, and reads the response into a value.
 func CallLink(ctx context.Context, to kmsg.Requestor, request, answer any) error {

@@ -88,7 +88,7 @@ func importAndGoBack(t *testing.T, version string) {
 	s.bus.start()
 	sameLines(t, "after import finish", before, view())
 	groupsGoOn(s, x, "finished")
-	s.refuses("import back --yes -b localhost:9092", "no way back")
+	s.refuses("import back --yes -b localhost:9092", "rollback is impossible")
 	s.bus.verify()
 }
 

@@ -47,7 +47,7 @@ func (b Batch) Encode(dst []byte) []byte {
 // DecodeBatch reads an encoded batch. The events don't refer to data. Errors are ErrUnreadable.
 func DecodeBatch(data []byte) (Batch, error) {
 	if len(data) == 0 || data[0] != batchFormat {
-		return Batch{}, fmt.Errorf("%w: not a batch of format %d", ErrUnreadable, batchFormat)
+		return Batch{}, fmt.Errorf("%w: unknown metadata batch format, expected %d", ErrUnreadable, batchFormat)
 	}
 	b := Batch{level: newestLevel}
 	c := &coder{buf: data[1:], reading: true}

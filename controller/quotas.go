@@ -134,7 +134,7 @@ func (d securityDecision) alterQuota(a AlterQuota) error {
 func (b *builder) changeQuota(e *QuotaChanged) error {
 	kind, ok := security.QuotaKindNamed(e.Name)
 	if !ok {
-		return fmt.Errorf("%w: no quota has the name %s", ErrMisfit, e.Name)
+		return fmt.Errorf("%w: unknown quota type %s", ErrMisfit, e.Name)
 	}
 	b.changedQuotas = append(b.changedQuotas, security.QuotaChange{Entity: e.Entity, Kind: kind, Limit: e.Value})
 	return nil

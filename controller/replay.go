@@ -195,7 +195,7 @@ func (b *builder) changePartition(e *PartitionChanged) error {
 		t.Partitions = append(t.Partitions, p)
 		b.img.partitions++
 	default:
-		return fmt.Errorf("%w: partition %d of %s, which has %d", ErrMisfit, n, t.Name, len(t.Partitions))
+		return fmt.Errorf("%w: partition %d is out of range: %s has %d partitions", ErrMisfit, n, t.Name, len(t.Partitions))
 	}
 	return nil
 }

@@ -19,11 +19,11 @@ import (
 // memory. Records of kinds that nobody knows yet are skipped, as Kafka does. A record that can't be decoded is an error.
 func (m *Machine) Replay(offset int64, p machine.Producer, r machine.Record) error {
 	if len(r.Key) < 2 {
-		return fmt.Errorf("groups: record %d has a key of %d bytes", offset, len(r.Key))
+		return fmt.Errorf("groups: record %d has a truncated key of %d bytes", offset, len(r.Key))
 	}
 	switch version := int16(binary.BigEndian.Uint16(r.Key)); {
 	case version < 0:
-		return fmt.Errorf("groups: record %d has a key of version %d", offset, version)
+		return fmt.Errorf("groups: record %d has unsupported key version %d", offset, version)
 	case version <= offsetKeyVersion:
 		return m.replayOffset(offset, p, r)
 	case version == classic.KeyVersion:
@@ -91,10 +91,10 @@ func readOffset(offset int64, value []byte) (committed, error) {
 
 func knownVersion(offset int64, value []byte) error {
 	if len(value) < 2 {
-		return fmt.Errorf("groups: record %d has a value of %d bytes", offset, len(value))
+		return fmt.Errorf("groups: record %d has a truncated value of %d bytes", offset, len(value))
 	}
 	if v := int16(binary.BigEndian.Uint16(value)); v < 0 || v > latestValueVersion {
-		return fmt.Errorf("groups: record %d has a value of version %d, later than %d", offset, v, latestValueVersion)
+		return fmt.Errorf("groups: record %d has unsupported value version %d (maximum %d)", offset, v, latestValueVersion)
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func (s *source) checkMode(old *controller.Link) error {
 	case json.Unmarshal([]byte(old.Settings), &before) == nil && before.Rename != s.Rename:
 		return fmt.Errorf("the mirrors of link %s have the prefix %q, which can't be changed", l.Name, before.Rename)
 	case l.Paired && !old.Paired && old.State != controller.LinkFollowing:
-		return fmt.Errorf("link %s is %s: only one that follows can be paired", l.Name, old.State)
+		return fmt.Errorf("link %s is %s: only a link that is still mirroring can be paired", l.Name, old.State)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (s *source) requestPairing(ctx context.Context, r *request, first bool) err
 	settings.Replicas = 0
 	err := s.callPeer(ctx, opPair, request{LinkRequest: cli.LinkRequest{Settings: settings, Source: r.Back, DryRun: r.DryRun, Force: !first}}, &epoch)
 	if errors.Is(err, cli.ErrNoLinks) {
-		return errors.New("--back needs a source that has links itself, and this one is Apache Kafka or an older release of StreamBus")
+		return errors.New("--back needs a source that supports cluster links, but this one is Apache Kafka or an older release of StreamBus")
 	}
 	if first {
 		s.opened.Epoch = epoch

@@ -26,7 +26,7 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-var errVerifying = errors.New("the source was compacted ahead of the mirror; verifying that no tombstone or transaction marker was missed")
+var errVerifying = errors.New("the source compacted records before they were mirrored; verifying that no tombstone or transaction marker was missed")
 
 const (
 	maxVerifications = 2       // concurrent, per link and broker

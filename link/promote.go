@@ -14,7 +14,7 @@ import (
 func (s *Service) findFollowing(ctx context.Context, name string) (*controller.Link, *running, error) {
 	l, r, err := s.find(ctx, name)
 	if err == nil && l.State != controller.LinkFollowing {
-		err = fmt.Errorf("link %s is %s here: run the command on the following cluster", name, l.State)
+		err = fmt.Errorf("link %s is %s here: run the command on the link's destination cluster", name, l.State)
 	}
 	return l, r, err
 }
@@ -47,7 +47,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		notes = append(notes, fmt.Sprintf("the lag of %d of them is unknown: their leaders have not reached the source", unknown))
 	}
 	if lag.Stopped > 0 {
-		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their state from before that", lag.Stopped))
+		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their last consistent state", lag.Stopped))
 	}
 	return done(r, append(notes, all.abortedNotes()...)...), run.takeWrites(ctx, r.DryRun)
 }

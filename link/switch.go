@@ -165,9 +165,9 @@ func (s *source) awaitEnds(ctx context.Context, ends []offset, within time.Durat
 			case p == nil:
 				return fmt.Errorf("%s has no mirror: it is new, or the link's user may not read it", end.place)
 			case p.End != end.Offset || p.Next != end.Offset:
-				return fmt.Errorf("after %v %s ends at offset %d, and at the source at %d", within, end.place, p.End, end.Offset)
+				return fmt.Errorf("timed out after %v: %s ends at offset %d here, but at %d on the source", within, end.place, p.End, end.Offset)
 			case p.LogStart != nil && *p.LogStart < end.LogStart:
-				return fmt.Errorf("after %v %s still has offsets %d to %d, which the source has deleted", within, end.place, *p.LogStart, end.LogStart-1)
+				return fmt.Errorf("timed out after %v: %s still has offsets %d to %d, which the source has deleted", within, end.place, *p.LogStart, end.LogStart-1)
 			case p.LastEpoch != end.Epoch && p.LastEpoch >= 0 && end.Epoch >= 0:
 				return fmt.Errorf("%s has diverged from the source: the last leader epochs differ", end.place)
 			}

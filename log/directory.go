@@ -370,7 +370,7 @@ func (m *metaProperties) decodeVersion(text string) error {
 func (m *metaProperties) decodeID(text string) error {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) != 16 {
-		return errors.New("not an id of 22 characters")
+		return errors.New("invalid id: expected 22 characters")
 	}
 	copy(m.directory[:], b)
 	return nil

@@ -222,7 +222,7 @@ func dumpControl(c *control) WALControl {
 }
 
 var endReasons = map[endReason]string{
-	endFull: "full", endRecovered: "found by a recovery", endWrite: "a write failed for want of space", endFirst: "the first file",
+	endFull: "full", endRecovered: "found by a recovery", endWrite: "a write failed because the disk was full", endFirst: "the first file",
 }
 
 func dumpEnd(body []byte) string {

@@ -93,7 +93,7 @@ func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, e
 			return nil, nil, fmt.Errorf("import log %s: duplicate partition", l.ID)
 		}
 		if l.Start < 0 || l.Start > l.End {
-			return nil, nil, fmt.Errorf("import log %s: it starts at %d and ends at %d", l.ID, l.Start, l.End)
+			return nil, nil, fmt.Errorf("import log %s: invalid offset range %d to %d", l.ID, l.Start, l.End)
 		}
 		before := len(t.files)
 		for k, s := range l.Segments {
@@ -105,7 +105,7 @@ func planImport(f env.FS, logs []ImportedLog) (t *linkTable, sources []string, e
 				continue
 			}
 			if s.Base < 0 || s.Base >= next || next > l.End || s.Bytes < kafkaproto.BatchHeaderLen || s.Bytes > math.MaxInt32 {
-				return nil, nil, fmt.Errorf("import %s: no segment has %d bytes with offsets from %d up to %d in a log that ends at %d",
+				return nil, nil, fmt.Errorf("import %s: invalid segment of %d bytes with offsets %d to %d in a log that ends at %d",
 					s.Path, s.Bytes, s.Base, next, l.End)
 			}
 			whole := entry{base: s.Base, last: next - 1, file: uint32(len(t.files) + 1), length: uint32(s.Bytes), epoch: -1}

@@ -140,10 +140,10 @@ func (l *Log) beginRead(r *ReadRequest, c *collector) error {
 		return err
 	}
 	if r.From < l.start && r.From >= l.rare().logStart(l.start) {
-		return kafkaproto.ErrOffsetMovedToTieredStorage.With("offset %d of log %s, which is on this disk from %d on", r.From, l.id, l.start)
+		return kafkaproto.ErrOffsetMovedToTieredStorage.With("offset %d of log %s is below the local log start offset %d", r.From, l.id, l.start)
 	}
 	if r.From < l.start || r.From > l.written {
-		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s, which has %d to %d", r.From, l.id, l.start, l.written)
+		return kafkaproto.ErrOffsetOutOfRange.With("offset %d of log %s is outside the range %d to %d", r.From, l.id, l.start, l.written)
 	}
 	*c = collector{
 		l: l, r: r, upTo: min(r.UpTo, l.written), bound: l.sealed, entries: l.unsealed.entries,

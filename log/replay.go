@@ -159,7 +159,7 @@ func (r *replay) open(ids []uint32) error {
 		}
 		all = append(all, s)
 		if of := s.header.directory; of != [16]byte{} && of != r.e.opts.Directory.ID() {
-			return fmt.Errorf("%s belongs to the data directory with directory.id %s, and this is %s: copy directories as a whole, %s with them",
+			return fmt.Errorf("%s belongs to the data directory with directory.id %s, but this is %s: copy directories as a whole, including %s",
 				path, kafkaproto.TopicID(of), kafkaproto.TopicID(r.e.opts.Directory.ID()), metaFile)
 		}
 	}

@@ -359,4 +359,4 @@ func (f *sortedFile) addHoles(from, to int, next offset, pos int64) {
 	}
 }
 
-var errTable = errors.New("a frame that is not in the file's table")
+var errTable = errors.New("frame is missing from the file's table")

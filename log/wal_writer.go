@@ -77,7 +77,7 @@ type writer struct {
 	pos      int64       // end of its last frame
 	reserved int64       // room is reserved on the disk up to here
 	zeroed   int64       // zeros are written from pos up to here; none if it is below pos
-	broken   bool        // a write failed for want of space: unknown bytes may follow pos, so the next frame goes to a new file
+	broken   bool        // a write failed because the disk was full: unknown bytes may follow pos, so the next frame goes to a new file
 	first    []byte      // payload of its first frame; the memory is reused
 	recycled atomic.Bool // it was a spare
 

@@ -71,7 +71,7 @@ func (w *wayBack) begin(name string) {
 			<-before.done
 		}
 		if step.err = w.do(ctx, step, before); step.err != nil && ctx.Err() == nil {
-			w.n.log.Error("import back has failed on this node", "step", name, "error", step.err)
+			w.n.log.Error("rollback to Kafka (import back) failed on this node", "step", name, "error", step.err)
 		}
 	})
 }
@@ -99,7 +99,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 			err = step.back.Place()
 		}
 	default:
-		err = errors.New("the node was restarted during import back")
+		err = errors.New("the node was restarted during the rollback to Kafka (import back)")
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func sweepStore(n *Node) error {
 	}
 	retired, err := gc.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
 	for _, id := range retired {
-		n.log.Info("retired a silent ancestor timeline", "timeline", id)
+		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}
 	o := carrier.Options{Env: n.o.Env, Store: n.objects.store, ClusterID: own.Cluster, Timeline: own.ID, DeleteDelay: deleteDelay(n)}
 	return errors.Join(err, carrier.Sweep(n.ending, o, func(id kafkaproto.TopicID) bool { return exists[id] }))

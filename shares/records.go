@@ -86,7 +86,7 @@ func (m *Machine) write(p *partition, version int16, fields func(*format.Coder))
 func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) error {
 	m.end = kafkaproto.Offset(offset) + 1
 	if len(r.Key) < 2 {
-		return fmt.Errorf("shares: record %d has a key of %d bytes", offset, len(r.Key))
+		return fmt.Errorf("shares: record %d has a truncated key of %d bytes", offset, len(r.Key))
 	}
 	if binary.BigEndian.Uint16(r.Key) > updateKey {
 		return nil // as in Kafka: of a later release that was tried here

@@ -60,7 +60,7 @@ var describedConfig = regexp.MustCompile(`(?:^|,)([a-z0-9.]+)=`)
 func (m *Metadata) addDescribedTopic(f map[string]string) (*topic, error) {
 	id, err := kafkaproto.ParseTopicID(f["TopicId"])
 	if err != nil {
-		return nil, fmt.Errorf("topic %s has no TopicId, which Kafka gives it from 2.8 on", f["Topic"])
+		return nil, fmt.Errorf("topic %s has no TopicId, which requires Kafka 2.8 or later", f["Topic"])
 	}
 	configs, values := map[string]string{}, describedConfig.Split(f["Configs"], -1)
 	for i, key := range describedConfig.FindAllStringSubmatch(f["Configs"], -1) {

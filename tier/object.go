@@ -179,11 +179,11 @@ const FooterEnd = 8
 // FooterSize reads a footer's length from the last 8 bytes of an object, for whoever has no manifest.
 func FooterSize(last []byte) (int, error) {
 	if len(last) < FooterEnd {
-		return 0, fmt.Errorf("%w: an object of %d bytes", ErrDamaged, len(last))
+		return 0, fmt.Errorf("%w: invalid object size of %d bytes", ErrDamaged, len(last))
 	}
 	n := int(binary.BigEndian.Uint32(last[len(last)-FooterEnd:]))
 	if n < footerFixed || n > LongestFooter {
-		return 0, fmt.Errorf("%w: a footer of %d bytes", ErrDamaged, n)
+		return 0, fmt.Errorf("%w: invalid footer size of %d bytes", ErrDamaged, n)
 	}
 	return n, nil
 }
@@ -331,7 +331,7 @@ func NewBuilder(h Header) *Builder {
 // Add takes the next batch, whole. It keeps none of its bytes.
 func (b *Builder) Add(batch kafkaproto.Batch) error {
 	if b.size+int64(len(batch)) > LongestObject {
-		return fmt.Errorf("%w: an object of more than %d bytes", ErrTooLarge, LongestObject)
+		return fmt.Errorf("%w: the object exceeds %d bytes", ErrTooLarge, LongestObject)
 	}
 	first, next := batch.BaseOffset(), batch.NextOffset()
 	n := len(b.f.Index)
@@ -370,7 +370,7 @@ func (b *Builder) FinishAs(lost *Object, epochs []EpochStart, aborted []Aborted,
 	b.fill(epochs, aborted, nil)
 	room := int(lost.Footer) - b.f.size()
 	if b.f.End != lost.Size-lost.Footer || room < 0 {
-		return nil, nil, fmt.Errorf("the records here would make an object of %d bytes, and the lost one had %d", int(b.f.End)+b.f.size(), lost.Size)
+		return nil, nil, fmt.Errorf("the rebuilt object would have %d bytes, but the lost one had %d", int(b.f.End)+b.f.size(), lost.Size)
 	}
 	b.f.Producers = producers[:min(len(producers), room/producerSize)]
 	b.f.Padding = room - len(b.f.Producers)*producerSize

@@ -53,7 +53,7 @@ func open(b []byte, magic, what string) (*reader, error) {
 		return nil, fmt.Errorf("%w: not a valid %s", ErrDamaged, what)
 	}
 	if v := binary.BigEndian.Uint16(b[len(magic):]); v > version {
-		return nil, fmt.Errorf("%w: the %s has version %d, known is %d", ErrNewer, what, v, version)
+		return nil, fmt.Errorf("%w: the %s has version %d, but this release supports %d", ErrNewer, what, v, version)
 	}
 	end := len(b) - 4
 	if crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {

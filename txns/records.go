@@ -57,7 +57,7 @@ func (m *Machine) Replay(offset int64, _ machine.Producer, r machine.Record) err
 		return nil
 	}
 	if len(r.Key) < 2 {
-		return fmt.Errorf("txns: record %d has a key of %d bytes", offset, len(r.Key))
+		return fmt.Errorf("txns: record %d has a truncated key of %d bytes", offset, len(r.Key))
 	}
 	if binary.BigEndian.Uint16(r.Key) > keyVersion {
 		return nil // as in Kafka: of a later release that was tried here
@@ -90,7 +90,7 @@ func readStatus(value []byte) (status, error) {
 		return status{}, fmt.Errorf("%d bytes", len(value))
 	}
 	if version := int16(binary.BigEndian.Uint16(value)); version < 0 || version > latestValueVersion {
-		return status{}, fmt.Errorf("version %d, later than %d", version, latestValueVersion)
+		return status{}, fmt.Errorf("unsupported version %d (maximum %d)", version, latestValueVersion)
 	}
 	var v kmsg.TxnMetadataValue
 	if err := v.ReadFrom(value); err != nil {

@@ -80,7 +80,7 @@ func (c *conn) next() error {
 	}
 	size := int(binary.BigEndian.Uint32(head[:]))
 	if size < 8 || size > 100<<20 {
-		return fmt.Errorf("a frame of %d bytes", size)
+		return fmt.Errorf("invalid frame size of %d bytes", size)
 	}
 	if c.in.Buffered() < size {
 		if err := c.flush(); err != nil {
@@ -102,7 +102,7 @@ func (c *conn) next() error {
 		return fmt.Errorf("no %s here", kmsg.NameForKey(key))
 	}
 	if version > most {
-		return fmt.Errorf("%s version %d, and %d is the newest here", kmsg.NameForKey(key), version, most)
+		return fmt.Errorf("%s version %d is not supported (maximum %d)", kmsg.NameForKey(key), version, most)
 	}
 	req.SetVersion(version)
 	rest, err := afterHeader(c.body[8:], req.IsFlexible())

@@ -70,7 +70,7 @@ type server struct {
 func newServer(at net.Addr, dir string, o options) (*server, error) {
 	tcp, ok := at.(*net.TCPAddr)
 	if !ok {
-		return nil, fmt.Errorf("%s is no TCP address", at)
+		return nil, fmt.Errorf("%s is not a TCP address", at)
 	}
 	st, err := newStore(env.NewOSFS(), dir, o)
 	if err != nil {

@@ -90,7 +90,7 @@ func (s settings) growth(ctx context.Context, names string, all []cause) error {
 	}
 	chosen := slices.DeleteFunc(slices.Clone(all), func(c cause) bool { return !wanted.MatchString(c.name) })
 	if len(chosen) == 0 {
-		return fmt.Errorf("no cause is called %q (there are %s)", names, strings.Join(causeNames(), ", "))
+		return fmt.Errorf("unknown cause %q (allowed: %s)", names, strings.Join(causeNames(), ", "))
 	}
 	s.subjects = []string{"streambus"}
 	if err := s.provide(ctx); err != nil {

@@ -192,7 +192,7 @@ func fetchRound(o bench.ConsumeOptions) func(context.Context, *suite, string) (v
 			return nil, err
 		}
 		if r.Records == 0 {
-			return nil, fmt.Errorf("nothing was read of topic %s", u.filled[side])
+			return nil, fmt.Errorf("no records were consumed from topic %s", u.filled[side])
 		}
 		return loadValues(r), nil
 	}

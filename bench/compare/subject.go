@@ -258,7 +258,7 @@ func (r *running) await(ctx context.Context) error {
 			return errors.Join(fmt.Errorf("does not respond: %w", err), r.stop(true))
 		case <-r.ended:
 			text, _ := os.ReadFile(filepath.Join(r.place.dir, "log"))
-			return errors.Join(fmt.Errorf("ended by itself: %s", text), os.RemoveAll(r.place.dir))
+			return errors.Join(fmt.Errorf("exited unexpectedly: %s", text), os.RemoveAll(r.place.dir))
 		case <-time.After(2 * time.Millisecond):
 		}
 	}

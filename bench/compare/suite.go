@@ -138,7 +138,7 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 // choose finds the rows that are asked for.
 func (p plan) choose() ([]row, error) {
 	if p.pairs < 1 || p.size < 1 {
-		return nil, fmt.Errorf("%d pairs of %d bytes: at least one of each", p.pairs, p.size)
+		return nil, fmt.Errorf("%d pairs of %d bytes: both must be at least 1", p.pairs, p.size)
 	}
 	wanted, err := regexp.Compile(p.rows)
 	if err != nil {
@@ -146,7 +146,7 @@ func (p plan) choose() ([]row, error) {
 	}
 	chosen := slices.DeleteFunc(allRows(), func(r row) bool { return !wanted.MatchString(r.name) })
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("no row is called %q (there are %s)", p.rows, strings.Join(rowNames(), ", "))
+		return nil, fmt.Errorf("unknown row %q (allowed: %s)", p.rows, strings.Join(rowNames(), ", "))
 	}
 	return chosen, nil
 }
@@ -252,7 +252,7 @@ func (u *suite) broker(ctx context.Context, side string) (*running, error) {
 		select {
 		case <-b.ended:
 			delete(u.pool, side)
-			return nil, errors.Join(errors.New("ended by itself"), b.stop(true))
+			return nil, errors.Join(errors.New("exited unexpectedly"), b.stop(true))
 		default:
 			return b, nil
 		}

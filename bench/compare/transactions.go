@@ -85,7 +85,7 @@ func (j *javaLoad) line(ctx context.Context) (string, error) {
 		return "", ctx.Err()
 	case line, ok := <-j.lines:
 		if !ok {
-			return "", errors.New("the JVM of the load has ended")
+			return "", errors.New("the load generator's JVM exited")
 		}
 		return line, nil
 	}
@@ -100,7 +100,7 @@ func (j *javaLoad) run(ctx context.Context, t bench.Target, o transactionOptions
 	for i, want := range []string{"measuring", "measured"} {
 		line, err := j.line(ctx)
 		if err == nil && line != want {
-			err = fmt.Errorf("the load says %q, not %q", line, want)
+			err = fmt.Errorf("the load generator printed %q, expected %q", line, want)
 		}
 		if err == nil {
 			cpu[i], err = bench.CPUTime(t.PIDs[0])

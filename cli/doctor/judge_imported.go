@@ -20,7 +20,7 @@ func importedFinding(d Imported) Finding {
 	case d.Damaged > 0:
 		return Finding{Severity: Problem, What: fmt.Sprintf("%d of %d segments imported from Apache Kafka have corrupt records", d.Damaged, d.Segments),
 			Why: "these records can't be read from this broker",
-			Do:  "the broker's log names topics and offsets. A replica in sync replaces them; without one, delete the records up to there"}
+			Do:  "the broker's log names topics and offsets. They are repaired from an in-sync replica; without one, delete the records up to the last corrupt offset"}
 	case d.Unchecked > 0:
 		return Finding{Severity: Warning,
 			What: fmt.Sprintf("%d of %d segments imported from Apache Kafka are not checked yet (%d MiB)", d.Unchecked, d.Segments, (d.UncheckedBytes+1<<20-1)>>20),

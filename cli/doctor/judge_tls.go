@@ -92,7 +92,7 @@ func certificateFindings(a *Answer, now time.Time) []Finding {
 		list = append(list, Finding{Severity: bad, What: "the broker's certificate expired at " + date(t.NotAfter),
 			Why: "clients that verify certificates reject it", Do: "renew the certificate; if the date is wrong, check this machine's clock"})
 	case now.Before(t.NotBefore):
-		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("the broker's certificate is valid only from %s on, and here it is %s", date(t.NotBefore), date(now)),
+		list = append(list, Finding{Severity: bad, What: fmt.Sprintf("the broker's certificate is valid only from %s; this machine's time is %s", date(t.NotBefore), date(now)),
 			Why: "clients that verify certificates reject it", Do: "check this machine's clock, and the issuer's"})
 	}
 	if t.NameErr != "" {

@@ -38,7 +38,7 @@ func versionFindings(a *Answer) []Finding {
 	if a.OnlyOld {
 		list = append(list, Finding{Severity: Warning, What: "the broker responds only to version 0 of ApiVersions",
 			Why: "Kafka answers UNSUPPORTED_VERSION with the range it knows; new clients that count on that must reconnect or fail",
-			Do:  "use a broker or proxy from after Kafka 0.10, or a client whose version can be set"})
+			Do:  "use a broker or proxy newer than Kafka 0.10, or a client whose version can be set"})
 	}
 	return append(list, missing(v)...)
 }

@@ -38,10 +38,10 @@ func (a *app) aclFlags(c *cobra.Command, s *cli.ACLSelection, toSelect bool) {
 	_ = c.RegisterFlagCompletionFunc("group", a.groups(true))
 	_ = c.RegisterFlagCompletionFunc("transactional-id", a.transactionalIDs(true))
 	patterns := cli.ACLPatterns[:2]
-	text := "literal: exact names; prefixed: name prefixes"
+	text := "how resource names are matched"
 	if toSelect {
 		patterns = cli.ACLPatterns
-		text += "; any: both; match: all ACLs that apply to a resource of that name"
+		text += " (match selects all ACLs that apply to the named resource)"
 		f.StringArrayVar(&s.Principals, "principal", nil, "select allow and deny ACLs of this principal")
 	}
 	choice(c, &s.Pattern, "resource-pattern-type", "", "literal", text, patterns)

@@ -21,8 +21,8 @@ func newBackup(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
 		Short: "Inspect, verify and restore backups",
-		Long: `A cluster with backup.enable keeps a backup in the object store that remote.log.storage.url names. These commands read it
-there, with or without the cluster.`,
+		Long: `A cluster with backup.enable keeps a backup in the object store at remote.log.storage.url. These commands access the
+store directly, so the cluster need not be running. A timeline is one history of a cluster; each restore starts a new one.`,
 		Example: `  streambus backup list 's3://bucket/prefix?region=eu-west-1'
   streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties`,
 	}
@@ -189,7 +189,7 @@ func newBackupCopy(a *app) *cobra.Command {
 		Use:   "copy FROM TO",
 		Short: "Copy a store incrementally to another one",
 		Long: `Copies tiered topics and backups to another bucket, in another region or at another provider. Repeated runs copy only
-new objects. The copy can be restored from at any time, also while it is being made. Deletions are not copied;
+new objects. You can restore from the copy at any time, even while this command runs. Deletions are not copied;
 use the bucket's lifecycle rules.`,
 		Example: "  streambus backup copy 's3://bucket/prefix?region=eu-west-1' gs://other-bucket/prefix",
 		Args:    takes(2, 2),

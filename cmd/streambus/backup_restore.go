@@ -58,7 +58,7 @@ With --metadata it restores only the metadata, for nodes that have their logs bu
 	r.node.add(c)
 	a.cluster(c)
 	f := c.Flags()
-	f.StringVar(&r.to, "to", "", "restore to this time: 2006-01-02T15:04:05Z, or a duration ago as 3h")
+	f.StringVar(&r.to, "to", "", "restore to this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
 	f.StringVar(&r.topic, "topic", "", "restore only this topic, into the cluster at --bootstrap: NAME, or NAME:NEW under another name")
 	f.BoolVar(&r.dry, "dry-run", false, "plan the restore and report gaps, but write nothing")
 	f.BoolVar(&r.metadata, "metadata", false, "restore only the newest metadata, keeping the node's logs")
@@ -75,7 +75,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	if r.metadata && (r.topic != "" || r.to != "") {
-		return usage(c, errors.New("--metadata goes with neither --topic nor --to: logs that older metadata lacks would be put in quarantine"))
+		return usage(c, errors.New("--metadata cannot be combined with --topic or --to: logs missing from older metadata would be quarantined"))
 	}
 	if r.replicas != 0 && r.topic == "" {
 		return usage(c, errors.New("--replication-factor requires --topic"))

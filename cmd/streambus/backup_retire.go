@@ -17,7 +17,7 @@ func newBackupRetire(a *app) *cobra.Command {
 	var o backup.RetireOptions
 	c := &cobra.Command{
 		Use:   "retire URL TIMELINE",
-		Short: "Delete a timeline whose cluster is gone for good",
+		Short: "Delete the backup timeline of a decommissioned cluster",
 		Long: `Deletes the backup and the tiered objects of a timeline, such as a finished drill or a cluster that a restore has replaced.
 Objects that restored clusters still reference are kept, and those clusters delete them later. A restored cluster that has never
 been started is not known to the store: start it first.`,

@@ -49,8 +49,9 @@ func newClusterRestartCheck(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restart-check NODE",
 		Short: "Check that a node has caught up and is safe to stop",
-		Long: `Exits with 0 if the node is in the ISR of all its partitions, and if without it the metadata quorum keeps its majority and
-every partition its min.insync.replicas. In a rolling restart, run it with --wait before and after restarting each node.`,
+		Long: `Exits with 0 if the node is in the ISR of all its partitions, and stopping it would neither cost the metadata quorum its
+majority nor take a partition below min.insync.replicas.
+In a rolling restart, run it with --wait before and after restarting each node.`,
 		Example: `  streambus cluster restart-check 2
   streambus cluster restart-check 2 --wait --max-wait 30m`,
 		Args:              takes(1, 1),

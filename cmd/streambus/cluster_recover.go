@@ -26,7 +26,7 @@ func newClusterRecover(a *app) *cobra.Command {
 		Use:   "recover",
 		Short: "Rebuild the metadata quorum from one surviving node (offline)",
 		Long: `Makes this node the only voter of its cluster, after the majority of the voters is permanently lost. Stop all nodes, then run it on
-one survivor with the flags or the server.properties that the node is served with. It shows what may be lost and asks for confirmation.
+one survivor with the same flags or server.properties as for "streambus serve". It shows what may be lost and asks for confirmation.
 
 The other voters are fenced: if they come back with their old data, they stop. Partitions without a surviving in-sync replica continue
 from an out-of-sync one. Afterwards start this node, and join the replacements with empty data directories.`,

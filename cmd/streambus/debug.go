@@ -39,7 +39,8 @@ func newDebugRequest(a *app) *cobra.Command {
 		Use:   "request NAME|KEY [JSON|@FILE|-]",
 		Short: "Send a Kafka request written as JSON and print the response",
 		Long: `Sends one request and prints the response. Omitted fields have their protocol defaults. --template shows the field
-names: they are those of kmsg, case-insensitive, with Ms for Millis. Bytes are base64, hex:... or text:...; UUIDs are
+names: they follow franz-go's kmsg package, ignore case, and use Ms in place of Millis.
+Bytes are base64, hex:... or text:...; UUIDs are
 base64 or hex. Enums can be given by name, as in "resourceType":"topic". "unknownTags":{"7":"..."} adds tagged fields.
 
 The request is routed as a client would route it: to the coordinator of its first group or transactional id, the leader

@@ -84,8 +84,11 @@ func newLinkCreate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Start replicating another cluster",
-		Long: `Without filters, --rename and --readable this cluster becomes a standby: it redirects clients to the source. With --back, and StreamBus as the
-source, the two are paired: link switch then moves running clients there and back. The brokers keep the credentials, and never show them.`,
+		Long: `By default, this cluster becomes a standby, which redirects clients to the source. With a filter, --rename or --readable,
+it serves the mirrors read-only instead.
+
+--back pairs two StreamBus clusters, so that "link switch" can move running clients in either direction.
+The brokers store the link's credentials and never return them.`,
 		Example: `  streambus link create old --from kafka-1:9092
   streambus link create eu --from-profile eu --topics 'orders.*' --rename eu. --bandwidth 50000000
   streambus link create regions --from east-1:9092 --back west-1:9092 -b west-1:9092`,
@@ -100,7 +103,7 @@ source, the two are paired: link switch then moves running clients there and bac
 	f.StringVar(&s.Rename, "rename", "", "prefix for the names of the mirror topics")
 	f.StringSliceVar(&s.Skip, "skip", nil, "what not to copy: "+strings.Join(cli.LinkParts, ", "))
 	f.Int64Var(&s.Bandwidth, "bandwidth", 0, "bytes per second that each broker may fetch; 0: no limit")
-	f.Int16Var(&s.Replicas, "replicas", 0, "replicas of new mirrors; 0: as at the source, but no more than there are brokers")
+	f.Int16Var(&s.Replicas, "replicas", 0, "replication factor of new mirrors; 0: the source's, capped at the broker count")
 	f.BoolVar(&s.Readable, "readable", false, "serve consumers here instead of redirecting clients to the source")
 	f.BoolVar(&r.Force, "replace", false, "replace the settings and credentials of an existing link, keeping its mirrors")
 	return a.changeLink(c, r, func() (err error) {
@@ -124,7 +127,7 @@ func newLinkDescribe(a *app) *cobra.Command {
 		Args: takes(0, 1),
 	}
 	r := &cli.LinkRequest{}
-	c.Flags().BoolVar(&r.Partitions, "partitions", false, "show every partition, not only those that are not being copied")
+	c.Flags().BoolVar(&r.Partitions, "partitions", false, "show all partitions, not only stalled ones")
 	return a.askLink(c, r, nil)
 }
 
@@ -132,8 +135,9 @@ func newLinkSwitch(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "switch NAME",
 		Short: "Move the writes to this cluster without losing a record",
-		Long: `A paired source holds client requests, hands over when everything is copied, and then follows. The same command on the other
-cluster switches back. An unpaired source cannot hold requests: stop its producers and consumers first.`,
+		Long: `Makes this cluster the active one. A paired source (link create --back) pauses client requests until all records are copied,
+then becomes the standby. To switch back, run the same command on the other cluster.
+With an unpaired source, such as Apache Kafka, stop its producers and consumers first.`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
@@ -149,8 +153,8 @@ func newLinkPromote(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "promote NAME",
 		Short: "Fail over to this cluster after losing the source",
-		Long: `The mirrors become writable as they are. Open transactions are aborted. A paired source that comes back follows this cluster, and keeps
-the records that only it has in TOPIC.lost.`,
+		Long: `Makes the mirror topics writable with the records copied so far, and aborts open transactions. If a paired source recovers,
+it becomes the standby and moves its unreplicated records to TOPIC.lost.`,
 		Example: `  streambus link promote regions --dry-run
   streambus link promote regions`,
 	}
@@ -163,7 +167,8 @@ func newLinkDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "delete NAME",
 		Short:   "Delete a link and its credentials",
-		Long:    `After a switch or a promotion the topics stay. A link that still follows can be deleted only with its mirrors. The other cluster is not changed.`,
+		Long:    `After a switch or a promotion, the topics are kept. Deleting a link that is still mirroring requires --delete-mirrors.
+The other cluster is not changed.`,
 		Example: `  streambus link delete old`,
 	}
 	r := &cli.LinkRequest{}

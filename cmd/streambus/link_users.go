@@ -14,8 +14,8 @@ func newLinkUsers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "users PATH",
 		Short: "Import SCRAM credentials from Apache Kafka",
-		Long: `No Kafka API returns SCRAM credentials, so a link can't copy them. They are in its metadata: PATH is a snapshot, the newest file that
-ends in .checkpoint in the directory __cluster_metadata-0 of one of its nodes. It is only read.`,
+		Long: `No Kafka API returns SCRAM credentials, so a link can't copy them. This command reads them from a Kafka metadata snapshot.
+PATH is the newest .checkpoint file in a Kafka node's __cluster_metadata-0 directory. The file is not modified.`,
 		Example:           `  streambus link users 00000000000000007228-0000000001.checkpoint`,
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 	}

@@ -16,7 +16,7 @@ func newTopicAlter(a *app) *cobra.Command {
 		Use:   "alter NAME",
 		Short: "Change a topic's partition count, replication factor or properties",
 		Long: `--replication-factor adds or removes replicas, spread over racks and brokers, and waits until they are in sync. Clients keep running.
-If the command is interrupted, run it again. Properties and partitions change after the replicas.`,
+If the command is interrupted, run it again. Property and partition count changes are applied afterwards.`,
 		Example: `  streambus topic alter orders --partitions 24
   streambus topic alter orders --replication-factor 3
   streambus topic alter orders --config retention.ms=86400000 --delete-config cleanup.policy --dry-run`,

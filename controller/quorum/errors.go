@@ -14,8 +14,8 @@ var (
 	// errUnknown answers commands whose batch may or may not become part of the log.
 	errUnknown = kafkaproto.ErrNotController.With("the controller lost leadership while processing the request")
 
-	errNoRoom = errors.New("quorum: enough members")
+	errNoRoom = errors.New("quorum: member limit reached")
 
 	// errRetry says that nothing of the command happened and nothing speaks against trying again.
-	errRetry = errors.New("quorum: not leading")
+	errRetry = errors.New("quorum: not the leader")
 )

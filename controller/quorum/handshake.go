@@ -95,7 +95,7 @@ func stranger(head [len(helloMagic)]byte) error {
 	case head[0] == 0x16 && head[1] == 3:
 		return fmt.Errorf("%w: a TLS handshake", errNotCluster)
 	case strings.HasPrefix(text, "GET ") || strings.HasPrefix(text, "POST") || strings.HasPrefix(text, "HEAD") || strings.HasPrefix(text, "PUT "):
-		return fmt.Errorf("%w: HTTP, which belongs on the admin listener", errNotCluster)
+		return fmt.Errorf("%w: received HTTP, which belongs on the admin listener", errNotCluster)
 	}
 	return errNotCluster
 }

@@ -57,7 +57,7 @@ func (g *membership) checkCounts() error {
 		}
 	}
 	if len(g.order) != len(g.members) || waitingJoins != g.waitingJoins || pendingSyncs != g.pendingSyncs || static != len(g.static) {
-		return fmt.Errorf("members %d/%d, waitingJoins %d/%d, pendingSyncs %d/%d, static %d/%d", len(g.order), len(g.members), waitingJoins,
+		return fmt.Errorf("inconsistent group state: members %d/%d, waitingJoins %d/%d, pendingSyncs %d/%d, static %d/%d", len(g.order), len(g.members), waitingJoins,
 			g.waitingJoins, pendingSyncs, g.pendingSyncs, static, len(g.static))
 	}
 	if fmt.Sprint(supported) != fmt.Sprint(map[string]int(g.supported)) {
@@ -73,11 +73,11 @@ func (g *Group) checkState() error {
 	case (g.leader == "") != (len(g.members) == 0) || g.leader != "" && g.members[g.leader] == nil:
 		return fmt.Errorf("leader is %q", g.leader)
 	case g.waitingJoins > 0 && g.state != preparingRebalance:
-		return fmt.Errorf("%d wait for the end of the join phase", g.waitingJoins)
+		return fmt.Errorf("%d JoinGroup requests are still pending", g.waitingJoins)
 	case g.state == preparingRebalance && g.joinDeadline.IsZero():
-		return fmt.Errorf("nothing ends the join phase")
+		return fmt.Errorf("the join phase has no timeout")
 	case g.pendingSyncs > 0 && g.syncDeadline.IsZero():
-		return fmt.Errorf("nothing ends the sync phase")
+		return fmt.Errorf("the sync phase has no timeout")
 	}
 	return nil
 }

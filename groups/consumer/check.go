@@ -29,7 +29,7 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 		}
 	}
 	if len(g.order) != len(g.members) || static != len(g.static) || g.targetEpoch > g.epoch {
-		return fmt.Errorf("%d/%d members, %d/%d static ones, epoch %d, target's %d", len(g.order), len(g.members), static, len(g.static), g.epoch, g.targetEpoch)
+		return fmt.Errorf("inconsistent group state: %d/%d members, %d/%d static ones, group epoch %d, assignment epoch %d", len(g.order), len(g.members), static, len(g.static), g.epoch, g.targetEpoch)
 	}
 	return g.checkSubscribers()
 }
@@ -37,19 +37,19 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 func (g *membership) checkMember(i int, mb *member) error {
 	switch {
 	case g.members[mb.id] != mb || i > 0 && g.order[i-1].id >= mb.id:
-		return fmt.Errorf("it is not where it should be")
+		return fmt.Errorf("the member is indexed incorrectly")
 	case mb.instance != nil && g.static[*mb.instance] != mb:
 		return fmt.Errorf("it is not found by instance id")
 	case mb.session.TimerAt.IsZero():
 		return fmt.Errorf("it has no session")
 	case (mb.state == unrevoked) != (len(mb.revoking) > 0) && mb.epoch != epochs.Away:
-		return fmt.Errorf("state %d, to be given up: %v", mb.state, mb.revoking)
+		return fmt.Errorf("state %d is inconsistent with the pending revocations %v", mb.state, mb.revoking)
 	}
 	for _, h := range []holding{mb.assigned, mb.revoking} {
 		for _, t := range h {
 			for _, p := range t.partitions {
 				if owner := g.owners[t.topic][p]; owner != mb {
-					return fmt.Errorf("partition %x/%d is noted as that of %v", t.topic[:4], p, owner)
+					return fmt.Errorf("partition %x/%d is recorded as owned by %v", t.topic[:4], p, owner)
 				}
 			}
 		}
@@ -73,11 +73,11 @@ func (g *membership) checkSubscribers() error {
 			}
 		}
 		if p.members != members[text] || p.members == 0 && p.matches == nil {
-			return fmt.Errorf("%d members are subscribed to %q, counted %d", members[text], text, p.members)
+			return fmt.Errorf("%d members are subscribed to %q, but the stored count is %d", members[text], text, p.members)
 		}
 	}
 	if !maps.Equal(want, g.subscribers) {
-		return fmt.Errorf("subscribers are %v, counted %v", want, g.subscribers)
+		return fmt.Errorf("subscriber counts are %v, but a recount gives %v", want, g.subscribers)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 		timer(mb.session.Key, mb.session.TimerAt)
 		switch {
 		case g.members[mb.id] != mb || i > 0 && g.order[i-1].id >= mb.id:
-			return fmt.Errorf("member %s is not where it should be", mb.id)
+			return fmt.Errorf("member %s is indexed incorrectly", mb.id)
 		case mb.session.TimerAt.IsZero():
 			return fmt.Errorf("member %s has no session", mb.id)
 		}
@@ -26,7 +26,7 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 		}
 	}
 	if len(g.order) != len(g.members) || g.targetEpoch > g.epoch || !maps.Equal(want, g.subscribers) {
-		return fmt.Errorf("%d/%d members, epoch %d, target's %d, subscribers %v, counted %v", len(g.order), len(g.members), g.epoch, g.targetEpoch, want, g.subscribers)
+		return fmt.Errorf("inconsistent group state: %d/%d members, group epoch %d, assignment epoch %d, subscribers %v, counted %v", len(g.order), len(g.members), g.epoch, g.targetEpoch, want, g.subscribers)
 	}
 	return nil
 }

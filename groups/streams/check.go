@@ -24,22 +24,22 @@ func (g *Group) Check(timer func(key string, at time.Time)) error {
 		owned += len(mb.assigned.Active) + len(mb.revoking.Active)
 		switch {
 		case g.members[mb.id] != mb || i > 0 && g.order[i-1].id >= mb.id:
-			return fmt.Errorf("member %s is not where it should be", mb.id)
+			return fmt.Errorf("member %s is indexed incorrectly", mb.id)
 		case mb.instance != nil && g.static[*mb.instance] != mb:
 			return fmt.Errorf("member %s is not found by instance id", mb.id)
 		case mb.session.TimerAt.IsZero():
 			return fmt.Errorf("member %s has no session", mb.id)
 		case (mb.state == unrevoked) == mb.revoking.isEmpty() && mb.epoch != epochs.Away:
-			return fmt.Errorf("member %s: state %d, to be given up: %v", mb.id, mb.state, mb.revoking)
+			return fmt.Errorf("member %s: state %d is inconsistent with the pending revocations %v", mb.id, mb.state, mb.revoking)
 		}
 		for _, t := range slices.Concat(mb.assigned.Active, mb.revoking.Active) {
 			if _, ok := mb.since[t]; !ok || g.owners[t] != mb {
-				return fmt.Errorf("member %s: task %v is noted as that of %v", mb.id, t, g.owners[t])
+				return fmt.Errorf("member %s: task %v is recorded as owned by %v", mb.id, t, g.owners[t])
 			}
 		}
 	}
 	if len(g.order) != len(g.members) || static != len(g.static) || owned != len(g.owners) || g.targetEpoch > g.epoch {
-		return fmt.Errorf("%d/%d members, %d/%d static ones, %d/%d tasks, epoch %d, target's %d", len(g.order), len(g.members), static, len(g.static),
+		return fmt.Errorf("inconsistent group state: %d/%d members, %d/%d static ones, %d/%d tasks, group epoch %d, assignment epoch %d", len(g.order), len(g.members), static, len(g.static),
 			owned, len(g.owners), g.epoch, g.targetEpoch)
 	}
 	return g.checkProcesses()

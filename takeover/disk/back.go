@@ -43,7 +43,7 @@ func (im *Imported) PlanBack(origin, now *controller.Image, logOf func(kafkaprot
 	for _, own := range im.own {
 		dir := kafkaPath(b.fs, own)
 		if !exists(b.fs, filepath.Join(dir, metaFile)) {
-			return nil, fmt.Errorf("the files of Kafka in %s are gone: there is no way back after import finish", dir)
+			return nil, fmt.Errorf("Kafka's files in %s are gone: rollback is impossible after import finish", dir)
 		}
 		if err := checkOwner(b.fs, dir); err != nil {
 			return nil, err
@@ -60,7 +60,7 @@ func (im *Imported) PlanBack(origin, now *controller.Image, logOf func(kafkaprot
 			}
 			l := &backLog{fs: b.fs, name: takeover.LogName{Topic: t.Name, Partition: int32(p.ID)}, epoch: p.LeaderEpoch}
 			if l.log = logOf(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}); l.log == nil {
-				return nil, fmt.Errorf("%s is not here any more, where Kafka expects it: move it back to the brokers %v", l.name, p.Replicas)
+				return nil, fmt.Errorf("%s is no longer on the broker where Kafka expects it: move it back to the brokers %v", l.name, p.Replicas)
 			}
 			if err := l.plan(b.dirs); err != nil {
 				return nil, err
@@ -141,7 +141,7 @@ func (b *Back) stageCheckpoint(dir, staging, name string, offsetOf func(log.Ends
 func (b *Back) Unchanged() error {
 	for _, l := range b.logs {
 		if l.log.Ends().Next != l.ends.Next || l.ends.Written < l.ends.Next {
-			return fmt.Errorf("%s has changed meanwhile", l.name)
+			return fmt.Errorf("%s changed during the rollback", l.name)
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ func (l *backLog) plan(dirs []string) error {
 		l.common = end
 	}
 	if l.ends.Local > l.ends.Start {
-		return fmt.Errorf("%s has records that only an object store has, where Kafka can't read them: disable its tiering", l.name)
+		return fmt.Errorf("%s has records that exist only in tiered storage, where Kafka can't read them: disable its tiering", l.name)
 	}
 	data, _ := l.fs.ReadFile(l.path(topicIDFile)) // else it is written anew
 	id, err := takeover.ReadTopicID(data)

@@ -38,7 +38,7 @@ func (l *Layout) Finish(o FinishOptions) (*Finished, error) {
 		return nil, cmp.Or(err, fmt.Errorf("%s was not imported: there is nothing to finish", l.dirs[0]))
 	}
 	if !exists(l.env.FS, filepath.Join(im.own[0], servedFile)) {
-		return nil, fmt.Errorf("%s has never been served: start StreamBus, and verify it, before removing Kafka's files", im.own[0])
+		return nil, fmt.Errorf("StreamBus has never run on %s: start it and verify the data before removing Kafka's files", im.own[0])
 	}
 	if im.locks, err = lockAll(l.env.FS, im.kafka); err != nil && !(errors.Is(err, errLocked) && im.nodeRuns()) {
 		return nil, err

@@ -150,7 +150,7 @@ func (im *importer) readKRaft() (*takeover.Metadata, error) {
 		return nil, err
 	}
 	if im.controller && max(im.voters, 1) < len(m.Voters) {
-		return nil, fmt.Errorf("the quorum of Kafka has the voters %v, and any may have the newest metadata: name them all in controller.quorum.bootstrap.servers", m.Voters)
+		return nil, fmt.Errorf("any of Kafka's voters %v may have the newest metadata: list them all in controller.quorum.bootstrap.servers", m.Voters)
 	}
 	if b := m.Brokers()[im.node]; b != nil {
 		for _, id := range b.Directories {
@@ -176,7 +176,7 @@ func (im *importer) readDescribed() (*takeover.Metadata, error) {
 		return nil, fmt.Errorf("%s is %w", im.o.Topics, err)
 	}
 	if len(m.Brokers()) > 1 && im.voters == 0 {
-		return nil, fmt.Errorf("%s names %d brokers, and this one would bootstrap a cluster alone: set controller.quorum.voters on all", im.o.Topics, len(m.Brokers()))
+		return nil, fmt.Errorf("%s lists %d brokers, but this node would bootstrap a single-node cluster: set controller.quorum.voters on all nodes", im.o.Topics, len(m.Brokers()))
 	}
 	im.state.LastRun = im.lastRunWithZooKeeper()
 	im.note("ACLs, users, quotas and dynamic configs of brokers stay in ZooKeeper: create them again")
@@ -271,7 +271,7 @@ func (im *importer) compareWithMetadata(found map[takeover.LogName]*kafkaLog) er
 				continue
 			}
 			if inSync := slices.Contains(p.ISR, im.node) || slices.Contains(p.ELR, im.node); inSync && im.state.Clean && found[name] == nil {
-				return fmt.Errorf("%s is in none of log.dirs: add the directory that has it, or make an empty directory of that name to do without its records", name)
+				return fmt.Errorf("%s is missing from log.dirs: add the directory that has it, or create an empty directory of that name to import without its records", name)
 			}
 			im.note("%s has no log on this node, and begins empty here", name)
 		}
@@ -293,7 +293,7 @@ func (im *importer) loadLogs() error {
 			s.Bytes += facts.bytes
 		}
 		if slices.ContainsFunc(l.facts, func(f segmentFacts) bool { return f.old }) {
-			im.note("%s has segments from before Kafka 0.11, which are copied in today's format", l.name)
+			im.note("%s has segments from before Kafka 0.11, which are copied in format v2", l.name)
 		}
 	}
 	return nil

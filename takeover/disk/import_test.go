@@ -184,7 +184,7 @@ func TestFinishRemovesOnlyKafkasFilesAlsoOnAMountPoint(t *testing.T) {
 	answer := errors.New("not confirmed")
 	o := FinishOptions{Confirm: func(*Finished) error { return answer }, Progress: func(int64, int64) {}}
 	_, err := l.Finish(o)
-	refused(t, err, "never been served")
+	refused(t, err, "has never run on")
 	serve(t, l, func(im *Imported, _ *log.Log) { check(t, im.Joined()) })
 	_, err = l.Finish(o)
 	refused(t, err, "not confirmed")

@@ -55,7 +55,7 @@ func identify(f env.FS, path string, node int32) (*kafkaDir, error) {
 	case meta["checksum"] != "":
 		return nil, fmt.Errorf("%s is a data directory of StreamBus, not of Kafka: use streambus serve", path)
 	case id == "" || meta["cluster.id"] == "":
-		return nil, fmt.Errorf("%s names no node or no cluster: restore it", filepath.Join(path, metaFile))
+		return nil, fmt.Errorf("%s lacks the node id or the cluster id: restore it", filepath.Join(path, metaFile))
 	case id != strconv.Itoa(int(node)):
 		return nil, fmt.Errorf("%s belongs to node %s, and node.id is %d: correct log.dirs or node.id", path, id, node)
 	}

@@ -274,7 +274,7 @@ func convert(f env.FS, s *segment, to string) (int64, error) {
 	return writeSegment(f, to, func(w *segmentWriter) error {
 		_, err := s.scan(f, 0, w.add)
 		if err == nil && w.size > math.MaxUint32 {
-			err = fmt.Errorf("%s has a format from before Kafka 0.11, and would be more than 4 GiB in today's: copy that topic with a client", s.log)
+			err = fmt.Errorf("%s has a format from before Kafka 0.11, and would exceed 4 GiB after conversion: copy that topic with a client", s.log)
 		}
 		return err
 	})

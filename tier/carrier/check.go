@@ -89,7 +89,7 @@ func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whol
 	case err != nil:
 		return objstore.Absent, err
 	case found.Size != int64(o.Size):
-		return found.Version, fmt.Errorf("%w: it has %d bytes of %d", tier.ErrDamaged, found.Size, o.Size)
+		return found.Version, fmt.Errorf("%w: size is %d bytes, expected %d", tier.ErrDamaged, found.Size, o.Size)
 	}
 	f, err := tier.DecodeFooter(data.Bytes())
 	for at := uint32(0); whole && err == nil && at < f.End; at += chunksAtOnce * tier.ChunkSize {

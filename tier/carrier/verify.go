@@ -140,7 +140,7 @@ func (v *verification) object(l timeline.Lineage, prefix string, o *tier.Object,
 		size = found.Size
 	}
 	if err == nil && size != int64(o.Size) {
-		err = fmt.Errorf("it has %d bytes of %d", size, o.Size)
+		err = fmt.Errorf("size is %d bytes, expected %d", size, o.Size)
 	}
 	if err == nil && v.deep {
 		err = v.content(l, prefix+name)

@@ -144,7 +144,7 @@ func (s *Sources) verifyCertificate(now time.Time, chain []*x509.Certificate, li
 		}
 	}
 	if len(mappings) == 0 && !s.hasOwnTrust() {
-		return nil, fmt.Errorf("no client listener authenticates by this certificate: use a password or token, or set listener.name.%s.ssl.truststore.location", listener)
+		return nil, fmt.Errorf("no client listener accepts this certificate: use a password or token, or set listener.name.%s.ssl.truststore.location", listener)
 	}
 	if len(mappings) == 0 || s.View.Own(rules) {
 		mappings = []*broker.ListenerOptions{s.Own}
