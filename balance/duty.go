@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// These goals are duties: records are at risk, or an operator waits. They move partitions that were moved a short time ago, too.
+// Hard goals: records are at risk, or an operator is waiting. They may also move recently reassigned partitions.
 
 // replaceDead makes replicas of dead brokers elsewhere, also against a move that goes on: one to a broker that has died would never end.
 func (s *state) replaceDead() {

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// These goals are for comfort. They leave alone what moves or was moved a short time ago, and each of their moves makes the brokers more
-// alike, so that a plan ends and no replica comes back.
+// Soft goals. They skip partitions with a current or recent reassignment. Each move reduces the imbalance between brokers, so planning
+// terminates and replicas do not oscillate.
 
 // tolerance is how far a broker's share may be from the mean.
 const tolerance = 0.1

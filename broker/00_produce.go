@@ -8,11 +8,11 @@ package broker
 // Behaviour:
 //   - All partitions of a request share its frame. Each holds a reference until the log has written its batch. The last release returns
 //     the buffer to its pool.
-//   - A partition may be answered on any goroutine. The one that answers the last partition answers the request.
+//   - A partition may complete on any goroutine. The last one to complete finishes the request.
 //   - Records are appended in the order of the connection's requests, because its reader goroutine calls Append.
-//   - acks=0 gets no answer. If a partition refuses the records, the connection is closed, as in Kafka: the client can't be told in
+//   - acks=0 gets no response. If a partition rejects the records, the connection is closed, as in Kafka: the client can't be told in
 //     another way.
-//   - Clients can't write to the topics of coordinators (INVALID_TOPIC_EXCEPTION), except one with the client id __admin_client.
+//   - Clients can't write to internal topics (INVALID_TOPIC_EXCEPTION), except one with the client id __admin_client.
 
 import (
 	"errors"

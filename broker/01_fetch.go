@@ -9,16 +9,16 @@ package broker
 //   - A fetch waits until min.bytes are there or max.wait.ms have passed. It needs no goroutine while it waits (fetch_wait.go).
 //   - No response is larger than fetch.max.bytes, whatever the client asks for. Only the first batch of a response may be larger, in every
 //     version, so that a consumer always makes progress.
-//   - The memory budget limits the number of spans in a response (response_memory.go). A response that reaches the limit is sent at once,
-//     even if it has less than min.bytes.
+//   - The memory budget limits the number of spans in a response (response_memory.go). A response that reaches the limit is sent
+//     immediately, even if it has less than min.bytes.
 //   - Versions 0-3 get message sets (fetch_convert.go). Those can't hold zstd: the response ends before the first such batch, and is
 //     UNSUPPORTED_COMPRESSION_TYPE if that batch would come first.
 //   - From version 4 on, batches are sent as they are, in any codec, as Kafka 4 does: many clients that ask in an old version can read zstd.
 //   - INCONSISTENT_TOPIC_ID does not occur. Logs are found by topic id, so an id without a log is UNKNOWN_TOPIC_ID.
 //   - From version 11 on a consumer may be sent to a follower in its rack (KIP-392, KIP-1166; partition/nearest.go).
 //
-// Not done: without replica.selector.class a follower refuses a consumer that names no rack, where Kafka's serves it. Such a consumer is
-// there only because it has missed a change of the leader.
+// Not implemented: without replica.selector.class a follower rejects a consumer that names no rack, where Kafka's serves it. Such a
+// consumer is there only because it has missed a change of the leader.
 
 import (
 	"strings"

@@ -9,12 +9,12 @@ package broker
 //   - Negative timestamps have a meaning of their own: -1 is the end and -2 the start of the log, -3 the record with the highest timestamp
 //     (KIP-734, from 7), -4 the local log start (KIP-405, from 8), -5 the last tiered offset (KIP-1005, from 9), -6 the first offset that is
 //     not tiered (KIP-1023, from 11). In an older version they are UNSUPPORTED_VERSION.
-//   - A partition that is named twice gets one answer, INVALID_REQUEST.
-//   - Nodes ask with the end what groups have not read of a partition (kafkaproto.TagUnreadFrom).
-//   - Version 0 answers with a list of at most max_num_offsets offsets, newest first. In Kafka those are the base offsets of segments, which
-//     StreamBus does not have. Here the list has the offset that later versions answer, and the log start.
-//   - A search by time in what only an object store has waits for the store, up to remote.list.offsets.request.timeout.ms. The timeout that version 10
-//     has for that is not used.
+//   - A partition that is named twice gets one response, INVALID_REQUEST.
+//   - Nodes attach a consumer lag query to end offset lookups (kafkaproto.TagUnreadFrom).
+//   - Version 0 returns a list of at most max_num_offsets offsets, newest first. In Kafka those are the base offsets of segments, which
+//     StreamBus does not have. Here the list has the offset that later versions return, and the log start.
+//   - A timestamp lookup in tiered data waits for the store, up to remote.list.offsets.request.timeout.ms. The timeout that version 10 has
+//     for that is not used.
 
 import (
 	"errors"

@@ -1,17 +1,17 @@
 package broker
 
-// Metadata (key 3): brokers, the controller, and where partitions are, as seen by the listener that the client came in by
+// Metadata (key 3): returns the brokers, the controller and partition leaders for the client's listener
 //
-// Versions: 0-13. Offline replicas (KIP-112) from 5, LISTENER_NOT_FOUND from 6, leader epochs from 7, authorized operations (KIP-430)
-// from 8 (for the cluster up to 10), topic ids (KIP-516) in answers from 10 and in requests from 12.
+// Versions: 0-13. Offline replicas (KIP-112) from 5, LISTENER_NOT_FOUND from 6, leader epochs from 7, authorized operations (KIP-430) from
+// 8 (for the cluster up to 10), topic ids (KIP-516) in responses from 10 and in requests from 12.
 //
 // Behaviour:
 //   - Null asks for all topics; in version 0 an empty list does.
-//   - A topic that does not exist is created if auto.create.topics.enable and the request (KIP-361, version 4) allow it. Kafka answers
-//     the first request for it with a retriable error. Here the answer has the topic, because Submit returns when this node has it.
-//   - Version 0 leaves out brokers that are not alive, and says REPLICA_NOT_AVAILABLE.
-//   - A broker that has just died is named for the time of a session, as in Kafka. It leads nothing.
-//   - The controller is any broker that takes admin requests, as with KRaft: each passes them on.
+//   - A topic that does not exist is created if auto.create.topics.enable and the request (KIP-361, version 4) allow it. Kafka answers the
+//     first request for it with a retriable error. Here the response has the topic, because Submit returns when this node has it.
+//   - Version 0 omits brokers that are not alive, and says REPLICA_NOT_AVAILABLE.
+//   - A crashed broker stays listed for one session timeout, as in Kafka, but leads no partitions.
+//   - The controller is any broker that takes admin requests, as with KRaft: each forwards them.
 
 import (
 	"iter"

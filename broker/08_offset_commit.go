@@ -1,13 +1,13 @@
 package broker
 
-// OffsetCommit (key 8): stores how far a group has read
+// OffsetCommit (key 8): commits a group's offsets
 //
 // Versions: 0-10. Leader epochs (KIP-320) from 6, group instance ids (KIP-345) from 7, member epochs in place of the generation (KIP-848)
 // from 9, topic ids (KIP-516) at 10.
 //
 // Behaviour:
-//   - Versions 0 and 1, which Kafka 4 no longer has, are stored like the others. Version 0 names no member, so its
-//     offsets are those of a simple consumer, which is no member of the group. In version 1 each offset has its own commit time.
+//   - Versions 0 and 1, which Kafka 4 no longer has, are stored like the others. Version 0 names no member, so its offsets are those of a
+//     simple consumer, which is not a member of the group. In version 1 each offset has its own commit time.
 //   - Versions 2-4 may say how long the offsets are kept. From 5 on the broker decides (KIP-211).
 //   - Partitions that don't exist are UNKNOWN_TOPIC_OR_PARTITION, unknown ids UNKNOWN_TOPIC_ID. The other offsets are committed.
 //   - Any offset is accepted, also a negative one; -1 reads as no offset. The empty group id is a group like any other. Both as in Kafka.

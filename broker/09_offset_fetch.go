@@ -10,7 +10,7 @@ package broker
 //   - An error of the whole group is at the top of the response in versions 2-7, at the group from 8 on, and at every partition before 2.
 //   - The broker does not check whether a topic exists, as in Kafka. An offset that was never committed is -1 without an error. Only an
 //     unknown topic id is an error, UNKNOWN_TOPIC_ID.
-//   - Version 10 has no field for topic names. If it asks for all offsets, topics without an id are left out.
+//   - Version 10 has no field for topic names. If it asks for all offsets, topics without an id are omitted.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

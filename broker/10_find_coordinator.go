@@ -1,6 +1,6 @@
 package broker
 
-// FindCoordinator (key 10): tells which broker coordinates a group or a transactional id
+// FindCoordinator (key 10): returns the coordinator of a group or transactional id
 //
 // Versions: 0-6. Key types from 1, many keys in one request (KIP-699) from 4, share coordinators (KIP-932) from 6.
 //

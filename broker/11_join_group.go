@@ -6,10 +6,10 @@ package broker
 // type (KIP-559) from 7, reasons (KIP-800) from 8, skipping the assignment (KIP-814) from 9.
 //
 // Behaviour:
-//   - The answer comes when all members have joined, which may take minutes. The connection's next request is handled after it.
+//   - The response is sent when all members have joined, which may take minutes. The connection's next request is handled after it.
 //   - In version 0 the session timeout is also the rebalance timeout.
 //   - From version 4 on, the first request of a new dynamic member gets MEMBER_ID_REQUIRED and an id, with which the client joins again.
-//   - An answer without a protocol has null from version 7 on, and an empty string before.
+//   - A response without a protocol has null from version 7 on, and an empty string before.
 //   - From version 9 on, a static leader that comes back may be told to keep the assignment as it is.
 
 import (

@@ -1,6 +1,6 @@
 package broker
 
-// Heartbeat (key 12): a member of a classic group says that it is alive
+// Heartbeat (key 12): keeps the session of a classic group member alive
 //
 // Versions: 0-4. Group instance ids (KIP-345) from 3.
 //

@@ -5,7 +5,7 @@ package broker
 // Versions: 0-5. Group instance ids (KIP-345) from 3, the protocol type and name (KIP-559) from 5.
 //
 // Behaviour:
-//   - The answer comes when the leader has sent the assignments. The connection's next request is handled after it.
+//   - The response is sent when the leader has sent the assignments. The connection's next request is handled after it.
 //   - From version 5 on, a null protocol type or name is INCONSISTENT_GROUP_PROTOCOL.
 
 import (

@@ -5,7 +5,7 @@ package broker
 // Versions: 0-6. Authorized operations (KIP-430) from 3, group instance ids (KIP-345) from 4, error messages (KIP-1043) from 6.
 //
 // Behaviour:
-//   - Each group has its own error. The answer keeps the request's order.
+//   - Each group has its own error. The response keeps the request's order.
 //   - A group that does not exist, or speaks another protocol, is in state Dead, without an error before version 6 and with GROUP_ID_NOT_FOUND from 6 on.
 
 import (

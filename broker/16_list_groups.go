@@ -6,7 +6,7 @@ package broker
 //
 // Behaviour:
 //   - Filters ignore upper and lower case. The name of an unknown state or type matches no group.
-//   - While one of this broker's coordinators loads its groups, the whole answer is COORDINATOR_LOAD_IN_PROGRESS.
+//   - While one of this broker's coordinators loads its groups, the whole response is COORDINATOR_LOAD_IN_PROGRESS.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,14 +1,14 @@
 package broker
 
-// SaslHandshake (key 17): chooses how the client logs in
+// SaslHandshake (key 17): selects the SASL mechanism
 //
-// Versions: 0-1. After version 0 the messages of the login come without a request around them, after version 1 in SaslAuthenticate.
+// Versions: 0-1. Version 0 is followed by raw SASL frames, version 1 by SaslAuthenticate requests.
 //
 // Behaviour:
 //   - An unknown mechanism: UNSUPPORTED_SASL_MECHANISM with the list of those that the listener has, and the connection is closed.
-//   - Where clients don't log in, and where one is logged in for good: ILLEGAL_SASL_STATE. In the middle of a login the connection is closed after it.
-//   - A client whose login ends at some time may log in again, once a second at most (KIP-368).
-//   - The mechanism by which brokers log in to each other is in no list, and is served on every listener.
+//   - ILLEGAL_SASL_STATE on a listener without SASL, or in a session that never expires. During an exchange, the connection is then closed.
+//   - A client with an expiring session may re-authenticate at most once per second (KIP-368).
+//   - The inter-broker mechanism is accepted on every listener, but never advertised.
 
 import (
 	"errors"

@@ -1,17 +1,17 @@
 package broker
 
-// ApiVersions (key 18): what this broker serves, printed from the table in apis.go
+// ApiVersions (key 18): returns the supported API versions, from the table in apis.go
 //
 // Versions: 0-5.
 //
 // Behaviour:
-//   - A version that is not served is answered with UNSUPPORTED_VERSION in the form of version 0, with the range of key 18 alone, so
-//     that the client can ask again (KIP-511). The connection stays open.
-//   - From version 3 on the client's name and version are checked, and the answer has features (KIP-584): those supported, and those
-//     finalized in the metadata with their epoch. Version 3 leaves out supported features whose minimum is 0, because older Java
-//     clients refuse them.
-//   - From version 5 on (KIP-1242) a client may say to which cluster and node it believes to be connected. If another one is there, for
-//     example behind an address that was given away again, it gets REBOOTSTRAP_REQUIRED and no keys.
+//   - A version that is not served gets UNSUPPORTED_VERSION in the form of version 0, with the range of key 18 alone, so that the client
+//     can ask again (KIP-511). The connection stays open.
+//   - From version 3 on the client's name and version are checked, and the response has features (KIP-584): those supported, and those
+//     finalized in the metadata with their epoch. Version 3 omits supported features whose minimum is 0, because older Java clients reject
+//     them.
+//   - From version 5 on (KIP-1242) a client may send the cluster and node ids that it expects. On a mismatch, for example after an address
+//     was reused, it gets REBOOTSTRAP_REQUIRED and no keys.
 
 import (
 	"maps"

@@ -1,16 +1,16 @@
 package broker
 
-// CreateTopics (key 19): the active controller decides; the answer comes when this node has the topics
+// CreateTopics (key 19): forwards to the active controller, and responds once this node has applied the change
 //
-// Versions: 0-7. validate_only from 1, numbers and effective configs in the answer (KIP-525) from 5, topic ids (KIP-516) from 7.
+// Versions: 0-7. validate_only from 1, numbers and effective configs in the response (KIP-525) from 5, topic ids (KIP-516) from 7.
 //
 // Behaviour:
-//   - -1 partitions or replicas mean the broker's defaults (KIP-464). Kafka's clients say so from version 4 on; it is taken in every
+//   - -1 partitions or replicas mean the broker's defaults (KIP-464). Kafka's clients send this from version 4; it is accepted in every
 //     version.
-//   - A name that is there twice is answered once.
+//   - A name that appears twice is answered once.
 //   - The controller checks each config by itself. The rules between configs are checked here, because they need the broker's defaults.
 //
-// Not done: policies of topic creation.
+// Not implemented: policies of topic creation.
 
 import (
 	"slices"

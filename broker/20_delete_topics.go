@@ -5,9 +5,9 @@ package broker
 // Versions: 0-6. Topics are named, or from version 6 on given by id (KIP-516).
 //
 // Behaviour:
-//   - With delete.topic.enable=false every topic is answered with TOPIC_DELETION_DISABLED, before version 3 with INVALID_REQUEST.
-//   - A name or id that is there twice is INVALID_REQUEST, once.
-//   - Clients can't read the records any more when the answer comes; the files are deleted later.
+//   - With delete.topic.enable=false every topic gets TOPIC_DELETION_DISABLED, or INVALID_REQUEST before version 3.
+//   - A name or id that appears twice is INVALID_REQUEST, once.
+//   - Clients can't read the records any more when the response comes; the files are deleted later.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -4,10 +4,10 @@ package broker
 //
 // Behaviour:
 //   - Offset -1 stands for the high watermark.
-//   - The answer comes when all replicas on live brokers have deleted the records, so that they are not back after a failover.
-//     Until then the request waits without a goroutine. After its timeout the partitions that are not done are
-//     REQUEST_TIMED_OUT; their records are deleted all the same.
-//   - A topic that is only compacted is POLICY_VIOLATION, the coordinators' topics are INVALID_TOPIC_EXCEPTION.
+//   - The response is sent when all replicas on live brokers have deleted the records, so that they do not reappear after a failover. Until
+//     then the request waits without a goroutine. After its timeout the partitions that are not done are REQUEST_TIMED_OUT; their records
+//     are deleted anyway.
+//   - A topic that is only compacted is POLICY_VIOLATION, internal topics are INVALID_TOPIC_EXCEPTION.
 
 import (
 	"sync"

@@ -5,12 +5,12 @@ package broker
 // Versions: 0-5.
 //
 // Behaviour:
-//   - A transactional id has one producer at a time. Its coordinator ends what the producer before has left open, and the new one gets an
-//     epoch that fences it. From version 3 on a producer may say which id and epoch it has, and so go on after an error (KIP-360).
-//   - Before version 4 a fenced producer is told INVALID_PRODUCER_EPOCH.
+//   - A transactional id has one producer at a time. Its coordinator completes the previous producer's open transaction, and the new one
+//     gets an epoch that fences it. From version 3 on a producer may send its current id and epoch to recover from an error (KIP-360).
+//   - Before version 4 a fenced producer gets INVALID_PRODUCER_EPOCH.
 //   - Without a transactional id every request gets a new id with epoch 0, also one that brings the id and epoch that the producer has (KIP-360), as in Kafka. A
 //     producer that only wants a new epoch raises it by itself.
-//   - Ids come out of blocks that the controller hands out (KIP-730), so none is ever given twice. A restart loses the rest of a block.
+//   - The controller allocates ids in blocks (KIP-730), so they are never reused. A restart discards the rest of a block.
 //   - An empty transactional id is INVALID_REQUEST.
 
 import (

@@ -2,15 +2,15 @@ package broker
 
 // OffsetForLeaderEpoch (key 23): where a leader epoch ended (KIP-101, KIP-279)
 //
-// Followers and consumers (KIP-320) find out by it how much of what they have was truncated.
+// Followers and consumers (KIP-320) use it to detect log truncation.
 //
 // Versions: 0-4. Version 1 names the largest epoch at or below the one asked for. Version 2 says which epoch the client believes to be
 // current.
 //
 // Behaviour:
-//   - If the current epoch is another one, the answer is FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
+//   - If the current epoch is another one, the response is FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
 //   - An epoch that the log does not know is -1 at offset -1, without an error.
-//   - The replica id of version 3 is not looked at.
+//   - The replica id of version 3 is ignored.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

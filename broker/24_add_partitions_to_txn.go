@@ -7,10 +7,10 @@ package broker
 //
 // Behaviour:
 //   - If one partition of a transaction does not exist, or may not be written, none is added. The others are OPERATION_NOT_ATTEMPTED.
-//   - Clients may not add partitions of coordinators' topics. AddOffsetsToTxn adds those of committed offsets.
-//   - While the markers of the transaction before are being written, a client's request waits for a moment, and then gets
-//     CONCURRENT_TRANSACTIONS. A broker's request gets that at once.
-//   - Before version 2 a fenced producer is told INVALID_PRODUCER_EPOCH.
+//   - Clients may not add partitions of internal topics. AddOffsetsToTxn adds those of committed offsets.
+//   - While the markers of the previous transaction are being written, a client's request waits for a moment, and then gets
+//     CONCURRENT_TRANSACTIONS. A broker's request gets that immediately.
+//   - Before version 2 a fenced producer gets INVALID_PRODUCER_EPOCH.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,13 +1,13 @@
 package broker
 
-// AddOffsetsToTxn (key 25): says that a transaction is going to have committed offsets of a group (KIP-98)
+// AddOffsetsToTxn (key 25): adds a group's offsets partition to a transaction (KIP-98)
 //
 // Versions: 0-4. Clients of transaction.version 2 don't send it: TxnOffsetCommit 5 does the same.
 //
 // Behaviour:
 //   - What is added to the transaction is the partition of __consumer_offsets that holds the group. If that topic does not exist it is
 //     created.
-//   - Before version 2 a fenced producer is told INVALID_PRODUCER_EPOCH.
+//   - Before version 2 a fenced producer gets INVALID_PRODUCER_EPOCH.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

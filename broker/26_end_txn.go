@@ -2,12 +2,12 @@ package broker
 
 // EndTxn (key 26): commits or aborts a transaction (KIP-98)
 //
-// Versions: 0-5. From 5 on each end raises the producer's epoch, and the answer has the id and epoch to go on with (KIP-890).
+// Versions: 0-5. From 5 on each request bumps the producer epoch, and the response has the next id and epoch (KIP-890).
 //
 // Behaviour:
-//   - The answer comes when the decision can't be lost any more. The markers in the partitions follow by themselves.
-//   - A repeated request gets the same answer, if it wants the same outcome.
-//   - Before version 2 a fenced producer is told INVALID_PRODUCER_EPOCH.
+//   - The response is sent when the decision is durable. Markers are written asynchronously.
+//   - A repeated request gets the same response, if it wants the same outcome.
+//   - Before version 2 a fenced producer gets INVALID_PRODUCER_EPOCH.
 
 import (
 	"errors"

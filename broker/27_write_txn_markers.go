@@ -6,8 +6,8 @@ package broker
 //
 // Behaviour:
 //   - Transaction coordinators send it, and admin clients that end a hanging transaction.
-//   - The answer comes when all markers are committed. Each partition has its own error.
-//   - Markers for committed offsets go through the group coordinator: the answer comes when it counts them.
+//   - The response is sent when all markers are committed. Each partition has its own error.
+//   - Markers for committed offsets go through the group coordinator: the response waits until it has applied them.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

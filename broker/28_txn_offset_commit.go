@@ -5,11 +5,11 @@ package broker
 // Versions: 0-6. Members are checked from 3 on, the broker adds the offsets to the transaction from 5 on (KIP-890), topics have ids in 6.
 //
 // Behaviour:
-//   - The offsets count when the transaction commits. Until then OffsetFetch with RequireStable answers UNSTABLE_OFFSET_COMMIT.
+//   - The offsets take effect when the transaction commits. Until then OffsetFetch with RequireStable answers UNSTABLE_OFFSET_COMMIT.
 //   - Partitions that don't exist are UNKNOWN_TOPIC_OR_PARTITION. The other offsets are committed.
-//   - While the transaction before is not complete, the error is CONCURRENT_TRANSACTIONS in every version.
-//   - If the transaction's coordinator does not answer, the error is COORDINATOR_LOAD_IN_PROGRESS; in versions 0 and 1, whose clients
-//     can't take that, COORDINATOR_NOT_AVAILABLE.
+//   - While the previous transaction is not complete, the error is CONCURRENT_TRANSACTIONS in every version.
+//   - If the transaction's coordinator does not answer, the error is COORDINATOR_LOAD_IN_PROGRESS; in versions 0 and 1, whose clients do
+//     not handle it, COORDINATOR_NOT_AVAILABLE.
 
 import (
 	"errors"

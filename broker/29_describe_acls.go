@@ -5,9 +5,9 @@ package broker
 // Versions: 0-3.
 //
 // Behaviour:
-//   - The filter's pattern type MATCH selects all ACLs that hold for the resource of that name (KIP-290).
-//   - Without an authorizer every request is answered with SECURITY_DISABLED. MirrorMaker 2 and user interfaces take that for "this cluster has
-//     no ACLs", where an API that is not served would be an error to them.
+//   - The filter's pattern type MATCH selects all ACLs that apply to the resource of that name (KIP-290).
+//   - Without an authorizer every request gets SECURITY_DISABLED. MirrorMaker 2 and user interfaces take that for "this cluster has no
+//     ACLs", where an API that is not served would be an error to them.
 //   - A filter with a field that is UNKNOWN is INVALID_REQUEST. Kafka closes the connection.
 
 import (

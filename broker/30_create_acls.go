@@ -5,10 +5,10 @@ package broker
 // Versions: 0-3.
 //
 // Behaviour:
-//   - Each ACL has an answer of its own. One that is there already is no error.
-//   - The answer comes when this broker goes by the new ACLs. The others follow within milliseconds.
-//   - Hosts may be ranges of addresses (KIP-1276).
-//   - Without an authorizer each ACL is answered with SECURITY_DISABLED.
+//   - Each ACL has its own result. A duplicate is not an error.
+//   - The response is sent when this broker enforces the new ACLs. The others follow within milliseconds.
+//   - Hosts may be CIDR ranges (KIP-1276).
+//   - Without an authorizer each ACL gets SECURITY_DISABLED.
 
 import (
 	"slices"

@@ -1,13 +1,13 @@
 package broker
 
-// DeleteAcls (key 31): deletes the ACLs that filters select, and tells which
+// DeleteAcls (key 31): deletes and returns the ACLs that match the filters
 //
 // Versions: 0-3.
 //
 // Behaviour:
-//   - Filters are those of DescribeAcls. Each has an answer of its own, with the ACLs that it selected.
+//   - Filters are those of DescribeAcls. Each has its own result, with the ACLs that it selected.
 //   - More than 10,000 ACLs at once are INVALID_REQUEST, and none is deleted.
-//   - Without an authorizer each filter is answered with SECURITY_DISABLED.
+//   - Without an authorizer each filter gets SECURITY_DISABLED.
 
 import (
 	"slices"

@@ -1,12 +1,12 @@
 package broker
 
-// DescribeConfigs (key 32): the properties of topics, brokers, groups, subscriptions to clients' metrics, and loggers
+// DescribeConfigs (key 32): the properties of topics, brokers, groups, client metrics subscriptions, and loggers
 //
 // Versions: 0-4. Sources (KIP-226), and synonyms if asked for, from 1, types and documentation from 3. Version 0, which Kafka 4 no longer
 // has, is supported for old clients; it only says whether a value is the default.
 //
 // Behaviour:
-//   - All properties are listed, also those that nobody has set, unless the request names some. Unknown names are left out.
+//   - All properties are listed, also those that nobody has set, unless the request names some. Unknown names are omitted.
 //   - Sensitive values are null.
 //   - A broker only describes itself. An empty name stands for the properties that are set on all brokers.
 //   - Groups are those of KIP-848, subscriptions those of KIP-714. The only logger is root (KIP-412).

@@ -1,12 +1,12 @@
 package broker
 
-// AlterConfigs (key 33): replaces all properties that are set on a topic, broker, group or subscription to clients' metrics
+// AlterConfigs (key 33): replaces all properties that are set on a topic, broker, group or client metrics subscription
 //
 // Versions: 0-2.
 //
 // Behaviour:
-//   - Properties that the request does not name are reset. Null values are refused.
-//   - Each resource is changed completely or not at all, and independently of the others.
+//   - Properties that the request does not name are reset. Null values are rejected.
+//   - Each resource is changed atomically, and independently of the others.
 //   - Clients should use IncrementalAlterConfigs (KIP-339) instead.
 
 import (

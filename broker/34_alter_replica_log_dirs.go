@@ -2,16 +2,15 @@ package broker
 
 // AlterReplicaLogDirs (key 34): moves replicas of this broker to other data directories (KIP-113)
 //
-// Versions: 0-2. Kafka refuses version 0 since 4.0; it is kept for old clients.
+// Versions: 0-2. Kafka rejects version 0 since 4.0; it is kept for old clients.
 //
 // Behaviour:
-//   - The answer says that a move has begun; DescribeLogDirs shows how far it is. What is named twice in one request goes to where it
-//     was named last.
-//   - A replica that is not on this broker is REPLICA_NOT_AVAILABLE, and a partition that does not exist UNKNOWN_TOPIC_OR_PARTITION.
-//     Both are remembered: should the replica come, it is made in that directory. Names that are too long for Kafka's directories are
-//     INVALID_TOPIC_EXCEPTION.
+//   - The response confirms that a move has started; DescribeLogDirs shows its progress. For a duplicate partition, the last entry wins.
+//   - A replica that is not on this broker is REPLICA_NOT_AVAILABLE, and a partition that does not exist UNKNOWN_TOPIC_OR_PARTITION. Both
+//     are remembered: if the replica is assigned later, it is created in that directory. Names that are too long for Kafka's directories
+//     are INVALID_TOPIC_EXCEPTION.
 //   - As in Kafka no move begins while any directory is offline.
-//   - All moves together are as fast as replica.alter.log.dirs.io.max.bytes.per.second.
+//   - The combined rate of all moves is limited by replica.alter.log.dirs.io.max.bytes.per.second.
 
 import (
 	"errors"

@@ -2,16 +2,16 @@ package broker
 
 // DescribeLogDirs (key 35): the size of this broker's replicas by data directory (KIP-113)
 //
-// Versions: 0-5. Kafka refuses version 0 since 4.0; it is kept for old clients. Size and free space of the disk (KIP-827) from 4.
+// Versions: 0-5. Kafka rejects version 0 since 4.0; it is kept for old clients. Size and free space of the disk (KIP-827) from 4.
 //
 // Behaviour:
-//   - Null topics mean all. Topics and partitions that are not on this broker are left out.
+//   - Null topics mean all. Topics and partitions that are not on this broker are omitted.
 //   - The lag is how far a replica's log is behind the high watermark that it knows of. A future replica, which AlterReplicaLogDirs
 //     moves into a directory, has its distance from the replica itself.
 //   - A directory that has failed or could not be opened has an error and no topics.
-//   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged
-//     fields. A third one has the size of a whole directory, and a fourth its imported segments, for who asks for them.
-//   - Another one carries the questions of `streambus import back`. Their answers name topics, ACLs and users, so they need ALTER_CONFIGS.
+//   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged fields.
+//     A third one has the size of a whole directory, and a fourth its imported segments, on request.
+//   - Another one carries the queries of `streambus import back`. Their responses name topics, ACLs and users, so they need ALTER_CONFIGS.
 //   - Version 5 says whether cordoned.log.dirs names a directory (KIP-1066).
 
 import (

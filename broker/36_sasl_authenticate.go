@@ -1,11 +1,11 @@
 package broker
 
-// SaslAuthenticate (key 36): a message of a login, and the answer to it
+// SaslAuthenticate (key 36): carries one step of the SASL exchange
 //
-// Versions: 0-2. From version 1 on the answer says how long the login lasts (KIP-368).
+// Versions: 0-2. From version 1 on the response has the session lifetime (KIP-368).
 //
 // Behaviour:
-//   - A failed login: SASL_AUTHENTICATION_FAILED, with Kafka's text, after a delay; then the connection is closed.
+//   - Failed authentication: SASL_AUTHENTICATION_FAILED, with Kafka's text, after a delay; then the connection is closed.
 //   - Without a SaslHandshake before it: ILLEGAL_SASL_STATE.
 
 import (

@@ -6,8 +6,8 @@ package broker
 //
 // Behaviour:
 //   - The count is the new total. Without assignments of the new partitions the controller places them.
-//   - Every topic gets a row in the answer. A name that is there twice gets one, with INVALID_REQUEST.
-//   - The topics of coordinators can't grow (INVALID_PARTITIONS), because their keys would move to other partitions.
+//   - Every topic gets a row in the response. A name that appears twice gets one, with INVALID_REQUEST.
+//   - Internal topics can't grow (INVALID_PARTITIONS), because their keys would move to other partitions.
 
 import (
 	"slices"

@@ -1,13 +1,13 @@
 package broker
 
-// CreateDelegationToken (key 38): makes a token with which a client can log in as its owner (KIP-48)
+// CreateDelegationToken (key 38): creates a token that authenticates a client as the token's owner (KIP-48)
 //
 // Versions: 0-3. From version 3 on the token can be for another user (KIP-373).
 //
 // Behaviour:
 //   - Tokens need delegation.token.secret.key, the same on all brokers; without: DELEGATION_TOKEN_AUTH_DISABLED.
-//   - Who did not log in, or did so with a token, can neither make nor change tokens: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
-//   - A token ends after delegation.token.expiry.time.ms. Its owner and renewers can renew it until delegation.token.max.lifetime.ms.
+//   - Unauthenticated and token-authenticated clients cannot create or change tokens: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
+//   - A token expires after delegation.token.expiry.time.ms. Its owner and renewers can renew it until delegation.token.max.lifetime.ms.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

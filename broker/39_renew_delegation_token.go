@@ -1,12 +1,12 @@
 package broker
 
-// RenewDelegationToken (key 39): makes a token good for longer (KIP-48)
+// RenewDelegationToken (key 39): extends a token's expiry time (KIP-48)
 //
 // Versions: 0-2.
 //
 // Behaviour:
-//   - The request names the token by its secret. Its owner and renewers may renew it until it has expired, for delegation.token.expiry.time.ms
-//     at most, and never beyond its longest life.
+//   - The request names the token by its HMAC. Its owner and renewers may renew it until it has expired, for
+//     delegation.token.expiry.time.ms at most, and never beyond its maximum lifetime.
 
 import (
 	"crypto/hmac"

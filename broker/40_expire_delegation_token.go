@@ -1,12 +1,12 @@
 package broker
 
-// ExpireDelegationToken (key 40): moves the end of a token, or removes it (KIP-48)
+// ExpireDelegationToken (key 40): changes a token's expiry time, or removes the token (KIP-48)
 //
 // Versions: 0-2.
 //
 // Behaviour:
-//   - A negative period removes the token at once. Its owner and renewers may do so.
-//   - Who is logged in with the token stays so until that login ends.
+//   - A negative period removes the token immediately. Its owner and renewers may do so.
+//   - Connections that authenticated with the token are closed once it expires or is removed.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

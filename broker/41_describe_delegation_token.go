@@ -5,8 +5,9 @@ package broker
 // Versions: 0-3.
 //
 // Behaviour:
-//   - Owners and renewers see their tokens. Others need DESCRIBE on the token, or DESCRIBE_TOKENS on its owner (KIP-373); without, it is left out.
-//   - A list of owners restricts the answer to their tokens and those that they can renew. An empty one selects none, null all.
+//   - Owners and renewers see their tokens. Others need DESCRIBE on the token, or DESCRIBE_TOKENS on its owner (KIP-373); without, it is
+//     omitted.
+//   - A list of owners restricts the response to their tokens and those that they can renew. An empty one selects none, null all.
 
 import (
 	"slices"

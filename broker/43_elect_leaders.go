@@ -1,12 +1,11 @@
 package broker
 
-// ElectLeaders (key 43): the first replica of each partition becomes its leader again (KIP-183)
+// ElectLeaders (key 43): runs a preferred leader election (KIP-183)
 //
-// Versions: 0-2. From version 1 on a partition without a leader can also get any living replica as its leader (KIP-460), even if that
-// lacks records.
+// Versions: 0-2. Version 1 adds unclean elections (KIP-460), which can lose records.
 //
 // Behaviour:
-//   - Null topics mean all partitions. Then the answer lists only those that changed or failed.
+//   - Null topics mean all partitions. Then the response lists only those that changed or failed.
 //   - A partition that has the right leader already is ELECTION_NOT_NEEDED.
 
 import (

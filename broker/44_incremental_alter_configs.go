@@ -1,14 +1,14 @@
 package broker
 
-// IncrementalAlterConfigs (key 44): changes single properties of topics, brokers, groups and subscriptions to clients' metrics (KIP-339)
+// IncrementalAlterConfigs (key 44): changes single properties of topics, brokers, groups and client metrics subscriptions (KIP-339)
 //
 // Versions: 0-1.
 //
 // Behaviour:
 //   - A property can be set or deleted. Values can be added to a list and removed from it.
-//   - Each resource is changed completely or not at all, and independently of the others.
+//   - Each resource is changed atomically, and independently of the others.
 //   - The level of the only logger, root, can be set to one of Kafka's names of levels (KIP-412). That changes this process only; after a
-//     restart log.level counts again.
+//     restart log.level applies again.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -5,11 +5,12 @@ package broker
 // Versions: 0-1. Version 1 says whether the number of replicas may change (KIP-860).
 //
 // Behaviour:
-//   - A move begins at once and ends when the new replicas are in sync (controller/reassign.go). ListPartitionReassignments tells of it.
-//   - Replicas that are the same as now are no change and succeed. kafka-reassign-partitions sends this request before it moves
-//     replicas between the directories of a broker (AlterReplicaLogDirs), so such moves work.
-//   - Null replicas cancel a move. If it had replaced another one, that one is cancelled, too: the replicas are those from before
-//     the first. Kafka leaves there what the first one has added.
+//   - A reassignment starts immediately and ends when the new replicas are in sync (controller/reassign.go). ListPartitionReassignments
+//     lists it.
+//   - An unchanged replica list succeeds as a no-op. kafka-reassign-partitions sends this request before it moves replicas between the
+//     directories of a broker (AlterReplicaLogDirs), so such moves work.
+//   - A null replica list cancels a reassignment, and any that it replaced, restoring the original replicas. Kafka keeps the replicas that
+//     the first one added.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -5,8 +5,8 @@ package broker
 // Versions: 0.
 //
 // Behaviour:
-//   - Partitions that don't move are left out, as are those that don't exist. Null topics mean all.
-//   - A replica that an earlier move was adding, and that a later one takes away again, is only among those that are removed.
+//   - Partitions without a reassignment are omitted, as are those that don't exist. Null topics mean all.
+//   - A replica added by one reassignment and removed by a later one is listed only under the removing replicas.
 //   - Moves between the directories of one broker are not listed here but in DescribeLogDirs.
 
 import (

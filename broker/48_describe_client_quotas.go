@@ -6,7 +6,7 @@ package broker
 //
 // Behaviour:
 //   - Each component of the filter names a type of entity, and an exact name, the default, or any of both.
-//   - With strict set, entities with more parts than the filter are left out.
+//   - With strict set, entities with more parts than the filter are omitted.
 
 import (
 	"maps"

@@ -5,9 +5,9 @@ package broker
 // Versions: 0-1.
 //
 // Behaviour:
-//   - Each entity has an answer of its own, and gets all of its changes or none.
-//   - A name that is null stands for all that have no quota of their own.
-//   - Addresses must be numbers. Kafka resolves the names of hosts, once.
+//   - Each entity has its own result, and gets all of its changes or none.
+//   - A null name selects the default entity.
+//   - Addresses must be IP literals. Kafka resolves host names once.
 
 import (
 	"math"

@@ -5,8 +5,8 @@ package broker
 // Versions: 0.
 //
 // Behaviour:
-//   - No users, or null, are all users.
-//   - The answer has the iterations, and nothing that helps to guess a password.
+//   - An empty or null list selects all users.
+//   - The response has the iterations, and nothing that helps to guess a password.
 
 import (
 	"slices"

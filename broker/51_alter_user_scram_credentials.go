@@ -6,9 +6,10 @@ package broker
 //
 // Behaviour:
 //   - A request names each user once, with one mechanism.
-//   - The client sends what it has computed from the password, a salt and 4,096 to 16,384 iterations. Only what is needed to check logins is passed
-//     on to the controller and kept.
-//   - With an authorizer only superusers change the credentials of a superuser. Not as Kafka: there whoever has ALTER on the cluster can become one.
+//   - The client sends the salted password, the salt and an iteration count of 4,096 to 16,384. Only the verifier is forwarded to the
+//     controller and stored.
+//   - With an authorizer only superusers change the credentials of a superuser. Not as Kafka: there any principal with ALTER on the cluster
+//     can become one.
 
 import (
 	"maps"

@@ -1,12 +1,12 @@
 package broker
 
-// DescribeProducers (key 61): the producers that a partition's leader remembers (KIP-664)
+// DescribeProducers (key 61): returns the active producers of a partition (KIP-664)
 //
 // Versions: 0.
 //
 // Behaviour:
 //   - Each has its last sequence, and the start of the transaction that it has open.
-//   - Idle producers are listed until producer.id.expiration.ms forgets them.
+//   - Idle producers are listed until they expire (producer.id.expiration.ms).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

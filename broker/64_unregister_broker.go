@@ -1,10 +1,10 @@
 package broker
 
-// UnregisterBroker (key 64, version 0): forgets a broker that is gone for good. The active controller decides (controller/brokers.go).
+// UnregisterBroker (key 64, version 0): unregisters a decommissioned broker. The active controller decides (controller/brokers.go).
 //
-//   - A broker that is alive is refused with INVALID_REQUEST. Kafka forgets it, too, and it stays in its partitions without ever coming back.
+//   - A broker that is alive is rejected with INVALID_REQUEST. Kafka unregisters it, and leaves it in its partitions' replica lists.
 //   - Its id stays in the replicas of its partitions, as in Kafka: move them before, or it shows as a missing replica.
-//   - If it neither runs nor votes, the metadata quorum forgets it, too. A broker that comes back registers again.
+//   - If it is stopped and not a voter, it is also removed from the metadata quorum. A broker that comes back registers again.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

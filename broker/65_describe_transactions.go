@@ -6,7 +6,7 @@ package broker
 //
 // Behaviour:
 //   - Each id has its own error. An unknown one is TRANSACTIONAL_ID_NOT_FOUND.
-//   - Topics that the client may not describe are left out.
+//   - Topics that the client may not describe are omitted.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

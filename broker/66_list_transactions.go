@@ -5,9 +5,9 @@ package broker
 // Versions: 0-2. A filter by duration (KIP-994) from 1, by a pattern of the id (KIP-1152) from 2.
 //
 // Behaviour:
-//   - Filters by state that name no state are told in the answer, and match nothing.
+//   - Unknown state filters are listed in the response, and match nothing.
 //   - The pattern is a regular expression of RE2 for the whole id. One that can't be read is INVALID_REGULAR_EXPRESSION.
-//   - Ids that the client may not describe are left out.
+//   - Ids that the client may not describe are omitted.
 
 import (
 	"regexp"

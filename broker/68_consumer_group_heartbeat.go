@@ -1,14 +1,14 @@
 package broker
 
-// ConsumerGroupHeartbeat (key 68): a member of a consumer group says what it wants and has, and is told what it is to have (KIP-848)
+// ConsumerGroupHeartbeat (key 68): reports a member's subscription and owned partitions, and returns its assignment (KIP-848)
 //
 // Versions: 0-1. Subscriptions by regular expression from 1 on, where members choose their ids themselves.
 //
 // Behaviour:
-//   - It joins with epoch 0, and leaves with -1; a static member that will be back leaves with -2.
-//   - Null fields are as they were. Topics that the member may not describe are TOPIC_AUTHORIZATION_FAILED; those that a regular expression finds are
-//     left out.
-//   - Where the cluster has group.version 0, or group.coordinator.rebalance.protocols lacks "consumer", the answer is UNSUPPORTED_VERSION.
+//   - A member joins with epoch 0, and leaves with -1; a static member leaves temporarily with -2.
+//   - Null fields are unchanged. Topics that the member may not describe are TOPIC_AUTHORIZATION_FAILED; those that a regular expression
+//     finds are omitted.
+//   - If the cluster has group.version 0, or group.coordinator.rebalance.protocols lacks "consumer", the response is UNSUPPORTED_VERSION.
 
 import (
 	"encoding/base64"

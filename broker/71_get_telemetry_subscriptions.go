@@ -8,10 +8,10 @@ package broker
 //   - A client without an id gets one.
 //   - It gets the metrics of all subscriptions that match it, and the shortest of their intervals. Without any it has no metrics to push, and
 //     asks again after 5 minutes.
-//   - Who asks again before the interval is over gets THROTTLING_QUOTA_EXCEEDED.
+//   - A client that asks again before the interval is over gets THROTTLING_QUOTA_EXCEEDED.
 //   - Apache Kafka serves keys 71 and 72 only where a plugin takes the metrics. Here /metrics of the admin listener has them, so they are
 //     served where there is one.
-//   - Clients are asked for totals where Kafka asks for what was added since the last push, because Prometheus reads totals.
+//   - Clients push cumulative values, as Prometheus expects. Kafka requests deltas.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

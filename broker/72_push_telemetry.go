@@ -6,9 +6,9 @@ package broker
 //
 // Behaviour:
 //   - /metrics of the admin listener serves them until the client has been silent for three intervals, or a minute after its last push.
-//   - A client may push once in its interval, else it gets THROTTLING_QUOTA_EXCEEDED. Its last push before it ends may come at any time.
+//   - A client may push once in its interval, else it gets THROTTLING_QUOTA_EXCEEDED. Its terminating push may come at any time.
 //   - When its subscription has changed it gets UNKNOWN_SUBSCRIPTION_ID, and asks for the new one.
-//   - Metrics larger than telemetry.max.bytes are TELEMETRY_TOO_LARGE. Those that can't be read, or are larger when they are unpacked, are
+//   - Metrics larger than telemetry.max.bytes are TELEMETRY_TOO_LARGE. Those that can't be read, or are larger after decompression, are
 //     INVALID_RECORD, after which Java clients push no more.
 
 import (

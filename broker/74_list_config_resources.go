@@ -2,10 +2,10 @@ package broker
 
 // ListConfigResources (key 74): the names of the resources that have properties (KIP-1142)
 //
-// Versions: 0-1. Version 0 (ListClientMetricsResources, KIP-714) lists only subscriptions to clients' metrics.
+// Versions: 0-1. Version 0 (ListClientMetricsResources, KIP-714) lists only client metrics subscriptions.
 //
 // Behaviour:
-//   - Topics, brokers and their loggers are always listed; groups and subscriptions to clients' metrics if something is set on them.
+//   - Topics, brokers and their loggers are always listed; groups and client metrics subscriptions if something is set on them.
 //   - A request without types gets all of them. An unknown type makes the request UNSUPPORTED_VERSION.
 
 import (

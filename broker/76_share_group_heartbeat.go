@@ -1,13 +1,13 @@
 package broker
 
-// ShareGroupHeartbeat (key 76): a member of a share group says that it is there and what it wants, and is told what to fetch from (KIP-932)
+// ShareGroupHeartbeat (key 76): reports a share group member's subscription, and returns its assignment (KIP-932)
 //
 // Versions: 1. Version 0 was a preview, which Kafka has dropped, too.
 //
 // Behaviour:
-//   - It joins with epoch 0, and leaves with -1. Members choose their ids themselves.
+//   - A member joins with epoch 0, and leaves with -1. Members choose their ids themselves.
 //   - Topics that the member may not describe are TOPIC_AUTHORIZATION_FAILED.
-//   - Where the cluster has share.version 0, all requests of share groups are UNSUPPORTED_VERSION.
+//   - If the cluster has share.version 0, all requests of share groups are UNSUPPORTED_VERSION.
 
 import (
 	"reflect"

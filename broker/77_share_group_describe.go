@@ -5,7 +5,7 @@ package broker
 // Versions: 1.
 //
 // Behaviour:
-//   - Each group has its own error. One that does not exist, or is of another kind, is GROUP_ID_NOT_FOUND.
+//   - Each group has its own error. One that does not exist, or is of another type, is GROUP_ID_NOT_FOUND.
 //   - A group with a topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
 
 import (

@@ -1,14 +1,14 @@
 package broker
 
-// ShareFetch (key 78): gives a member of a share group records that are for it alone for some time, and takes its answers for others (KIP-932)
+// ShareFetch (key 78): acquires records for a share group member, and applies its acknowledgements (KIP-932)
 //
 // Versions: 1-2. Renewed locks (KIP-1222), and exact numbers of records (KIP-1206), from 2 on.
 //
 // Behaviour:
-//   - Records are sent from the log as they are. Which of them are for the member is said beside them.
-//   - The answer waits until there are records, for max.wait.ms at most, and until the member's answers are stored.
-//   - A request whose answers renew locks gets no records. The renewal would be of little use if the member waited for them.
-//   - A member has a session on each node. When the session or its connection ends, its records go to others.
+//   - Records are sent from the log as they are. The response lists the acquired ranges separately.
+//   - The response waits until there are records, for max.wait.ms at most, and until the acknowledgements are persisted.
+//   - A request that renews locks gets no records. The renewal would be of little use if the member waited for them.
+//   - A member has a session on each node. When the session or its connection ends, its records are released.
 //   - If there are too many sessions, the member is told so after max.wait.ms.
 
 import (

@@ -1,12 +1,12 @@
 package broker
 
-// ShareAcknowledge (key 79): a member of a share group tells what became of its records, without asking for more (KIP-932)
+// ShareAcknowledge (key 79): acknowledges records without fetching more (KIP-932)
 //
 // Versions: 1-2. Renewed locks (KIP-1222) from 2 on.
 //
 // Behaviour:
-//   - Each partition has its own error, and all its records count or none. The answer comes when that is stored.
-//   - A session's first request can't be this one. Its last one frees all records that the member still has.
+//   - Each partition has its own error, and its acknowledgements apply atomically. The response is sent when they are persisted.
+//   - This request cannot open a session. Closing a session releases all records that the member holds.
 
 import (
 	"slices"

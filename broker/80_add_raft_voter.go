@@ -1,14 +1,15 @@
 package broker
 
-// AddRaftVoter (key 80, versions 0-1): gives a node a vote in the metadata quorum (KIP-853). The active controller does it
+// AddRaftVoter (key 80, versions 0-1): adds a voter to the metadata quorum (KIP-853). The active controller does it
 // (controller/quorum/voters.go).
 //
 //   - The node must run, and have joined the cluster with this directory. One that lacks some of the log gets a moment to catch up.
-//   - REQUEST_TIMED_OUT: it has not caught up, or another change of the quorum goes on. DUPLICATE_VOTER: the id votes, whatever its directory.
+//   - REQUEST_TIMED_OUT: it has not caught up, or another change of the quorum is in progress. DUPLICATE_VOTER: the id is already a voter,
+//     with any directory id.
 //   - The listener of controllers must be named, as in Kafka, but its address is not used: the leader knows the one at which the node joined,
 //     so that a wrong one can't cut a voter off.
-//   - The answer comes when the change is committed. Version 1 can ask for an earlier one, which only Kafka's own controllers need: they
-//     could not fetch the change before.
+//   - The response is sent when the change is committed. Version 1 can ask for an earlier one, which only Kafka's own controllers need:
+//     they could not fetch the change before.
 
 import (
 	"slices"

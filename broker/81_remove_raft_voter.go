@@ -1,11 +1,11 @@
 package broker
 
-// RemoveRaftVoter (key 81, version 0): takes a node's vote in the metadata quorum (KIP-853). The active controller does it
+// RemoveRaftVoter (key 81, version 0): removes a voter from the metadata quorum (KIP-853). The active controller does it
 // (controller/quorum/voters.go).
 //
-//   - The node goes on as a broker, and follows the metadata without a vote.
-//   - VOTER_NOT_FOUND: no voter has this id and directory. REQUEST_TIMED_OUT: another change of the quorum goes on.
-//   - INVALID_REQUEST if fewer than a majority of the other voters answer. Kafka does it, and can't change any metadata afterwards.
+//   - The node remains a broker, and becomes an observer.
+//   - VOTER_NOT_FOUND: no voter has this id and directory. REQUEST_TIMED_OUT: another change of the quorum is in progress.
+//   - INVALID_REQUEST if fewer than a majority of the other voters respond. Kafka allows the removal, and loses its quorum.
 //   - The active controller may be removed: another one takes over.
 
 import (

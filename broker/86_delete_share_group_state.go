@@ -1,9 +1,9 @@
 package broker
 
-// DeleteShareGroupState (key 86): forgets what a share group has done with a partition (KIP-932)
+// DeleteShareGroupState (key 86): deletes the state of a share partition (KIP-932)
 //
 // Versions: 0. Only nodes send it, to the share coordinator of the partition (FindCoordinator, key type 2).
 //
-// Behaviour: each partition has its own error. Without a group, or with a topic that has no partitions, the answer is empty.
+// Behaviour: each partition has its own error. Without a group, or with a topic that has no partitions, the response is empty.
 
 func handleDeleteShareGroupState(s *Server, r *request) { s.sharing.state.Serve(r.req, r.reply) }

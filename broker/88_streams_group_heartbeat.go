@@ -1,16 +1,17 @@
 package broker
 
-// StreamsGroupHeartbeat (key 88): a member of a streams group says what it is and runs, and is told what it is to run (KIP-1071)
+// StreamsGroupHeartbeat (key 88): reports a member's metadata and running tasks, and returns its task assignment (KIP-1071)
 //
 // Versions: 0-1. A status for missing client tags, and the acceptable lag as 64 bits, from 1 on.
 //
 // Behaviour:
-//   - It joins with epoch 0 and its topology, and leaves with -1; a static member that will be back leaves with -2.
-//   - Null fields are as they were.
-//   - Internal topics that are missing are created after the answer (streams_topics.go). The status MISSING_INTERNAL_TOPICS says what went wrong before.
-//   - Where the cluster has streams.version 0, or group.coordinator.rebalance.protocols lacks "streams", the answer is UNSUPPORTED_VERSION.
+//   - A member joins with epoch 0 and its topology, and leaves with -1; a static member leaves temporarily with -2.
+//   - Null fields are unchanged.
+//   - Internal topics that are missing are created after the response (streams_topics.go). The status MISSING_INTERNAL_TOPICS says what
+//     went wrong before.
+//   - If the cluster has streams.version 0, or group.coordinator.rebalance.protocols lacks "streams", the response is UNSUPPORTED_VERSION.
 //
-// Not done: topics by regular expression, another topology for the same group, and warm-up tasks, all of which Kafka 4.4 lacks, too.
+// Not implemented: topics by regular expression, another topology for the same group, and warm-up tasks, all of which Kafka 4.4 lacks, too.
 
 import (
 	"strings"

@@ -5,10 +5,10 @@ package broker
 // Versions: 0-1. The assignor, and the status of the topology's description (KIP-1331), from 1 on.
 //
 // Behaviour:
-//   - Each group has its own error. One that does not exist, or is of another kind, is GROUP_ID_NOT_FOUND.
+//   - Each group has its own error. One that does not exist, or is of another type, is GROUP_ID_NOT_FOUND.
 //   - A group with a topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
 //
-// Not done: descriptions of topologies, which Kafka keeps in a Java plugin. The status says that none is stored.
+// Not implemented: descriptions of topologies, which Kafka keeps in a Java plugin. The status says that none is stored.
 
 import (
 	"cmp"

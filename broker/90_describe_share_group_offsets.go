@@ -1,11 +1,11 @@
 package broker
 
-// DescribeShareGroupOffsets (key 90): where share groups stand, and how many records they have not finished (KIP-932)
+// DescribeShareGroupOffsets (key 90): returns the start offsets and lag of share groups (KIP-932)
 //
 // Versions: 0-1. The lag (KIP-1226) from 1 on.
 //
 // Behaviour:
-//   - Without topics, all partitions are described that the group has begun, but for topics that the client may not describe.
+//   - Without topics, all initialized partitions are described, except for topics that the client may not describe.
 //   - A partition without a start offset has -1, and no error.
 //   - If its share coordinator is unavailable, a partition has that error. Kafka reports -1 alone, which a link would take for no offset.
 

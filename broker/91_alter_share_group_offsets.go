@@ -1,12 +1,12 @@
 package broker
 
-// AlterShareGroupOffsets (key 91): has a share group without members go on somewhere else (KIP-932)
+// AlterShareGroupOffsets (key 91): resets the start offsets of an empty share group (KIP-932)
 //
 // Versions: 0.
 //
 // Behaviour:
-//   - Each partition has its own error. A group with members is NON_EMPTY_GROUP, and one of another kind GROUP_ID_NOT_FOUND.
-//   - A group that does not exist begins with it.
+//   - Each partition has its own error. A group with members is NON_EMPTY_GROUP, and one of another type GROUP_ID_NOT_FOUND.
+//   - A group that does not exist is created.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -1,10 +1,11 @@
 package broker
 
-// DeleteShareGroupOffsets (key 92): has a share group without members forget where it stands in some topics (KIP-932)
+// DeleteShareGroupOffsets (key 92): deletes an empty share group's offsets for the given topics (KIP-932)
 //
 // Versions: 0.
 //
-// Behaviour: each topic has its own error. A group with members is NON_EMPTY_GROUP, and one that does not exist, or is of another kind, GROUP_ID_NOT_FOUND.
+// Behaviour: each topic has its own error. A group with members is NON_EMPTY_GROUP, and one that does not exist, or is of another type,
+// GROUP_ID_NOT_FOUND.
 
 import (
 	"errors"

@@ -1,11 +1,12 @@
 package broker
 
-// UnregisterController (key 94, version 0): forgets a controller that is gone for good (KIP-1312). The active controller does it
+// UnregisterController (key 94, version 0): unregisters a decommissioned controller (KIP-1312). The active controller does it
 // (controller/quorum/voters.go). It needs level 33 of metadata.version.
 //
 //   - CONTROLLER_ID_NOT_REGISTERED: no such node is in the metadata quorum. INVALID_REQUEST: it is the active controller.
-//   - INVALID_REQUEST, too, for one that votes or is alive. Kafka forgets those, and they register again at once.
-//   - A node that is a registered broker stays in the quorum without a vote, because the broker needs the metadata: nothing is left to do then.
+//   - INVALID_REQUEST, too, for a voter or a running node. Kafka unregisters those, and they register again immediately.
+//   - A node that is a registered broker stays in the quorum as an observer, because the broker needs the metadata: nothing is left to do
+//     then.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

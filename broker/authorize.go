@@ -1,15 +1,15 @@
 package broker
 
-// Authorization: which right a request needs, and where it is checked.
+// Authorization: the permissions that each request needs, and where they are checked.
 //
 // Every row of the API table has a rule (apis.go, column needs). There are three kinds:
-//   - noRight: everybody may send the request.
-//   - onCluster(right): the right is on the cluster as a whole, so dispatch checks it before the handler runs. A request that may
-//     not be served is answered with the error in every place that can carry one (request.fail).
+//   - noRight: any client may send the request.
+//   - onCluster(right): the right is on the cluster as a whole, so dispatch checks it before the handler runs. A denied request gets the
+//     error in every error field of its response (request.fail).
 //   - eachResource(rights...): the rights are on topics, groups or transactional ids, or one of several suffices. The handler calls
-//     request.authorize for each resource, at the place where Kafka does, because only it knows how to go on without the rest.
+//     request.authorize for each resource, at the place where Kafka does, because only it knows how to continue with the authorized ones.
 //
-// The rules are ACLs, which the image of the metadata has. A request is judged by one state of them from its first to its last resource.
+// ACLs come from the metadata image. All resources of a request are checked against the same snapshot.
 //
 // A server without an authorizer allows everything, which costs one branch for each check. TestHandlersCheckTheRightsOfTheirRow
 // compares what handlers ask for with their rows.

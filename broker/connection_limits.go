@@ -7,17 +7,15 @@ import (
 )
 
 // Limits on the number of connections, which may change while the broker runs:
-//   - max.connections.per.ip, and max.connections.per.ip.overrides for some addresses, hold for every listener.
-//   - max.connections holds for all listeners together. If clients have taken all places, other brokers must still be able to
-//     connect, else replication stops. So on the listener between brokers (inter.broker.listener.name) a connection is always let in,
-//     and the connection of another listener that was idle for the longest time is closed for it. Where all use one listener, brokers
-//     can't be told from clients, and have no such right. All this is as in Kafka; but a connection that finds no place is closed here,
-//     where Kafka lets it wait.
-//   - listener.name.NAME.max.connections holds for one listener, also for that between brokers.
-//   - max.connection.creation.rate holds for all listeners together but that between brokers, and once more for each listener, which may
-//     have its own. Connections beyond it wait until they are accepted.
-//   - Connections of the admin API (ServeKnown) are always let in, so that people can look at a broker that is full. The API has limits of
-//     its own. A client of a gateway counts only where it has connected.
+//   - max.connections.per.ip, and max.connections.per.ip.overrides for some addresses, apply to every listener.
+//   - max.connections applies to all listeners together. Replication must work even if clients use every slot, so a dedicated inter-broker
+//     listener always accepts connections, and the least recently used connection of another listener is closed. A listener shared with
+//     clients has no such exemption. This matches Kafka, except that excess connections are closed instead of waiting.
+//   - listener.name.NAME.max.connections applies to one listener, including the inter-broker listener.
+//   - max.connection.creation.rate applies to all listeners together except the inter-broker listener, and separately to each listener,
+//     which may have its own. Connections beyond it wait until they are accepted.
+//   - Connections of the admin API (ServeKnown) are always accepted, so that operators can inspect a broker at its limit. The API has
+//     limits of its own. A client of a gateway counts only where it has connected.
 
 // errGaveWay is why a client's connection was closed for another broker's.
 var errGaveWay = errors.New("max.connections reached: closed to admit an inter-broker connection")

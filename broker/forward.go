@@ -1,7 +1,7 @@
 package broker
 
-// The two ends of a gateway listener in the broker: requests that are given to package gateway, and the connections by which they reach the
-// node that answers them. topology.go has what such a listener's clients are told of the cluster.
+// The broker's two sides of a gateway listener: passing requests to package gateway, and serving the connections that it forwards.
+// topology.go builds the cluster view of gateway clients.
 
 import (
 	"fmt"

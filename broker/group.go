@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What the handlers of consumer groups share: sending inputs to a group's coordinator, requests that wait for other members, and requests
-// that need the answers of several coordinators.
+// Shared code of the group handlers: submitting inputs to a coordinator, waiting for other members, and merging the responses of several
+// coordinators.
 
 // askGroup sends an input of package groups to a group's coordinator. done is called once, on any goroutine, perhaps before askGroup
 // returns. It must not block.

@@ -1,17 +1,18 @@
 package broker
 
-// Logging in by SASL. A connection of a listener with SASL goes through these states, which belong to its reader:
+// SASL authentication. A connection to a SASL listener passes through these states, owned by its reader goroutine:
 //
-//  1. It must log in. Only ApiVersions, SaslHandshake and SaslAuthenticate are served, in small frames. Anything else closes the connection.
+//  1. Unauthenticated. Only ApiVersions, SaslHandshake and SaslAuthenticate are served, in small frames. Anything else closes the
+//     connection.
 //  2. SaslHandshake has chosen a mechanism. The client's messages come in SaslAuthenticate requests or, after version 0 of SaslHandshake, as
 //     bare frames.
-//  3. It is logged in. If the login ends at some time, the client can log in again on the same connection (KIP-368): all requests but
-//     SaslAuthenticate are served meanwhile, as those of the old login. After the end only SaslHandshake is.
+//  3. Authenticated. If the session has an expiry time, the client can re-authenticate (KIP-368); other requests are served under the old
+//     session meanwhile. After expiry, only SaslHandshake is served.
 //
-// conn.gate is the time from which requests are looked at by passGate: always before the login, and after its end. So that costs one
-// comparison for each request, on listeners without SASL, too.
+// conn.gate is the time from which passGate checks requests: before authentication, and after expiry. This costs one comparison for each
+// request, on listeners without SASL, too.
 //
-// A failed login is answered after connection.failed.authentication.delay.ms, and the connection is closed.
+// An authentication failure is reported after connection.failed.authentication.delay.ms, and the connection is closed.
 
 import (
 	"encoding/binary"

@@ -1,15 +1,15 @@
 package broker
 
-// Quotas: how much clients may use, and what happens above that (KIP-13, KIP-124, KIP-219, KIP-599).
+// Client quotas and throttling (KIP-13, KIP-124, KIP-219, KIP-599).
 //
-// A client above a quota gets its answer at once, with throttle_time_ms. Then nothing more is read from its connection for that time, so
-// clients that do not wait by themselves are held back too. Who shares a quota is counted on each broker for itself, as in Kafka.
+// A client over its quota gets an immediate response with throttle_time_ms. Its connection is then muted for that time, which also
+// throttles clients that ignore the field. Quotas apply per broker, as in Kafka.
 //
 //   - producer_byte_rate counts the bytes of Produce requests.
-//   - consumer_byte_rate counts the bytes of answers to Fetch. Above the quota the answer is empty, and the session stays as it is.
-//   - request_percentage counts the time that handlers take. An answer tells of the time that was used before it.
-//   - controller_mutation_rate counts partitions that are created or deleted. It is a bucket: one change of any size passes as long as the
-//     bucket isn't empty. Newer clients are refused then (THROTTLING_QUOTA_EXCEEDED), older ones have to wait.
+//   - consumer_byte_rate counts the bytes of Fetch responses. Above the quota the response is empty, and the session stays as it is.
+//   - request_percentage counts the time that handlers take. A response is throttled for the time used before it.
+//   - controller_mutation_rate counts partitions that are created or deleted. It is a token bucket: one change of any size passes as long
+//     as the bucket isn't empty. Newer clients are refused then (THROTTLING_QUOTA_EXCEEDED), older ones have to wait.
 
 import (
 	"sync"

@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/shares/persister"
 )
 
-// Share sessions (KIP-932): the broker remembers which partitions a member of a share group fetches from this node. A session belongs to a connection. When it
-// ends, the member's records go to others.
+// Share sessions (KIP-932): the broker remembers which partitions a member of a share group fetches from this node. A session belongs to a
+// connection. When it ends, the member's records are released.
 
 // shareSessionKey is a member of a share group. It has one session on each node.
 type shareSessionKey struct{ group, member string }

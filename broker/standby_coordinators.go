@@ -1,6 +1,6 @@
 package broker
 
-// How the clients of a standby, and of a cluster that has just been one, find their coordinators. See standby.go.
+// Coordinator lookup for the clients of a standby, or of a cluster that has just become active. See standby.go.
 
 import (
 	"errors"

@@ -5,7 +5,7 @@ package broker
 // The reader goroutine does the handshake before it reads the first request. Until then a connection holds no more than a goroutine and a
 // small buffer. A connection that is not ready for requests after loginTime is closed by the sweeper.
 //
-// Answers are encrypted from the buffers that they are collected in. Pieces of files are read into these, because sendfile can't encrypt.
+// Responses are encrypted from their write buffers. File spans are read into those buffers, because sendfile cannot encrypt.
 
 import (
 	"crypto/tls"

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What the handlers of transactions share: sending inputs to a transaction's coordinator, and errors that old clients don't know.
+// Shared code of the transaction handlers: submitting inputs to a coordinator, and mapping errors for old clients.
 
 // askTransaction sends an input of package txns to a transactional id's coordinator. done is called once, on any goroutine, perhaps before
 // askTransaction returns. It must not block.

@@ -2,12 +2,11 @@ package controller
 
 import "github.com/streambus/streambus/kafkaproto"
 
-// Nodes of two neighbouring releases work in one cluster, and all of them replay the same events. A node stops at an event that
-// it does not know, so an event may be written only when every node knows it. The feature streambus.version says so: each kind of
-// event, and each later version of one, begins at a level of it, and an operator raises the level once all nodes have the
-// new release (features_update.go).
+// Nodes of two consecutive releases work in one cluster, and all of them replay the same events. A node stops at an event that it does not
+// know, so an event may be written only when every node knows it. The feature streambus.version gates this: each kind of event, and each
+// later version of one, begins at a level of it, and an operator raises the level once all nodes have the new release (features_update.go).
 //
-// Nothing else has to be done for a new event than a row, or a number in a row, of eventTypes:
+// A new event or version needs only an entry in eventTypes:
 //   - A decision that emits an event above the cluster's level is refused as a whole (decision.emit).
 //   - Events are encoded in the newest version that the level allows (Batch.Encode).
 //   - Replay refuses an event above the level, so that none can be committed.

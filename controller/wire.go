@@ -6,8 +6,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Commands are sent from the node that a client asked to the active controller, and answers back. docs/format/commands.md describes the
-// bytes. They are not stored, so a controller refuses an unknown command or version and nothing else happens.
+// Wire encoding of the commands forwarded to the active controller, and of their responses (docs/format/commands.md). They are never
+// persisted, so a controller can safely reject an unknown command or version.
 
 // commandCodec encodes and decodes one kind of command and its answer. Each function does both: when writing it encodes its argument,
 // when reading it returns what it has read.

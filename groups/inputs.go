@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, each with the answer that its Reply carries in Value. Times and new ids are chosen by the caller.
-// An answer's own Err stands where Kafka's response has fields beside the error; Reply.Err is for the rest.
+// Inputs of Machine.Step, and the responses returned in Reply.Value. The caller supplies times and new ids. A response has its own Err if
+// Kafka's has other fields besides the error; otherwise the error is in Reply.Err.
 
 // Writes tells inputs that always lead to records when they succeed.
 func Writes(input any) bool {

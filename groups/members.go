@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Requests of members go to their group's kind.
+// Routing of member requests by group type.
 
 // classicMembers is what members of the classic protocol ask of their group.
 type classicMembers interface {

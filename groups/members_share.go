@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Requests about share groups. No other group becomes one, not even an empty one.
+// Share group requests. Other group types are never converted to share groups, even when empty.
 
 func isShare(g *group) bool { return g != nil && !g.deleted && g.kind.Type() == shareType }
 

@@ -7,8 +7,8 @@
 // topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller rejects what is out of
 // date.
 //
-// Paired clusters also copy the topics of their coordinators. So a switch (switch.go) is to clients what an election of every leader is: members
-// keep their partitions, and transactions stay open.
+// Paired clusters also copy the topics of their coordinators. To clients, a switch (switch.go) therefore looks like a leader election for
+// every partition: members keep their partitions, and transactions stay open.
 //
 // node drives it, and broker hands it requests. Read service.go first, then requests.go.
 package link

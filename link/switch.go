@@ -1,11 +1,11 @@
 package link
 
-// A switch of paired clusters, driven by a broker of the one that follows:
+// Switchover of paired clusters, driven by a broker of the standby:
 //
-//  1. hold: the source's topics take no more writes, and its clients wait. It answers with the ends of all logs.
-//  2. This cluster waits until it has committed the same.
-//  3. hand over: the source begins to follow, with the next epoch. This one event decides the switch.
-//  4. This cluster sees that epoch, and leads.
+//  1. hold: the source pauses writes and returns all log end offsets.
+//  2. This cluster waits until it has committed up to those offsets.
+//  3. hand over: the source becomes the standby, with the next epoch. This one event decides the switch.
+//  4. This cluster sees that epoch, and becomes active.
 //
 // The broker may die at any step. Before 3 the source takes writes again at its deadline, which changes its link's version, so that a late
 // request to hand over is rejected. After 3 another broker does step 4 (syncState). At no time do both take writes.

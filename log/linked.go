@@ -13,13 +13,14 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// Linked files: segments of Apache Kafka that a directory has taken over by hard links (import.go). Nobody writes to them.
+// Linked files: segments of Apache Kafka that a directory has taken over by hard links (import.go). They are read-only.
 //
 //   - They have the file numbers from 1 on, below those of all WAL files. Their table (linked_table.go) says with which logs the
 //     directory began. An empty index is filled from it, and the WAL is replayed on top (replay_linked.go).
-//   - The index has one entry and one run for each. Truncation, a new start, compaction by key and unlinking treat them like any other.
-//   - Such an entry is too large to walk through. Whoever reads one has it divided into pieces (linked_divide.go, linked_read.go). These
-//     are not in the index, so a read writes nothing and works on a full disk.
+//   - The index has one entry and one run for each. Truncation, a new log start offset, compaction by key and unlinking treat them like any
+//     other.
+//   - Such an entry is too large to walk through. A read splits it into pieces (linked_divide.go, linked_read.go). These are not in the
+//     index, so a read writes nothing and works on a full disk.
 //   - Kafka has no checksum for the first 21 bytes of a batch. The first check (linked_check.go) tests what can be tested, and stores
 //     pieces with a checksum of those bytes. Until then a file is served as Kafka served it.
 

@@ -12,14 +12,13 @@ import (
 // Recycling WAL files
 //
 // A WAL file without live records is not removed, but becomes a spare: the next WAL file is written over it. Its blocks on the disk exist
-// already, and often its pages in memory. In a new file both cost as much as writing the bytes. The old frames in it are void: a frame's
-// header names its file and its position there, and its checksum depends on the file's number.
+// already, and often its pages in memory. Allocating them for a new file costs as much as writing the bytes. The old frames in it are
+// invalid: a frame's header names its file and its position there, and its checksum depends on the file's number.
 //
-// Bytes that somebody may still read must not change. So a file is only recycled if this process created it, if nobody has a reference, and if
-// no socket may still have its pages. sendfile gives pages to a socket, not copies, and on one machine the receiver reads the same pages,
-// however long after the call. The client's next request does not prove that it has read them. If the file was written again too early, the
-// client could see records that it has no right to. So the reader says what it has given to a socket (Loan.Lend), and when nobody reads that
-// any more (Loan.Return).
+// Bytes that may still be read must not change. A file is therefore recycled only if this process created it, it has no references, and no
+// socket can still hold its pages. sendfile passes pages by reference, and a receiver on the same machine may read them long after the
+// call; even its next request does not prove that it has. Overwriting them early could expose records that the client is not authorized to
+// read. So the reader reports when it passes pages to a socket (Loan.Lend) and when they are no longer in use (Loan.Return).
 
 const (
 	spareSuffix = ".spare"

@@ -12,11 +12,11 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Replay: how a start brings the logs back from the files that are not sealed.
+// Replay: startup recovery of the logs from unsealed files.
 //
-// The index holds everything up to the last sealed WAL file. Replay reads the WAL files behind that one and applies their frames in
-// the order in which they were written, with the same functions as the writer. If the index was lost, no file is sealed and all files
-// are read. The steps, in run:
+// The index holds everything up to the last sealed WAL file. Replay reads the WAL files after that one and applies their frames in the
+// order in which they were written, with the same functions as the writer. If the index was lost, no file is sealed and all files are read.
+// The steps, in run:
 //
 //  1. open makes the files durable and chooses those that belong to the WAL: the newest file with an intact first frame, and the
 //     files that this frame lists.
@@ -28,8 +28,8 @@ import (
 //     them (insertRuns).
 //  4. reportDamage decides whether the damage found on the way is normal after a crash. If it is not, the start fails, unless
 //     Options.AcceptCorruption is set.
-//  5. begin (recover.go) creates a new WAL file. Its first frame says where the WAL ended, so everything behind that place is void
-//     at the next start too.
+//  5. begin (recover.go) creates a new WAL file. Its first frame says where the WAL ended, so everything after that place is ignored at the
+//     next start too.
 //
 // Where the WAL ends: each frame carries the position up to which the WAL was durable when the frame was written (synced). Let D be the
 // largest one in all intact frames.

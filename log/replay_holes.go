@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// How a start turns accepted corruption of sealed files into holes. Without them consumers would skip the lost records, and a follower
+// How recovery turns accepted corruption of sealed files into holes. Without them consumers would skip the lost records, and a follower
 // would rejoin the ISR without fetching them again.
 //
 // An intact index knows what a missing file held. During a rebuild a gap proves nothing: the records may have been deleted, or may follow

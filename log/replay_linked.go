@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// How a start finds linked files. Their table is like a WAL file that is older than all others and is never unlinked: a rebuild of the
-// index begins with it, and the records, claims and checkpoints of the WAL then remove what is void.
+// Recovery of linked files. Their table acts as the oldest WAL file, and is never unlinked: an index rebuild starts from it, and the WAL's
+// records, claims and checkpoints then remove obsolete entries.
 
 // openLinked registers the linked files. If the index is empty, it fills it from the table first.
 func (r *replay) openLinked() error {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// How a start finds the records that compaction copied to sorted files. A sorted file is valid if a durable record in the WAL names it.
+// How recovery finds the records that compaction copied to sorted files. A sorted file is valid if a durable record in the WAL names it.
 //
 // If the index is there, it has most sorted files. Those that are missing in it are named by WAL files that are not sealed; applySorted
 // adds them when the replay reaches the record.

@@ -17,12 +17,12 @@ import (
 //     change a log, Log.touch makes the capture for the older file before that (capture). For all other logs takeCaptures makes it now.
 //  4. buildChange turns the captures into keys, and the index ingests them as a single sstable. After a crash the index has all of a
 //     file or nothing of it.
-//  5. The logs forget what the index has now, and those who wait for the seal go on.
+//  5. The logs forget what the index has now, and waiters are released.
 //
 // Invariants:
-//   - Files are sealed in order, one at a time. The index always is what the sealed files say, so it can be rebuilt from them. After
+//   - Files are sealed in order, one at a time. The index always reflects exactly the sealed files, so it can be rebuilt from them. After
 //     the start only the sealer's goroutine changes it; others give it a job (runJob), which runs between two seals.
-//   - What a file made void (truncated, below the start, deleted) is removed from the index when that file is sealed, not earlier.
+//   - Data that a file invalidated (truncated, below the start, deleted) is removed from the index when that file is sealed, not earlier.
 //     Until then readers must ignore what the index has at Log.sealed and above.
 //   - fileInfo.live of each file is the sum of its runs in the index. A file is unlinked when this is 0, so a sum that is too low would
 //     destroy records.

@@ -14,8 +14,8 @@ import (
 //	interval   written              written; each log is flushed after an interval
 //	never      written              written; the operating system decides when to flush, as with Kafka
 //
-// acks=0 is never answered. The code asks one question only: replication.Rules.Durable is set under always.
-// A topic has always with flush.messages=1, and interval with flush.ms; else it has the broker's log.flush.policy.
+// acks=0 gets no response. The code checks only replication.Rules.Durable, which is set for the policy "always". A topic uses "always" with
+// flush.messages=1, "interval" with flush.ms, and otherwise the broker's log.flush.policy.
 
 // FlushPolicy reads log.flush.policy. The engines must be opened with the same policy that the Manager has: the Manager answers an
 // append when the engine tells that it is flushed, which it does in time only under always.

@@ -1,14 +1,14 @@
 package partition
 
-// Consumers that read from a follower in their rack (KIP-392).
+// Fetch from follower (KIP-392).
 //
-//  1. A follower with replica.selector.class says in its fetches from which offset on it serves consumers (offerReads). So no consumer is sent
-//     to a node of an earlier release, or for records that only the object store has.
+//  1. A follower with replica.selector.class advertises in its fetches the first offset from which it serves consumers (offerReads). So no
+//     consumer is sent to a node of an earlier release, or for records that only the object store has.
 //  2. The leader answers a consumer from another rack with that follower's id, and without records (sendToFollower).
 //  3. The follower serves up to its own high watermark (readAtFollower). It usually learns of a new one with the next records, or within twice
 //     replica.fetch.wait.max.ms. While it has consumers, its fetches say which high watermark it knows, and the leader answers as soon as
 //     there is a higher one (KIP-1166). Partitions without such consumers don't pay for that extra round.
-//  4. A follower that falls behind or is cut off names the leader in turn. Clients would otherwise stay with it for minutes.
+//  4. A follower that falls behind or is cut off redirects consumers to the leader. Clients would otherwise stay with it for minutes.
 
 import (
 	"slices"

@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// Transactions of producers that have records in a coordinator's log: offsets that are committed in a transaction.
+// Transactional writes to a coordinator's log, used for transactional offset commits.
 
 // enter queues an input when the partition knows that its transaction is open. The transaction may end while the input is in the queue, so
 // the loop looks again. After an error done is not called.

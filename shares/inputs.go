@@ -8,7 +8,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, each with the answer that its Reply carries in Value. All refuse a partition that does not exist with UNKNOWN_TOPIC_OR_PARTITION.
+// Inputs of Machine.Step, and the responses returned in Reply.Value. All refuse a partition that does not exist with
+// UNKNOWN_TOPIC_OR_PARTITION.
 
 // Key is a partition in a share group.
 type Key struct {

@@ -12,8 +12,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Members of consumer groups (KIP-848), whose partitions the coordinator assigns. They do what Kafka's clients do: what is taken away from one is
-// committed and left before the coordinator hears of it, and one that is fenced has nothing any more.
+// Consumer group members (KIP-848). Like Kafka's clients, they commit and release revoked partitions before acknowledging the revocation,
+// and drop their assignment when fenced.
 
 const (
 	consumerSession = 6 * time.Second

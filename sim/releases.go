@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// The release before is modelled by what it registers: one level less of streambus.version. Its code is that of this release; compat-tests run
-// the real programs.
+// The previous release is modelled as a node that supports one level less of streambus.version. It runs this release's code; compat-tests
+// run the real binaries.
 
 func isOwnFeature(f controller.FeatureRange) bool { return f.Name == controller.StreambusVersion }
 

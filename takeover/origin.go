@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// The origin of a cluster is Kafka's metadata at the import. On the way back all nodes must have the same one, although their own copies of
+// The origin of a cluster is Kafka's metadata at the import. For a rollback, all nodes must have the same one, although their own copies of
 // Kafka's log may end at different offsets. So it is part of the cluster's metadata: a snapshot, as the only config of a resource that no
 // request can name. It has digests in place of the values of configs, and no secrets of users.
 

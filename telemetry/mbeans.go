@@ -10,10 +10,10 @@ import (
 	"github.com/streambus/streambus/partition"
 )
 
-// This file serves Kafka's MBeans for dashboards that were made for it, at /metrics?names=strimzi and ?names=confluent. Apache Kafka has its
-// metrics in JMX, and Prometheus' exporter names them by rules that an operator chooses. Strimzi's and Confluent's are the most used. What the
-// rules make of each MBean stands in the table of mbeans_table.go. Where StreamBus has no such part (pools of threads, queues), the nearest figure with the
-// same meaning for an operator is served, or nothing.
+// This file serves Kafka's MBeans for dashboards that were made for it, at /metrics?names=strimzi and ?names=confluent. Apache Kafka has
+// its metrics in JMX, and Prometheus' exporter names them by rules that an operator chooses. Strimzi's and Confluent's are the most used.
+// mbeans_table.go lists the resulting names. Where StreamBus has no such part (thread pools, queues), the nearest figure with the same
+// meaning for an operator is served, or nothing.
 
 // spelling is one of the two projects.
 type spelling int

@@ -8,7 +8,7 @@ import (
 )
 
 // This file reads MetricsData of OpenTelemetry's protocol (opentelemetry/proto/metrics/v1/metrics.proto). Clients of Kafka push gauges and
-// sums (KIP-714), so other kinds of metrics are passed over. Sums are totals, because clients are asked for these.
+// sums (KIP-714), so other kinds of metrics are skipped. Sums are cumulative, as the broker requests.
 
 // point is one number of a metric. Its bytes are those of the message.
 type point struct {

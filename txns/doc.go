@@ -7,15 +7,15 @@
 // know which node leads a partition.
 //
 // A transaction ends in two records. The first (PrepareCommit or PrepareAbort) is the decision: once it is committed the client is
-// answered, and whoever coordinates next sends the markers again. The second (CompleteCommit or CompleteAbort) follows when every
-// partition has its marker.
+// answered, and any later coordinator resends the markers. The second (CompleteCommit or CompleteAbort) follows when every partition has
+// its marker.
 //
 // Under version 1 a producer keeps its epoch from one transaction to the next. Under version 2 (KIP-890) each end of a transaction
 // raises the epoch, so that a late request can't be taken for one of the next transaction.
 //
-// It does what Kafka does, but for these: a request that comes while markers are missing waits a moment (Options.Patience) before it
-// is sent away with CONCURRENT_TRANSACTIONS; a partition that was deleted, or has a newer producer, needs no marker any more, where
-// Kafka keeps such a transaction in its Prepare state for ever.
+// It matches Kafka, with two exceptions. A request that arrives while markers are pending waits (Options.Patience) before it gets
+// CONCURRENT_TRANSACTIONS. A partition that was deleted or has a newer producer needs no marker, whereas Kafka leaves such a transaction in
+// its Prepare state forever.
 //
-// Read inputs.go for what can be asked and what is answered, then transaction.go for the states.
+// Read inputs.go for requests and responses, then transaction.go for the states.
 package txns

@@ -7,8 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Inputs of Machine.Step, each with the answer that its Reply carries in Value. A waiting request keeps its input, so nothing in it
-// may point into a buffer that is used again.
+// Inputs of Machine.Step, and the responses returned in Reply.Value. A waiting request keeps its input, so nothing in it may point into a
+// buffer that is used again.
 
 // NoProducerID stands where there is no producer id.
 const NoProducerID = -1

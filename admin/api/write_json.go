@@ -16,11 +16,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// The JSON of a message is what the command line prints with -o json, not what protobuf has:
-//   - Numbers of 64 bits are numbers up to 2^53, and only above that strings, because many programs would round them.
+// Messages are encoded like the CLI's -o json output, which differs from protobuf's JSON mapping:
+//   - 64-bit integers are JSON numbers up to 2^53 and strings above that, because many programs would round them.
 //   - Bytes are text. If they are not UTF-8 they are base64, and a field beside them names this encoding: keyEncoding beside key.
-//   - A field that is not set is left out; lists, maps and what is always known are there even if they are empty, 0 or false.
-//   - A PartitionList is its list.
+//   - Unset fields are omitted. Lists, maps and non-optional fields are written even if empty, 0 or false.
+//   - A PartitionList is encoded as a plain array.
 //   - In a list of floats null stands for a value that is not known (NaN).
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Kafka has no request for what nodes measure. So the node that a user asks makes the same call on the other nodes, in its own name. It has checked the
-// user's rights; the others trust it because it has the cluster's secret, and tell only what they have themselves.
+// The Kafka protocol has no request for node telemetry. The node that receives such a call authorizes the user, then repeats the call on
+// the other nodes under its own identity. They authenticate it as a cluster member, and return only local data.
 
 const (
 	nodeTime    = 5 * time.Second // for which a node waits for another one

@@ -20,9 +20,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Most searches find nothing in most records. A Kafka client makes garbage of every byte that it reads, and reads ahead on all processors: in a
-// broker's process that delays the broker's clients. So a search first skims: it fetches one answer at a time into one buffer, looks at the records
-// where they lie, and pauses. At the first record that matches, or at any error, the client reads the rest.
+// Most records do not match a search. A Kafka client allocates for every byte that it reads and prefetches on all processors, which would
+// delay the broker's clients. So a search first skims: it fetches one response at a time into a reused buffer, scans the records in place,
+// and pauses. At the first match or error, the regular client takes over.
 
 const (
 	fewestToSkim = 1000 // offsets of a partition

@@ -1,7 +1,7 @@
 package main
 
-// With -bucket the program stands for an object store on another machine. It speaks as much of S3 as uploads need, over TLS, and takes all bytes
-// off the socket, but keeps only small objects: the memory or the disk for the large ones would be those of the broker that is measured.
+// With -bucket, the program emulates a remote object store. It implements the S3 upload API over TLS and reads every byte, but stores only
+// small objects, so that it does not compete with the measured broker for memory or disk.
 
 import (
 	"bytes"

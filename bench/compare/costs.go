@@ -19,7 +19,7 @@ import (
 	"github.com/streambus/streambus/bench"
 )
 
-// The rows here say what a feature costs: the same load on StreamBus with it and without it.
+// Benchmarks of feature overhead: the same load with and without the feature.
 
 const (
 	withACLs       = "streambus-acls"

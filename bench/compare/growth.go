@@ -1,8 +1,7 @@
 package main
 
-// How costs grow. A cause is something that a broker can have many of. For 1, 10 and 100 times its unit, a new broker goes through the cause's steps, and each
-// step's time, CPU time and memory are noted. A cost that grows with the square of its cause is 100 times as high in the last column as in the one before; one
-// that grows as its cause does, 10 times.
+// Scalability benchmarks. A cause is a dimension of scale, such as the partition count. A new broker runs each cause's steps at 1x, 10x and
+// 100x, and elapsed time, CPU time and memory are recorded. Between columns, a linear cost grows 10-fold and a quadratic one 100-fold.
 
 import (
 	"bufio"

@@ -1,6 +1,6 @@
 package main
 
-// The rows here are about work in the background: what clients notice of it.
+// Benchmarks of the effect of background work on clients.
 
 import (
 	"cmp"

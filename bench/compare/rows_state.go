@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-// The rows here are about what a broker holds and writes, more than about how fast it is.
+// Benchmarks of a broker's resource use and write volume.
 
 const (
 	memoryAfter = "RssAnon after it"

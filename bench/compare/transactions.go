@@ -16,7 +16,7 @@ import (
 	"github.com/streambus/streambus/bench"
 )
 
-// Transactions are committed by Kafka's own Java client, whose waiting between two transactions is part of what an application gets.
+// The transaction benchmarks use Kafka's Java client, because its backoff between transactions affects real applications.
 
 //go:embed TransactionLoad.java
 var transactionLoad []byte

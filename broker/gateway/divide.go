@@ -1,6 +1,6 @@
 package gateway
 
-// Requests and answers name the same things by the same field names, so one pair of functions divides and joins all of them.
+// Requests and responses use the same field names, so one pair of functions splits and merges all of them.
 
 import (
 	"cmp"

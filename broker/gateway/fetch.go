@@ -1,12 +1,14 @@
 package gateway
 
-// A Fetch asks all leaders at once, and is answered as soon as one has enough. To wait for all would delay each record by max.wait.ms.
+// A Fetch is sent to all leaders in parallel, and completes as soon as one has enough data. Waiting for all would delay each record by
+// max.wait.ms.
 //
-//   - The questions to the other leaders stay open. The client's next Fetch most likely asks them the same, and takes their answers.
+//   - Requests to the other leaders stay in flight. The client's next Fetch usually repeats them, and reuses their responses.
 //   - A leader whose wait ends before the client's is asked again for the rest of the time.
-//   - An answer must name every partition. Those whose question is open get the offsets that their leader told last.
-//   - If a leader has told none lately, or its last question was in vain, it is first asked not to wait, and the Fetch waits for that
-//     answer. Otherwise a client that is slow, or always asks something else, would get records from the fastest leader only.
+//   - A response must list every partition. Those with a request in flight get the offsets that their leader last reported.
+//   - If a leader has reported none recently, or its last request was wasted, it first gets a request with no wait time, and the Fetch
+//     waits for that response. Otherwise a client that is slow, or always asks something else, would get records from the fastest leader
+//     only.
 //
 // Clients get no session, which the protocol allows.
 

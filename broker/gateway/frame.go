@@ -1,7 +1,7 @@
 package gateway
 
-// A gateway does not look at the records of a Fetch. Where it can, it leaves long ones in the kernel, in pipes, from the leader's socket to the
-// client's. To copy them out of the one and into the other costs more CPU than leader and consumer need together.
+// A gateway does not parse fetched records. Where possible, it splices large ones through kernel pipes from the leader's socket to the
+// client's. Copying them through user space costs more CPU than the leader and consumer use together.
 
 import (
 	"bufio"

@@ -1,7 +1,7 @@
 package gateway
 
-// A ShareFetch asks all leaders at once. When one has records, the others are told to answer now, and the client gets the answers of all. No
-// question stays open as in a Fetch: its records would be locked for a member that has not asked for them.
+// A ShareFetch is sent to all leaders in parallel. When one has records, the others are told to respond immediately, and the responses are
+// merged. Unlike in a Fetch, no request stays in flight: it would lock records that the member has not asked for.
 
 import (
 	"bytes"

@@ -1,10 +1,10 @@
 package gateway
 
-// A member of a share group has one session with the gateway, and the gateway has one for it with each leader, on a link of its own. When the
-// member's connection ends, so do the links, and the leaders give its records to others.
+// A share group member has one session with the gateway, which opens a session with each leader on a dedicated connection. These close with
+// the member's connection, and the leaders then release its records.
 //
-// A client may send ShareAcknowledge by another connection than ShareFetch, and so through another node. Therefore no one place sees all epochs
-// of a session: leaders do not check those of forwarded requests, and the gateway only refuses one that it has seen pass.
+// A client may send ShareAcknowledge on a different connection than ShareFetch, and so through another node. Therefore no one place sees
+// all epochs of a session: leaders do not check those of forwarded requests, and the gateway rejects only epochs that it knows to be stale.
 
 import (
 	"math"

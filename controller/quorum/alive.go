@@ -12,9 +12,8 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// This node takes a process for dead if its connection breaks and a new one is refused, because then no process listens on the port. A
-// paused process, a cut link or a machine without power does not refuse connections. For these the session timeout decides, and for the
-// leader of the quorum raft's timeouts.
+// Failure detection. A process is considered dead if its connection breaks and a reconnect is refused. A paused process, a network
+// partition or a power failure causes no refusal; those are detected by the session timeout or, for the quorum leader, by Raft's timeouts.
 
 // Limits of a probe, which finds out whether a process is dead. It tries several times, because a dying process closes its sockets one by
 // one.

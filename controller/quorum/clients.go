@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A node passes connections of its users on to the brokers of other nodes. They take the way of the cluster listener, because brokers believe
-// only nodes who somebody is. After the hellos the caller sends a text that says who it is, and from then on the connection speaks Kafka's
-// protocol. docs/format/hello.md has the bytes.
+// A node forwards client connections to other brokers through the cluster listener, because brokers accept a forwarded principal only from
+// a node. After the handshake, the caller sends the client's identity, and the connection then carries the Kafka protocol. See
+// docs/format/hello.md.
 
 // maxAboutClient limits the text about a client.
 const maxAboutClient = 4096

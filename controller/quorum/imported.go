@@ -8,10 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Founders that were imported from Apache Kafka each have their own copy of its metadata log, and some copies may be behind. The one that ends
-// last has everything that a majority had, so the cluster must begin with that one. A leader that finds no cluster yet asks all voters where
-// their copies end, and hands the leadership to a voter that is ahead of it. Nothing has to be sent or stored, and it does not matter who
-// crashes meanwhile.
+// After an import, each initial voter has its own copy of Kafka's metadata log, and some may lag. The most recent copy contains every
+// committed record, so the cluster must bootstrap from it. Before bootstrapping, a leader asks all voters for their log ends and transfers
+// leadership to any voter that is ahead. No metadata is transferred or stored for this, so it tolerates crashes.
 
 // KafkaEnd is where a copy of Kafka's metadata log ends.
 type KafkaEnd struct {

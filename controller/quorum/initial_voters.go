@@ -17,18 +17,17 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// How a new cluster gets its first members.
+// Cluster bootstrap.
 //
-// The configuration names them: by id and address (controller.quorum.voters), or by address alone
-// (controller.quorum.bootstrap.servers with this node's own address in it). A node whose raft directory is new asks all of them,
-// again and again, who they are. It writes the first configuration of raft only after one round in which every named node
-// answered that its directory is new too, that it was given the same list, and the same cluster id. All compute the same
-// configuration, so each may write it independently. No node founds a cluster with fewer nodes than its list has: two halves of
-// a list could otherwise become two clusters.
+// The configuration lists the initial voters: by id and address (controller.quorum.voters), or by address alone
+// (controller.quorum.bootstrap.servers with this node's own address in it). A node whose raft directory is new polls all of them for their
+// identity. It writes the first configuration of raft only after one round in which every named node answered that its directory is new
+// too, that it was given the same list, and the same cluster id. All compute the same configuration, so each may write it independently. No
+// node bootstraps a cluster with fewer nodes than its list has: two halves of a list could otherwise become two clusters.
 //
-// If any named node is in a quorum already, there is nothing to found. This node starts raft without members, votes for any
-// candidate, and asks to be added (join.go). That is the case of a node that was slower than the others, of one that crashed before
-// it had written the configuration, and of one whose disk was replaced.
+// If any named node is in a quorum already, the cluster exists. This node starts raft without members, votes for any candidate, and asks to
+// be added (join.go). That is the case of a node that was slower than the others, of one that crashed before it had written the
+// configuration, and of one whose disk was replaced.
 
 const (
 	probeInterval        = 100 * time.Millisecond // between two rounds of questions

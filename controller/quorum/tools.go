@@ -12,7 +12,8 @@ import (
 	"github.com/streambus/streambus/security/nodes"
 )
 
-// Kafka's tools with --bootstrap-controller (KIP-919) call the cluster listener, too. Their first bytes tell them from nodes.
+// Kafka's tools with --bootstrap-controller (KIP-919) call the cluster listener, too. The first bytes of a connection distinguish them from
+// nodes.
 
 const tlsRecord = 0x16
 

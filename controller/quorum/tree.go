@@ -1,17 +1,18 @@
 package quorum
 
-// Followers of events: brokers that are no members of raft.
+// Metadata followers: brokers that are not Raft members.
 //
 // Raft's leader sends its log to each member, so only the voters and a few standbys are members. A broker that joins later is told to follow
 // instead (mustFollow). It gets the committed batches from a source, which is a member or another follower, and passes them on to its own
 // followers: tree_follow.go receives, tree_serve.go sends. It stores no metadata, and fetches a snapshot at each start. Its commands and
 // heartbeats go straight to the active controller.
 //
-// Nobody assigns the sources. Each follower computes its own from the members and the registered brokers (sourcesOf). If that one fails, it
-// follows a member until the source is back. Any source is safe: only committed batches are sent, and each counts only on the one before it.
+// Sources are not assigned centrally. Each follower computes its own from the members and the registered brokers (sourcesOf). If that one
+// fails, it follows a member until the source is back. Any source is safe: only committed batches are sent, and each applies only on top of
+// its predecessor.
 //
-// Raft runs on a follower, too, but without members. So a follower can get a vote while it runs: the leader adds it, and once it finds itself
-// in raft's log, it stops following. The batches that it then gets twice are ignored, as they don't rest on its last one.
+// Raft runs on a follower, too, but without members. So a follower can become a voter while it runs: the leader adds it, and once it finds
+// itself in raft's log, it stops following. The batches that it then gets twice are ignored, as their base is not its last batch.
 
 import (
 	"slices"

@@ -16,8 +16,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Voters that come and go by request (KIP-853). A voter that is removed stays a member that follows the log, because its broker needs the
-// metadata. Raft's configuration remembers that it has no vote: see addMember.
+// Adding and removing voters (KIP-853). A removed voter remains an observer, because its broker needs the metadata. The Raft configuration
+// records it as a non-voter: see addMember.
 
 // controllersCanBeRemovedAt is the level of metadata.version that has Kafka's record for it.
 const controllersCanBeRemovedAt = 33

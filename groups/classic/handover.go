@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A group may become a consumer group while it has members, and a classic one again (KIP-848).
+// Online migration between the classic and consumer group protocols (KIP-848).
 
 // Member is a member as the other kind of group takes it over.
 type Member struct {

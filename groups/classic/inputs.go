@@ -2,8 +2,8 @@ package classic
 
 import "time"
 
-// Requests of members, and their answers. The caller chooses times and new ids. If Kafka's response has fields beside the error, the
-// answer has an Err; else the error is in Reply.Err.
+// Member requests and their responses. The caller supplies times and new ids. A response has its own Err if Kafka's has other fields
+// besides the error; otherwise the error is in Reply.Err.
 
 // JoinGroup asks to become or stay a member of a classic group (key 11). Answered with JoinGroupAnswer, often by a later
 // step: that of the last member that joins, or of a timer.

@@ -5,7 +5,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What package groups asks of every kind of group, beside Replay, TimerFired and Subscribes.
+// The methods that package groups requires of every group type, other than Replay, TimerFired and Subscribes.
 
 // Type is the type as ListGroups has it.
 func (g *membership) Type() string { return "classic" }

@@ -9,7 +9,7 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// What is in this file is for tests that drive groups.
+// Invariant checks and helpers for tests.
 
 // Check returns what is wrong in what the group knows, and tells each timer that it waits for.
 func (g *Group) Check(timer func(key string, at time.Time)) error {

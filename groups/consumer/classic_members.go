@@ -14,8 +14,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Members of the classic protocol in a consumer group. To them their epoch is the group's generation. They make no assignments: JoinGroup is answered at
-// once, SyncGroup with what the coordinator gives them, and Heartbeat tells them to join again when they have something to give up or to get.
+// Classic protocol members in a consumer group. They see their member epoch as the generation, and compute no assignments. JoinGroup
+// returns immediately, SyncGroup returns the coordinator's assignment, and Heartbeat triggers a rejoin when partitions must be revoked or
+// assigned.
 
 // consumerProtocol is the protocol type of consumers.
 const consumerProtocol = "consumer"

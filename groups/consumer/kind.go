@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What package groups asks of every kind of group, beside TimerFired.
+// The methods that package groups requires of every group type, other than TimerFired.
 
 // Type is the type as ListGroups has it.
 func (g *membership) Type() string { return "consumer" }

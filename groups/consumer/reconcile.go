@@ -8,13 +8,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A member gets from what it has to its target in steps, one with each heartbeat that finds something to do. Kafka: CurrentAssignmentBuilder.
+// Reconciliation moves a member towards its target assignment, one step per heartbeat, like Kafka's CurrentAssignmentBuilder.
 //
 //	stable      it has its target's partitions, and the target's epoch
-//	unrevoked   it still has partitions that it must give up. Until it says that it has none of them, it keeps its epoch
+//	unrevoked   it still has partitions that it must revoke. Until it confirms the revocation, it keeps its epoch
 //	unreleased  it has the target's epoch, but others still have some of its partitions
 //
-// So a partition never has two members: it is given away only when its owner has said that it does not have it any more, or was removed.
+// A partition therefore never has two owners: it is reassigned only after its owner has revoked it or been removed.
 
 // isReconciledTo tells whether the member has all that the target of an epoch gives it.
 func (x *current) isReconciledTo(epoch int32) bool { return x.state == stable && x.epoch == epoch }

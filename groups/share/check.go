@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What is in this file is for tests that drive groups.
+// Invariant checks and helpers for tests.
 
 // Check returns what is wrong in what the group knows, and tells each timer that it waits for.
 func (g *Group) Check(timer func(key string, at time.Time)) error {

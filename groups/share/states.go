@@ -11,9 +11,9 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// A partition is ready for members when its share coordinator has stored where the group begins in it. initialize sends the messages for all partitions of
-// subscribed topics that are not; initialized takes note of the answers. What is under way is known to this node alone: the next coordinator sends all of
-// it again, which changes nothing for a partition that nobody has used.
+// A partition can be assigned once its share coordinator has stored the group's start offset. initialize sends requests for the
+// uninitialized partitions of subscribed topics, and initialized records the responses. In-flight requests are not persisted: the next
+// coordinator resends them, which is harmless for an unused partition.
 
 const (
 	// firstRetry is the pause after a first refusal. A share coordinator may just be about to load.

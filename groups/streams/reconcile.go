@@ -7,10 +7,10 @@ import (
 	"github.com/streambus/streambus/internal/machine"
 )
 
-// A member gets from what it runs to its target in steps, one with each heartbeat that finds something to do. Kafka: CurrentAssignmentBuilder.
+// Reconciliation moves a member towards its target assignment, one step per heartbeat, like Kafka's CurrentAssignmentBuilder.
 //
 //	stable      it has its target's tasks, and the target's epoch
-//	unrevoked   it still runs tasks that it must give up. Until it says that it runs none of them, it keeps its epoch
+//	unrevoked   it still runs tasks that it must revoke. Until it confirms the revocation, it keeps its epoch
 //	unreleased  it has the target's epoch, but others still run some of its tasks
 //
 // So an active task never has two members, and no process has two copies of a task's state. Where a member has a standby task that is to be active, or the other

@@ -1,11 +1,11 @@
 package env
 
-// A busy broker touches a little of each of its partitions in turn, and much of its time goes to looking up the addresses of pages, most of all
-// in a virtual machine. With the heap in pages of 2 MiB, replicating 1,000 partitions takes a tenth less CPU.
+// A busy broker touches a little of each of its partitions in turn, and much of its time goes to TLB misses, especially in a virtual
+// machine. With the heap in pages of 2 MiB, replicating 1,000 partitions takes a tenth less CPU.
 //
-// Some systems give every program such pages. Where the administrator has chosen that programs must ask (madvise), this asks, but only for
-// memory that is mostly in use, and only while the process is busy. So an idle broker stays small. And it asks for pages to be joined now
-// (MADV_COLLAPSE), not for huge ones from now on: then each thread that touches new memory could have to wait until the kernel has found one.
+// If transparent huge pages are set to madvise, they are requested only for densely used memory and only under load, so an idle broker
+// stays small. MADV_COLLAPSE is used instead of MADV_HUGEPAGE, which could stall any thread on a page fault while the kernel finds a huge
+// page.
 
 import (
 	"context"

@@ -17,7 +17,7 @@ import (
 	"unicode/utf16"
 )
 
-// Encryption with a password, as stores and encrypted keys have it. There are three families:
+// Password-based encryption of key stores and private keys. There are three families:
 //
 //	PBES2          RFC 8018, 6.2: what openssl and keytool write today
 //	PKCS #12's     RFC 7292, appendix B: keytool before JDK 16, `openssl pkcs8 -v1 PBE-SHA1-3DES`

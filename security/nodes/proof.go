@@ -14,8 +14,8 @@ import (
 //	caller   a proof (32) for each secret that it knows
 //	called   a proof (32) for the first secret that both know
 //
-// A proof is the HMAC-SHA256, under the secret's key, of the role of who proves, both node ids, both nonces, and the binding of the connection.
-// The caller proves first: so nobody gets anything by calling nodes, from which a weak secret could be guessed.
+// A proof is the HMAC-SHA256, under the secret's key, of the prover's role, both node ids, both nonces, and the channel binding. The caller
+// proves first, so connecting to a node yields no material for guessing a weak secret offline.
 
 const (
 	nonceBytes = 32

@@ -1,8 +1,9 @@
-// Package tracing sends spans, and the metrics that clients push, to an OTLP endpoint over HTTP, as OpenTelemetry's exporters do, and is set by the same variables of the environment
-// (settings.go). It is small because it has one job: OpenTelemetry's own SDK would add 8 MB to the binary, and gRPC.
+// Package tracing sends spans, and the metrics that clients push, to an OTLP endpoint over HTTP, as OpenTelemetry's exporters do, and is
+// configured by the same environment variables (settings.go). It is small because it has one job: OpenTelemetry's own SDK would add 8 MB to
+// the binary, and gRPC.
 //
-// Nobody waits for the endpoint. Exporter.Add encodes spans into a queue; if that is full, or the endpoint does not take them, they are dropped and
-// counted. Package telemetry makes the spans from the times of requests. encode.go has the format.
+// Exporting never blocks. Exporter.Add encodes spans into a queue; if that is full, or the endpoint does not take them, they are dropped
+// and counted. Package telemetry makes the spans from the times of requests. encode.go has the format.
 package tracing
 
 import (

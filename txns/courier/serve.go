@@ -14,7 +14,7 @@ import (
 	"github.com/streambus/streambus/txns"
 )
 
-// The answering side: what other nodes and admin clients ask of this one.
+// The server side: handles requests from other nodes and admin clients.
 
 // WriteMarkers writes the markers of a WriteTxnMarkers request to the partitions that this node leads. done is called once, when all are
 // committed or have failed, perhaps before WriteMarkers returns. WriteMarkers may block while the storage engine is behind.
