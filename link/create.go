@@ -160,7 +160,7 @@ func (s *source) requestPairing(ctx context.Context, r *request, first bool) err
 func (s *Service) pair(ctx context.Context, r *request) (any, error) {
 	old := s.Quorum.Image().Link(r.Name)
 	if old != nil && (old.Peer != r.Caller || !r.Force && old.State != controller.LinkLeading) {
-		return nil, fmt.Errorf("link %s exists here, with cluster %s, and is %s", old.Name, old.Peer, old.State)
+		return nil, fmt.Errorf("link %s exists here already (peer cluster %s, state %s)", old.Name, old.Peer, old.State)
 	}
 	src, err := s.reach(ctx, r, old)
 	if err != nil {

@@ -70,15 +70,15 @@ func parseLogID(text string) (id tp, ok bool) {
 func (d *Directory) BeginMove(id kafkaproto.TopicPartition) error {
 	dir := filepath.Join(d.path, movesDir)
 	if err := d.env.FS.MkdirAll(dir); err != nil {
-		return fmt.Errorf("record a replica move: %w", err)
+		return fmt.Errorf("cannot persist a replica move: %w", err)
 	}
 	f, err := d.env.FS.Create(d.movePath(id, MoveFuture))
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("record a replica move: %w", err)
+		return fmt.Errorf("cannot persist a replica move: %w", err)
 	}
 	if err == nil {
 		if err := f.Close(); err != nil {
-			return fmt.Errorf("record a replica move: %w", err)
+			return fmt.Errorf("cannot persist a replica move: %w", err)
 		}
 	}
 	return errors.Join(d.env.FS.SyncDir(dir), d.env.FS.SyncDir(d.path))
@@ -88,10 +88,10 @@ func (d *Directory) BeginMove(id kafkaproto.TopicPartition) error {
 // If the error wraps ErrFailed, the next start may find either of them valid, so nothing may be appended to either until then.
 func (d *Directory) TakeOver(id kafkaproto.TopicPartition) error {
 	if err := d.env.FS.Rename(d.movePath(id, MoveFuture), d.movePath(id, MoveTaken)); err != nil {
-		return fmt.Errorf("record the completed replica move: %w", err)
+		return fmt.Errorf("cannot persist the completed replica move: %w", err)
 	}
 	if err := d.env.FS.SyncDir(filepath.Join(d.path, movesDir)); err != nil {
-		return fmt.Errorf("%w: record the completed replica move: %w", ErrFailed, err)
+		return fmt.Errorf("%w: cannot persist the completed replica move: %w", ErrFailed, err)
 	}
 	return nil
 }

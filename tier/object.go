@@ -133,7 +133,7 @@ func (f *Footer) size() int {
 func (f *Footer) Encode() ([]byte, error) {
 	size := f.size()
 	if size > LongestFooter {
-		return nil, fmt.Errorf("%w: the footer would have %d bytes, for %d aborted transactions and %d producers; the maximum is %d", ErrTooLarge, size, len(f.Aborted), len(f.Producers), LongestFooter)
+		return nil, fmt.Errorf("%w: a footer of %d bytes (%d aborted transactions, %d producers) exceeds the maximum of %d bytes", ErrTooLarge, size, len(f.Aborted), len(f.Producers), LongestFooter)
 	}
 	w := begin(footerMagic, size)
 	putInt(w, f.First)

@@ -165,9 +165,9 @@ it becomes the standby and moves its unreplicated records to TOPIC.lost.`,
 
 func newLinkDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:     "delete NAME",
-		Short:   "Delete a link and its credentials",
-		Long:    `After a switch or a promotion, the topics are kept. Deleting a link that is still mirroring requires --delete-mirrors.
+		Use:   "delete NAME",
+		Short: "Delete a link and its credentials",
+		Long: `After a switch or a promotion, the topics are kept. Deleting a link that is still mirroring requires --delete-mirrors.
 The other cluster is not changed.`,
 		Example: `  streambus link delete old`,
 	}

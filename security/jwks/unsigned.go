@@ -23,7 +23,7 @@ type Unsigned struct {
 func (u *Unsigned) CheckToken(now time.Time, token string) (user string, expires time.Time, err error) {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 || parts[2] != "" {
-		return "", time.Time{}, errors.New("not an unsigned JWT")
+		return "", time.Time{}, errors.New("malformed token: expected an unsigned JWT")
 	}
 	header, err := base64.RawURLEncoding.DecodeString(parts[0])
 	var algorithm struct{ Alg string }
