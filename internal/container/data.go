@@ -104,6 +104,13 @@ func (t *translation) checkDataDirs(cfg *config.Config) error {
 
 // rejectUnusedVolume fails if there is a persistent data volume. dir is the data directory, which is on none.
 func (t *translation) rejectUnusedVolume(dir string) error {
+	if path := t.get("metadata.log.dir"); mountOf(t.mounts, path).persistent {
+		advice := "set KAFKA_LOG_DIRS=" + path
+		if formatted(dir) {
+			advice = "move the existing data to the volume, and " + advice
+		}
+		return fmt.Errorf("metadata.log.dir has no effect, so the metadata in %s would be lost with the container: %s", dir, advice)
+	}
 	for _, l := range t.locations() {
 		for _, m := range t.mounts {
 			if !m.persistent || !within(m.path, l.root) || !within(l.dir, m.path) {

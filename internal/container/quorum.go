@@ -28,19 +28,37 @@ func (t *translation) standalone() bool {
 	return t.get(votersKey) == "" && t.get("controller.quorum.bootstrap.servers") == ""
 }
 
-// checkZooKeeper rejects a broker that relies on ZooKeeper to find other brokers. A container sees only its own settings, so this is a
-// heuristic; config.Load warns about every zookeeper.connect.
-func (t *translation) checkZooKeeper() error {
-	if t.get("zookeeper.connect") == "" || !t.standalone() {
+// checkQuorum rejects a broker that relies on ZooKeeper to find other brokers, and warns about a KRaft node that lacks its voters. A
+// container sees only its own settings, so this is a heuristic; config.Load warns about every zookeeper.connect.
+func (t *translation) checkQuorum() error {
+	evidence := t.evidenceOfOtherBrokers()
+	if evidence == "" || !t.standalone() {
 		return nil
 	}
-	if evidence := t.evidenceOfOtherBrokers(); evidence != "" {
-		return fmt.Errorf("%s indicates several brokers, but ZooKeeper is not used, so each would be a separate cluster: "+
-			"set KAFKA_CONTROLLER_QUORUM_VOTERS (%s) on all of them to their ids and hosts with an unused port, "+
-			"such as 1@kafka1:9099,2@kafka2:9099,3@kafka3:9099. If this is the only broker, remove zookeeper.connect", evidence, votersKey)
+	if t.get("zookeeper.connect") == "" {
+		if t.get("process.roles") != "" {
+			t.warn(votersKey, "unset, so this node bootstraps its own cluster, although "+evidence+" indicates several brokers")
+		}
+		return nil
 	}
-	return nil
+	secret := ""
+	if t.securesClients() && t.get("cluster.secret.file") == "" {
+		secret = " Unless they log in to each other with a SASL password, also set KAFKA_CLUSTER_SECRET_FILE on all of them " +
+			"to a file with the same secret (openssl rand -hex 32)."
+	}
+	return fmt.Errorf("%s indicates several brokers, but ZooKeeper is not used, so each would be a separate cluster: "+
+		"set KAFKA_CONTROLLER_QUORUM_VOTERS (%s) on all of them to their ids and hosts with an unused port, "+
+		"such as 1@kafka1:9099,2@kafka2:9099,3@kafka3:9099.%s If this is the only broker, remove zookeeper.connect", evidence, votersKey, secret)
 }
+
+// securesClients estimates whether the node authenticates or authorizes clients. It reads raw text, because the configuration may be invalid.
+func (t *translation) securesClients() bool {
+	protocols := strings.ToUpper(t.get("listeners") + t.get("listener.security.protocol.map"))
+	return t.get("authorizer.class.name") != "" || strings.Contains(protocols, "SASL_") || strings.EqualFold(t.get("ssl.client.auth"), "required")
+}
+
+// laterHost matches a listener on a host such as kafka2 or broker-03, and captures the name and the number.
+var laterHost = regexp.MustCompile(`(?i)://((?:kafka|broker)[a-z_-]*0?([2-9]))[.:]`)
 
 // numberedHost matches a listener on a host such as kafka2 or broker-1.example.com.
 var numberedHost = regexp.MustCompile(`://[A-Za-z][A-Za-z_-]*0?[1-9][.:]`)
@@ -53,10 +71,20 @@ func (t *translation) evidenceOfOtherBrokers() string {
 		}
 	}
 	// Brokers are numbered from 0, 1, 101 or 1001, so 2, 102 and 1002 are rarely the first.
-	id, _ := strconv.Atoi(t.get("broker.id"))
 	looksSingle := t.get(offsetsFactor) == "1" && !numberedHost.MatchString(t.get("advertised.listeners"))
-	if id%100 >= 2 && id%100 <= 9 && !looksSingle {
-		return "broker.id=" + t.get("broker.id")
+	for _, key := range []string{"broker.id", "node.id"} {
+		if id, _ := strconv.Atoi(t.get(key)); id%100 >= 2 && id%100 <= 9 && !looksSingle {
+			return key + "=" + t.get(key)
+		}
+	}
+	// kafka2 with only zookeeper2, or with a chroot such as /kafka2, is a second cluster.
+	if m := laterHost.FindStringSubmatch(t.get("advertised.listeners")); m != nil {
+		servers, chroot, _ := strings.Cut(t.get("zookeeper.connect"), "/")
+		host, _, _ := strings.Cut(servers, ":")
+		ownZooKeeper := !strings.Contains(servers, ",") && strings.HasSuffix(host, m[2])
+		if !ownZooKeeper && !strings.HasSuffix(chroot, m[2]) {
+			return "the advertised host " + m[1]
+		}
 	}
 	return ""
 }

@@ -2,6 +2,7 @@ package container
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -54,6 +55,15 @@ func (t *translation) checkPlaintext(clients []config.Listener) error {
 		return errors.New("KAFKA_CLIENT_USERS has no effect, because no listener uses SASL: " + advice)
 	case unusedUsers:
 		t.warn("KAFKA_CLIENT_USERS", "it has no effect: no listener has SASL")
+	}
+	return nil
+}
+
+// checkJAASFile rejects a missing JAAS file in KAFKA_OPTS. Compose files for Bitnami's image may name one that they do not mount.
+func (t *translation) checkJAASFile() error {
+	const key = "sasl.jaas.file"
+	if v := t.variables[key]; v.Name == "KAFKA_OPTS" && v.Value != "" && v.Value == t.get(key) && missing(v.Value) {
+		return fmt.Errorf("KAFKA_OPTS: the JAAS file %s does not exist: mount it, or remove -Djava.security.auth.login.config from KAFKA_OPTS", v.Value)
 	}
 	return nil
 }

@@ -68,24 +68,27 @@ func Translate(sources config.Sources, layout Layout, mountInfo string) (Plan, e
 	}
 	for _, step := range []func() error{
 		t.rejectInitScripts, t.readServerProperties, t.readSecretVariables, t.runCommands, t.readVariables,
-		t.deriveListeners, t.deriveVoters, t.parseTopics, t.checkZooKeeper, t.chooseDataDir, t.readSecretsDir,
+		t.deriveListeners, t.deriveVoters, t.chooseDataDir,
 	} {
 		if err := step(); err != nil {
 			return Plan{}, err
 		}
 	}
-	// The remaining steps need parsed listeners.
-	cfg, _, err := config.Load(t.sources())
-	if err != nil {
+	// These steps are independent, so one start reports the changes that all of them need.
+	if err := errors.Join(t.checkQuorum(), t.parseTopics(), t.checkJAASFile(), t.readSecretsDir(), t.applyParsed()); err != nil {
 		return Plan{}, err
-	}
-	for _, step := range []func(*config.Config) error{t.deriveClusterListener, t.checkDataDirs, t.secureListeners} {
-		if err := step(cfg); err != nil {
-			return Plan{}, err
-		}
 	}
 	t.Sources = t.sources()
 	return t.Plan, nil
+}
+
+// applyParsed runs the steps that need parsed properties.
+func (t *translation) applyParsed() error {
+	cfg, _, err := config.Load(t.sources())
+	if err != nil {
+		return err
+	}
+	return errors.Join(t.deriveClusterListener(cfg), t.checkDataDirs(cfg), t.secureListeners(cfg))
 }
 
 func pairs(list []string) map[string]string {

@@ -141,12 +141,29 @@ func TestQuorum(t *testing.T) {
 		"second broker":           {env: zk + "KAFKA_CFG_BROKER_ID=102", err: advice},
 		"numbered host":           {env: unreplicated + " | KAFKA_ADVERTISED_HOST_NAME=kafka-2", err: advice},
 		"replication":             {env: zk + "KAFKA_DEFAULT_REPLICATION_FACTOR=3", err: advice},
+		"node id":                 {env: zk + "KAFKA_NODE_ID=2", err: advice},
+		"broker 1 on kafka2":      {env: zk + "KAFKA_BROKER_ID=1 | KAFKA_ADVERTISED_HOST_NAME=kafka2", err: advice},
+		"generated id":            {env: zk + "KAFKA_ADVERTISED_HOST_NAME=broker-03", err: advice},
+		"single broker on kafka1": {env: zk + "KAFKA_ADVERTISED_HOST_NAME=kafka1"},
+		"second ZooKeeper":        {env: "KAFKA_ZOOKEEPER_CONNECT=z2:2181 | KAFKA_ADVERTISED_HOST_NAME=kafka2"},
+		"second chroot":           {env: "KAFKA_ZOOKEEPER_CONNECT=z:2181/c2 | KAFKA_ADVERTISED_HOST_NAME=kafka2"},
+		"KRaft without voters":    {env: "KAFKA_PROCESS_ROLES=broker,controller | KAFKA_NODE_ID=2", warning: "bootstraps its own cluster"},
 		"voter":                   {env: voters + "KAFKA_BROKER_ID=2", want: properties{"cluster.listener": "0.0.0.0:8", "cluster.advertised.listener": "b:8"}},
 		"not a voter":             {env: voters + "KAFKA_BROKER_ID=3", want: properties{"process.roles": "broker"}},
 		"initial controllers": {
 			env:  "KAFKA_CFG_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 | KAFKA_INITIAL_CONTROLLERS=1@a:2:aaaaaaaaaaaaaaaaaaaa-_,2@b:2:bbbbbbbbbbbbbbbbbbbbbb",
 			want: properties{votersKey: "1@a:2,2@b:2", "cluster.listener": ":2"},
 		},
+	})
+}
+
+func TestOneStartNamesAllChanges(t *testing.T) {
+	const env = "KAFKA_ZOOKEEPER_CONNECT=z | KAFKA_BROKER_ID=2 | KAFKA_AUTHORIZER_CLASS_NAME=x | KAFKA_OPTS=-Djava.security.auth.login.config=~/jaas"
+	run(t, map[string]scenario{
+		"voters":     {env: env, err: "set KAFKA_CONTROLLER_QUORUM_VOTERS"},
+		"secret":     {env: env, err: "also set KAFKA_CLUSTER_SECRET_FILE"},
+		"authorizer": {env: env, err: "StandardAuthorizer"},
+		"JAAS file":  {env: env, err: "~/jaas does not exist: mount it, or remove"},
 	})
 }
 
@@ -166,6 +183,7 @@ func TestDataDirectory(t *testing.T) {
 		"explicit on another volume": {env: "KAFKA_LOG_DIR=~/x/y", volumes: "/x /bitnami", want: in("/x/y")},
 		"existing data decides":      {volumes: "/bitnami " + standard, files: properties{standard + meta: ""}, want: in(standard)},
 		"bypassed volume":            {env: "KAFKA_LOG_DIRS=~/x", volumes: standard, err: "set KAFKA_LOG_DIRS=~" + standard},
+		"metadata volume only":       {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m", err: "set KAFKA_LOG_DIRS=~/m"},
 		"hidden volume":              {volumes: "/var/lib/kafka", err: "mount the volume at ~" + standard},
 		"data outside the volume":    {volumes: "/bitnami", files: properties{standard + meta: ""}, err: "move the existing data"},
 		"data in two places":         {volumes: "/bitnami", files: properties{standard + meta: "", bitnami + meta: ""}, err: "each contain data"},
