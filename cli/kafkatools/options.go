@@ -23,6 +23,13 @@ type option struct {
 	with     []string // the actions or subcommands that it applies to; nil: all
 }
 
+// removedOptions has the advice for options of ZooKeeper-based Kafka. It follows Kafka's own message.
+var removedOptions = map[string]string{
+	"zookeeper": ": replace it with --bootstrap-server HOST:PORT of a running broker. To create SCRAM users before the first start, " +
+		"use kafka-storage format --add-scram, or KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS in a container",
+	"authorizer-properties": ": replace it with --bootstrap-server HOST:PORT of a running broker",
+}
+
 // given are the options of a command line.
 type given struct {
 	values   map[string][]string // nil values of options that were given without any
@@ -51,7 +58,7 @@ func parse(options []option, args []string) (*given, error) {
 			value, attached = arg[2:], true
 		}
 		if k < 0 {
-			return nil, optionError{javaError{"joptsimple.UnrecognizedOptionException", name + " is not a recognized option"}}
+			return nil, optionError{javaError{"joptsimple.UnrecognizedOptionException", name + " is not a recognized option" + removedOptions[name]}}
 		}
 		o := options[k]
 		name = o.name

@@ -23,3 +23,11 @@ func TestEveryToolIsLinkedAndDocumented(t *testing.T) {
 		}
 	}
 }
+
+func TestZooKeeperOptionsNameTheirReplacement(t *testing.T) {
+	for tool, option := range map[string]string{"kafka-configs": "--zookeeper", "kafka-topics": "--zookeeper", "kafka-acls": "--authorizer-properties"} {
+		if code, _, stderr := run(t, nil, tool, option, "127.0.0.1:1"); code != 1 || !strings.Contains(stderr, "replace it with --bootstrap-server") {
+			t.Errorf("%s: exit code %d: %s", tool, code, stderr)
+		}
+	}
+}
