@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
@@ -75,9 +76,28 @@ func checkScale(ctx context.Context, target cli.Target, deployed, wanted kube.Si
 	}
 	var errs []error
 	for _, n := range cluster.Nodes {
-		if int(n.ID) >= wanted.Nodes && int(n.ID) < deployed.Nodes && n.Replicas > 0 {
-			errs = append(errs, fmt.Errorf("node %d still hosts %d replicas: run `streambus cluster drain %d` before scaling down", n.ID, n.Replicas, n.ID))
+		if int(n.ID) < wanted.Nodes || int(n.ID) >= deployed.Nodes {
+			continue
+		}
+		if n.Replicas == 0 && n.State == "up" {
+			if n.Replicas, err = storedReplicas(ctx, target, n.ID); err != nil {
+				return fmt.Errorf("cannot verify that node %d is drained: %w", n.ID, err)
+			}
+		}
+		if n.Replicas > 0 {
+			errs = append(errs, fmt.Errorf("node %d still hosts %d replicas: run `streambus cluster drain %d` as a super user before scaling down", n.ID, n.Replicas, n.ID))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// storedReplicas counts the replicas in a broker's log directories. Unlike Metadata, this includes topics that ACLs hide from the caller.
+func storedReplicas(ctx context.Context, target cli.Target, broker int32) (int, error) {
+	client, err := target.Connect(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	dirs, err := kadm.NewClient(client).DescribeBrokerLogDirs(ctx, broker, nil)
+	return len(dirs.SortedPartitions()), err
 }
