@@ -1,4 +1,6 @@
 {{- define "streambus.name" -}}
+{{- /* Checked here, because Helm renders other templates before streambus.validate. */}}
+{{- if not .Values.preflight }}{{ fail "the chart's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
 {{- if contains "streambus" .Release.Name }}{{ .Release.Name | trunc 50 | trimSuffix "-" }}{{ else }}{{ .Release.Name | trunc 40 | trimSuffix "-" }}-streambus{{ end }}
 {{- end }}
 

@@ -16,6 +16,24 @@
 {{- fail "set external.brokers.host: the certificate cannot list the IP addresses of Kubernetes nodes" }}
 {{- end }}
 {{- end }}
+{{- $types := list $v.service.type $v.admin.service.type }}
+{{- range $key, $defaultPort := dict "gateway" 9094 "brokers" 9095 }}
+{{- with get $v.external $key }}{{ if .enabled }}
+{{- $types = append $types .type }}
+{{- if and (eq .type "NodePort") (eq (int .port) $defaultPort) }}
+{{- fail (printf "set external.%s.port to a node port, usually from 30000 to 32767" $key) }}
+{{- end }}
+{{- end }}{{ end }}
+{{- end }}
+{{- if and $v.external.loadBalancerSourceRanges (has "NodePort" $types) }}
+{{- fail "external.loadBalancerSourceRanges cannot restrict a NodePort Service: use the type LoadBalancer, or a firewall instead" }}
+{{- end }}
+{{- if and $v.tls.certManager.issuerRef (not (include "streambus.tlsSecret" .)) }}
+{{- fail "tls.certManager.issuerRef needs tls.certManager.enabled=true" }}
+{{- end }}
+{{- if and (or $v.networkPolicy.clients $v.networkPolicy.admin) (not $v.networkPolicy.enabled) }}
+{{- fail "networkPolicy.clients and networkPolicy.admin need networkPolicy.enabled=true" }}
+{{- end }}
 {{- if and (or $v.tieredStorage.enabled $v.backup.enabled) (not (or $v.objectStore.url (hasKey $v.config "remote.log.storage.url"))) }}
 {{- fail "tiered storage and backup need objectStore.url" }}
 {{- end }}

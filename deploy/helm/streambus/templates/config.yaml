@@ -57,6 +57,10 @@ data:
     backup.key.file=/etc/streambus/backup/key
     {{- end }}
     {{- range $key, $value := .Values.config }}
+    {{- if and (eq $key "config.providers") $.Values.sasl.secretName }}
+    {{- /* cluster.scram.users needs the chart's provider. */}}
+    {{- $value = printf "directory,%v" $value | nospace | splitList "," | compact | uniq | join "," }}
+    {{- end }}
     {{ $key }}={{ include "streambus.value" $value | replace "\r" "\\r" | replace "\n" "\\n" }}
     {{- end }}
   # Settings that depend on the pod's ordinal or machine.

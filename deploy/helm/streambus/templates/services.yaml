@@ -27,6 +27,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if and (eq .Values.service.type "LoadBalancer") .Values.external.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson .Values.external.loadBalancerSourceRanges }}
+  {{- end }}
   selector: {{- include "streambus.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
