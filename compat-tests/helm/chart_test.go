@@ -223,6 +223,11 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		"rack: {enabled: true}":                                                     "serviceAccount",
 		"topics: [{name: t, replicationFactor: 4}]":                                 "replicationFactor",
 		"acls: [{principal: a, resource: cluster, operations: [all]}]":              "authorizer",
+		"networkPolicy: {admin: [{podSelector: {}}]}":                               "networkPolicy.enabled",
+		"tls: {certManager: {issuerRef: {name: ca}}}":                               "certManager.enabled",
+
+		"external: {allowUnauthenticated: true, brokers: {enabled: true, type: NodePort}}": "external.brokers.port",
+		"{service: {type: NodePort}, external: {loadBalancerSourceRanges: [127.0.0.0/8]}}": "cannot restrict",
 	} {
 		if _, err := tryRender(t, values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", values, err)

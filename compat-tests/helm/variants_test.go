@@ -126,3 +126,10 @@ func TestCertificateCoversAdvertisedNames(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnConfigProvidersKeepInitialUsers(t *testing.T) {
+	objects := render(t, "{sasl: {secretName: users}, config: {config.providers: 'env, file'}}")
+	if config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties"); !strings.HasSuffix(config, "config.providers=directory,env,file\n") {
+		t.Error(config)
+	}
+}
