@@ -23,7 +23,7 @@ const (
 // UncleanWarning describes the risk of an unclean election.
 //
 // Deprecated: the CLI no longer prints this text.
-const UncleanWarning = "if no in-sync replica is available, an unclean election loses the records that the new leader lacks, permanently"
+const UncleanWarning = "where no replica in sync lives, an unclean election loses the records that the new leader lacks, for good"
 
 // ElectLeadersOptions selects the partitions, and the type of the election.
 type ElectLeadersOptions struct {
