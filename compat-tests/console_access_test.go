@@ -27,7 +27,7 @@ var (
 // walkConsole follows all links from the overview as a user, and returns the pages by their addresses.
 func walkConsole(t *testing.T, b *broker, user string) map[string]string {
 	t.Helper()
-	pages, next := map[string]string{}, []string{"/"}
+	pages, next := map[string]string{}, []string{"/", "/topics?internal=true"}
 	for len(next) > 0 {
 		address := next[0]
 		next = next[1:]
@@ -151,10 +151,11 @@ func TestTheConsoleOffersOnlyWhatAUserMayDo(t *testing.T) {
 	for user, want := range map[string][]string{
 		"viewer": nil,
 		"reader": {"/group:reset"},
-		"writer": {"/topics/orders", "/topics/orders/replay", "/topics/unseen-topic/replay"},
+		"writer": {"/topics/__consumer_offsets/replay", "/topics/__transaction_state/replay", "/topics/orders", "/topics/orders/replay", "/topics/unseen-topic/replay"},
 		"admin": {
 			"/access", "/access/quotas", "/access/remove", "/access/users", "/access/users/remove", "/brokers/1/drain", "/configs", "/diagnostics/bundle", "/diagnostics/log", "/group:delete", "/group:reset",
-			"/topics", "/topics/orders", "/topics/orders/partitions", "/topics/orders/replay", "/topics/unseen-topic", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",
+			"/topics", "/topics/__consumer_offsets/replay", "/topics/__transaction_state/replay",
+			"/topics/orders", "/topics/orders/partitions", "/topics/orders/replay", "/topics/unseen-topic", "/topics/unseen-topic/partitions", "/topics/unseen-topic/replay",
 			"/topics:delete", "/transactions/abort", "/transactions/hanging/abort",
 		},
 	} {

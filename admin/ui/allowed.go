@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // allowed is what the user may do. A page offers nothing else; who asks for it all the same is refused by the broker.
@@ -39,6 +40,9 @@ func (v *visit) allowedWith(request *v1.ListOperationsRequest) allowed {
 
 // with tells whether an operation on a topic is allowed. The others tell the same of what their names say.
 func (a allowed) with(topic, operation string) bool {
+	if kafkaproto.InternalTopic(topic) && (operation == "WRITE" || operation == "ALTER") {
+		return false // Brokers reject records and new partitions, whatever the ACLs say.
+	}
 	return !a.known || slices.Contains(a.topics[topic], operation)
 }
 
