@@ -5,10 +5,14 @@ package main
 
 import (
 	"bytes"
+	"encoding/xml"
 	"io"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -23,8 +27,10 @@ type bucket struct {
 }
 
 type object struct {
-	etag string
-	data []byte // nil if it is larger than largestKept
+	etag     string
+	size     int64
+	modified time.Time
+	data     []byte // nil if it is larger than largestKept
 }
 
 // serveBucket returns when l is closed. identity is a file with a key and its certificate.
@@ -49,10 +55,12 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusPreconditionFailed)
 	case r.Method == http.MethodPut:
 		b.puts++
-		o = object{strconv.Quote(strconv.Itoa(b.puts)), data}
+		o = object{strconv.Quote(strconv.Itoa(b.puts)), r.ContentLength, time.Now(), data}
 		b.objects[r.URL.Path] = o
 		w.Header().Set("ETag", o.etag)
-	case r.URL.RawQuery != "" || there && o.data == nil: // a list, or what was not kept
+	case r.URL.Query().Has("list-type"):
+		b.list(w, r)
+	case r.URL.RawQuery != "" || there && o.data == nil: // another operation, or an object that was not kept
 		w.WriteHeader(http.StatusNotImplemented)
 	case !there:
 		w.WriteHeader(http.StatusNotFound)
@@ -60,6 +68,27 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", o.etag)
 		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(o.data))
 	}
+}
+
+// list implements ListObjectsV2 with a single page. b.mu is held.
+func (b *bucket) list(w http.ResponseWriter, r *http.Request) {
+	type entry struct {
+		Key          string
+		Size         int64
+		LastModified time.Time
+	}
+	var result struct {
+		XMLName  xml.Name `xml:"ListBucketResult"`
+		Contents []entry
+	}
+	query := r.URL.Query()
+	for _, path := range slices.Sorted(maps.Keys(b.objects)) {
+		_, key, _ := strings.Cut(path[1:], "/")
+		if o := b.objects[path]; strings.HasPrefix(key, query.Get("prefix")) && key > query.Get("start-after") {
+			result.Contents = append(result.Contents, entry{key, o.size, o.modified})
+		}
+	}
+	_ = xml.NewEncoder(w).Encode(result) // fails only if the client has gone
 }
 
 // keptOf reads the body of a request.

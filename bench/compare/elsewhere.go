@@ -15,7 +15,10 @@ import (
 
 // onAnotherMachine gives a command only the time of one processor that nobody else wants. What is measured is the broker's own work, and not that of
 // clients and nodes which share its cores only here.
-func onAnotherMachine(ctx context.Context, c *exec.Cmd) *exec.Cmd {
+func (s *scene) onAnotherMachine(ctx context.Context, c *exec.Cmd) *exec.Cmd {
+	if s.busyMachine {
+		return exec.CommandContext(ctx, c.Path, c.Args[1:]...)
+	}
 	return exec.CommandContext(ctx, "chrt", append([]string{"--idle", "0", "taskset", "--cpu-list", firstProcessor()}, c.Args...)...)
 }
 
@@ -36,7 +39,7 @@ type tally struct {
 
 // runElsewhere runs a load of the command line.
 func (s *scene) runElsewhere(ctx context.Context, load string, args ...string) (t tally, err error) {
-	c := onAnotherMachine(ctx, exec.Command(s.streambus, append([]string{"bench", load, "--quiet", "--output", "json"}, args...)...))
+	c := s.onAnotherMachine(ctx, exec.Command(s.streambus, append([]string{"bench", load, "--quiet", "--output", "json"}, args...)...))
 	c.Env = append(os.Environ(), "STREAMBUS_SASL_PASSWORD=secret")
 	said, err := c.CombinedOutput()
 	if err = cmp.Or(err, json.Unmarshal(said, &t)); err != nil {

@@ -42,6 +42,8 @@ type settings struct {
 	out       string
 	log       io.Writer
 	identity  *identity // nil unless a subject is secure
+
+	busyMachine bool // as in tests, where a process with idle priority would starve
 }
 
 func main() {

@@ -224,7 +224,7 @@ func (s *scene) addNode(ctx context.Context) error {
 	inMemory := s.settings
 	inMemory.dir = s.elsewhere
 	other, err := inMemory.startNew(ctx, subject{command: func(with settings, p place) *exec.Cmd {
-		return onAnotherMachine(context.WithoutCancel(ctx), streambusCommand("--node-id", "2", "--join", s.b.place.address(1))(with, p))
+		return s.onAnotherMachine(context.WithoutCancel(ctx), streambusCommand("--node-id", "2", "--join", s.b.place.address(1))(with, p))
 	}})
 	if err != nil {
 		return err

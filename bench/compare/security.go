@@ -153,7 +153,7 @@ var (
 
 func loginsRound(ctx context.Context, u *suite, side string) (values, error) {
 	r, err := u.load(ctx, side, "", 0, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
-		return bench.Logins(ctx, bench.LoginsOptions{Target: t, Connections: 8, Duration: u.duration})
+		return bench.Logins(ctx, bench.LoginsOptions{Target: t, Connections: 8, Duration: max(u.duration, 2*time.Second)})
 	})
 	if err != nil {
 		return nil, err

@@ -93,7 +93,7 @@ func hasFigure(lines []string, r row, figure string) bool {
 func testSettings(t *testing.T) (settings, *strings.Builder) {
 	t.Helper()
 	log := &strings.Builder{}
-	return settings{log: log, dir: t.TempDir(), out: filepath.Join(t.TempDir(), "table.md"), duration: 150 * time.Millisecond}, log
+	return settings{busyMachine: true, log: log, dir: t.TempDir(), out: filepath.Join(t.TempDir(), "table.md"), duration: 150 * time.Millisecond}, log
 }
 
 // madeUp is a row that measures nothing; round returns the value, or an error.
