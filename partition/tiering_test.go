@@ -275,8 +275,9 @@ func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
 
 func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 	t.Parallel()
-	c, id := startTieredCluster(t)
-	c.mustProduce(id, "a")
+	c, _ := startTieredCluster(t)
+	id := part(c.topic("kept", 1, "remote.storage.enable", "true", "retention.ms", "-1"), 0)
+	c.mustProduce(id, "a") // may be uploaded alone, so the read starts after it
 	p := c.on(1, id)
 	marker := Marker{ProducerID: 7}
 	records := append(build(producer(7, 0, 0, true), "aborted"), marker.Batch(0)...)
@@ -286,7 +287,7 @@ func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 	end := c.mustProduce(id, "b")
 	var res ReadResult
 	eventually(t, "records from the disk", func() bool {
-		readCold(p, &ReadRequest{MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
+		readCold(p, &ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
 		return len(bytesOf(t, res)) > 0
 	})
 	if len(res.Aborted) != 1 {
