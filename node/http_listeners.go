@@ -135,9 +135,6 @@ func (h *httpListeners) serve(n *Node) error {
 		o.RESTLogin = authenticators[config.RESTHTTP].User
 	}
 	h.server = admin.New(o)
-	if h.starting != nil {
-		h.starting.Finish()
-	}
 	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.securityByListener.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
 	if h.restProxy != nil {

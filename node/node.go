@@ -183,6 +183,10 @@ func (n *Node) openQuorum(ctx context.Context) error {
 // bind opens the listeners for clients, but does not accept connections yet. It runs before the registration, which contains the addresses,
 // and so that a port that is in use ends the start before anything has changed.
 func (n *Node) bind(context.Context) error {
+	// Scripts wait for the Kafka port and then call the admin API. From here on, those requests queue instead of getting a 503.
+	if n.http.starting != nil {
+		n.http.starting.Finish()
+	}
 	for i := range n.settings.listeners {
 		name := n.settings.listeners[i].Name
 		l, err := listenBelow(n, n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
@@ -227,7 +231,6 @@ func advertisedPort(c config.Listener, l net.Listener) int {
 func (n *Node) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	n.http.setPhase("registering the broker and opening its partitions")
 	n.openPeers()
 	n.courier = n.newCourier()
 	if err := openCarrier(ctx, n); err != nil {

@@ -121,7 +121,7 @@ spec:
             httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }} }
             periodSeconds: 10
             timeoutSeconds: 5
-            failureThreshold: 6
+            failureThreshold: 12
           # A rollout or an eviction continues only when the restarted node is back in all its ISRs.
           readinessProbe:
             httpGet: {path: "/readyz?caught-up", port: admin, scheme: {{ $scheme }} }
