@@ -106,6 +106,8 @@ func New(o Options) (*Carrier, error) {
 		return nil, err
 	}
 	c.ctx, c.end = context.WithCancel(context.Background())
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.timer = o.Env.Clock.AfterFunc(reconcileInterval, c.reconcile)
 	return c, nil
 }
