@@ -288,8 +288,8 @@ func TestHealthOfFailingObjectStore(t *testing.T) {
 		o.check(c.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-age)}).FirstErr())
 	}
 	o.finds("upload_failing topic orders on node 1", "backup_late node 1")
-	for _, page := range []string{"/backups", "/tiered-storage"} {
-		eventually(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), ">Failing<") })
+	for page, status := range map[string]string{"/backups": ">Failing<", "/tiered-storage": ">Data unavailable<"} {
+		eventually(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), status) })
 	}
 	o.check(os.Symlink(store, mount))
 	o.clears()
