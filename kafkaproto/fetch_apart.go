@@ -17,7 +17,7 @@ type FetchApart struct {
 	Take func(nth, n int) error
 }
 
-var errFetchTooShort = errors.New("Fetch response exceeds its frame")
+var errFetchTooShort = errors.New("Fetch response exceeds its frame") //lint:ignore ST1005 Fetch is the name of the API
 
 // Read reads a frame of size bytes, and appends it to dst. The records that Take got are empty there.
 func (a FetchApart) Read(dst []byte, in *bufio.Reader, size int) ([]byte, error) {

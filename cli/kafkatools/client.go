@@ -39,7 +39,7 @@ func (s *settings) target() cli.Target {
 		}
 		t.Bootstrap = append(t.Bootstrap, net.JoinHostPort(cmp.Or(strings.Trim(address[:colon], "[]"), "localhost"), address[colon+1:]))
 	}
-	if d, ok := s.millis("default.api.timeout.ms", time.Millisecond, maxMillis); ok {
+	if d, ok := s.millis("default.api.timeout.ms", time.Millisecond, maxTimeout); ok {
 		t.Timeout = d
 	}
 	var err error

@@ -80,10 +80,10 @@ func (s *settings) producerOptions(t *cli.Target, topic string) cli.ProduceOptio
 	if d, ok := s.millis("linger.ms", 0, time.Minute); ok {
 		o.Linger = d
 	}
-	if d, ok := s.millis("delivery.timeout.ms", time.Millisecond, maxMillis); ok {
+	if d, ok := s.millis("delivery.timeout.ms", time.Millisecond, maxTimeout); ok {
 		o.Timeout = d
 	}
-	if d, ok := s.millis("max.block.ms", time.Millisecond, maxMillis); ok {
+	if d, ok := s.millis("max.block.ms", time.Millisecond, maxTimeout); ok {
 		t.Timeout = d
 	}
 	if n, ok := s.number("max.request.size", 512, maxRequestBytes); ok {
@@ -109,7 +109,7 @@ func (s *settings) fetchOptions() (opts []kgo.Opt) {
 			opts = append(opts, option(int32(n)))
 		}
 	}
-	if d, ok := s.millis("fetch.max.wait.ms", 10*time.Millisecond, maxMillis); ok {
+	if d, ok := s.millis("fetch.max.wait.ms", 10*time.Millisecond, maxTimeout); ok {
 		opts = append(opts, kgo.FetchMaxWait(d))
 	}
 	if !s.flag("check.crcs", true) {
@@ -129,7 +129,7 @@ func (s *settings) groupOptions() (opts []kgo.Opt) {
 		"session.timeout.ms": kgo.SessionTimeout, "heartbeat.interval.ms": kgo.HeartbeatInterval,
 		"max.poll.interval.ms": kgo.RebalanceTimeout, "auto.commit.interval.ms": kgo.AutoCommitInterval,
 	} {
-		if d, ok := s.millis(name, minTimeout, maxMillis); ok {
+		if d, ok := s.millis(name, minTimeout, maxTimeout); ok {
 			opts = append(opts, option(d))
 		}
 	}

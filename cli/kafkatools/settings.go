@@ -166,8 +166,8 @@ func (s *settings) number(name string, low, high int64) (n int64, ok bool) {
 	return n, err == nil && n >= 0
 }
 
-// maxMillis is the longest timeout that the protocol can express.
-const maxMillis = math.MaxInt32 * time.Millisecond
+// maxTimeout is the longest timeout that the protocol can express.
+const maxTimeout = math.MaxInt32 * time.Millisecond
 
 func (s *settings) millis(name string, low, high time.Duration) (time.Duration, bool) {
 	n, ok := s.number(name, low.Milliseconds(), high.Milliseconds())

@@ -43,7 +43,7 @@ func (im *Imported) PlanBack(origin, now *controller.Image, logOf func(kafkaprot
 	for _, own := range im.own {
 		dir := kafkaPath(b.fs, own)
 		if !exists(b.fs, filepath.Join(dir, metaFile)) {
-			return nil, fmt.Errorf("Kafka's files in %s are gone: rollback is impossible after import finish", dir)
+			return nil, fmt.Errorf("Kafka's files in %s are gone: rollback is impossible after import finish", dir) //lint:ignore ST1005 Kafka is a name
 		}
 		if err := checkOwner(b.fs, dir); err != nil {
 			return nil, err
