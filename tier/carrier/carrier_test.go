@@ -267,7 +267,7 @@ func TestVerifyNamesWhatIsMissingOrDamaged(t *testing.T) {
 	verify(true, "damaged: the CRC of the object's chunk 1 does not match")
 	w.bucket.Poke(names[1], whole[:len(whole)-1])
 	w.bucket.Poke(names[3], nil)
-	verify(false, "damaged: it has", "are lost: there is no such object")
+	verify(false, "damaged: size is", "are lost: there is no such object")
 }
 
 func TestUploadsKeepToTheirRate(t *testing.T) {
