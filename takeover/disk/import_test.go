@@ -95,19 +95,19 @@ func TestLogsAreRecoveredAsKafkaDoes(t *testing.T) {
 
 func TestRefusalsComeBeforeAnythingIsWritten(t *testing.T) {
 	for why, files := range map[string]kafka.Files{
-		"/k/b is missing":                 changed(remove("/k/b")),
-		"/k/b belongs to node 2":          changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
-		"/k/b belongs to cluster other":   changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
-		"one is a copy":                   changed(set("/k/b/"+metaFile, stoppedKafka()["/k/a/"+metaFile])),
-		"with ZooKeeper":                  changed(replace("/k/a/"+metaFile, "version=1", "version=0")),
-		"add it to log.dirs":              changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Broker(1, 8, "/k/c"))...) }),
-		"record of type 77":               changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Record(77))...) }),
-		"orders-0 is in none":             changed(remove(orders)),
-		"orders-0 is in both":             changed(set("/k/a/orders-0/"+epochsFile, nil)),
-		"__cluster_metadata-0 is missing": changed(remove("/k/a/__")),
-		"is damaged at offset 2":          changed(replace(metadataSegment, "orders", "orderz")),
-		"is damaged at offset 0":          changed(remove(metadataSegment), set(metadataSnapshot, []byte("broken"))),
-		"is in the way":                   changed(set("/k/b.streambus/mine", nil)),
+		"/k/b is missing":                   changed(remove("/k/b")),
+		"/k/b belongs to node 2":            changed(replace("/k/b/"+metaFile, "node.id=1", "node.id=2")),
+		"/k/b belongs to cluster other":     changed(replace("/k/b/"+metaFile, "the-cluster", "other")),
+		"one is a copy":                     changed(set("/k/b/"+metaFile, stoppedKafka()["/k/a/"+metaFile])),
+		"with ZooKeeper":                    changed(replace("/k/a/"+metaFile, "version=1", "version=0")),
+		"add it to log.dirs":                changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Broker(1, 8, "/k/c"))...) }),
+		"record of type 77":                 changed(func(f kafka.Files) { f.AddMetadata("/k/a", metadata(kafka.Record(77))...) }),
+		"orders-0 is missing from log.dirs": changed(remove(orders)),
+		"orders-0 is in both":               changed(set("/k/a/orders-0/"+epochsFile, nil)),
+		"__cluster_metadata-0 is missing":   changed(remove("/k/a/__")),
+		"is damaged at offset 2":            changed(replace(metadataSegment, "orders", "orderz")),
+		"is damaged at offset 0":            changed(remove(metadataSegment), set(metadataSnapshot, []byte("broken"))),
+		"is in the way":                     changed(set("/k/b.streambus/mine", nil)),
 	} {
 		l, f := layoutWith(t, files)
 		_, err := l.Import(ImportOptions{})
