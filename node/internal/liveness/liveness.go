@@ -15,7 +15,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/node/internal/rounds"
+	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/peer"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/node/internal/rounds"
+	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/telemetry"
 	"github.com/streambus/streambus/telemetry/lag"

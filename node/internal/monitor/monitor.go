@@ -20,8 +20,8 @@ import (
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/node/internal/rounds"
 	"github.com/streambus/streambus/peer"
 )
 
