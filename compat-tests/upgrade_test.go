@@ -122,7 +122,7 @@ func upgradeAndBackUnderLoad(t *testing.T, before string) {
 	if out, err := feature(t, c, "upgrade", "streambus.version", "metadata.version"); err != nil {
 		t.Fatalf("raising the level: %v: %s", err, out)
 	}
-	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), `"name":"streambus.version","level":3`) {
+	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), `"name":"streambus.version","level":4`) {
 		t.Errorf("%v: %s", err, out)
 	}
 	replace(c.nodes[0], program, "after, at the new level")

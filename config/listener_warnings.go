@@ -58,7 +58,7 @@ func whyUnread(listeners []Listener, name string, k *Key, v value) string {
 		return "the listener name in the prefix must be lowercase"
 	case !readForListeners(k.Name):
 		return k.Name + " cannot be set per listener"
-	case (listeners[i].Name == AdminHTTP || listeners[i].Name == RESTHTTP) && !ofTLS(k.Name) && !strings.HasPrefix(k.Name, "sasl."):
+	case httpAddressKeys[listeners[i].Name] != "" && !ofTLS(k.Name) && !strings.HasPrefix(k.Name, "sasl."):
 		return "HTTP listeners read only ssl.* and sasl.* properties"
 	case ofTLS(k.Name) && !listeners[i].TLS():
 		return "the listener is " + listeners[i].Protocol + ", which has no TLS"

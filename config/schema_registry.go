@@ -5,6 +5,12 @@ import (
 	"strings"
 )
 
+var subjectStrategies = oneOf{
+	"io.confluent.kafka.serializers.subject.TopicNameStrategy",
+	"io.confluent.kafka.serializers.subject.RecordNameStrategy",
+	"io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+}
+
 // checkSchemaRegistry refuses a password in an address, which would be printed with it.
 func checkSchemaRegistry(c *Config) error {
 	const addresses, login = "schema.registry.url", "schema.registry.basic.auth.user.info"

@@ -187,7 +187,10 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 	}
 	switch id.Kind {
 	case TopicConfig:
-		return validateTopicConfigs(changed, next)
+		if err := validateTopicConfigs(changed, next); err != nil {
+			return err
+		}
+		return checkRegistryConfigs(d.img, id.Name, next)
 	case BrokerConfig:
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 )
 
 // addInternalReplicas gives the coordinators' topics more replicas when brokers are added. A topic that was created on the only broker would
@@ -18,6 +20,9 @@ func (d *decision) addInternalReplicas() error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.defaults.InternalReplicas)) {
+		if name == topicconfig.Topic && !topicconfig.Owned(d.img.Config(TopicConfig, name)) {
+			continue
+		}
 		if t, ok := d.img.Topic(name); ok {
 			d.addReplicas(t, int(d.defaults.InternalReplicas[name]))
 		}

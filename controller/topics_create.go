@@ -95,6 +95,9 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnsw
 	if err := validateNewConfigs(t.Configs); err != nil {
 		return fail(err)
 	}
+	if err := checkNewRegistryConfigs(b.img, t); err != nil {
+		return fail(err)
+	}
 	replicas, err := b.assign(t)
 	if err != nil {
 		return fail(err)

@@ -16,6 +16,9 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 		if err == nil {
 			err = linkDecision{d}.checkMirrorDeletion(t, row)
 		}
+		if err == nil {
+			err = checkRegistryDeletion(d.img, t)
+		}
 		if err == nil && deleted[t.ID] {
 			err = kafkaproto.ErrInvalidRequest.With("The provided topic name maps to an ID that was already supplied.")
 		}

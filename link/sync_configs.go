@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 )
 
 // contentConfigs decide which records a topic takes and keeps. A mirror gets them also where the source has them from its brokers' defaults:
@@ -43,9 +45,23 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 			p.refused = append(p.refused, about(r.ResourceName, s.sourceError(r.ErrorCode, "DescribeConfigs", "--topic "+r.ResourceName)))
 			continue
 		}
-		all[s.Rename+r.ResourceName] = copiedConfigs(r.Configs, defaults)
+		mirror := s.Rename + r.ResourceName
+		all[mirror] = copiedConfigs(r.Configs, defaults)
+		maps.DeleteFunc(all[mirror], func(name, _ string) bool { return topicconfig.IsKey(name) && !s.takesRegistryConfig(mirror, name) })
 	}
 	return all, nil
+}
+
+// takesRegistryConfig reports whether a config of the schema registry can work on a mirror. Without a registry in this cluster, validation
+// would reject every record after the switch.
+func (s *source) takesRegistryConfig(mirror, name string) bool {
+	switch {
+	case s.Quorum.Image().Features()[controller.StreambusVersion] < topicconfig.FeatureLevel:
+		return false
+	case name == topicconfig.OwnerKey:
+		return mirror == topicconfig.Topic
+	}
+	return s.Config.String("schema.registry.listener") != ""
 }
 
 // copiedConfigs leaves out properties and values that this release does not have, such as those of vendors.

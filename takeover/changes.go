@@ -111,6 +111,9 @@ func (c *changes) configs(kind controller.ConfigKind, name string) {
 				continue
 			}
 		}
+		if k, known := config.LookupTopic(key); known && kind == controller.TopicConfig && k.Meaning == config.Own {
+			continue
+		}
 		if strings.Contains(value, ",") {
 			value = "[" + value + "]"
 		}
