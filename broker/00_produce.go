@@ -244,7 +244,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	}
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
-		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone,
+		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.schemas,
 	}
 	if row != &p.onePartition[0] {
 		req.Done = row.done
@@ -299,7 +299,8 @@ func (row *producePartition) fail(result *partition.AppendResult) {
 		p.s.memory.responses.filesNeeded.Store(true)
 	}
 	out.ErrorCode = p.errorCode(err)
-	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 { // in Kafka other errors have no message
+	// In Kafka other errors have no message.
+	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) {
 		out.ErrorMessage = kafkaproto.Message(err)
 	}
 	out.RecordErrors = result.RecordErrors

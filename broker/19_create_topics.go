@@ -19,6 +19,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -93,6 +94,9 @@ func (s *Server) checkTogether(configs map[string]*string) error {
 			return nil
 		}
 		set[name] = *value
+	}
+	if s.schemas == nil && s.partitions != nil && topicconfig.ValidationOf(set).Enabled() {
+		return kafkaproto.ErrInvalidConfig.With("Schema validation needs schema.registry.listener on every broker.")
 	}
 	if _, err := s.config.Topic(set); err != nil {
 		return kafkaproto.ErrInvalidConfig.With("%w", err)

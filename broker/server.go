@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/security/audit"
@@ -101,6 +102,8 @@ type Options struct {
 	CheckListeners func(next *config.Config) error
 	// MemoryBytes is the node's memory budget, of which requests, responses and connections get shares. Zero selects 2 GiB.
 	MemoryBytes int64
+	// Schemas validates the schema ids of produced records. Nil if the schema registry is off.
+	Schemas topicconfig.Validator
 	// authorizer is for tests. nil: what the configuration says.
 	authorizer authorizer
 }
@@ -147,6 +150,7 @@ type nodeCalls struct {
 	catchUp    func(context.Context)
 	importBack func([]byte) ([]byte, error)
 	health     healthMonitor
+	schemas    topicconfig.Validator
 }
 
 // counters are totals since the start.
@@ -207,7 +211,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health, o.Schemas}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

@@ -28,6 +28,9 @@ type ValidateOptions struct {
 	// MaxRecordBytes is max.decompressed.message.bytes: how large each record of a compressed batch may be, without the length in
 	// front of it; 0: no limit.
 	MaxRecordBytes int
+
+	// Inspector may reject records for their contents. Nil accepts all.
+	Inspector RecordInspector
 }
 
 // NoTimestampLimit as BeforeMax or AfterMax is Kafka's default for BeforeMax.
@@ -175,7 +178,9 @@ type recordCheck struct {
 func (c *recordCheck) all(b Batch) error {
 	var err error
 	if b.Codec() == CodecNone {
-		err = c.plain(b)
+		if err = c.plain(b); err == nil && c.opts.Inspector != nil {
+			c.inspectPlain(b)
+		}
 	} else {
 		err = c.packed(b)
 	}
@@ -230,7 +235,12 @@ func (c *recordCheck) packed(b Batch) error {
 	u.maxRecord = int64(c.opts.MaxRecordBytes)
 	var raw rawRecord
 	for i := range b.NumRecords() {
-		if err := u.check(&raw); err != nil {
+		if c.opts.Inspector == nil {
+			err = u.check(&raw)
+		} else if err = u.next(&raw); err == nil {
+			c.inspect(i, &raw)
+		}
+		if err != nil {
 			return err
 		}
 		if err := c.record(i, &raw); err != nil {

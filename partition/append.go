@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
@@ -28,6 +29,10 @@ type AppendRequest struct {
 	// Here is set if the caller's goroutine may write a small append to the log inline. It is called before the records become
 	// visible. nil: the log's writer writes them.
 	Here log.Publisher
+
+	// Schemas validates a client's schema ids if the topic requires it. Nil if the broker has no schema registry.
+	Schemas   topicconfig.Validator
+	inspector kafkaproto.RecordInspector
 
 	// Times is set for an append that is traced.
 	Times *AppendTimes
@@ -74,7 +79,7 @@ func (p *Partition) Append(r AppendRequest) {
 		pd.refuse(refuseMirror(p.log(), r.Records))
 		return
 	}
-	data, err := t.validate(&r, kafkaproto.Timestamp(now.UnixMilli()))
+	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
 	if err != nil {
 		if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrRecordListTooLarge) {
 			t.traffic.bytesRejected.Add(uint64(len(r.Records)))
@@ -180,6 +185,9 @@ func (p *Partition) appendToLog(pd *pending, a log.Append) error {
 	l := p.log()
 	if p.topic.Load().mirror {
 		return refuseMirror(l, a.Data)
+	}
+	if p.topic.Load().registryOwned && !kafkaproto.Batch(a.Data).IsControl() {
+		return errRegistryOwned
 	}
 	done, err := l.Append(a)
 	if err != nil {

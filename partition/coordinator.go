@@ -49,12 +49,17 @@ func (p *Partition) AppendRecords(r CoordinatorAppend) (base, next kafkaproto.Of
 
 // appendTo gives the batches to the partition's log, which it returns: with Inline they are to be written there.
 func (r *CoordinatorAppend) appendTo(p *Partition) (*log.Log, log.Appended, error) {
+	p.role.RLock()
+	defer p.role.RUnlock()
+	return r.appendLocked(p)
+}
+
+// appendLocked is appendTo with p.role held.
+func (r *CoordinatorAppend) appendLocked(p *Partition) (*log.Log, log.Appended, error) {
 	t := p.topic.Load()
 	if n := len(r.Records); n > t.segmentBytes() {
 		return nil, log.Appended{}, kafkaproto.ErrRecordListTooLarge.With("%d bytes exceed segment.bytes, %d", n, t.config.SegmentBytes)
 	}
-	p.role.RLock()
-	defer p.role.RUnlock()
 	if err := p.admit(replication.AcksAll, r.Epoch); err != nil {
 		return nil, log.Appended{}, err
 	}

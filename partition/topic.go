@@ -6,6 +6,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
@@ -23,6 +24,9 @@ type topic struct {
 
 	logAppendTime bool // message.timestamp.type
 	held          bool // no writes: the cluster goes back to Kafka
+
+	registryOwned bool // only AppendAt writes to it; see schemas.go
+	validation    topicconfig.Validation
 
 	mirror     bool                   // only a link writes to it; see mirror.go
 	promotedAt kafkaproto.LeaderEpoch // controller.Origin.PromotedAt
@@ -44,6 +48,8 @@ func newTopic(name string, broker *config.Config, overrides map[string]string, p
 	_, interval := overrides["flush.ms"]
 	t := &topic{name: name, config: c, log: logConfig(c, interval), logAppendTime: c.LogAppendTime, traffic: new(traffic)}
 	t.log.Internal = kafkaproto.InternalTopic(name)
+	t.registryOwned = topicconfig.Owned(overrides)
+	t.validation = topicconfig.ValidationOf(overrides)
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)
 	if t.log.Policy != log.FlushDefault {
 		policy = t.log.Policy

@@ -110,7 +110,7 @@ func noBatch(err error) error {
 
 func (t *topic) validateOptions(r *AppendRequest, now kafkaproto.Timestamp) kafkaproto.ValidateOptions {
 	opts := kafkaproto.ValidateOptions{
-		Compacted: t.config.CleanupCompact, Now: now,
+		Compacted: t.config.CleanupCompact, Now: now, Inspector: r.inspector,
 		BeforeMax: window(t.config.TimestampBeforeMax), AfterMax: window(t.config.TimestampAfterMax),
 	}
 	if t.logAppendTime {

@@ -1,0 +1,60 @@
+package partition
+
+// The schema registry's two uses of partitions: exclusive, conditional appends to its own topic, and schema id validation on others.
+
+import (
+	"errors"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+var (
+	errRegistryOwned = kafkaproto.ErrPolicyViolation.With("only the built-in schema registry writes to this topic: " +
+		"use its REST API, or run `streambus schema release`")
+	errNoRegistry = kafkaproto.ErrPolicyViolation.With("the topic requires schema validation, but this broker has no schema.registry.listener")
+
+	errNotRegistryOwned = errors.New("the built-in schema registry does not own the topic")
+	errLogEndMoved      = errors.New("the log end offset has changed")
+)
+
+// AppendAt is AppendRecords for the topic that the schema registry owns, on the condition that the log ends at base. The exclusive lock waits
+// for producers' appends that began before the registry took ownership. r.Inline is ignored.
+func AppendAt(p *Partition, base kafkaproto.Offset, r CoordinatorAppend) (next kafkaproto.Offset, err error) {
+	p.role.Lock()
+	defer p.role.Unlock()
+	switch {
+	case !p.topic.Load().registryOwned:
+		return kafkaproto.NoOffset, errNotRegistryOwned
+	case p.log().Ends().Next != base:
+		return kafkaproto.NoOffset, errLogEndMoved
+	}
+	r.Inline = false
+	_, done, err := r.appendLocked(p)
+	return done.Last + 1, err
+}
+
+// validateWithSchemas is validate, with the topic's schema id validation. An unknown id may just have been registered on another broker, so
+// the caller's goroutine waits for one catch-up. That keeps a connection's appends in order.
+func (t *topic) validateWithSchemas(p *Partition, r *AppendRequest, now kafkaproto.Timestamp) ([]byte, error) {
+	if !t.validation.Enabled() || !r.Client {
+		return t.validate(r, now)
+	}
+	if r.Schemas == nil {
+		return nil, errNoRegistry
+	}
+	inspector := r.Schemas.Inspector(t.name, t.validation)
+	r.inspector = inspector
+	if data, err := t.validate(r, now); !inspector.Missed() {
+		return data, err
+	}
+	if err := r.Schemas.CatchUp(); err != nil {
+		p.log().Refused(r.Records)
+		return nil, kafkaproto.ErrNotEnoughReplicas.With("cannot validate a schema id: %v", err) // all producers retry this code
+	}
+	if err := p.admit(r.Acks, r.CurrentLeaderEpoch); err != nil { // the lease or the ISR may have changed during the wait
+		p.log().Refused(r.Records)
+		return nil, err
+	}
+	r.inspector = r.Schemas.Inspector(t.name, t.validation)
+	return t.validate(r, now)
+}
