@@ -22,6 +22,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/admin/ui"
+	registryrest "github.com/streambus/streambus/internal/registry/rest"
 )
 
 // Options has the functions and handlers that a Server calls.
@@ -62,6 +63,10 @@ type Options struct {
 	Schemas *schemas.Registry
 	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
 	RESTProxy bool
+	// SchemaRegistry enables the built-in registry, under /schema-registry and on a listener of its own (ServeSchemaRegistry).
+	SchemaRegistry *registryrest.Options
+	// RegistryLogin is Login for that listener. It is required with SchemaRegistry.
+	RegistryLogin func(*http.Request) (rpc.User, error)
 }
 
 // ErrNoLogin: nobody has logged in.
@@ -102,10 +107,13 @@ type Server struct {
 	nodes     *handedOver // connections of other nodes
 	nodesHTTP *http.Server
 	log       *slog.Logger
+
+	registryHTTP *http.Server // nil: not served
 }
 
 // New makes a server; Serve starts it.
 func New(o Options) *Server {
+	registry := newRegistryHandler(&o)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", guarded(o.MayScrape, o.Login, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
@@ -135,6 +143,11 @@ func New(o Options) *Server {
 		}
 		s.proxyHTTP = newHTTP(o, &guard{login: o.RESTLogin, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
 		limiter.Protect(s.proxyHTTP)
+	}
+	if registry != nil {
+		mux.Handle(registryPrefix+"/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: http.StripPrefix(registryPrefix, registry)})
+		s.registryHTTP = newHTTP(o, &guard{login: o.RegistryLogin, knownHost: o.KnownHost, refused: o.Refused, next: registry})
+		limiter.Protect(s.registryHTTP)
 	}
 	return s
 }
@@ -222,7 +235,7 @@ func (s *Server) EndCalls() {
 func (s *Server) Close(ctx context.Context) error {
 	s.EndCalls()
 	var errs []error
-	for _, h := range []*http.Server{s.nodesHTTP, s.http, s.proxyHTTP} {
+	for _, h := range []*http.Server{s.nodesHTTP, s.http, s.proxyHTTP, s.registryHTTP} {
 		if h != nil && h.Shutdown(ctx) != nil {
 			errs = append(errs, h.Close())
 		}

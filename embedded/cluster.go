@@ -118,6 +118,17 @@ func (c *Cluster) AdminURL() string {
 	return ""
 }
 
+// SchemaRegistryURL returns the base URL of the schema registry on the first running node. It is empty without Options.SchemaRegistry, or if
+// no node is running.
+func (c *Cluster) SchemaRegistryURL() string {
+	for _, n := range c.nodes {
+		if n.Running() {
+			return n.SchemaRegistryURL()
+		}
+	}
+	return ""
+}
+
 // Node returns the node with the given ID, from 1 to Options.Nodes, or nil if there is none.
 func (c *Cluster) Node(id int) *Node {
 	if id < 1 || id > len(c.nodes) {

@@ -26,9 +26,10 @@ type manifest struct {
 
 // nodePorts are a node's port numbers; 0 stands for any free port.
 type nodePorts struct {
-	Client  int `json:"client"`
-	Cluster int `json:"cluster"`
-	Admin   int `json:"admin,omitempty"`
+	Client   int `json:"client"`
+	Cluster  int `json:"cluster"`
+	Admin    int `json:"admin,omitempty"`
+	Registry int `json:"registry,omitempty"`
 }
 
 // openDir locks Options.Dir, if there is one, and returns the ports for each node.
@@ -85,6 +86,9 @@ func (c *Cluster) savePorts() error {
 		ports := nodePorts{Client: n.clientPort.number, Cluster: n.clusterPort.number}
 		if n.adminPort != nil {
 			ports.Admin = n.adminPort.number
+		}
+		if n.registryPort != nil {
+			ports.Registry = n.registryPort.number
 		}
 		m.Nodes = append(m.Nodes, ports)
 	}

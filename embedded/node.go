@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node"
 )
@@ -19,11 +20,12 @@ const closeTimeout = 30 * time.Second
 // Node is one member of a Cluster. It keeps its data and ports while it is stopped. Its methods are safe for concurrent use; Stop, Kill,
 // Restart and Wipe run one at a time.
 type Node struct {
-	cluster     *Cluster
-	id          int
-	clientPort  *port
-	clusterPort *port
-	adminPort   *port // nil without Options.Admin
+	cluster      *Cluster
+	id           int
+	clientPort   *port
+	clusterPort  *port
+	adminPort    *port // nil without Options.Admin
+	registryPort *port // nil without Options.SchemaRegistry
 
 	lifecycle sync.Mutex // held to use storage or to change process
 	storage   storage
@@ -47,6 +49,14 @@ func (n *Node) ID() int { return n.id }
 
 // Addr returns host:port of the node's client listener. It never changes.
 func (n *Node) Addr() string { return n.clientPort.addr() }
+
+// SchemaRegistryURL returns the base URL of the node's schema registry. It never changes, and is empty without Options.SchemaRegistry.
+func (n *Node) SchemaRegistryURL() string {
+	if n.registryPort == nil {
+		return ""
+	}
+	return n.cluster.options.scheme(config.RegistryHTTP) + "://" + n.registryPort.addr()
+}
 
 // Running reports whether the node has started and has not stopped or failed since.
 func (n *Node) Running() bool { return n.process.Load() != nil }
@@ -113,7 +123,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	p := &process{network: newNetwork(n.ports())}
 	if n.adminPort != nil {
-		p.adminURL = n.cluster.options.adminScheme() + "://" + n.adminPort.addr()
+		p.adminURL = n.cluster.options.scheme(config.AdminHTTP) + "://" + n.adminPort.addr()
 	}
 	e := env.System()
 	e.FS = n.storage.fs()

@@ -32,6 +32,8 @@ type Options struct {
 	Topics map[string]int
 	// Admin enables each node's HTTP listener: the console, the admin API and metrics.
 	Admin bool
+	// SchemaRegistry enables each node's schema registry listener. It implies Admin.
+	SchemaRegistry bool
 	// Logger receives the log of all nodes. Nil discards it.
 	Logger *slog.Logger
 	// Getenv supplies the OTEL_* variables that configure tracing. If it is nil there are none, because the process's belong to the host.
@@ -56,7 +58,7 @@ const (
 // managedProperties are set by the cluster, or would contradict what it sets.
 var managedProperties = []string{
 	"node.id", "broker.id", "process.roles", "log.dir", "log.dirs", "metadata.log.dir",
-	"listeners", "advertised.listeners", "inter.broker.listener.name", "admin.listener",
+	"listeners", "advertised.listeners", "inter.broker.listener.name", "admin.listener", "schema.registry.listener",
 	"cluster.listener", "cluster.advertised.listener", "controller.quorum.voters", "controller.quorum.bootstrap.servers",
 }
 
@@ -65,6 +67,7 @@ func (o Options) normalize() (Options, error) {
 	o.Nodes = cmp.Or(o.Nodes, 1)
 	o.LogDirs = cmp.Or(o.LogDirs, 1)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Admin = o.Admin || o.SchemaRegistry
 	o.Config = maps.Clone(o.Config)
 	if o.Nodes < 1 || o.Nodes > maxNodes {
 		return o, fmt.Errorf("invalid Options.Nodes %d: must be between 1 and %d", o.Nodes, maxNodes)
@@ -92,8 +95,8 @@ func (o Options) normalize() (Options, error) {
 	return o, err
 }
 
-func (o Options) adminScheme() string {
-	if o.Config["listener.name.admin.ssl.keystore.location"] != "" || o.Config["listener.name.admin.ssl.keystore.key"] != "" {
+func (o Options) scheme(listener string) string {
+	if o.Config["listener.name."+listener+".ssl.keystore.location"] != "" || o.Config["listener.name."+listener+".ssl.keystore.key"] != "" {
 		return "https"
 	}
 	return "http"
@@ -117,6 +120,9 @@ func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 	}
 	if n.adminPort != nil {
 		properties["admin.listener"] = n.adminPort.addr()
+	}
+	if n.registryPort != nil {
+		properties["schema.registry.listener"] = n.registryPort.addr()
 	}
 	maps.Copy(properties, n.cluster.options.Config)
 	if file := properties["audit.file"]; file != "" && len(n.cluster.nodes) > 1 {

@@ -97,9 +97,12 @@ func (n *Node) reservePorts(saved nodePorts) (err error) {
 	if n.cluster.options.Admin {
 		n.adminPort, err = reservePort(saved.Admin)
 	}
+	if err == nil && n.cluster.options.SchemaRegistry {
+		n.registryPort, err = reservePort(saved.Registry)
+	}
 	return err
 }
 
 func (n *Node) ports() []*port {
-	return slices.DeleteFunc([]*port{n.clientPort, n.clusterPort, n.adminPort}, func(p *port) bool { return p == nil })
+	return slices.DeleteFunc([]*port{n.clientPort, n.clusterPort, n.adminPort, n.registryPort}, func(p *port) bool { return p == nil })
 }

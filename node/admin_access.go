@@ -53,7 +53,7 @@ func (a *httpAccess) required() bool {
 // moreOpenThanClients tells whether other machines reach the admin listener and no listener for clients.
 func (a *httpAccess) moreOpenThanClients() bool {
 	local := true
-	for _, address := range []string{a.settings.admin, a.settings.restProxy} {
+	for _, address := range []string{a.settings.admin, a.settings.restProxy, a.settings.schemaRegistry} {
 		host, _, _ := net.SplitHostPort(address)
 		local = local && (address == "" || config.Listener{Host: host}.Loopback())
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/registry/store"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/security"
@@ -111,6 +112,10 @@ func (n adminDialer) serve(c net.Conn, client string) {
 	who, err := security.ParseClient(user)
 	select {
 	case <-n.ready:
+		if client == store.ClusterClient && n.registry.leader != nil {
+			n.registry.leader.Serve(n.ending, c)
+			return
+		}
 		if client == otherNode && n.http.server != nil {
 			n.http.server.ServeNode(c)
 			return

@@ -42,7 +42,7 @@ func startAuthFixture(t *testing.T, protocol string, extra ...string) *authFixtu
 		"listeners=INTERNAL://127.0.0.1:0,CLIENT://127.0.0.1:0,GATEWAY://127.0.0.1:0", "inter.broker.listener.name=INTERNAL",
 		"listener.security.protocol.map=INTERNAL:SASL_PLAINTEXT,CLIENT:" + protocol + ",GATEWAY:" + protocol,
 		"advertised.listeners=GATEWAY://127.0.0.1:1", "listener.name.gateway.gateway=true",
-		"admin.listener=127.0.0.1:0", "rest.listener=127.0.0.1:0", "admin.metrics.authentication=required",
+		"admin.listener=127.0.0.1:0", "rest.listener=127.0.0.1:0", "schema.registry.listener=127.0.0.1:0", "admin.metrics.authentication=required",
 		"ssl.keystore.location=keys.pem", "ssl.truststore.location=trust.pem", "ssl.client.auth=required",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER", "listener.name.internal.sasl.enabled.mechanisms=PLAIN",
 		"listener.name.internal.plain.sasl.jaas.config=" + security.PlainLoginModule + ` required user_broker="secret";`,
@@ -54,7 +54,7 @@ func startAuthFixture(t *testing.T, protocol string, extra ...string) *authFixtu
 	for _, prefix := range []string{"listener.name.client.", "listener.name.gateway."} {
 		settings = append(settings, prefix+"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/", prefix+"plain.sasl.jaas.config="+security.PlainLoginModule+" required;")
 	}
-	for _, prefix := range []string{"listener.name.admin.", "listener.name.rest."} {
+	for _, prefix := range []string{"listener.name.admin.", "listener.name.rest.", "listener.name.registry."} {
 		settings = append(settings, prefix+"ssl.keystore.location=keys.pem", prefix+"ssl.client.auth=requested")
 	}
 	f.node = startNode(t, f.disk, append(settings, extra...)...)
@@ -196,6 +196,7 @@ func (f *authFixture) tryAll(c testCredential, want accessOutcome) (sessions map
 	for name, way := range map[string]wayIn{
 		"Kafka listener": f.byKafka("CLIENT"), "gateway": f.byKafka("GATEWAY"), "admin API": f.byAPI, "gRPC": f.byGRPC, "REST proxy": f.byRESTProxy,
 		"console": f.byConsole, "metrics": f.byPath("/metrics"), "profiles": f.byPath("/debug/pprof/symbol"),
+		"schema registry": f.bySchemaRegistry, "schema registry on the admin port": f.byPath("/schema-registry" + payrollConfig),
 	} {
 		want := want
 		if c.kafkaOnly && name != "Kafka listener" && name != "gateway" {

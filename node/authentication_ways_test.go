@@ -180,6 +180,13 @@ func (f *authFixture) byPath(path string) wayIn {
 	}
 }
 
+const payrollConfig = "/config/payroll-value?defaultToGlobal=true"
+
+func (f *authFixture) bySchemaRegistry(t *testing.T, c testCredential) (accessOutcome, func() bool) {
+	outcome, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, "https://"+f.node.SchemaRegistryAddr()+payrollConfig, "")
+	return outcome, nil
+}
+
 // byGRPC uses a bidirectional stream, whose handler waits for the client.
 func (f *authFixture) byGRPC(t *testing.T, c testCredential) (accessOutcome, func() bool) {
 	records := v1.NewRecordServiceClient(connect.NewClient(connecthttp.NewTransport(f.https(t, c, true), f.adminURL(), connecthttp.WithGRPC())))

@@ -20,9 +20,10 @@ import (
 	"github.com/streambus/streambus/security/certs"
 )
 
-// httpListeners are the admin listener, and that for the calls of the REST Proxy. Each is nil if there is none.
+// httpListeners are the listeners of the admin API, the REST proxy and the schema registry. Each is nil if there is none.
 type httpListeners struct {
 	admin, restProxy net.Listener
+	registry         net.Listener
 	server           *admin.Server                      // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
 	starting         *startup.Listener                  // admin, if it was opened early
@@ -64,6 +65,16 @@ func (h *httpListeners) open(n *Node) (err error) {
 			return listenError("the admin listener", "admin.listener (--admin-listen; empty: none)", err)
 		}
 	}
+	if n.settings.schemaRegistry != "" && n.settings.broker {
+		if h.admin == nil {
+			return errors.New("schema.registry.listener needs an admin listener: set admin.listener")
+		}
+		if h.registry, err = listenBelow(n, n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
+			return listenError("the schema registry listener", "schema.registry.listener (empty: none)", err)
+		}
+	} else if n.settings.schemaRegistry != "" {
+		n.log.Info("schema.registry.listener is not opened, because this node is not a broker")
+	}
 	if n.settings.restProxy == "" {
 		return nil
 	}
@@ -82,7 +93,7 @@ func (h *httpListeners) close() error {
 		sessions.Close()
 	}
 	var errs []error
-	for _, l := range []net.Listener{h.admin, h.restProxy} {
+	for _, l := range []net.Listener{h.admin, h.restProxy, h.registry} {
 		if l != nil {
 			errs = append(errs, l.Close())
 		}
@@ -134,6 +145,10 @@ func (h *httpListeners) serve(n *Node) error {
 		o.RESTProxy = true
 		o.RESTLogin = authenticators[config.RESTHTTP].User
 	}
+	if h.registry != nil {
+		o.SchemaRegistry = n.registry.restOptions(n)
+		o.RegistryLogin = authenticators[config.RegistryHTTP].User
+	}
 	h.server = admin.New(o)
 	n.running.Go(func() { h.server.Serve(withHTTPS(h.admin, n.securityByListener.tls[config.AdminHTTP])) })
 	n.log.Info("listening", "listener", broker.AdminListener, "address", h.admin.Addr().String())
@@ -141,8 +156,14 @@ func (h *httpListeners) serve(n *Node) error {
 		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.securityByListener.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
+	if h.registry != nil {
+		n.running.Go(func() {
+			h.server.ServeSchemaRegistry(withHTTPS(h.registry, n.securityByListener.tls[config.RegistryHTTP]))
+		})
+		n.log.Info("listening", "listener", "REGISTRY", "address", h.registry.Addr().String())
+	}
 	if access.moreOpenThanClients() {
-		n.log.Warn("admin.listener or rest.listener requires authentication, because it is reachable remotely and no client listener " +
+		n.log.Warn("admin.listener, rest.listener or schema.registry.listener requires authentication, because it is reachable remotely and no client listener " +
 			"is. Create the first user on this machine: streambus user add NAME")
 	}
 	return nil

@@ -54,9 +54,9 @@ func (b *backupTest) check(err error) {
 }
 
 // start starts a node and makes it the current one.
-func (b *backupTest) start(disk env.FS) {
-	n := startNode(b, disk, "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir,
-		"backup.enable=true", "backup.interval.ms=3000000000000")
+func (b *backupTest) start(disk env.FS, settings ...string) {
+	n := startNode(b, disk, append(settings, "remote.log.storage.system.enable=true", "remote.log.storage.url=file://"+b.dir,
+		"backup.enable=true", "backup.interval.ms=3000000000000")...)
 	b.node = n
 	b.client = client(b, n, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	b.writer = nil

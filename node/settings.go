@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -25,6 +26,7 @@ type settings struct {
 	cluster            config.Listener
 	admin              string // empty if there is no admin listener
 	restProxy          string // empty if the calls of the REST Proxy are not served
+	schemaRegistry     string // empty if the schema registry is off
 	rack               *string
 	heartbeatInterval  time.Duration
 	budget             budget
@@ -45,6 +47,7 @@ func readSettings(c *config.Config) (settings, error) {
 		nodeID:             int32(c.Int("node.id")),
 		admin:              c.String("admin.listener"),
 		restProxy:          c.String("rest.listener"),
+		schemaRegistry:     c.String("schema.registry.listener"),
 		heartbeatInterval:  heartbeatInterval(c),
 		allowEmptyMetadata: c.Bool("unsafe.allow.empty.metadata"),
 		defaults: controller.Defaults{
@@ -228,7 +231,7 @@ func internalReplicas(c *config.Config) map[string]int16 {
 	targets := map[string]int16{}
 	for topic, key := range map[string]string{
 		kafkaproto.OffsetsTopic: "offsets.topic.replication.factor", kafkaproto.TransactionsTopic: "transaction.state.log.replication.factor",
-		kafkaproto.ShareGroupsTopic: "share.coordinator.state.topic.replication.factor",
+		kafkaproto.ShareGroupsTopic: "share.coordinator.state.topic.replication.factor", topicconfig.Topic: "offsets.topic.replication.factor",
 	} {
 		if c.Origin(key) == config.OriginDefault {
 			targets[topic] = int16(c.Int(key))

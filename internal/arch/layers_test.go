@@ -54,6 +54,12 @@ var lines = map[string]int{
 	"internal/invariants":  0,
 	"internal/planted":     0,
 	"internal/wakeful":     0,
+	"internal/rounds":      0,
+
+	"internal/registry/rest":        6,
+	"internal/registry/store":       5,
+	"internal/registry":             3,
+	"internal/registry/topicconfig": 2,
 
 	"internal/health/wire": 2,
 	"internal/health":      0,

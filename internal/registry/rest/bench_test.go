@@ -1,0 +1,116 @@
+package rest_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// cpuTime returns the CPU time of the whole process during work, which includes the client's.
+func cpuTime(b *testing.B, work func()) time.Duration {
+	var before, after syscall.Rusage
+	check(b, syscall.Getrusage(syscall.RUSAGE_SELF, &before))
+	work()
+	check(b, syscall.Getrusage(syscall.RUSAGE_SELF, &after))
+	return time.Duration(after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano())
+}
+
+func liveHeap() float64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return float64(stats.HeapAlloc)
+}
+
+// BenchmarkLargeRegistry restarts a node with 100,000 schemas of 1 KB, and reads them by id.
+func BenchmarkLargeRegistry(b *testing.B) {
+	const schemas = 100_000
+	f := start(b, embedded.Options{Dir: b.TempDir(), Topics: map[string]int{schemasTopic: 1}})
+	empty := liveHeap()
+	var fields []string
+	for i := range 27 {
+		fields = append(fields, fmt.Sprintf(`{"name":"field_%02d","type":"string"}`, i))
+	}
+	text := avroRecord("R%06d", strings.Join(fields, ","))
+	line := `{"keytype":"SCHEMA","subject":"s%d","version":1,"magic":1} {"subject":"s%d","version":1,"id":%d,` + schemaField(text) + `,"deleted":false}` + "\n"
+	var lines strings.Builder
+	for id := 1; id <= schemas; id++ {
+		if fmt.Fprintf(&lines, line, id, id, id, id); id%1000 == 0 {
+			check(b, f.write(lines.String()))
+			lines.Reset()
+		}
+	}
+	check(b, f.Node(1).Stop(b.Context()))
+	load := cpuTime(b, func() {
+		check(b, f.Restart(b.Context()))
+		eventually(b, "the registry is loaded", func() bool {
+			status, _ := f.call(fmt.Sprint("GET /schemas/ids/", schemas))
+			return status == 200
+		})
+	})
+	heap := liveHeap() - empty
+
+	c, err := net.Dial("tcp", strings.TrimPrefix(f.url, "http://"))
+	check(b, err)
+	defer c.Close()
+	responses := bufio.NewReader(c)
+	reads := cpuTime(b, func() {
+		for i := 0; b.Loop(); i++ {
+			fmt.Fprintf(c, "GET /schemas/ids/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", 1+i*7919%schemas)
+			resp, err := http.ReadResponse(responses, nil)
+			if err != nil || resp.StatusCode != 200 {
+				b.Fatal(resp, err)
+			}
+			_, _ = io.Copy(io.Discard, resp.Body)
+		}
+	})
+	b.ReportMetric(float64(reads.Microseconds())/float64(b.N), "cpu-µs/read")
+	b.ReportMetric(load.Seconds(), "cpu-s/load")
+	b.ReportMetric(heap/float64(schemas*len(text)), "heap/text")
+}
+
+// BenchmarkValidation sends the same uncompressed batch of 16 KB to a topic with validation and to one without, in turns.
+func BenchmarkValidation(b *testing.B) {
+	for _, size := range []int{100, 1000} {
+		b.Run(fmt.Sprint(size, "B"), func(b *testing.B) {
+			f := start(b, embedded.Options{Dir: b.TempDir(), Config: map[string]string{"log.flush.policy": "never", "log.wal.file.bytes": "134217728"}})
+			check(b, f.createTopic("on", validateValues), f.createTopic("off"))
+			f.run("POST /subjects/on-value/versions {$bytes} => 200")
+			builder := kafkaproto.NewBuilder()
+			for builder.Len() < 16_000 {
+				builder.Append(kafkaproto.Record{Timestamp: kafkaproto.Timestamp(time.Now().UnixMilli()), Value: withID(1, size-5)})
+			}
+			batch, err := builder.Batch()
+			check(b, err)
+			topics, err := f.admin.ListTopics(b.Context(), "on", "off")
+			check(b, err)
+			used := map[string]time.Duration{}
+			for b.Loop() {
+				for name, topic := range topics {
+					used[name] += cpuTime(b, func() {
+						req := kmsg.NewPtrProduceRequest()
+						req.Topics = []kmsg.ProduceRequestTopic{{Topic: name, TopicID: topic.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+						resp, err := req.RequestWith(b.Context(), f.kafka.Broker(1))
+						check(b, err)
+						check(b, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+					})
+				}
+			}
+			b.ReportMetric(float64(used["off"].Microseconds())/float64(b.N), "cpu-µs/batch")
+			b.ReportMetric(float64(used["on"])/float64(used["off"]), "on/off")
+		})
+	}
+}
