@@ -15,6 +15,7 @@ case "$tier" in
 esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
+source drivers/registry/folders.sh
 
 missing_tools() {
   command -v kcat >/dev/null || echo kcat
@@ -155,6 +156,17 @@ containers_node() {
     touch "$1/complete"
 }
 
+registry_works() { [ -f "$(registry_folder "$1")/complete" ]; }
+
+registry_install() {
+  local language="$1" folder="$2"
+  case "$language" in
+    python) python3 -m venv "$folder" &&
+      "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps --no-compile -r drivers/registry/requirements.txt ;;
+    node) cp drivers/registry/package*.json "$folder" && npm ci --prefix "$folder" --ignore-scripts --no-audit --no-fund --loglevel=error ;;
+  esac && touch "$folder/complete"
+}
+
 # What the examples in other languages need.
 greetings_work() { [ -f "$(greetings_folder "$1")/complete" ]; }
 
@@ -203,6 +215,9 @@ if [ "$tier" = all ]; then
   done
   for language in java python node; do
     have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
+  done
+  for language in python node; do
+    have "the schema registry client for $language" registry_works "$language" -- into "$(registry_folder "$language")" registry_install "$language"
   done
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"

@@ -1,0 +1,9 @@
+# Where setup.sh installs the schema registry clients.
+source "$(dirname "${BASH_SOURCE[0]}")/../cache.sh"
+
+registry_folder() {
+  case "$1" in
+    python) cached registry-python "$drivers/registry/requirements.txt" ;;
+    node) cached registry-node "$drivers/registry/package-lock.json" ;;
+  esac
+}
