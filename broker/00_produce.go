@@ -168,10 +168,10 @@ func (p *produce) layOutResponse() {
 // producer's. So the node asks the controller for all that was decided, at most once for each request, and looks again.
 func (p *produce) findLeader(key sessionKey) (*partition.Partition, error) {
 	part, err := p.s.findPartition(p.image, key)
-	if p.imageIsCurrent || p.s.catchUp == nil || err == nil && leads(part) {
+	if p.imageIsCurrent || p.s.node.catchUp == nil || err == nil && leads(part) {
 		return part, err
 	}
-	p.s.catchUp(p.s.ctx)
+	p.s.node.catchUp(p.s.ctx)
 	p.image, p.imageIsCurrent = p.s.quorum.Image(), true
 	return p.s.findPartition(p.image, key)
 }
@@ -244,7 +244,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	}
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
-		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.schemas,
+		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
 	}
 	if row != &p.onePartition[0] {
 		req.Done = row.done

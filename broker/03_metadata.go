@@ -35,8 +35,8 @@ func handleMetadata(s *Server, r *request) {
 		return
 	}
 	failed := s.createMissing(r, req)
-	if s.catchUp != nil && !s.knowsAll(req) {
-		s.catchUp(r.ctx) // it may have been created by way of another node just now
+	if s.node.catchUp != nil && !s.knowsAll(req) {
+		s.node.catchUp(r.ctx) // it may have been created by way of another node just now
 	}
 	if s.liveness != nil {
 		s.liveness.AwaitFencing(r.ctx)
@@ -57,7 +57,7 @@ func handleMetadata(s *Server, r *request) {
 		resp.UnknownTags.Set(kafkaproto.TagStandby, nil)
 	}
 	resp.Brokers = m.brokers(s.liveness)
-	resp.ClusterID = kmsg.StringPtr(s.clusterID())
+	resp.ClusterID = kmsg.StringPtr(s.node.clusterID())
 	resp.ControllerID = s.controllerID(m.topology)
 	if req.Version >= 8 && req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = r.operationsOnCluster()

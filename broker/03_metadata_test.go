@@ -280,7 +280,7 @@ func TestMetadataTellsWhichReplicasAreOffline(t *testing.T) {
 
 func TestMetadataNamesTheCluster(t *testing.T) {
 	b := startServer(t, nil)
-	b.server.clusterID = func() string { return b.quorum.Image().ClusterID() }
+	b.server.node.clusterID = func() string { return b.quorum.Image().ClusterID() }
 	for version := int16(2); version <= 13; version++ {
 		if id := ask[*kmsg.MetadataResponse](b.dial(), metadataFor(version)).ClusterID; id == nil || len(*id) != 22 {
 			t.Errorf("v%d: cluster id %v", version, id)

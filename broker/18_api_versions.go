@@ -68,7 +68,7 @@ func (s *Server) checkDestination(req *kmsg.ApiVersionsRequest, id int32) error 
 		return kafkaproto.ErrInvalidRequest
 	case isLinkedWith(s.quorum.Image(), *req.ClusterID):
 		return nil
-	case *req.ClusterID != s.clusterID() || req.NodeID != id:
+	case *req.ClusterID != s.node.clusterID() || req.NodeID != id:
 		return kafkaproto.ErrRebootstrapRequired
 	}
 	return nil

@@ -95,7 +95,7 @@ func (s *Server) checkTogether(configs map[string]*string) error {
 		}
 		set[name] = *value
 	}
-	if s.schemas == nil && s.partitions != nil && topicconfig.ValidationOf(set).Enabled() {
+	if s.node.schemas == nil && s.partitions != nil && topicconfig.ValidationOf(set).Enabled() {
 		return kafkaproto.ErrInvalidConfig.With("Schema validation needs schema.registry.listener on every broker.")
 	}
 	if _, err := s.config.Topic(set); err != nil {

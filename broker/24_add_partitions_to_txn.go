@@ -61,12 +61,12 @@ func handleAddPartitionsToTxn(s *Server, r *request) {
 // client may know the partition from another node.
 func (s *Server) imageWith(req *kmsg.AddPartitionsToTxnRequest) *controller.Image {
 	image := s.quorum.Image()
-	if s.catchUp == nil {
+	if s.node.catchUp == nil {
 		return image
 	}
 	for i := range req.Topics {
 		if _, errs := placesOf(image, req.Topics[i].Topic, req.Topics[i].Partitions); firstOf(errs) != nil {
-			s.catchUp(s.ctx)
+			s.node.catchUp(s.ctx)
 			return s.quorum.Image()
 		}
 	}

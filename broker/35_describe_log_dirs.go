@@ -52,7 +52,7 @@ func handleDescribeLogDirs(s *Server, r *request) {
 		resp.Dirs = append(resp.Dirs, dir)
 	}
 	req.UnknownTags.Each(func(tag uint32, question []byte) {
-		if tag == kafkaproto.TagImportBack && s.importBack != nil {
+		if tag == kafkaproto.TagImportBack && s.node.importBack != nil {
 			answerImportBack(s, r, question, resp)
 		}
 	})
@@ -73,7 +73,7 @@ func tagImported(tags *kmsg.Tags, e *log.Engine) {
 func answerImportBack(s *Server, r *request, question []byte, resp *kmsg.DescribeLogDirsResponse) {
 	if err := r.authorize(alterBrokerConfigs, security.TheCluster); err != nil {
 		resp.ErrorCode = kafkaproto.Code(err)
-	} else if answer, err := s.importBack(question); err != nil {
+	} else if answer, err := s.node.importBack(question); err != nil {
 		resp.UnknownTags.Set(kafkaproto.TagImportBackRefused, []byte(err.Error()))
 	} else {
 		resp.UnknownTags.Set(kafkaproto.TagImportBack, answer)

@@ -31,7 +31,7 @@ func handleDescribeCluster(s *Server, r *request) {
 		serveLinks(s, r, body, resp)
 		return
 	}
-	if body, ok := kafkaproto.Tagged(&req.UnknownTags, wire.Tag); ok && s.health != nil {
+	if body, ok := kafkaproto.Tagged(&req.UnknownTags, wire.Tag); ok && s.node.health != nil {
 		serveHealth(s, r, body, resp)
 		return
 	}
@@ -44,7 +44,7 @@ func handleDescribeCluster(s *Server, r *request) {
 	}
 	t := topologyFor(r.conn, s.quorum.Image())
 	resp.EndpointType = brokerEndpoints
-	resp.ClusterID = s.clusterID()
+	resp.ClusterID = s.node.clusterID()
 	resp.ControllerID = s.controllerID(t)
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = r.operationsOnCluster()

@@ -16,7 +16,7 @@ func askCluster(version int16) *kmsg.DescribeClusterRequest {
 
 func TestDescribeClusterListsBrokersAndController(t *testing.T) {
 	b := startServer(t, nil)
-	b.server.clusterID = func() string { return b.quorum.Image().ClusterID() }
+	b.server.node.clusterID = func() string { return b.quorum.Image().ClusterID() }
 	b.addBroker(2, true, plaintext("two", 9092))
 	c := b.dial()
 	for version := range int16(3) {

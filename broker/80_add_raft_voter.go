@@ -24,7 +24,7 @@ func handleAddRaftVoter(s *Server, r *request) {
 	req := r.req.(*kmsg.AddRaftVoterRequest)
 	name := controllerListener(s.config)
 	named := slices.ContainsFunc(req.Listeners, func(l kmsg.AddRaftVoterRequestListener) bool { return l.Name == name })
-	err := checkVoter("Add", s.clusterID(), req.ClusterID, req.VoterID, req.VoterDirectoryID)
+	err := checkVoter("Add", s.node.clusterID(), req.ClusterID, req.VoterID, req.VoterDirectoryID)
 	if err == nil && !named {
 		err = kafkaproto.ErrInvalidRequest.With("Add voter request didn't include the endpoint for the default listener %s", name)
 	}

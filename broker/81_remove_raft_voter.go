@@ -16,7 +16,7 @@ import (
 
 func handleRemoveRaftVoter(s *Server, r *request) {
 	req := r.req.(*kmsg.RemoveRaftVoterRequest)
-	err := checkVoter("Remove", s.clusterID(), req.ClusterID, req.VoterID, req.VoterDirectoryID)
+	err := checkVoter("Remove", s.node.clusterID(), req.ClusterID, req.VoterID, req.VoterDirectoryID)
 	if err == nil {
 		_, err = submit[any](s, controller.AlterQuorum{Change: controller.RemoveVoter, ID: req.VoterID, Directory: req.VoterDirectoryID}, 0)
 	}

@@ -54,7 +54,7 @@ func (c *ControllerServer) Close() {
 func describeControllers(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.EndpointType, resp.ClusterID = controllerEndpoints, s.clusterID()
+	resp.EndpointType, resp.ClusterID = controllerEndpoints, s.node.clusterID()
 	if req.EndpointType != controllerEndpoints {
 		err := cmp.Or(checkEndpointType(req.EndpointType), error(kafkaproto.ErrMismatchedEndpointType.With("a broker endpoint was requested from a controller listener")))
 		resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)

@@ -107,8 +107,8 @@ func newGatewayClient(c *conn) *gateway.Client {
 			return nc, err
 		},
 		CatchUp: func() {
-			if s.catchUp != nil {
-				s.catchUp(c.ctx)
+			if s.node.catchUp != nil {
+				s.node.catchUp(c.ctx)
 			}
 		},
 		AwaitFencing: func() {

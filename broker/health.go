@@ -53,9 +53,9 @@ func runHealthRequest(s *Server, r *request, body []byte) (any, error) {
 	}}
 	switch {
 	case req.Local:
-		return s.health.LocalStatus(s.ctx), nil
+		return s.node.health.LocalStatus(s.ctx), nil
 	case req.Restart != nil:
-		return s.health.CheckRestart(s.ctx, *req.Restart, o)
+		return s.node.health.CheckRestart(s.ctx, *req.Restart, o)
 	}
-	return s.health.Report(s.ctx, o)
+	return s.node.health.Report(s.ctx, o)
 }

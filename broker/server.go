@@ -122,8 +122,8 @@ type Server struct {
 	log        *slog.Logger
 	liveness   Liveness
 	authorizer authorizer // nil: everybody may do everything
+	node       nodeCalls
 	securityByListener
-	nodeCalls
 
 	quotas        *quotaUse
 	limits        limits
@@ -211,7 +211,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, nodeCalls: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health, o.Schemas}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health, o.Schemas}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

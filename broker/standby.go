@@ -55,8 +55,8 @@ func awaitSwitch(r *request) (l *controller.Link, waited bool) {
 	c.mu.Lock()
 	c.startWriterLocked()
 	c.mu.Unlock()
-	if s.catchUp != nil {
-		s.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
+	if s.node.catchUp != nil {
+		s.node.catchUp(r.ctx) // the other cluster may know before this node that the writes have moved here
 	}
 	for l = s.quorum.Image().Standby(); standby.Switching(l) && r.wait(nil); l, waited = s.quorum.Image().Standby(), true {
 		<-s.env.Clock.NewTimer(standbyPause).C()

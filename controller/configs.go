@@ -190,7 +190,7 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 		if err := validateTopicConfigs(changed, next); err != nil {
 			return err
 		}
-		return checkRegistryConfigs(d.img, id.Name, next)
+		return checkRegistryConfigs(d.img.level(), id.Name, next)
 	case BrokerConfig:
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil

@@ -9,11 +9,11 @@ import (
 
 // checkRegistryConfigs checks the schema registry's configs among all configs of a topic. They need a feature level because an earlier
 // release applies the broker's defaults, including retention, to a topic with an unknown config.
-func checkRegistryConfigs(img *Image, topic string, configs map[string]string) error {
+func checkRegistryConfigs(level int16, topic string, configs map[string]string) error {
 	for key := range configs {
-		if topicconfig.IsKey(key) && img.level() < topicconfig.FeatureLevel {
+		if topicconfig.IsKey(key) && level < topicconfig.FeatureLevel {
 			return kafkaproto.ErrInvalidConfig.With("The schema registry requires %[1]s %[2]d, but the cluster is at %[3]d. When all nodes "+
-				"run a release that supports it, raise the level: streambus feature upgrade %[1]s=%[2]d", StreambusVersion, topicconfig.FeatureLevel, img.level())
+				"run a release that supports it, raise the level: streambus feature upgrade %[1]s=%[2]d", StreambusVersion, topicconfig.FeatureLevel, level)
 		}
 	}
 	switch {
@@ -27,17 +27,17 @@ func checkRegistryConfigs(img *Image, topic string, configs map[string]string) e
 }
 
 // checkNewRegistryConfigs is checkRegistryConfigs for a topic that has passed validateNewConfigs.
-func checkNewRegistryConfigs(img *Image, t CreateTopic) error {
+func checkNewRegistryConfigs(level int16, t CreateTopic) error {
 	configs := make(map[string]string, len(t.Configs))
 	for key, value := range t.Configs {
 		configs[key] = *value
 	}
-	return checkRegistryConfigs(img, t.Name, configs)
+	return checkRegistryConfigs(level, t.Name, configs)
 }
 
 // checkRegistryDeletion protects the built-in registry's topic: a new one would assign the ids in existing records to other schemas.
-func checkRegistryDeletion(img *Image, t *Topic) error {
-	if t.MirroredBy() == "" && topicconfig.Owned(img.Config(TopicConfig, t.Name)) {
+func checkRegistryDeletion(t *Topic, configs map[string]string) error {
+	if t.MirroredBy() == "" && topicconfig.Owned(configs) {
 		return kafkaproto.ErrPolicyViolation.With("%s holds the schema registry. To delete all schemas, run `streambus schema release` first.", t.Name)
 	}
 	return nil

@@ -95,7 +95,7 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnsw
 	if err := validateNewConfigs(t.Configs); err != nil {
 		return fail(err)
 	}
-	if err := checkNewRegistryConfigs(b.img, t); err != nil {
+	if err := checkNewRegistryConfigs(b.img.level(), t); err != nil {
 		return fail(err)
 	}
 	replicas, err := b.assign(t)

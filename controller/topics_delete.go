@@ -17,7 +17,7 @@ func (d *decision) deleteTopics(c DeleteTopics) []DeleteTopicAnswer {
 			err = linkDecision{d}.checkMirrorDeletion(t, row)
 		}
 		if err == nil {
-			err = checkRegistryDeletion(d.img, t)
+			err = checkRegistryDeletion(t, d.img.Config(TopicConfig, t.Name))
 		}
 		if err == nil && deleted[t.ID] {
 			err = kafkaproto.ErrInvalidRequest.With("The provided topic name maps to an ID that was already supplied.")

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -47,21 +46,9 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 		}
 		mirror := s.Rename + r.ResourceName
 		all[mirror] = copiedConfigs(r.Configs, defaults)
-		maps.DeleteFunc(all[mirror], func(name, _ string) bool { return topicconfig.IsKey(name) && !s.takesRegistryConfig(mirror, name) })
+		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String("schema.registry.listener") != "")
 	}
 	return all, nil
-}
-
-// takesRegistryConfig reports whether a config of the schema registry can work on a mirror. Without a registry in this cluster, validation
-// would reject every record after the switch.
-func (s *source) takesRegistryConfig(mirror, name string) bool {
-	switch {
-	case s.Quorum.Image().Features()[controller.StreambusVersion] < topicconfig.FeatureLevel:
-		return false
-	case name == topicconfig.OwnerKey:
-		return mirror == topicconfig.Topic
-	}
-	return s.Config.String("schema.registry.listener") != ""
 }
 
 // copiedConfigs leaves out properties and values that this release does not have, such as those of vendors.

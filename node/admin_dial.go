@@ -112,8 +112,8 @@ func (n adminDialer) serve(c net.Conn, client string) {
 	who, err := security.ParseClient(user)
 	select {
 	case <-n.ready:
-		if client == store.ClusterClient && n.registry.leader != nil {
-			n.registry.leader.Serve(n.ending, c)
+		if client == store.ClusterClient && n.http.registry.leader != nil {
+			n.http.registry.leader.Serve(n.ending, c)
 			return
 		}
 		if client == otherNode && n.http.server != nil {

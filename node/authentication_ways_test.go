@@ -183,7 +183,7 @@ func (f *authFixture) byPath(path string) wayIn {
 const payrollConfig = "/config/payroll-value?defaultToGlobal=true"
 
 func (f *authFixture) bySchemaRegistry(t *testing.T, c testCredential) (accessOutcome, func() bool) {
-	outcome, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, "https://"+f.node.SchemaRegistryAddr()+payrollConfig, "")
+	outcome, _ := sendHTTP(t, f.https(t, c, false), http.MethodGet, "https://"+f.node.http.registry.listener.Addr().String()+payrollConfig, "")
 	return outcome, nil
 }
 

@@ -23,7 +23,7 @@ import (
 // httpListeners are the listeners of the admin API, the REST proxy and the schema registry. Each is nil if there is none.
 type httpListeners struct {
 	admin, restProxy net.Listener
-	registry         net.Listener
+	registry         registryParts
 	server           *admin.Server                      // nil until the admin listener is served
 	sessions         atomic.Pointer[adminauth.Sessions] // nil until the admin listener is served
 	starting         *startup.Listener                  // admin, if it was opened early
@@ -69,7 +69,7 @@ func (h *httpListeners) open(n *Node) (err error) {
 		if h.admin == nil {
 			return errors.New("schema.registry.listener needs an admin listener: set admin.listener")
 		}
-		if h.registry, err = listenBelow(n, n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
+		if h.registry.listener, err = listenBelow(n, n.settings.budget.descriptors.Clients, config.RegistryHTTP, n.settings.schemaRegistry); err != nil {
 			return listenError("the schema registry listener", "schema.registry.listener (empty: none)", err)
 		}
 	} else if n.settings.schemaRegistry != "" {
@@ -93,7 +93,7 @@ func (h *httpListeners) close() error {
 		sessions.Close()
 	}
 	var errs []error
-	for _, l := range []net.Listener{h.admin, h.restProxy, h.registry} {
+	for _, l := range []net.Listener{h.admin, h.restProxy, h.registry.listener} {
 		if l != nil {
 			errs = append(errs, l.Close())
 		}
@@ -145,8 +145,8 @@ func (h *httpListeners) serve(n *Node) error {
 		o.RESTProxy = true
 		o.RESTLogin = authenticators[config.RESTHTTP].User
 	}
-	if h.registry != nil {
-		o.SchemaRegistry = n.registry.restOptions(n)
+	if h.registry.listener != nil {
+		o.SchemaRegistry = h.registry.restOptions(n)
 		o.RegistryLogin = authenticators[config.RegistryHTTP].User
 	}
 	h.server = admin.New(o)
@@ -156,11 +156,11 @@ func (h *httpListeners) serve(n *Node) error {
 		n.running.Go(func() { h.server.ServeRESTProxy(withHTTPS(h.restProxy, n.securityByListener.tls[config.RESTHTTP])) })
 		n.log.Info("listening", "listener", "REST", "address", h.restProxy.Addr().String())
 	}
-	if h.registry != nil {
+	if h.registry.listener != nil {
 		n.running.Go(func() {
-			h.server.ServeSchemaRegistry(withHTTPS(h.registry, n.securityByListener.tls[config.RegistryHTTP]))
+			h.server.ServeSchemaRegistry(withHTTPS(h.registry.listener, n.securityByListener.tls[config.RegistryHTTP]))
 		})
-		n.log.Info("listening", "listener", "REGISTRY", "address", h.registry.Addr().String())
+		n.log.Info("listening", "listener", "REGISTRY", "address", h.registry.listener.Addr().String())
 	}
 	if access.moreOpenThanClients() {
 		n.log.Warn("admin.listener, rest.listener or schema.registry.listener requires authentication, because it is reachable remotely and no client listener " +

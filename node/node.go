@@ -72,7 +72,6 @@ type Node struct {
 	clients            []net.Listener
 	securityByListener securityByListener // how clients come in to the listeners
 	http               httpListeners
-	registry           registryParts
 	ready              chan struct{} // closed when clients are served
 
 	ending  context.Context // ends when a stop begins or something fatal happened
@@ -311,7 +310,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
-		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.registry.start(n),
+		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),
 	})
 	n.running.Go(n.sendHeartbeats)
 	startLinks(ctx, n, links)

@@ -17,14 +17,15 @@ import (
 
 // registryParts are a broker's parts of the built-in schema registry.
 type registryParts struct {
-	leader *store.Leader // on every broker, because any may lead _schemas
-	store  *store.Store  // nil without schema.registry.listener
+	listener net.Listener  // nil without schema.registry.listener
+	leader   *store.Leader // on every broker, because any may lead _schemas
+	store    *store.Store  // nil without the listener
 }
 
 // start returns the validator for produced records, or nil if the registry is off.
 func (r *registryParts) start(n *Node) topicconfig.Validator {
 	r.leader = store.NewLeader(n.manager, n.o.Env.Clock, n.quorum.Lease)
-	if n.http.registry == nil {
+	if r.listener == nil {
 		return nil
 	}
 	c := n.o.Config
@@ -61,12 +62,4 @@ func (r *registryParts) restOptions(n *Node) *rest.Options {
 		Store: r.store, Audit: n.securityByListener.audit, ClusterID: n.quorum.Image().ClusterID(), Version: n.o.version(),
 		Rights: func(who security.Client) rest.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
 	}
-}
-
-// SchemaRegistryAddr returns the address of the schema registry's listener, or "" if there is none.
-func (n *Node) SchemaRegistryAddr() string {
-	if n.http.registry == nil {
-		return ""
-	}
-	return n.http.registry.Addr().String()
 }

@@ -17,19 +17,26 @@ var (
 	errLogEndMoved      = errors.New("the log end offset has changed")
 )
 
-// AppendAt is AppendRecords for the topic that the schema registry owns, on the condition that the log ends at base. The exclusive lock waits
-// for producers' appends that began before the registry took ownership. r.Inline is ignored.
-func AppendAt(p *Partition, base kafkaproto.Offset, r CoordinatorAppend) (next kafkaproto.Offset, err error) {
+// RegistryAppend is a CoordinatorAppend to the topic that the schema registry owns, on the condition that the log ends at Base.
+type RegistryAppend struct {
+	Base    kafkaproto.Offset
+	Records []byte
+	Epoch   kafkaproto.LeaderEpoch
+	Written func(error)
+}
+
+// AppendTo is like Partition.AppendRecords. Its exclusive lock waits for producers' appends that began before the registry took ownership.
+func (r RegistryAppend) AppendTo(p *Partition) (next kafkaproto.Offset, err error) {
 	p.role.Lock()
 	defer p.role.Unlock()
 	switch {
 	case !p.topic.Load().registryOwned:
 		return kafkaproto.NoOffset, errNotRegistryOwned
-	case p.log().Ends().Next != base:
+	case p.log().Ends().Next != r.Base:
 		return kafkaproto.NoOffset, errLogEndMoved
 	}
-	r.Inline = false
-	_, done, err := r.appendLocked(p)
+	unconditional := CoordinatorAppend{Records: r.Records, Epoch: r.Epoch, Written: r.Written}
+	_, done, err := unconditional.appendLocked(p)
 	return done.Last + 1, err
 }
 

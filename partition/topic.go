@@ -25,7 +25,7 @@ type topic struct {
 	logAppendTime bool // message.timestamp.type
 	held          bool // no writes: the cluster goes back to Kafka
 
-	registryOwned bool // only AppendAt writes to it; see schemas.go
+	registryOwned bool // only RegistryAppend writes to it; see schemas.go
 	validation    topicconfig.Validation
 
 	mirror     bool                   // only a link writes to it; see mirror.go

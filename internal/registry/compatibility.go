@@ -21,10 +21,10 @@ func (v View) Check(s Subject, number int32, r Request) ([]string, error) {
 	if err := v.parseCandidate(c, false); err != nil {
 		return nil, err
 	}
-	if number == ByLevel || number == Latest && v.latest(s, Live) == nil {
+	if number == ByLevel || number == Latest && v.index.latest(s, Live) == nil {
 		return v.incompatibilities(c)
 	}
-	previous, err := v.find(s, number, Live)
+	previous, err := v.index.find(s, number, Live)
 	if err != nil || !c.inGroup(previous) {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (c *candidate) inGroup(v *Version) bool {
 
 // incompatibilities compares a parsed candidate with the newest version of its compatibility group, or with all at a transitive level.
 func (v View) incompatibilities(c *candidate) ([]string, error) {
-	for previous := range v.newestFirst(c.subject, Live) {
+	for previous := range v.index.newestFirst(c.subject, Live) {
 		if !c.inGroup(previous) {
 			continue
 		}

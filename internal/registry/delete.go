@@ -13,14 +13,14 @@ func (v *Version) softDeleted() *Version {
 
 // DeleteVersion soft-deletes a version, or permanently deletes a soft-deleted one. It returns the version's number.
 func (v View) DeleteVersion(s Subject, number int32, permanent bool) (int32, []Record, error) {
-	if err := cmp.Or(v.Access.Require(Delete, s), v.checkWritable(s)); err != nil {
+	if err := cmp.Or(v.Access.Require(Delete, s), v.settings.checkWritable(s)); err != nil {
 		return 0, nil, err
 	}
 	filter := IncludeDeleted
 	if number == Latest && !permanent {
 		filter = Live
 	}
-	version, err := v.find(s, number, filter)
+	version, err := v.index.find(s, number, filter)
 	switch {
 	case err != nil:
 		return 0, nil, err
@@ -29,7 +29,7 @@ func (v View) DeleteVersion(s Subject, number int32, permanent bool) (int32, []R
 	case !permanent && version.Deleted:
 		return 0, nil, VersionSoftDeleted.With("Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", s, version.Number)
 	}
-	if err := v.checkUnreferenced(version, permanent, ""); err != nil {
+	if err := v.index.checkUnreferenced(version, permanent, ""); err != nil {
 		return 0, nil, err
 	}
 	if permanent {
@@ -40,11 +40,11 @@ func (v View) DeleteVersion(s Subject, number int32, permanent bool) (int32, []R
 
 // DeleteSubject is DeleteVersion for all versions.
 func (v View) DeleteSubject(s Subject, permanent bool) ([]int32, []Record, error) {
-	if err := cmp.Or(v.Access.Require(Delete, s), v.checkWritable(s)); err != nil {
+	if err := cmp.Or(v.Access.Require(Delete, s), v.settings.checkWritable(s)); err != nil {
 		return nil, nil, err
 	}
-	versions := slices.Collect(v.versions(s))
-	switch live := v.latest(s, Live) != nil; {
+	versions := slices.Collect(v.index.versions(s))
+	switch live := v.index.latest(s, Live) != nil; {
 	case len(versions) == 0:
 		return nil, nil, subjectNotFound(s)
 	case permanent && live:
@@ -57,7 +57,7 @@ func (v View) DeleteSubject(s Subject, permanent bool) ([]int32, []Record, error
 		if version.Deleted != permanent {
 			continue
 		}
-		if err := v.checkUnreferenced(version, permanent, s); err != nil {
+		if err := v.index.checkUnreferenced(version, permanent, s); err != nil {
 			return nil, nil, err
 		}
 		numbers = append(numbers, version.Number)
@@ -71,8 +71,8 @@ func (v View) DeleteSubject(s Subject, permanent bool) ([]int32, []Record, error
 }
 
 // checkUnreferenced ignores referrers in the subject alsoDeleted. Soft-deleted referrers are still served by id, so they block a permanent delete.
-func (m *Image) checkUnreferenced(v *Version, permanent bool, alsoDeleted Subject) error {
-	for from := range m.referrers(v) {
+func (x *index) checkUnreferenced(v *Version, permanent bool, alsoDeleted Subject) error {
+	for from := range x.referrers(v) {
 		if from.Subject != alsoDeleted && (permanent || !from.Deleted) {
 			return Referenced.With("One or more references exist to the schema: schema %d refers to version %d of subject '%s'.", from.ID, v.Number, v.Subject)
 		}
@@ -86,19 +86,19 @@ func (m *Image) purge(s Subject, versions []*Version) []Record {
 	for _, v := range versions {
 		records = append(records, tombstones(v.key(), v.foreignKeys)...)
 	}
-	if len(versions) < len(slices.Collect(m.versions(s))) {
+	if len(versions) < len(slices.Collect(m.index.versions(s))) {
 		return records
 	}
-	return slices.Concat(records, m.settingTombstones(configKey, s), m.settingTombstones(modeKey, s))
+	return slices.Concat(records, m.settings.tombstones(configKey, s), m.settings.tombstones(modeKey, s))
 }
 
 // DeleteContext removes an empty context from the list. Its ids stay reserved.
 func (v View) DeleteContext(c Context) ([]Record, error) {
 	scope := c.Qualify("")
-	if err := cmp.Or(v.Access.Require(AlterConfigs, scope), v.checkWritable(scope)); err != nil {
+	if err := cmp.Or(v.Access.Require(AlterConfigs, scope), v.settings.checkWritable(scope)); err != nil {
 		return nil, err
 	}
-	if first(v.inScope(scope)) != nil {
+	if first(v.index.inScope(scope)) != nil {
 		return nil, ContextNotEmpty.With("Context '%s' is not empty: delete its subjects permanently first.", c)
 	}
 	if foreignKeys, ok := v.contexts.Get(c); ok {

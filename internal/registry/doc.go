@@ -4,5 +4,5 @@
 // changes into records. Package store keeps a broker's image current and appends those records, provided that the log still ends where the
 // image does. Package rest serves the HTTP API, and package formats parses and compares schemas.
 //
-// Read image.go first, then replay.go and register.go. docs/format/README.md describes the records.
+// Read image.go and index.go first, then replay.go and register.go. docs/format/README.md describes the records.
 package registry

@@ -101,14 +101,14 @@ func (in *Inspector) lookUp(p *inspectedPart, encoded []byte) (id any, ok bool) 
 	if encoded[0] == idMagic {
 		id := ID(binary.BigEndian.Uint32(encoded[1:]))
 		if p.strategy == topicconfig.TopicName {
-			return id, first(in.image.subjectWithID(in.subject(p, nil), id)) != nil
+			return id, first(in.image.index.subjectWithID(in.subject(p, nil), id)) != nil
 		}
-		v := first(in.image.withID(DefaultContext, id))
+		v := first(in.image.index.withID(DefaultContext, id))
 		return id, v != nil && in.belongs(p, v.Schema)
 	}
 	guid := GUID(encoded[1:])
 	var tried *Schema
-	for v := range in.image.withGUID(guid) {
+	for v := range in.image.index.withGUID(guid) {
 		if v.Schema != tried && in.belongs(p, v.Schema) {
 			return guid, true
 		}
@@ -118,7 +118,7 @@ func (in *Inspector) lookUp(p *inspectedPart, encoded []byte) (id any, ok bool) 
 }
 
 func (in *Inspector) belongs(p *inspectedPart, s *Schema) bool {
-	v := first(in.image.subjectWithID(in.subject(p, s), s.ID))
+	v := first(in.image.index.subjectWithID(in.subject(p, s), s.ID))
 	return v != nil && v.Schema == s
 }
 

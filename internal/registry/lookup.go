@@ -29,13 +29,13 @@ type candidate struct {
 }
 
 func (v View) newCandidate(s Subject, r Request) (*candidate, error) {
-	c := &candidate{Content: r.Content, subject: s, config: v.effectiveConfig(s)}
+	c := &candidate{Content: r.Content, subject: s, config: v.settings.effectiveConfig(s)}
 	var err error
 	if c.Type, err = formats.ParseType(string(c.Type)); err != nil {
 		return nil, schemaError(err)
 	}
 	var previous Content
-	if latest := v.latest(s, Live); latest != nil {
+	if latest := v.index.latest(s, Live); latest != nil {
 		previous = latest.Content
 	}
 	if c.Text == "" {
@@ -48,7 +48,7 @@ func (v View) newCandidate(s Subject, r Request) (*candidate, error) {
 	}
 	c.contracts = [][]byte{c.contract()}
 	c.normalize = r.Normalize
-	if v.effectiveMode(s) != Import { // an import must keep its GUID
+	if v.settings.effectiveMode(s) != Import { // an import must keep its GUID
 		c.normalize = c.normalize || c.config.Normalize != nil && *c.config.Normalize
 		c.Metadata = mergeMetadata(c.config.DefaultMetadata, cmp.Or(c.Metadata, previous.Metadata), c.config.OverrideMetadata)
 		c.RuleSet = mergeRuleSets(c.config.DefaultRuleSet, cmp.Or(c.RuleSet, previous.RuleSet), c.config.OverrideRuleSet)
@@ -66,7 +66,7 @@ func (v View) pinReferences(c *candidate) error {
 			return err
 		}
 		if r.Version == Latest {
-			target := v.latest(subject, Live)
+			target := v.index.latest(subject, Live)
 			if target == nil {
 				return missingReference(r)
 			}
@@ -98,7 +98,7 @@ func (v View) parseCandidate(c *candidate, stored bool) (err error) {
 // of limits. Unless there is a match or an error, the candidate is parsed afterwards.
 func (v View) match(c *candidate, f Filter) (*Version, error) {
 	var similar []*Version
-	for version := range v.newestFirst(c.subject, f) {
+	for version := range v.index.newestFirst(c.subject, f) {
 		if version.Type != c.Type || !c.acceptsContract(&version.Content) {
 			continue
 		}

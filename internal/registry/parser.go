@@ -55,8 +55,8 @@ func (c *Content) source(in Context) formats.Source {
 	return formats.Source{Type: c.Type, Text: c.Text, References: references}
 }
 
-func (m *Image) resolve(r formats.Reference) (formats.Source, error) {
-	target := m.version(Subject(r.Subject), r.Version)
+func (x *index) resolve(r formats.Reference) (formats.Source, error) {
+	target := x.version(Subject(r.Subject), r.Version)
 	if target == nil {
 		return formats.Source{}, missingReference(r)
 	}
@@ -73,7 +73,7 @@ func (v View) parse(c *Content, in Context, stored bool) (*formats.Schema, error
 		if err := v.Access.Require(Describe, Subject(r.Subject)); err != nil {
 			return formats.Source{}, err
 		}
-		return v.resolve(r)
+		return v.index.resolve(r)
 	}
 	return inSlot(v, func() (*formats.Schema, error) {
 		parsed, err := formats.Parse(c.source(in), resolve, formats.Options{Limits: v.Parser.limits.Schema, Stored: stored})
@@ -102,7 +102,7 @@ func (p *Parser) stored(m *Image, s *Schema) (*formats.Schema, error) {
 	if parsed != nil {
 		return parsed, nil
 	}
-	parsed, err := formats.Parse(s.source(s.Context), m.resolve, formats.Options{Stored: true})
+	parsed, err := formats.Parse(s.source(s.Context), m.index.resolve, formats.Options{Stored: true})
 	if err != nil {
 		return nil, InvalidSchema.With("The stored schema %d is invalid: %v", s.ID, err)
 	}

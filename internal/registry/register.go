@@ -20,7 +20,7 @@ func (v View) Register(s Subject, r Request) (*Version, []Record, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	importing := v.effectiveMode(s) == Import
+	importing := v.settings.effectiveMode(s) == Import
 	if importing && r.ID > 0 {
 		return v.importVersion(c, r)
 	}
@@ -42,8 +42,8 @@ func (v View) Register(s Subject, r Request) (*Version, []Record, error) {
 
 // addVersion registers a candidate as the subject's next version. If wanted is positive, that must be its number.
 func (v View) addVersion(c *candidate, wanted int32) (*Version, []Record, error) {
-	number, err := v.nextNumber(c.subject)
-	if err := cmp.Or(err, v.checkWritable(c.subject), v.checkReferences(c, Live), v.parseCandidate(c, false)); err != nil {
+	number, err := v.index.nextNumber(c.subject)
+	if err := cmp.Or(err, v.settings.checkWritable(c.subject), v.checkReferences(c, Live), v.parseCandidate(c, false)); err != nil {
 		return nil, nil, err
 	}
 	if wanted > 0 && wanted != number {
@@ -61,8 +61,8 @@ func (v View) addVersion(c *candidate, wanted int32) (*Version, []Record, error)
 	}
 	version := &Version{Schema: schema, Subject: c.subject, Number: number}
 	records, err := v.versionRecords(version)
-	for old := range v.subjectWithID(c.subject, schema.ID) {
-		if old.Deleted && first(v.referrers(old)) == nil {
+	for old := range v.index.subjectWithID(c.subject, schema.ID) {
+		if old.Deleted && first(v.index.referrers(old)) == nil {
 			records = append(records, tombstones(old.key(), old.foreignKeys)...)
 		}
 	}
@@ -71,15 +71,15 @@ func (v View) addVersion(c *candidate, wanted int32) (*Version, []Record, error)
 
 func (v View) checkReferences(c *candidate, f Filter) error {
 	for _, r := range c.References {
-		if target := v.version(c.subject.Context().Qualify(r.Subject), r.Version); target == nil || !f.accepts(target) {
+		if target := v.index.version(c.subject.Context().Qualify(r.Subject), r.Version); target == nil || !f.accepts(target) {
 			return missingReference(r)
 		}
 	}
 	return nil
 }
 
-func (m *Image) nextNumber(s Subject) (int32, error) {
-	switch latest := m.latest(s, IncludeDeleted); {
+func (x *index) nextNumber(s Subject) (int32, error) {
+	switch latest := x.latest(s, IncludeDeleted); {
 	case latest == nil:
 		return 1, nil
 	case latest.Number == math.MaxInt32:
@@ -106,7 +106,7 @@ func (v View) assignID(c *candidate) (*Schema, error) {
 	for _, text := range texts {
 		schema.Text = text
 		schema.GUID = schema.guid()
-		for other := range v.withGUID(schema.GUID) {
+		for other := range v.index.withGUID(schema.GUID) {
 			if other.Context == schema.Context && other.equal(&schema.Content) {
 				return other.Schema, nil
 			}
@@ -133,13 +133,13 @@ func (v View) importVersion(c *candidate, r Request) (*Version, []Record, error)
 		c.Text = c.parsed.Canonical()
 	}
 	schema := &Schema{Content: c.Content, Context: c.subject.Context(), ID: r.ID, GUID: c.guid()}
-	if holder := first(v.withID(schema.Context, r.ID)); holder != nil {
+	if holder := first(v.index.withID(schema.Context, r.ID)); holder != nil {
 		if holder.Type != c.Type || !holder.sameContract(&c.Content) || !v.equivalent(c, holder.Schema) {
 			return nil, nil, NotPermitted.With("Overwrite new schema with id %d is not permitted.", r.ID)
 		}
 		schema = holder.Schema
 	}
-	for known := range v.subjectWithID(c.subject, r.ID) {
+	for known := range v.index.subjectWithID(c.subject, r.ID) {
 		if !known.Deleted && (r.Version <= 0 || r.Version == known.Number) {
 			return known, nil, nil
 		}
@@ -147,10 +147,10 @@ func (v View) importVersion(c *candidate, r Request) (*Version, []Record, error)
 	version := &Version{Schema: schema, Subject: c.subject, Number: r.Version}
 	if r.Version <= 0 {
 		var err error
-		if version.Number, err = v.nextNumber(c.subject); err != nil {
+		if version.Number, err = v.index.nextNumber(c.subject); err != nil {
 			return nil, nil, err
 		}
-	} else if old := v.version(c.subject, r.Version); old != nil && old.ID != r.ID {
+	} else if old := v.index.version(c.subject, r.Version); old != nil && old.ID != r.ID {
 		return nil, nil, NotPermitted.With("Version %d of subject %s has id %d: delete it permanently first.", r.Version, c.subject, old.ID)
 	}
 	records, err := v.versionRecords(version)
@@ -173,7 +173,7 @@ func (v View) checkCapacity(r Record) error {
 	if len(r.Value) > maxRecordBytes {
 		return TooLarge.With("A schema or config with its metadata and rules is limited to %d bytes.", maxRecordBytes)
 	}
-	if limit := v.Parser.limits.TotalBytes; v.bytes+int64(len(r.Value)) > limit {
+	if limit := v.Parser.limits.TotalBytes; v.index.bytes+v.settings.bytes+int64(len(r.Value)) > limit {
 		return TooLarge.With("The registry is full: delete schemas permanently, or raise schema.registry.max.total.bytes from %d.", limit)
 	}
 	return nil

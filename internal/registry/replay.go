@@ -33,13 +33,13 @@ func (m *Image) replay(offset int64, r Record) error {
 	case schemaKey:
 		return m.replaySchema(key, r)
 	case configKey, modeKey:
-		return m.replaySetting(key, r)
+		return m.settings.replay(key, r)
 	case deleteSubjectKey:
 		return m.replayDeleteSubject(key.Subject, r)
 	case clearSubjectKey:
-		for _, v := range slices.Collect(m.inScope(key.Subject)) {
+		for _, v := range slices.Collect(m.index.inScope(key.Subject)) {
 			if v.Deleted && r.Value != nil {
-				m.remove(v)
+				m.index.remove(v)
 			}
 		}
 	case contextKey:
@@ -65,10 +65,10 @@ func (m *Image) replayHighestID(c Context, r Record) error {
 }
 
 func (m *Image) replaySchema(key recordKey, r Record) error {
-	old := m.version(key.Subject, key.Version)
+	old := m.index.version(key.Subject, key.Version)
 	if r.Value == nil {
 		if old != nil {
-			m.remove(old)
+			m.index.remove(old)
 		}
 		return nil
 	}
@@ -78,18 +78,18 @@ func (m *Image) replaySchema(key recordKey, r Record) error {
 		return err
 	}
 	if old != nil {
-		m.remove(old)
+		m.index.remove(old)
 		v.foreignKeys = old.foreignKeys
 	}
 	v.foreignKeys = withForeignKey(v.foreignKeys, r.Key, v.key())
-	if holder := first(m.withID(v.Context, v.ID)); holder != nil {
+	if holder := first(m.index.withID(v.Context, v.ID)); holder != nil {
 		if !holder.equal(&v.Content) {
 			err = fmt.Errorf("id %d already has another schema, which is kept", v.ID)
 			v.extra = nil
 		}
 		v.Schema = holder.Schema
 	}
-	m.add(v)
+	m.index.add(v)
 	m.reserveID(v.Context, v.ID)
 	if _, known := m.contexts.Get(v.Context); !known {
 		m.contexts.Set(v.Context, nil)
@@ -128,21 +128,21 @@ func (m *Image) replayDeleteSubject(s Subject, r Record) error {
 	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("invalid value: %w", err)
 	}
-	for _, v := range slices.Collect(m.newestFirst(s, Live)) {
+	for _, v := range slices.Collect(m.index.newestFirst(s, Live)) {
 		if v.Number <= value.Version {
-			m.remove(v)
-			m.add(v.softDeleted())
+			m.index.remove(v)
+			m.index.add(v.softDeleted())
 		}
 	}
 	return nil
 }
 
-func (m *Image) replaySetting(key recordKey, r Record) error {
-	settings := m.settings(key.Type)
-	old, _ := settings.Get(key.Subject)
+func (all *settings) replay(key recordKey, r Record) error {
+	stored := all.ofType(key.Type)
+	old, _ := stored.Get(key.Subject)
 	if r.Value == nil {
-		settings.Delete(key.Subject)
-		m.bytes -= old.size
+		stored.Delete(key.Subject)
+		all.bytes -= old.size
 		return nil
 	}
 	next := setting{size: int64(versionOverhead + len(r.Value))}
@@ -150,7 +150,7 @@ func (m *Image) replaySetting(key recordKey, r Record) error {
 		return fmt.Errorf("invalid value: %w", err)
 	}
 	next.foreignKeys = withForeignKey(old.foreignKeys, r.Key, recordKey{Type: key.Type, Subject: key.Subject})
-	settings.Set(key.Subject, next)
-	m.bytes += next.size - old.size
+	stored.Set(key.Subject, next)
+	all.bytes += next.size - old.size
 	return nil
 }

@@ -53,11 +53,25 @@ type setting struct {
 	size        int64
 }
 
-func (m *Image) settings(t keyType) *btree.Map[Subject, setting] {
+// settings holds the configs and modes of all scopes.
+type settings struct {
+	configs, modes *btree.Map[Subject, setting]
+	bytes          int64
+}
+
+func newSettings() settings {
+	return settings{configs: new(btree.Map[Subject, setting]), modes: new(btree.Map[Subject, setting])}
+}
+
+func (all *settings) clone() settings {
+	return settings{configs: all.configs.Copy(), modes: all.modes.Copy(), bytes: all.bytes}
+}
+
+func (all *settings) ofType(t keyType) *btree.Map[Subject, setting] {
 	if t == modeKey {
-		return m.modes
+		return all.modes
 	}
-	return m.configs
+	return all.configs
 }
 
 // scopes returns where a subject's settings come from, the narrowest first.
@@ -68,11 +82,11 @@ func scopes(s Subject) []Subject {
 	return []Subject{s, s.Context().Qualify(""), "", globalContext.Qualify("")}
 }
 
-func (m *Image) effectiveConfig(s Subject) Config {
-	own, _ := m.configs.Get(s)
+func (all *settings) effectiveConfig(s Subject) Config {
+	own, _ := all.configs.Get(s)
 	c := own.Config
 	for _, scope := range scopes(s)[1:] {
-		outer, _ := m.configs.Get(scope)
+		outer, _ := all.configs.Get(scope)
 		c.Normalize = cmp.Or(c.Normalize, outer.Normalize)
 		c.Level = cmp.Or(c.Level, outer.Level)
 		c.Policy = cmp.Or(c.Policy, outer.Policy)
@@ -86,17 +100,17 @@ func (m *Image) effectiveConfig(s Subject) Config {
 	return c
 }
 
-func (m *Image) effectiveMode(s Subject) (mode Mode) {
+func (all *settings) effectiveMode(s Subject) (mode Mode) {
 	for _, scope := range scopes(s) {
-		if set, _ := m.modes.Get(scope); mode == "" || set.Mode == ReadOnlyOverride {
+		if set, _ := all.modes.Get(scope); mode == "" || set.Mode == ReadOnlyOverride {
 			mode = set.Mode
 		}
 	}
 	return cmp.Or(mode, ReadWrite)
 }
 
-func (m *Image) checkWritable(s Subject) error {
-	if mode := m.effectiveMode(s); mode != ReadWrite && mode != Import {
+func (all *settings) checkWritable(s Subject) error {
+	if mode := all.effectiveMode(s); mode != ReadWrite && mode != Import {
 		return NotPermitted.With("Subject %s is in read-only mode", cmp.Or(s, AllContexts))
 	}
 	return nil
@@ -104,14 +118,14 @@ func (m *Image) checkWritable(s Subject) error {
 
 // Dealias returns the subject that s is an alias of, or s.
 func (m *Image) Dealias(s Subject) Subject {
-	if c, _ := m.configs.Get(s); c.Alias != "" && s.Name() != "" {
+	if c, _ := m.settings.configs.Get(s); c.Alias != "" && s.Name() != "" {
 		return s.Context().Qualify(c.Alias)
 	}
 	return s
 }
 
-func (m *Image) settingTombstones(t keyType, s Subject) []Record {
-	if set, ok := m.settings(t).Get(s); ok {
+func (all *settings) tombstones(t keyType, s Subject) []Record {
+	if set, ok := all.ofType(t).Get(s); ok {
 		return tombstones(recordKey{Type: t, Subject: s}, set.foreignKeys)
 	}
 	return nil
@@ -125,7 +139,7 @@ func (v View) settingRecords(t keyType, s Subject, fields Fields) ([]Record, err
 		fields["subject"] = encode(s)
 	}
 	r := Record{encode(recordKey{Type: t, Subject: s}), encode(fields)}
-	if old, exists := v.settings(t).Get(s); len(r.Value) < versionOverhead && (s == "" || exists) || int64(len(r.Value)) <= old.size-versionOverhead {
+	if old, exists := v.settings.ofType(t).Get(s); len(r.Value) < versionOverhead && (s == "" || exists) || int64(len(r.Value)) <= old.size-versionOverhead {
 		return []Record{r}, nil // a full registry must still be able to leave read-only mode
 	}
 	return []Record{r}, v.checkCapacity(r)
@@ -136,11 +150,11 @@ func (v View) Config(s Subject, inherit bool) (Config, error) {
 	if err := v.Access.Require(Describe, s); err != nil {
 		return Config{}, err
 	}
-	effective := v.effectiveConfig(s)
+	effective := v.settings.effectiveConfig(s)
 	if inherit || s.Name() == "" {
 		return effective, nil
 	}
-	own, ok := v.configs.Get(s)
+	own, ok := v.settings.configs.Get(s)
 	if !ok {
 		return Config{}, ConfigNotFound.With("Subject '%s' does not have subject-level compatibility configured", s)
 	}
@@ -150,14 +164,14 @@ func (v View) Config(s Subject, inherit bool) (Config, error) {
 
 // UpdateConfig changes the fields of a config that an update request names. Null fields stay as they are.
 func (v View) UpdateConfig(s Subject, request Fields) ([]Record, error) {
-	if err := cmp.Or(v.Access.Require(AlterConfigs, s), v.checkWritable(s)); err != nil {
+	if err := cmp.Or(v.Access.Require(AlterConfigs, s), v.settings.checkWritable(s)); err != nil {
 		return nil, err
 	}
 	update, err := configUpdate(s, request)
 	if err != nil {
 		return nil, err
 	}
-	old, _ := v.configs.Get(s)
+	old, _ := v.settings.configs.Get(s)
 	fields := Fields{}
 	maps.Copy(fields, old.fields)
 	maps.Copy(fields, update)
@@ -208,14 +222,14 @@ func configUpdate(s Subject, request Fields) (Fields, error) {
 
 // DeleteConfig removes a config, and returns the one that was in effect.
 func (v View) DeleteConfig(s Subject) (Config, []Record, error) {
-	if err := cmp.Or(v.Access.Require(AlterConfigs, s), v.checkWritable(s)); err != nil {
+	if err := cmp.Or(v.Access.Require(AlterConfigs, s), v.settings.checkWritable(s)); err != nil {
 		return Config{}, nil, err
 	}
-	records := v.settingTombstones(configKey, s)
+	records := v.settings.tombstones(configKey, s)
 	if records == nil && s.Name() != "" {
 		return Config{}, nil, subjectNotFound(s)
 	}
-	return v.effectiveConfig(s), records, nil
+	return v.settings.effectiveConfig(s), records, nil
 }
 
 // Mode is like Config.
@@ -223,10 +237,10 @@ func (v View) Mode(s Subject, inherit bool) (Mode, error) {
 	if err := v.Access.Require(Describe, s); err != nil {
 		return "", err
 	}
-	if _, ok := v.modes.Get(s); !ok && !inherit && s.Name() != "" {
+	if _, ok := v.settings.modes.Get(s); !ok && !inherit && s.Name() != "" {
 		return "", ModeNotFound.With("Subject '%s' does not have subject-level mode configured", s)
 	}
-	return v.effectiveMode(s), nil
+	return v.settings.effectiveMode(s), nil
 }
 
 // SetMode sets a mode. Without force, a scope with live versions can't enter Import.
@@ -241,8 +255,8 @@ func (v View) SetMode(s Subject, mode Mode, force bool) ([]Record, error) {
 	if !slices.Contains([]Mode{ReadWrite, ReadOnly, ReadOnlyOverride, Import}, mode) {
 		return nil, InvalidMode.With("Invalid mode: expected READWRITE, READONLY, READONLY_OVERRIDE or IMPORT.")
 	}
-	if mode == Import && !force && v.effectiveMode(s) != Import {
-		for version := range v.inScope(s) {
+	if mode == Import && !force && v.settings.effectiveMode(s) != Import {
+		for version := range v.index.inScope(s) {
 			if !version.Deleted {
 				return nil, NotPermitted.With("Cannot import since found existing subjects: use force=true to import beside them")
 			}
@@ -256,9 +270,9 @@ func (v View) DeleteMode(s Subject) (Mode, []Record, error) {
 	if err := v.Access.Require(AlterConfigs, s); err != nil {
 		return "", nil, err
 	}
-	records := v.settingTombstones(modeKey, s)
+	records := v.settings.tombstones(modeKey, s)
 	if records == nil && s.Name() != "" {
 		return "", nil, subjectNotFound(s)
 	}
-	return v.effectiveMode(s), records, nil
+	return v.settings.effectiveMode(s), records, nil
 }

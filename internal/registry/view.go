@@ -60,7 +60,7 @@ func (v View) readable(versions iter.Seq[*Version], f Filter) iter.Seq[*Version]
 
 // List returns the readable versions of the subjects with a prefix.
 func (v View) List(prefix Subject, f Filter, latestOnly bool) (list []*Version) {
-	for version := range v.readable(v.withPrefix(prefix), f) {
+	for version := range v.readable(v.index.withPrefix(prefix), f) {
 		if n := len(list); latestOnly && n > 0 && list[n-1].Subject == version.Subject {
 			list = list[:n-1]
 		}
@@ -72,7 +72,7 @@ func (v View) List(prefix Subject, f Filter, latestOnly bool) (list []*Version) 
 // Subjects returns the readable subjects with a prefix. A subject counts as deleted if all its versions are.
 func (v View) Subjects(prefix Subject, f Filter) (list []Subject) {
 	for _, version := range v.List(prefix, f, true) {
-		if f != OnlyDeleted || v.latest(version.Subject, Live) == nil {
+		if f != OnlyDeleted || v.index.latest(version.Subject, Live) == nil {
 			list = append(list, version.Subject)
 		}
 	}
@@ -83,7 +83,7 @@ func (v View) Subjects(prefix Subject, f Filter) (list []Subject) {
 func (v View) Contexts() []Context {
 	list := []Context{DefaultContext}
 	for c := range v.contexts.Scan {
-		if c != DefaultContext && (v.Access.Allows(AlterConfigs, "") || first(v.readable(v.inScope(c.Qualify("")), IncludeDeleted)) != nil) {
+		if c != DefaultContext && (v.Access.Allows(AlterConfigs, "") || first(v.readable(v.index.inScope(c.Qualify("")), IncludeDeleted)) != nil) {
 			list = append(list, c)
 		}
 	}
@@ -95,10 +95,10 @@ func (v View) Versions(s Subject, f Filter) ([]*Version, error) {
 	if err := v.Access.Require(Describe, s); err != nil {
 		return nil, err
 	}
-	if v.latest(s, min(f, IncludeDeleted)) == nil {
+	if v.index.latest(s, min(f, IncludeDeleted)) == nil {
 		return nil, subjectNotFound(s)
 	}
-	list := slices.Collect(v.newestFirst(s, f))
+	list := slices.Collect(v.index.newestFirst(s, f))
 	slices.Reverse(list)
 	return list, nil
 }
@@ -108,16 +108,16 @@ func (v View) Version(s Subject, number int32, f Filter) (*Version, error) {
 	if err := v.Access.Require(Describe, s); err != nil {
 		return nil, err
 	}
-	return v.find(s, number, f)
+	return v.index.find(s, number, f)
 }
 
-func (m *Image) find(s Subject, number int32, f Filter) (*Version, error) {
-	version := m.latest(s, f)
+func (x *index) find(s Subject, number int32, f Filter) (*Version, error) {
+	version := x.latest(s, f)
 	if version == nil {
 		return nil, subjectNotFound(s)
 	}
 	if number != Latest {
-		version = m.version(s, number)
+		version = x.version(s, number)
 	}
 	if version == nil || !f.accepts(version) {
 		return nil, VersionNotFound.With("Version %d not found.", number)
@@ -131,7 +131,7 @@ func (v View) LatestWithProperties(s Subject, properties map[string]string, f Fi
 		return nil, err
 	}
 versions:
-	for version := range v.newestFirst(s, f) {
+	for version := range v.index.newestFirst(s, f) {
 		for name, value := range properties {
 			if version.Metadata.property(name) != value {
 				continue versions
@@ -144,33 +144,37 @@ versions:
 
 // Referrers returns the readable, live versions that refer to a version.
 func (v View) Referrers(to *Version) []*Version {
-	return slices.Collect(v.readable(v.referrers(to), Live))
+	return slices.Collect(v.readable(v.index.referrers(to), Live))
 }
 
 // ByID returns a readable version with an id. The hint selects the context. If it is a plain subject that lacks the id, subjects of that name
 // in other contexts are tried first. exact is false if a later registration could change the result.
 func (v View) ByID(id ID, hint Subject) (version *Version, exact bool, err error) {
 	context := hint.Context()
-	exact = hint.Name() == "" || context != DefaultContext
-	if own := first(v.subjectWithID(hint, id)); own != nil {
+	if hint.Name() == "" {
+		version, err = v.firstReadable(v.index.withID(context, id), id)
+		return version, true, err
+	}
+	exact = context != DefaultContext
+	if own := first(v.index.subjectWithID(hint, id)); own != nil {
 		if exact = true; v.Access.Allows(Describe, hint) {
 			return own, true, nil
 		}
 	}
 	if !exact {
-		for other := range scan(v.byID, &Version{Schema: &Schema{ID: id}}, func(v *Version) bool { return v.ID == id }) {
+		for other := range v.index.anyContextWithID(id) {
 			if other.Subject.Name() == hint.Name() {
 				context = other.Context
 				break
 			}
 		}
 	}
-	version, err = v.firstReadable(v.withID(context, id), id)
+	version, err = v.firstReadable(v.index.withID(context, id), id)
 	return version, exact, err
 }
 
 // ByGUID returns a readable version with a GUID.
-func (v View) ByGUID(g GUID) (*Version, error) { return v.firstReadable(v.withGUID(g), g) }
+func (v View) ByGUID(g GUID) (*Version, error) { return v.firstReadable(v.index.withGUID(g), g) }
 
 func (v View) firstReadable(versions iter.Seq[*Version], id any) (*Version, error) {
 	if version := first(v.readable(versions, IncludeDeleted)); version != nil {
@@ -185,10 +189,10 @@ func (v View) firstReadable(versions iter.Seq[*Version], id any) (*Version, erro
 
 // Uses returns the readable versions that share a schema's id.
 func (v View) Uses(s *Schema, f Filter) []*Version {
-	return slices.Collect(v.readable(v.withID(s.Context, s.ID), f))
+	return slices.Collect(v.readable(v.index.withID(s.Context, s.ID), f))
 }
 
 // UsesOfGUID returns the readable versions with a GUID, ordered by id and context.
 func (v View) UsesOfGUID(g GUID) []*Version {
-	return slices.Collect(v.readable(v.withGUID(g), IncludeDeleted))
+	return slices.Collect(v.readable(v.index.withGUID(g), IncludeDeleted))
 }

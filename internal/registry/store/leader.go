@@ -179,7 +179,7 @@ func (l *Leader) append(ctx context.Context, p *partition.Partition, req *reques
 		return err
 	}
 	written := make(chan error, 1)
-	end, err := partition.AppendAt(p, req.At.Offset, partition.CoordinatorAppend{Records: batch, Epoch: epoch, Written: func(err error) { written <- err }})
+	end, err := partition.RegistryAppend{Base: req.At.Offset, Records: batch, Epoch: epoch, Written: func(err error) { written <- err }}.AppendTo(p)
 	if err != nil {
 		return err
 	}

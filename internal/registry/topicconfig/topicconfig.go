@@ -3,6 +3,7 @@
 package topicconfig
 
 import (
+	"maps"
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -24,6 +25,17 @@ func IsKey(name string) bool { return name == OwnerKey || strings.HasPrefix(name
 
 // Owned reports whether a topic's configs reserve it for the built-in registry.
 func Owned(configs map[string]string) bool { return strings.TrimSpace(configs[OwnerKey]) == Owner }
+
+// DropUnusable removes the registry's configs that can't work on a mirror in a cluster at a level of streambus.version. Without a registry
+// there, validation would reject every record after the switch.
+func DropUnusable(configs map[string]string, mirror string, level int16, hasRegistry bool) {
+	maps.DeleteFunc(configs, func(name, _ string) bool {
+		if name == OwnerKey {
+			return level < FeatureLevel || mirror != Topic
+		}
+		return IsKey(name) && (level < FeatureLevel || !hasRegistry)
+	})
+}
 
 // Strategy derives the subject that a record's schema must belong to.
 type Strategy uint8
