@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -33,6 +34,8 @@ func (d *decision) createPartitions(c CreatePartitions) ([]CreatePartitionsAnswe
 		err := kafkaproto.ErrInvalidRequest.With("Duplicate topic name.")
 		if have, ok := d.img.Topic(t.Name); ok && have.MirroredBy() != "" {
 			err = kafkaproto.ErrPolicyViolation.With("%s is a mirror topic: add partitions on the source cluster.", t.Name)
+		} else if topicconfig.Owned(d.img.Config(TopicConfig, t.Name)) {
+			err = kafkaproto.ErrPolicyViolation.With("%s holds the schema registry, which needs exactly one partition.", t.Name)
 		} else if times == 1 {
 			err = d.addPartitions(t, ring)
 		}

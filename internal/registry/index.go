@@ -19,6 +19,7 @@ type Version struct {
 
 	foreignKeys []string // see withForeignKey
 	extra       Fields   // the record's fields without the text, if any of them is unknown
+	conflicting bool     // its record has another schema than an earlier one with the id
 }
 
 // versionOverhead estimates the memory of a version or setting, apart from its texts.

@@ -130,12 +130,18 @@ func (m *Image) highestIDRecord(c Context) Record {
 	return Record{encode(recordKey{Type: noopKey, HighestIDOf: c}), encode(highestIDValue{m.HighestID(c)})}
 }
 
-// ReserveIDs returns records that keep every id reserved, including those that another registry has deleted permanently.
-func (m *Image) ReserveIDs() []Record {
+// PinIDs returns records that make the ids of an adopted topic independent of compaction. They reserve the ids that another registry has
+// deleted permanently, and replace each second schema for an id, which would take over once the first one's record is rewritten or removed.
+func (m *Image) PinIDs() []Record {
 	records := []Record{m.highestIDRecord(DefaultContext)}
 	for c := range m.highestIDs.Scan {
 		if c != DefaultContext {
 			records = append(records, m.highestIDRecord(c))
+		}
+	}
+	for v := range m.index.withPrefix(AllContexts) {
+		if v.conflicting {
+			records = append(append(records, tombstones(v.key(), v.foreignKeys)...), v.record())
 		}
 	}
 	return records

@@ -86,6 +86,7 @@ func (m *Image) replaySchema(key recordKey, r Record) error {
 		if !holder.equal(&v.Content) {
 			err = fmt.Errorf("id %d already has another schema, which is kept", v.ID)
 			v.extra = nil
+			v.conflicting = true
 		}
 		v.Schema = holder.Schema
 	}

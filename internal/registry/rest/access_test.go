@@ -40,6 +40,7 @@ func TestACLsAndAuditLog(t *testing.T) {
 		GET /schemas?subjectPrefix=:*: => 200 !a-secret !long
 		GET /contexts => 200 ["."]
 		GET /schemas/ids/1 => 40301 !secret
+		GET /schemas/ids/1/schema => 40301 !secret
 		GET /schemas/ids/2 => 200
 		GET /schemas/ids/2?format=resolved => 40301
 		GET /schemas/ids/3?subject=a-secret => 200 !secret
@@ -75,7 +76,7 @@ func TestACLsAndAuditLog(t *testing.T) {
 	for _, want := range []string{
 		`"changed",` + app + `"api":"POST /subjects/{subject}/versions","resource":"SUBJECT:orders-value","detail":"version=1 id=3"`,
 		`"changed",` + app + `"api":"PUT /config/{subject}","resource":"SUBJECT:own","detail":"alias=secret"`,
-		`"denied",` + app + `"api":"GET /schemas/ids/{id}","operation":"DESCRIBE","resource":"TOPIC:secret"`,
+		`"denied",` + app + `"api":"GET /schemas/ids/{id}/schema","operation":"DESCRIBE","resource":"TOPIC:secret"`,
 	} {
 		if strings.Count(string(log), want) != 1 {
 			t.Errorf("want one line with %s in:\n%s", want, log)

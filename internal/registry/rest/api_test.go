@@ -30,11 +30,12 @@ func TestScripts(t *testing.T) {
 // checkCompactedCopy checks that a fully compacted copy of the topic has the same state, and assigns the same next id.
 func (f *fixture) checkCompactedCopy() {
 	var compacted []*kgo.Record
-	for _, r := range f.records() {
-		compacted = slices.DeleteFunc(compacted, func(old *kgo.Record) bool { return bytes.Equal(old.Key, r.Key) })
-		if r.Value != nil {
-			compacted = append(compacted, &kgo.Record{Topic: schemasTopic, Key: r.Key, Value: r.Value})
+	all := f.records()
+	for i, r := range all {
+		if r.Value == nil || slices.ContainsFunc(all[i+1:], func(later *kgo.Record) bool { return bytes.Equal(later.Key, r.Key) }) {
+			r = &kgo.Record{Key: []byte(`{"keytype":"NOOP","magic":0}`)} // keeps the offsets, as compaction does
 		}
+		compacted = append(compacted, &kgo.Record{Topic: schemasTopic, Key: r.Key, Value: r.Value})
 	}
 	copied := start(f.t, embedded.Options{Topics: map[string]int{schemasTopic: 1}})
 	check(f.t, copied.produce(compacted...))

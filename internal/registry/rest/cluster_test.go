@@ -74,6 +74,7 @@ func (h *history) register(ctx context.Context, f *fixture, writer int) {
 }
 
 func TestConcurrentRegistrationsSurviveLeaderCrashes(t *testing.T) {
+	t.Parallel()
 	f := start(t, embedded.Options{Nodes: 3})
 	f.run(`PUT /config {"compatibility":"NONE"} => 200`)
 	var h history
@@ -111,6 +112,7 @@ func TestConcurrentRegistrationsSurviveLeaderCrashes(t *testing.T) {
 }
 
 func TestKnownSchemasAreServedWithoutALeader(t *testing.T) {
+	t.Parallel()
 	f := start(t, embedded.Options{Nodes: 3, Config: map[string]string{"offsets.topic.replication.factor": "1"}})
 	f.run("POST /subjects/s/versions {$int} => 200")
 	leader := f.awaitLeader(1)

@@ -69,6 +69,8 @@ func TestAdoptAndRelease(t *testing.T) {
 	expectError(t, "DeleteRecords", errors.Join(err, deleted.Error()), kerr.PolicyViolation)
 	_, err = f.admin.DeleteTopic(t.Context(), schemasTopic)
 	expectError(t, "DeleteTopics", err, kerr.PolicyViolation)
+	grown, err := f.admin.CreatePartitions(t.Context(), 1, schemasTopic)
+	expectError(t, "CreatePartitions", errors.Join(err, grown.Error()), kerr.PolicyViolation)
 	altered, err := f.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("delete")}}, schemasTopic)
 	check(t, err)
 	expectError(t, "enabling retention", altered[0].Err, kerr.InvalidConfig)
@@ -118,6 +120,13 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 		t.Error("a soft delete dropped an unknown field")
 	}
 	f.checkCompactedCopy()
+}
+
+func TestTopicWithSeveralPartitionsIsAnError(t *testing.T) {
+	start(t, embedded.Options{Topics: map[string]int{schemasTopic: 2}}).run(`
+		GET /subjects => 50001 partitions
+		POST /subjects/s/versions {$int} => 50001 partitions
+		PUT /v1/owner => 50001 partitions`)
 }
 
 func TestDisabledRegistryChangesNothing(t *testing.T) {

@@ -131,6 +131,9 @@ func (s *Store) Current(ctx context.Context) (*registry.Image, error) {
 		if err == nil {
 			return current.image, nil
 		}
+		if _, permanent := errors.AsType[*registry.Error](err); permanent {
+			return nil, err
+		}
 		if !s.sleep(ctx, retryBackoff) {
 			return nil, unavailable(err)
 		}

@@ -65,7 +65,7 @@ func (s *Store) findTopic() (*controller.Topic, error) {
 	}
 	topic, ok := image.Topic(topicconfig.Topic)
 	if ok && len(topic.Partitions) > 1 && ownershipOf(image).Owner != BuiltIn {
-		return nil, fmt.Errorf("%s has %d partitions, but a registry needs exactly one", topic.Name, len(topic.Partitions))
+		return nil, registry.StoreFailed.With("%s has %d partitions, but a registry needs exactly one.", topic.Name, len(topic.Partitions))
 	}
 	return topic, nil
 }
@@ -124,7 +124,7 @@ func (s *Store) Adopt(ctx context.Context) error {
 	if err := s.configure(ctx, ownedConfigs()); err != nil {
 		return err
 	}
-	return s.Update(ctx, func(m *registry.Image) ([]registry.Record, error) { return m.ReserveIDs(), nil })
+	return s.Update(ctx, func(m *registry.Image) ([]registry.Record, error) { return m.PinIDs(), nil })
 }
 
 // Release opens the topic to another registry, which the built-in one then follows.
