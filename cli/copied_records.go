@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"strconv"
 	"sync"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 )
 
 // CopiedRecord is a record that is written again as it was: to its partition, with its time.
@@ -67,6 +70,8 @@ func CreateAndFillReplicated(ctx context.Context, t Target, topic string, partit
 			own[name] = &value
 		}
 	}
+	// The schema registry's configs would reject the records. The owner is never restored, because an incomplete copy would assign ids twice.
+	maps.DeleteFunc(own, func(name string, _ *string) bool { return topicconfig.IsKey(name) })
 	connect := func(batchBytes int32) (*kgo.Client, error) {
 		// No delivery timeout: the client would measure it from each record's old timestamp.
 		return t.Connect(ctx, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(batchBytes),
@@ -138,7 +143,7 @@ func (f *Filler) Close(ctx context.Context) error {
 	return f.failed
 }
 
-// applyConfigs reverts fillConfigs.
+// applyConfigs reverts fillConfigs, and restores schema id validation.
 func (f *Filler) applyConfigs(ctx context.Context) error {
 	var changes []kadm.AlterConfig
 	for name := range fillConfigs {
@@ -147,6 +152,11 @@ func (f *Filler) applyConfigs(ctx context.Context) error {
 			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
 		}
 		changes = append(changes, change)
+	}
+	for name, value := range *f.configs {
+		if topicconfig.IsKey(name) && name != topicconfig.OwnerKey {
+			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
+		}
 	}
 	responses, err := kadm.NewClient(f.client).AlterTopicConfigs(ctx, changes, f.topic)
 	for _, r := range responses {

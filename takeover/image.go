@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -20,7 +21,7 @@ var KafkaDirectory = [16]byte([]byte("Apache Kafka log"))
 // like a restart of all nodes: each registration raises the epochs of what that broker leads.
 //
 // Producer ids begin at a multiple of 2^40 that random chooses, so that Kafka, started again, gives none of them out twice.
-// leftOut names configs that have no meaning any more. Errors are ErrUnsupported or ErrDamaged.
+// leftOut names configs that have no meaning any more, or that need a broker setting. Errors are ErrUnsupported or ErrDamaged.
 func (m *Metadata) Image(clusterID string, random uint32) (img *controller.Image, leftOut []string, err error) {
 	if m.migrating {
 		return nil, nil, unsupported("an unfinished migration from ZooKeeper", "finish it with Kafka 3.9")
@@ -109,6 +110,9 @@ func (m *Metadata) configEvents() (events []controller.Event, leftOut []string, 
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 	}
 	for _, r := range slices.SortedFunc(maps.Keys(m.configs), inOrder) {
+		if r.Kind == controller.TopicConfig && topicconfig.ValidationOf(m.configs[r]).Enabled() {
+			leftOut = append(leftOut, fmt.Sprintf("topic %s validates schema ids: it rejects all records unless every broker has schema.registry.listener", r.Name))
+		}
 		for _, key := range slices.Sorted(maps.Keys(m.configs[r])) {
 			if r.Kind == controller.TopicConfig && slices.Contains(removedTopicConfigs, key) {
 				leftOut = append(leftOut, fmt.Sprintf("%s of topic %s is skipped: Kafka 4 does not have it either", key, r.Name))

@@ -3,6 +3,7 @@ package rest_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
@@ -181,4 +183,22 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 	standby.run(`POST /subjects/new/versions {$string} => 200 "id":3,`)
 	source.run("POST /subjects/other/versions {$bytes} => 42205 link")
 	awaitID(source, "3")
+}
+
+func TestTopicRestoreFillsProtectedTopics(t *testing.T) {
+	f := start(t, embedded.Options{})
+	record := cli.CopiedRecord{Key: []byte(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`), Value: []byte(schemaFields.Replace(`{"id":7,$int}`))}
+	owned := map[string]string{"schema.registry.owner": "streambus", "cleanup.policy": "compact"}
+	for topic, configs := range map[string]map[string]string{schemasTopic: owned, "renamed": owned, "validated": {"confluent.value.schema.validation": "true"}} {
+		filler, err := cli.CreateAndFill(t.Context(), cli.Target{Bootstrap: f.Addrs()}, topic, 1, configs)
+		check(t, err)
+		check(t, filler.Write(t.Context(), record), filler.Close(t.Context()))
+	}
+	eventually(t, "validation applies again", func() bool {
+		return errors.Is(f.produce(&kgo.Record{Topic: "validated", Value: record.Value}), kerr.InvalidRecord)
+	})
+	f.run(`
+		POST /subjects/s/versions {$long} => 42205 adopt
+		PUT /v1/owner => 200
+		POST /subjects/s/versions {$long} => 200 "id":8,`)
 }
