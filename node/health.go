@@ -35,6 +35,9 @@ func startMonitoring(n *Node, links telemetry.LinkFigures) {
 	if n.settings.broker {
 		s.Lag = lagSampler(n)
 	}
+	if store := n.http.registry.store; store != nil {
+		s.SkippedSchemaRecords = func() int { return store.Cached().Skipped() }
+	}
 	n.monitor.Local.Attach(s)
 	n.running.Go(n.monitor.Local.Run)
 	n.quorum.Watch(eventlog.New(n.log).Apply)

@@ -90,6 +90,8 @@ var (
 		"Run the same release on all nodes, then raise the levels with `streambus feature upgrade`", ""}
 	singleReplica = &Check{"single_replica", Info, "Topics have a single replica",
 		"Add replicas with `streambus topic alter TOPIC --replication-factor N`", ""}
+	schemaRecordsSkipped = &Check{"schema_records_skipped", Info, "The schema registry skipped records of another registry",
+		"Search the node's log for `schema registry skipped a record`, and compare the subjects of both registries", ""}
 
 	notCaughtUp = &Check{"not_caught_up", Critical, "The node has not caught up",
 		"Wait. If this persists, run `streambus cluster health`", ""}
@@ -112,7 +114,7 @@ var ClusterChecks = []*Check{
 	nodeUnreachable, nodeNotReady, quorumDegraded, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,
-	groupInactive, upgradeUnfinished, singleReplica,
+	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped,
 }
 
 // RestartChecks are the checks of CheckRestart.

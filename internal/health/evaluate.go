@@ -18,6 +18,9 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
+		if n.SkippedSchemaRecords > 0 {
+			fs.add(schemaRecordsSkipped, n.object(), "records skipped: %d", n.SkippedSchemaRecords)
+		}
 	}
 	fs.checkPartitions(c)
 	fs.checkReassignments(c)

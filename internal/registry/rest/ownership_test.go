@@ -2,14 +2,17 @@ package rest_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
 )
@@ -119,6 +122,10 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 	if records := f.records(); !strings.Contains(string(records[len(records)-1].Value), `"future":[1]`) {
 		t.Error("a soft delete dropped an unknown field")
 	}
+	eventually(t, "doctor counts the skipped records", func() bool {
+		report, err := doctor.Run(t.Context(), doctor.Options{Bootstrap: f.Addrs(), Timeout: time.Minute})
+		return err == nil && strings.Contains(fmt.Sprint(report.Findings), "records skipped: 5")
+	})
 	f.checkCompactedCopy()
 }
 

@@ -37,6 +37,8 @@ type Sources struct {
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
 	Links      telemetry.LinkFigures
+	// SkippedSchemaRecords is nil without the schema registry.
+	SkippedSchemaRecords func() int
 }
 
 // Local makes the status of this node. It exists from the beginning of the start, so that other nodes can tell starting from unreachable.
@@ -134,6 +136,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.SkippedSchemaRecords != nil {
+		status.SkippedSchemaRecords = s.SkippedSchemaRecords()
 	}
 	status.MetadataIndex = s.Image().LastIndex()
 	l.last.Store(&status)
