@@ -99,14 +99,11 @@ func (m *Image) replaySchema(key recordKey, r Record) error {
 }
 
 func decodeVersion(key recordKey, data []byte) (*Version, error) {
-	v := &Version{Subject: key.Subject, Number: key.Version}
-	value := schemaValue{ID: -1}
-	if decodeStrictly(data, &value) != nil {
-		if err := cmp.Or(json.Unmarshal(data, &value), json.Unmarshal(data, &v.extra)); err != nil {
-			return nil, fmt.Errorf("invalid value: %w", err)
-		}
-		delete(v.extra, "schema")
+	value, extra, err := decodeSchemaValue(data)
+	if err != nil {
+		return nil, fmt.Errorf("invalid value: %w", err)
 	}
+	v := &Version{Subject: key.Subject, Number: key.Version, extra: extra}
 	if value.ID < 0 || v.Number < 1 || v.Subject.Name() == "" {
 		return nil, errors.New("the subject, version or id is missing")
 	}

@@ -4,10 +4,14 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
+	"os"
+	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,7 +23,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// cpuTime returns the CPU time of the whole process during work, which includes the client's.
+// cpuTime returns the CPU time of the whole process during work, without child processes.
 func cpuTime(b *testing.B, work func()) time.Duration {
 	var before, after syscall.Rusage
 	check(b, syscall.Getrusage(syscall.RUSAGE_SELF, &before))
@@ -35,9 +39,10 @@ func liveHeap() float64 {
 	return float64(stats.HeapAlloc)
 }
 
+const schemas = 100_000
+
 // BenchmarkLargeRegistry restarts a node with 100,000 schemas of 1 KB, and reads them by id.
 func BenchmarkLargeRegistry(b *testing.B) {
-	const schemas = 100_000
 	f := start(b, embedded.Options{Dir: b.TempDir(), Topics: map[string]int{schemasTopic: 1}})
 	empty := liveHeap()
 	var fields []string
@@ -63,23 +68,47 @@ func BenchmarkLargeRegistry(b *testing.B) {
 	})
 	heap := liveHeap() - empty
 
-	c, err := net.Dial("tcp", strings.TrimPrefix(f.url, "http://"))
-	check(b, err)
-	defer c.Close()
-	responses := bufio.NewReader(c)
-	reads := cpuTime(b, func() {
-		for i := 0; b.Loop(); i++ {
-			fmt.Fprintf(c, "GET /schemas/ids/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", 1+i*7919%schemas)
-			resp, err := http.ReadResponse(responses, nil)
-			if err != nil || resp.StatusCode != 200 {
-				b.Fatal(resp, err)
+	for _, connections := range []int{1, 16} {
+		b.Run(fmt.Sprint("connections=", connections), func(b *testing.B) {
+			client := exec.CommandContext(b.Context(), os.Args[0])
+			client.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", readerVariable, strings.TrimPrefix(f.url, "http://"), connections, b.N))
+			client.Stderr = os.Stderr
+			reads := cpuTime(b, func() { check(b, client.Run()) })
+			b.ReportMetric(float64(reads.Microseconds())/float64(b.N), "cpu-µs/read")
+			b.ReportMetric(load.Seconds(), "cpu-s/load")
+			b.ReportMetric(heap/float64(schemas*len(text)), "heap/text")
+		})
+	}
+}
+
+// readerVariable turns the test binary into the benchmark's client, whose CPU time then does not count as the server's.
+const readerVariable = "REGISTRY_BENCHMARK_READER"
+
+func TestMain(m *testing.M) {
+	var address string
+	var connections, reads int
+	if _, err := fmt.Sscan(os.Getenv(readerVariable), &address, &connections, &reads); err != nil {
+		os.Exit(m.Run())
+	}
+	var running sync.WaitGroup
+	for first := range connections {
+		running.Go(func() {
+			c, err := net.Dial("tcp", address)
+			if err != nil {
+				log.Fatal(err)
 			}
-			_, _ = io.Copy(io.Discard, resp.Body)
-		}
-	})
-	b.ReportMetric(float64(reads.Microseconds())/float64(b.N), "cpu-µs/read")
-	b.ReportMetric(load.Seconds(), "cpu-s/load")
-	b.ReportMetric(heap/float64(schemas*len(text)), "heap/text")
+			responses := bufio.NewReader(c)
+			for i := first; i < reads; i += connections {
+				fmt.Fprintf(c, "GET /schemas/ids/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", 1+i*7919%schemas)
+				resp, err := http.ReadResponse(responses, nil)
+				if err != nil || resp.StatusCode != 200 {
+					log.Fatal(resp, err)
+				}
+				_, _ = io.Copy(io.Discard, resp.Body)
+			}
+		})
+	}
+	running.Wait()
 }
 
 // BenchmarkValidation sends the same uncompressed batch of 16 KB to a topic with validation and to one without, in turns.
