@@ -218,6 +218,7 @@ func TestTheSchemaRefusesMistakes(t *testing.T) {
 		"external: {allowUnauthenticated: true, gateway: {enabled: true}}":          "external.gateway.host",
 		"external: {allowUnauthenticated: true, brokers: {enabled: true, host: k}}": "{id}",
 		"external: {brokers: {host: '$(reboot)'}}":                                  "host",
+		"config: {schema.registry.listener: ':8081'}":                               "schemaRegistry.enabled",
 		"backup: {enabled: true}":                                                   "objectStore.url",
 		"preflight: {enabled: false}":                                               "clusterSecret.secretName",
 		"rack: {enabled: true}":                                                     "serviceAccount",

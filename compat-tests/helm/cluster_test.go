@@ -116,6 +116,8 @@ func TestProductionClusterServesClientsAndScales(t *testing.T) {
 		produceAndConsume(t, k.listeners[0][port], k.login()...)
 	}
 	k.httpGet("https://"+k.listeners[0][8080]+"/v1/topics", "streambus-admin.prod.svc:8080", http.StatusOK)
+	k.httpGet("https://"+k.listeners[1][8081]+"/subjects", "streambus-registry.prod.svc:8081", http.StatusOK)
+	k.httpGet("https://"+k.listeners[1][8081]+"/subjects", "", http.StatusUnauthorized)
 
 	if out, err := k.runHook(render(t, variants["production"]+"replicas: 1"), "preflight"); err == nil || !strings.Contains(out, "cannot change from 3 to 1") {
 		t.Errorf("fewer voters: %v: %s", err, out)

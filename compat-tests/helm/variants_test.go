@@ -34,6 +34,7 @@ external:
   gateway: {enabled: true, host: kafka.test}
   brokers: {enabled: true, host: "kafka-{id}.test", annotations: {hostname: "kafka-{id}.test"}}
 rack: {enabled: true}
+schemaRegistry: {enabled: true}
 serviceAccount: {create: true, annotations: {role: storage}}
 networkPolicy: {enabled: true, admin: [{namespaceSelector: {matchLabels: {team: operations}}}]}
 serviceMonitor: {enabled: true}
@@ -120,7 +121,7 @@ func TestExposedServicesOmitAdminPort(t *testing.T) {
 
 func TestCertificateCoversAdvertisedNames(t *testing.T) {
 	certificate := string(encode(t, render(t, variants["production"]+"brokers: {replicas: 1}")["Certificate/streambus"]))
-	for _, name := range []string{"*.streambus-nodes.prod.svc.cluster.local", "streambus.prod.svc", "streambus-admin", "kafka.test", "kafka-3.test"} {
+	for _, name := range []string{"*.streambus-nodes.prod.svc.cluster.local", "streambus.prod.svc", "streambus-admin", "streambus-registry", "kafka.test", "kafka-3.test"} {
 		if !strings.Contains(certificate, `"`+name+`"`) {
 			t.Errorf("%s is missing from %s", name, certificate)
 		}
@@ -131,5 +132,19 @@ func TestOwnConfigProvidersKeepInitialUsers(t *testing.T) {
 	objects := render(t, "{sasl: {secretName: users}, config: {config.providers: 'env, file'}}")
 	if config := get[string](t, objects["ConfigMap/streambus"], "data", "server.properties"); !strings.HasSuffix(config, "config.providers=directory,env,file\n") {
 		t.Error(config)
+	}
+}
+
+func TestSchemaRegistryPortFollowsItsSwitch(t *testing.T) {
+	for _, enabled := range []bool{false, true} {
+		objects := render(t, fmt.Sprintf("{networkPolicy: {enabled: true}, schemaRegistry: {enabled: %t}}", enabled))
+		for name, port := range map[string]string{
+			"Service/streambus-registry": `"port":8081`, "NetworkPolicy/streambus": `"port":8081`,
+			"StatefulSet/streambus": `"containerPort":8081`, "ConfigMap/streambus": "0.0.0.0:8081",
+		} {
+			if text := string(encode(t, objects[name])); strings.Contains(text, port) != enabled {
+				t.Errorf("enabled=%t: %s is %s", enabled, name, text)
+			}
+		}
 	}
 }

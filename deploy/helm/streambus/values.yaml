@@ -40,7 +40,7 @@ clusterSecret:
 preflight:
   enabled: true
 
-# TLS for clients, between nodes, and on the admin port.
+# TLS for clients, between nodes, and on the admin and schema registry ports.
 tls:
   # A Secret with two PEM files: the private key and certificate chain (keystore), and the CA certificates (truststore).
   secretName: ""
@@ -75,6 +75,14 @@ admin:
   hosts: []
   service:
     type: ClusterIP
+    annotations: {}
+
+# The schema registry, on port 8081 of the Service NAME-registry. Add other host names to admin.hosts.
+schemaRegistry:
+  enabled: false
+  # Use HTTPS if TLS is enabled.
+  tls: true
+  service:
     annotations: {}
 
 # Access from outside Kubernetes.

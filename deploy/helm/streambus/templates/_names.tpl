@@ -1,6 +1,6 @@
 {{- define "streambus.name" -}}
 {{- /* Checked here, because Helm renders other templates before streambus.validate. */}}
-{{- if not .Values.preflight }}{{ fail "the chart's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
+{{- if not (and .Values.preflight .Values.schemaRegistry) }}{{ fail "the chart's default values are missing: replace --reuse-values with --reset-then-reuse-values" }}{{ end }}
 {{- if contains "streambus" .Release.Name }}{{ .Release.Name | trunc 50 | trimSuffix "-" }}{{ else }}{{ .Release.Name | trunc 40 | trimSuffix "-" }}-streambus{{ end }}
 {{- end }}
 
@@ -34,7 +34,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{/* The DNS names of the Services, as a YAML list. */}}
 {{- define "streambus.serviceHosts" -}}
-{{- range list "" "-admin" }}
+{{- $suffixes := list "" "-admin" }}
+{{- if (.Values.schemaRegistry).enabled }}{{ $suffixes = append $suffixes "-registry" }}{{ end }}
+{{- range $suffixes }}
 {{- $service := print (include "streambus.name" $) . }}
 - {{ $service }}
 - {{ $service }}.{{ $.Release.Namespace }}
@@ -64,6 +66,15 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{- define "streambus.adminScheme" -}}
 {{ if or (include "streambus.adminKeystore" .) (and .Values.admin.tls (include "streambus.tlsSecret" .)) }}HTTPS{{ else }}HTTP{{ end }}
+{{- end }}
+
+{{/* Not empty if config gives the schema registry its own key store. */}}
+{{- define "streambus.registryKeystore" -}}
+{{ if or (hasKey .Values.config "listener.name.registry.ssl.keystore.location") (hasKey .Values.config "listener.name.registry.ssl.keystore.key") }}true{{ end }}
+{{- end }}
+
+{{- define "streambus.registryScheme" -}}
+{{ if or (include "streambus.registryKeystore" .) (and .Values.schemaRegistry.tls (include "streambus.tlsSecret" .)) }}https{{ else }}http{{ end }}
 {{- end }}
 
 {{/* A property value. Helm reads all numbers as floats, and would print 86400000 as 8.64e+07. */}}

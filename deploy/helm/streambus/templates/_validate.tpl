@@ -49,6 +49,9 @@
 {{- if and $v.acls (not (or $v.sasl.secretName (hasKey $v.config "authorizer.class.name"))) }}
 {{- fail "acls need an authorizer: set sasl.secretName" }}
 {{- end }}
+{{- if hasKey $v.config "schema.registry.listener" }}
+{{- fail "replace schema.registry.listener in config with schemaRegistry.enabled, which also creates the Service" }}
+{{- end }}
 {{- range $v.topics }}
 {{- if gt (int .replicationFactor) (int (include "streambus.nodeCount" $)) }}
 {{- fail (printf "topic %s: replicationFactor exceeds the number of nodes" .name) }}

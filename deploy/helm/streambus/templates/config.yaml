@@ -30,6 +30,12 @@ data:
     listener.name.admin.ssl.client.auth=requested
     {{- end }}
     {{- end }}
+    {{- if .Values.schemaRegistry.enabled }}
+    schema.registry.listener=0.0.0.0:8081
+    {{- if and $tls .Values.schemaRegistry.tls (not (include "streambus.registryKeystore" .)) }}
+    listener.name.registry.ssl.keystore.location=/etc/streambus/tls/{{ .Values.tls.keystore }}
+    {{- end }}
+    {{- end }}
     {{- if .Values.sasl.secretName }}
     sasl.enabled.mechanisms=SCRAM-SHA-512
     config.providers=directory

@@ -18,7 +18,7 @@ spec:
             matchLabels: {{- include "streambus.hookSelector" . | nindent 14 }}
       ports: [{port: 9092}]
     - from: {{ .Values.networkPolicy.clients | default $namespace | toJson }}
-      ports: [{port: 9092}]
+      ports: [{port: 9092}{{ if .Values.schemaRegistry.enabled }}, {port: 8081}{{ end }}]
     - from: {{ .Values.networkPolicy.admin | default $namespace | toJson }}
       ports: [{port: 8080}]
     {{- if .Values.external.gateway.enabled }}

@@ -107,6 +107,9 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: cluster, containerPort: 9093}
             - {name: admin, containerPort: 8080}
+            {{- if .Values.schemaRegistry.enabled }}
+            - {name: registry, containerPort: 8081}
+            {{- end }}
             {{- if $gateway.enabled }}
             - {name: gateway, containerPort: 9094}
             {{- end }}

@@ -51,6 +51,19 @@ spec:
   selector: {{- include "streambus.selector" . | nindent 4 }}
   ports:
     - {name: admin, port: 8080, targetPort: admin}
+{{- if .Values.schemaRegistry.enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "streambus.name" . }}-registry
+  labels: {{- include "streambus.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.schemaRegistry.service.annotations }}
+spec:
+  selector: {{- include "streambus.selector" . | nindent 4 }}
+  ports:
+    - {name: registry, port: 8081, targetPort: registry}
+{{- end }}
 {{- if and .Values.podDisruptionBudget.enabled (gt (int (include "streambus.nodeCount" .)) 1) }}
 ---
 apiVersion: policy/v1
