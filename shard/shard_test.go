@@ -299,6 +299,7 @@ func TestAnAnswerThatIsNotCommittedInTimeIsGivenUp(t *testing.T) {
 	n.clock.Advance(time.Second)
 	first.fails(kafkaproto.ErrCoordinatorNotAvailable)
 	second.silent()
+	n.parked(0, 1) // the shard re-arms its timer after it has responded
 	n.clock.Advance(2 * time.Second)
 	second.fails(kafkaproto.ErrCoordinatorNotAvailable)
 	release()
