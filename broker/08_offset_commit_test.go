@@ -250,12 +250,12 @@ func TestOffsetsOfEmptyGroupsExpireAndThoseOfLiveOnesDoNot(t *testing.T) {
 	own := b.commitRequest(2, "asked", "t", 0, 9)
 	own.RetentionTimeMillis = 30 * 60_000
 	mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, own).Topics[0].Partitions[0].ErrorCode, nil)
-	clock.Advance(45 * time.Minute)
+	advance(t, clock, 45*time.Minute)
 	eventually(t, "the offset with its own retention is gone", func() bool { return b.committed(c, "asked", "t", 0) == -1 })
 	if got := b.committed(c, "simple", "t", 0); got != 8 {
 		t.Errorf("simple: %d", got)
 	}
-	clock.Advance(45 * time.Minute)
+	advance(t, clock, 45*time.Minute)
 	eventually(t, "the simple consumer's offset is gone", func() bool { return b.committed(c, "simple", "t", 0) == -1 })
 	if got := b.committed(c, "live", "t", 0); got != 7 {
 		t.Errorf("live: %d", got)

@@ -235,9 +235,7 @@ func TestThreeMembersJoinLeaveAndDie(t *testing.T) {
 	watcher.awaitState("g", "PreparingRebalance", 3)
 	preparing := func() bool { return watcher.described("g").State == "PreparingRebalance" }
 	for preparing() { // each new member extends the initial delay
-		clock.Advance(3 * time.Second)
-		for until := time.Now().Add(200 * time.Millisecond); preparing() && time.Now().Before(until); { // less than the sessions' 10 s
-		}
+		advance(t, clock, 3*time.Second)
 	}
 	arrived()
 	g.sync(2, 0, 1)
@@ -250,7 +248,7 @@ func TestThreeMembersJoinLeaveAndDie(t *testing.T) {
 	}
 	// Sessions are 10 s long, and heartbeats renew them.
 	for range 4 {
-		clock.Advance(8 * time.Second)
+		advance(t, clock, 8*time.Second)
 		g.heartbeats(nil, 0, 1, 2)
 	}
 	// One leaves. The others get REBALANCE_IN_PROGRESS, and join again.
@@ -260,9 +258,9 @@ func TestThreeMembersJoinLeaveAndDie(t *testing.T) {
 	g.rejoin(0, 2)
 	g.sync(0, 2)
 	// One stops sending heartbeats. Its session ends, and the other gets REBALANCE_IN_PROGRESS.
-	clock.Advance(8 * time.Second)
+	advance(t, clock, 8*time.Second)
 	g.heartbeats(nil, 0)
-	clock.Advance(8 * time.Second)
+	advance(t, clock, 8*time.Second)
 	watcher.awaitState("g", "PreparingRebalance", 1)
 	g.heartbeats(kafkaproto.ErrRebalanceInProgress, 0)
 	g.heartbeats(kafkaproto.ErrUnknownMemberID, 2)
@@ -272,7 +270,7 @@ func TestThreeMembersJoinLeaveAndDie(t *testing.T) {
 		t.Errorf("generation %d, want %d", got, generation+2)
 	}
 	// The last one stops, too, and the group has no members.
-	clock.Advance(11 * time.Second)
+	advance(t, clock, 11*time.Second)
 	watcher.awaitState("g", "Empty", 0)
 }
 
@@ -304,7 +302,7 @@ func TestAMemberThatDoesNotJoinAgainIsLeftBehind(t *testing.T) {
 	watcher.awaitState("g", "PreparingRebalance", 2)
 	for range 7 { // alive, but not joining within the rebalance timeout of 60 s
 		g.heartbeats(kafkaproto.ErrRebalanceInProgress, 0)
-		clock.Advance(9 * time.Second)
+		advance(t, clock, 9*time.Second)
 	}
 	g.joins[1] = g.clients[1].receive(id, join).(*kmsg.JoinGroupResponse)
 	mustBeCode(t, "second", g.joins[1].ErrorCode, nil)

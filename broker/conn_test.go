@@ -365,13 +365,14 @@ func TestOtherBrokersAreLetInWhenClientsHaveTakenAllPlaces(t *testing.T) {
 	first, second := clients.dial(), clients.dial()
 	works(first)
 	works(second)
-	time.Sleep(20 * time.Millisecond) // the answer counts as use, and is noted when the client has it already
+	awaitIdle(t) // the answer counts as use, and is noted when the client has it already
 	works(first)
 	clients.dial().mustBeClosed()
 
 	broker := b.dial()
 	works(broker)
 	second.mustBeClosed() // it was idle for longer than first
+	awaitIdle(t)          // the server forgets a connection after closing it
 	another := b.dial()
 	works(another)
 	first.mustBeClosed()
@@ -399,10 +400,10 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 		}
 		return false
 	})
-	clock.Advance(frameStall + 2*sweepInterval)
+	advance(t, clock, frameStall+2*sweepInterval)
 	stalled.mustBeClosed()
 	ask[*kmsg.ApiVersionsResponse](idle, apiVersionsRequest(3)) // not idle for long enough
-	clock.Advance(70 * time.Second)
+	advance(t, clock, 70*time.Second)
 	idle.mustBeClosed()
 	answerHeld(r) // a connection with a request in flight is not idle
 	waiting.receive(sent, metadataRequest())

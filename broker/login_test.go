@@ -254,7 +254,7 @@ func TestALoginIsRenewedByTheSameMechanismAndUser(t *testing.T) {
 }
 
 func TestALoginInTheMiddleOfAnotherOneIsRefused(t *testing.T) {
-	b := startServer(t, nil, withLogin(plainLogin(time.Minute)))
+	b := startServer(t, nil, withClock(env.NewFakeClock(time.Unix(1_700_000_000, 0))), withLogin(plainLogin(time.Minute)))
 	c := b.dial()
 	if resp := c.shake(1, "PLAIN"); resp.ErrorCode != 0 {
 		t.Errorf("%+v", resp)

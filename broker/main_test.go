@@ -3,7 +3,6 @@ package broker
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -24,10 +23,9 @@ func TestMain(m *testing.M) {
 // leftGoroutines returns the goroutines that still run this project's code. It gives them some time to end.
 func leftGoroutines() string {
 	var left []string
-	for range 100 {
+	for deadline := time.Now().Add(readTimeout); time.Now().Before(deadline); {
 		left = left[:0]
-		buf := make([]byte, 1<<20)
-		for _, g := range strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		for _, g := range otherGoroutines() {
 			if strings.Contains(g, "streambus/broker.(*") || strings.Contains(g, "streambus/partition.(*") {
 				left = append(left, g)
 			}

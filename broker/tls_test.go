@@ -155,11 +155,11 @@ func TestAHandshakeThatTakesTooLongIsGivenUp(t *testing.T) {
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	slow.sendRaw([]byte{0x16})
 	eventually(t, "both are accepted", func() bool { return b.server.Stats().Connections == 2 })
-	clock.Advance(loginTime - time.Second)
+	advance(t, clock, loginTime-time.Second)
 	if b.server.Stats().Connections != 2 {
 		t.Error("a connection was given up too early")
 	}
-	clock.Advance(3 * sweepInterval)
+	advance(t, clock, 3*sweepInterval)
 	slow.mustBeClosed()
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 }
