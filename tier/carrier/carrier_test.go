@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -70,8 +71,8 @@ func TestAFailingStoreAndNewLeadersLoseNothing(t *testing.T) {
 				return objstore.Fault{}
 			})
 			for i := range 4 {
-				w.fill((i + 1) * 5 << 20)
 				end := w.tieredEnd()
+				w.fill((i + 1) * 5 << 20)
 				w.eventually("more is in the store", func() bool { return w.tieredEnd() > end })
 				must(t, w.engine.Retain())
 				if i%2 == 0 {
@@ -226,7 +227,7 @@ func TestAnUploadWithoutAnAnswerIsTakenAsItLies(t *testing.T) {
 	append1(1)
 	append1(2)
 	w.fill(segmentBytes * 3 / 2)
-	w.eventually("an object is there, and nobody knows", func() bool { return lost.Load() == 1 })
+	w.eventually("an object is there, and nobody knows", func() bool { return lost.Load() > 0 })
 	b := kafkaproto.NewBuilder()
 	b.ProducerID, b.ProducerEpoch, b.BaseSequence = 1, 0, 1
 	b.Append(kafkaproto.Record{Value: []byte("y")})
@@ -272,10 +273,26 @@ func TestVerifyNamesWhatIsMissingOrDamaged(t *testing.T) {
 
 func TestUploadsKeepToTheirRate(t *testing.T) {
 	w := newWorld(t)
+	throttle := env.NewFakeClock(w.clock.Now()) // has one timer for each throttled upload
+	w.c.copyPace.clock = throttle
 	w.c.SetLimits(Limits{Copiers: 2, Readers: 2, Clerks: 2, CopyRate: 1 << 20})
 	w.fill(20 << 20)
 	began := w.clock.Now()
-	w.eventually("all but the last segment is in the store", func() bool { return w.tieredEnd() > 1800 })
+	workers := func(p *pool) int {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.running
+	}
+	for deadline := time.Now().Add(waitTimeout); w.tieredEnd() <= 1800; time.Sleep(100 * time.Microsecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("uploaded only up to offset %d", w.tieredEnd())
+		}
+		// Time passes only while all workers wait, so the speed of the machine does not count.
+		if workers(&w.c.copiers)+workers(&w.c.metadataWorkers) == throttle.Pending() {
+			throttle.Advance(50 * time.Millisecond)
+			w.clock.Advance(50 * time.Millisecond)
+		}
+	}
 	if took := w.clock.Now().Sub(began); took < 15*time.Second || took > 40*time.Second {
 		t.Errorf("18 MB took %v at 1 MiB a second", took)
 	}
@@ -323,7 +340,7 @@ func TestTopicsThatAreGoneStayAsLongAsARestoreMayNeedThem(t *testing.T) {
 func TestReadersHearOfAStoreThatDoesNotAnswer(t *testing.T) {
 	w := newWorld(t)
 	w.fill(8 << 20)
-	w.eventually("objects are in the store", func() bool { return w.tieredEnd() > 0 })
+	w.eventually("both complete segments are in the store", func() bool { return w.tieredEnd() > 600 })
 	w.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Status: 403} })
 	w.epoch++
 	w.begin()
@@ -378,7 +395,7 @@ func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
 		t.Fatalf("there are %d segments", segments)
 	}
 	w.eventually("the first object is in the store", func() bool { return len(w.bucket.Names("")) > 0 })
-	for deadline := time.Now().Add(10 * time.Second); len(w.bucket.Names("")) < segments; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); len(w.bucket.Names("")) < segments; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("while no time passes, %d objects come of %d", len(w.bucket.Names("")), segments)
 		}

@@ -47,6 +47,9 @@ func must(t testing.TB, err error) {
 // segmentBytes is the size of the segments, and so of the objects.
 const segmentBytes = 3 << 20
 
+// waitTimeout allows for the race detector on a busy machine, where uploading 20 MB takes many seconds.
+const waitTimeout = 2 * time.Minute
+
 func newWorld(t testing.TB) *world {
 	w := &world{t: t, clock: env.NewFakeClock(began), mem: env.NewMem(), events: make(chan struct{}, 1), epoch: 1}
 	w.bucket = objstore.NewMem(w.clock)
@@ -77,8 +80,10 @@ func (w *world) begin() {
 	if w.c != nil {
 		w.c.Close()
 	}
+	// The clock advances however slowly a request runs, so requests must not time out.
+	store := w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1, Patience: 24 * time.Hour})
 	c, err := New(Options{
-		Env: w.env(), Store: w.bucket.Store("", objstore.Options{Env: w.env(), Attempts: 1}), ClusterID: "abcdefghijklmnopqrstuv", Dir: "/data/cold", CacheBytes: 8 << 20,
+		Env: w.env(), Store: store, ClusterID: "abcdefghijklmnopqrstuv", Dir: "/data/cold", CacheBytes: 8 << 20,
 		Limits: Limits{Copiers: 2, Readers: 2, Clerks: 2}, RetryPause: time.Millisecond, LongestPause: time.Second, DeleteDelay: time.Minute, RetentionInterval: time.Minute,
 		ReadBack: true,
 		Events: Events{
@@ -142,7 +147,7 @@ func (w *world) fill(bytes int) {
 // eventually lets time pass until the condition holds.
 func (w *world) eventually(what string, ok func() bool) {
 	w.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(100 * time.Microsecond) {
+	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(100 * time.Microsecond) {
 		w.clock.Advance(50 * time.Millisecond)
 		if time.Now().After(deadline) {
 			w.mu.Lock()
@@ -162,7 +167,7 @@ func (w *world) read(from kafkaproto.Offset, maxSize int) (all []byte, next kafk
 		if r == nil {
 			select {
 			case <-w.events:
-			case <-time.After(10 * time.Second):
+			case <-time.After(waitTimeout):
 				w.t.Fatalf("nothing comes from offset %d on", from)
 			}
 			continue
