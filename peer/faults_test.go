@@ -96,17 +96,21 @@ func TestGarbageEndsTheConnection(t *testing.T) {
 }
 
 func TestAnAnswerThatNobodyAskedForEndsTheConnection(t *testing.T) {
+	connected := make(chan struct{}) // an earlier loss could be reported before the connection is
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		a, _ := n.next()
 		n.answer(a, echoOf(a))
+		<-connected
 		n.answer(a, echoOf(a))
 		n.next()
 	})
-	if err := r.ask("a"); err != nil {
+	err := r.ask("a")
+	r.event("connected")
+	close(connected)
+	if err != nil {
 		t.Fatal(err)
 	}
-	r.event("connected")
 	r.event("lost")
 }
 
@@ -130,6 +134,7 @@ func TestASlowAnswerIsReadAndAMissingOneTimesOut(t *testing.T) {
 	if err := r.ask("a"); err != nil {
 		t.Fatal(err)
 	}
+	r.event("connected")
 	first, second := make(chan error, 1), make(chan error, 1)
 	go func() { first <- r.ask("b") }()
 	<-got
@@ -140,7 +145,6 @@ func TestASlowAnswerIsReadAndAMissingOneTimesOut(t *testing.T) {
 	want(t, <-first, ErrTimeout, true)
 	err := <-second
 	want(t, err, ErrLost, true)
-	r.event("connected")
 	r.event("lost")
 }
 
@@ -224,12 +228,17 @@ func TestANodeThatHangsInTheHandshakeIsGivenUp(t *testing.T) {
 }
 
 func TestANodeThatDropsEveryConnectionIsBackedOffFrom(t *testing.T) {
+	connected := make(chan struct{}) // an earlier loss could be reported before the connection is
 	r := newRig(t, nil, func(n *nodeConn) {
 		n.greet()
 		n.next()
+		<-connected
 	})
-	want(t, r.ask("a"), ErrLost, true)
+	done := make(chan error, 1)
+	go func() { done <- r.ask("a") }()
 	r.event("connected")
+	close(connected)
+	want(t, <-done, ErrLost, true)
 	r.event("lost")
 	want(t, r.ask("a"), ErrBackoff, false)
 }

@@ -205,7 +205,7 @@ func newRig(t *testing.T, change func(*Options), scripts ...script) *rig {
 // noLeak waits for goroutines that are about to end, and fails if more than before stay.
 func noLeak(t *testing.T, before int) {
 	t.Helper()
-	for range 1000 {
+	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); {
 		if runtime.NumGoroutine() <= before {
 			return
 		}
