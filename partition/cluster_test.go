@@ -64,6 +64,15 @@ func startCluster(t testing.TB, policy string, set ...string) *testCluster {
 	return startClusterWith(t, nil, policy, set...)
 }
 
+// startStableCluster is for tests that rely on the ISR or on exact offsets: a slow follower stays in the ISR, and a slow append is not
+// sent twice.
+func startStableCluster(t testing.TB, policy string) *testCluster {
+	t.Helper()
+	c := startCluster(t, policy, "replica.lag.time.max.ms=30000")
+	c.timeout = 15 * time.Second
+	return c
+}
+
 func startClusterWith(t testing.TB, bucket *objstore.Mem, policy string, set ...string) *testCluster {
 	t.Helper()
 	c := &testCluster{t: t, policy: policy, timeout: 2 * time.Second, img: controller.NewImage(), bucket: bucket}
@@ -326,7 +335,7 @@ func (c *testCluster) produceTo(node int32, id kafkaproto.TopicPartition, acks i
 func (c *testCluster) mustProduce(id kafkaproto.TopicPartition, values ...string) kafkaproto.Offset {
 	c.t.Helper()
 	var last ack
-	for range 200 {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		if last = c.produceTo(c.state(id).Leader, id, replication.AcksAll, batch(values...)); !last.lost && last.Err == nil {
 			return last.BaseOffset
 		}

@@ -33,7 +33,7 @@ func (c *testCluster) equal(id kafkaproto.TopicPartition) {
 func TestAcksAllWaitsForEveryMemberOfTheISR(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
 		t.Run(policy, func(t *testing.T) {
-			c := startCluster(t, policy)
+			c := startStableCluster(t, policy)
 			id := part(c.topic("t", 1, "min.insync.replicas", "2"), 0)
 			for i := range 20 {
 				if at := c.mustProduce(id, strconv.Itoa(i)); at != kafkaproto.Offset(i) {
@@ -81,7 +81,7 @@ func TestAFollowerThatIsCutOffLeavesTheISRAndComesBack(t *testing.T) {
 func TestAFormerLeaderCutsWhatNobodyElseHas(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
 		t.Run(policy, func(t *testing.T) {
-			c := startCluster(t, policy)
+			c := startStableCluster(t, policy)
 			id := part(c.topic("t", 1), 0)
 			c.mustProduce(id, "a")
 			c.net.isolate(1, true)
@@ -161,7 +161,7 @@ func TestTheLowWatermarkHasReachedWhatIsGoneFromAllReplicas(t *testing.T) {
 }
 
 func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
-	c := startCluster(t, "always")
+	c := startStableCluster(t, "always")
 	id := part(c.topic("t", 1), 0)
 	for i := range 5 {
 		c.mustProduce(id, strconv.Itoa(i))

@@ -71,9 +71,14 @@ func TestAReplicaThatLagsIsThrottled(t *testing.T) {
 				c.mustProduce(id, strings.Repeat("x", 60_000)) // the other one keeps up at once, though it would take more than three seconds
 			}
 			began := time.Now()
-			c.nodes[lagging].start() // it may fetch something before it is throttled
+			throttled := make(chan struct{}) // or it could catch up before its throttle is set
+			c.net.mu.Lock()
+			c.net.holds, c.net.heldUntil = func(int) bool { return true }, throttled
+			c.net.mu.Unlock()
+			c.nodes[lagging].start()
 			c.nodes[lagging].manager.config.SetDynamic(config.Dynamic{Broker: map[string]string{side + ".replication.throttled.rate": "300000"}})
 			c.nodes[lagging].manager.setThrottles()
+			close(throttled)
 			c.mustProduce(id, "two")
 			c.inSync(id, 3)
 			if took := time.Since(began); took < 700*time.Millisecond {

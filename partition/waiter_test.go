@@ -62,6 +62,7 @@ func TestCommitWakesReadersOfCommitted(t *testing.T) {
 func TestOneTimerServesAllDeadlines(t *testing.T) {
 	n := startNode(t, "always")
 	p, q := n.one("p"), n.one("q")
+	eventually(t, "the engine's maintenance and compaction timers", func() bool { return n.clock.Pending() >= 2 })
 	others := n.clock.Pending()
 	release := n.holdSyncs()
 	send := func(p *Partition, acks int16, d time.Duration) *reply {
