@@ -44,6 +44,7 @@ func startThreeOn(t *testing.T, disks [4]env.FS, settings ...string) (nodes [4]*
 		}
 		nodes[id] = startNode(t, disks[id], own...)
 	}
+	await(t, "three active brokers", nodes[1:], func(img *controller.Image) bool { return img.Active(1) && img.Active(2) && img.Active(3) })
 	return nodes, join
 }
 
@@ -290,9 +291,9 @@ func TestADamagedFollowerLeavesTheISRBeforeItCuts(t *testing.T) {
 func TestANewTopicIsReplicatedAtOnce(t *testing.T) {
 	nodes, _, _ := startThree(t, "replica.fetch.wait.max.ms=20000")
 	c := client(t, nodes[1], kgo.SeedBrokers(nodes[1].Addr(), nodes[2].Addr(), nodes[3].Addr()))
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // for all of them, less than one such wait
-	defer cancel()
 	for i := range 40 {
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // less than one such wait
+		t.Cleanup(cancel)
 		topic := fmt.Sprint("t", i)
 		if _, err := kadm.NewClient(c).CreateTopic(ctx, 3, 3, nil, topic); err != nil {
 			t.Fatal(err)

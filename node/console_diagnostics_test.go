@@ -32,9 +32,9 @@ func TestTheConsoleSaysWhatClientsFind(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed := free.Addr().String()
-	free.Close()
 	_, u := startAPI(t, "listeners=GOOD://127.0.0.1:0,LOGIN://127.0.0.1:0,LOST://127.0.0.1:0", "listener.security.protocol.map=GOOD:PLAINTEXT,LOGIN:SASL_PLAINTEXT,LOST:PLAINTEXT",
 		"advertised.listeners=LOST://"+closed, "inter.broker.listener.name=GOOD", "sasl.enabled.mechanisms=SCRAM-SHA-512", "cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]", "audit.file=audit.log")
+	free.Close() // any earlier, a listener of the node could get the port
 	u.user, u.password = "admin", "admin-secret"
 	page := u.must("GET /diagnostics/listeners", "")
 	for _, text := range []string{

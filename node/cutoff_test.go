@@ -134,7 +134,7 @@ func refusesWrites(t *testing.T, n *Node, topic string, acks int16) {
 
 // A minority can't know what the others decide: it takes no writes and changes no metadata, and what was committed can be read.
 func TestANodeThatIsCutOffRefusesWritesAndServesReads(t *testing.T) {
-	const session = time.Second
+	const session = 4 * time.Second // must not expire on the nodes that stay connected
 	lan := &network{owner: map[string]int{}, calls: map[*call]bool{}}
 	var nodes [4]*Node
 	join := "num.partitions=1"

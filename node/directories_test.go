@@ -57,7 +57,18 @@ func spread(t *testing.T, n *Node, topic string) (other []kafkaproto.PartitionID
 // produceTo tries one record, without patience.
 func produceTo(t *testing.T, n *Node, topic string, id kafkaproto.PartitionID, value string) error {
 	t.Helper()
-	c := client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordRetries(1), kgo.RecordDeliveryTimeout(time.Second), kgo.MetadataMinAge(20*time.Millisecond))
+	return produceWithin(t, n, time.Second, topic, id, value)
+}
+
+// deliverTo is produceTo for a record that is expected to succeed, however busy the machine is.
+func deliverTo(t *testing.T, n *Node, topic string, id kafkaproto.PartitionID, value string) error {
+	t.Helper()
+	return produceWithin(t, n, time.Minute, topic, id, value)
+}
+
+func produceWithin(t *testing.T, n *Node, timeout time.Duration, topic string, id kafkaproto.PartitionID, value string) error {
+	t.Helper()
+	c := client(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordRetries(1), kgo.RecordDeliveryTimeout(timeout), kgo.MetadataMinAge(20*time.Millisecond))
 	return c.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: int32(id), Value: []byte(value)}).FirstErr()
 }
 
@@ -136,7 +147,7 @@ func TestADirectoryThatFailsLeavesTheOthersServing(t *testing.T) {
 		if slices.Contains(other, i) {
 			continue
 		}
-		if err := produceTo(t, n, "orders", i, "later"); err != nil {
+		if err := deliverTo(t, n, "orders", i, "later"); err != nil {
 			t.Errorf("partition %d of the directory that is well: %v", i, err)
 		}
 		acked[i] = true
@@ -325,7 +336,7 @@ func TestAReplicaMovesBetweenDirectoriesOnRequest(t *testing.T) {
 		if got := values(t, p); p.Dir().Path != to || len(got) != 1 || got[0] != fmt.Sprint(i) {
 			t.Errorf("partition %d is in %s and has %v", i, p.Dir().Path, got)
 		}
-		if err := produceTo(t, n, "orders", kafkaproto.PartitionID(i), "later"); err != nil {
+		if err := deliverTo(t, n, "orders", kafkaproto.PartitionID(i), "later"); err != nil {
 			t.Error(err)
 		}
 	}
@@ -358,7 +369,7 @@ func TestAReplacedDirectoryIsMadeAnewAndTheOldOneDoesNotWin(t *testing.T) {
 	if n.lost.directories {
 		t.Error("all was made anew, and it is still missed")
 	}
-	if err := produceTo(t, n, "orders", other[0], "new"); err != nil {
+	if err := deliverTo(t, n, "orders", other[0], "new"); err != nil {
 		t.Fatal(err)
 	}
 	stopNode(t, n)

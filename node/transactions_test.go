@@ -26,6 +26,7 @@ func TestTheStepsOfATransactionShareSyncs(t *testing.T) {
 	c := client(t, n, kgo.TransactionalID("mover"), kgo.DefaultProduceTopic("orders"))
 	transact(t, c, "first")
 	p := leader(t, n, "orders", 0)
+	eventually(t, "the first marker is committed", func() bool { return p.Status().HighWatermark == 2 })
 
 	share := func(what string, step func() error) {
 		t.Helper()

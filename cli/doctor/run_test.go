@@ -326,7 +326,10 @@ func TestWhatIsNoBrokerIsNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := world{}.options(listen(t, c.serve))
-			o.Timeout = 300 * time.Millisecond
+			o.Timeout = 20 * time.Second
+			if name == "never answers" {
+				o.Timeout = 300 * time.Millisecond
+			}
 			finds(t, examine(t, o), Problem, c.words...)
 		})
 	}

@@ -225,6 +225,11 @@ func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = back.Close() })
+	for ctx := testContext(t); back.stream.refused.Load() == nil; time.Sleep(time.Millisecond) {
+		if ctx.Err() != nil {
+			t.Fatal("no connection was rejected")
+		}
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	err = back.WaitReady(ctx)

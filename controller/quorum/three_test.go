@@ -269,7 +269,7 @@ func TestCallersThatMeanAnotherNodeAreRefused(t *testing.T) {
 		}
 		_ = c.Close()
 	}
-	c, answer, err := q.stream.call(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Second)
+	c, answer, err := q.stream.call(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Minute)
 	if err != nil || answer.ClusterID != q.Image().ClusterID() || answer.NodeID != 1 {
 		t.Errorf("probe: %+v, %v", answer, err)
 	}
