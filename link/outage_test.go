@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -164,6 +163,7 @@ func TestMirrorDoesNotCompactUnderStaleConfig(t *testing.T) {
 	t.Parallel()
 	source := startCompactedSource(t, "86400000")
 	mirror := startCluster(t, 1)
+	awaitCleaner := mirror.watchCleaner()
 	mirror.linkTo(source, cli.LinkSettings{Readable: true})
 	source.produce(source.local, "a=1")
 	mirror.awaitLog("a=1")
@@ -175,9 +175,33 @@ func TestMirrorDoesNotCompactUnderStaleConfig(t *testing.T) {
 
 	_, err := source.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: kadm.StringPtr("delete")}}, topic)
 	must(t, err)
+	want := "a=2"
 	for _, record := range []string{"b=1", "b=2", "b=3", "b=4"} {
 		source.produce(source.local, record)
-		time.Sleep(300 * time.Millisecond) // closes the segment, and lets the cleaner run
+		want += " " + record
+		mirror.awaitLog(want)
+		awaitCleaner() // takes longer than segment.ms, so the next record closes the segment
 	}
 	mirror.awaitLog("a=2 b=1 b=2 b=3 b=4")
+}
+
+// watchCleaner creates a compacted topic that is not mirrored. The returned function waits until the cleaner has compacted it once more.
+func (c *cluster) watchCleaner() (await func()) {
+	const name = "compacted"
+	_, err := c.admin.CreateTopic(c.context(), 1, 1, map[string]*string{
+		"cleanup.policy": kadm.StringPtr("compact"), "segment.ms": kadm.StringPtr("100"), "min.cleanable.dirty.ratio": kadm.StringPtr("0"),
+	}, name)
+	must(c.t, err)
+	produce := func(word string) {
+		key, value, _ := strings.Cut(word, "=")
+		must(c.t, c.local.ProduceSync(c.context(), &kgo.Record{Topic: name, Key: []byte(key), Value: []byte(value)}).FirstErr())
+	}
+	return func() {
+		produce("k=old")
+		produce("k=new")
+		eventually(c.t, func() error {
+			produce(filler)
+			return c.has(name, false, "k=new")
+		})
+	}
 }
