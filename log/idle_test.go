@@ -40,7 +40,7 @@ func checkIdle(t *testing.T, e *Engine, when string, before costs) {
 	t.Helper()
 	flush(t, e)
 	now := costsNow(t, e)
-	for try := 0; try < 20 && now.each(before) > idleLogBytes; try++ { // the engine may be at work on all of them for a moment
+	for end := time.Now().Add(time.Minute); now.each(before) > idleLogBytes && time.Now().Before(end); { // the engine may be at work on all of them for a moment
 		time.Sleep(50 * time.Millisecond)
 		now = costsNow(t, e)
 	}

@@ -260,7 +260,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 		}
 	}()
 	eventually(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
-	w.clock.Advance(time.Second)
+	eventually(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
 	within(t, "append to a full disk", func() {
 		if err := <-stuck; !errors.Is(err, ErrFull) {
 			t.Error(err)

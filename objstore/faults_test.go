@@ -69,9 +69,12 @@ func TestPutWithLostResponseIsUncertain(t *testing.T) {
 
 func TestALatePutReplacesNothingNewer(t *testing.T) {
 	r := newRig(Fault{}, Fault{Late: 20 * time.Millisecond})
+	clock := env.NewFakeClock(time.Now())
+	r.Mem.clock = clock
 	first := put(t, r.Store, "a", "one", Absent)
 	second := put(t, r.Store, "a", "two", first) // its first attempt is applied later, the second at once
 	third := put(t, r.Store, "a", "three", second)
+	clock.Advance(20 * time.Millisecond)
 	for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		if text, o := get(t, r.Store, "a"); text != "three" || o.Version != third {
 			t.Fatalf("%q has come back", text)

@@ -246,7 +246,8 @@ func TestAChangedStoreIsUsedWithoutARestart(t *testing.T) {
 	}
 	write(t, path, names("A ", "a.example", "b.example"))
 	l.clock.Advance(lookInterval)
-	for deadline := time.Now().Add(10 * time.Second); l.Server() == first; time.Sleep(time.Millisecond) {
+	// The timer's goroutine writes to the log until it re-arms the timer.
+	for deadline := time.Now().Add(10 * time.Second); l.Server() == first || l.clock.Pending() == 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the new store is not used")
 		}

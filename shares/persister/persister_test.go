@@ -112,7 +112,9 @@ func TestAQuestionIsRepeatedUntilThereIsACoordinator(t *testing.T) {
 			case err := <-answered:
 				return err
 			case <-time.After(time.Millisecond):
-				clock.Advance(100 * time.Millisecond)
+				if clock.Pending() > 0 { // or a slow attempt would use up the timeout
+					clock.Advance(100 * time.Millisecond)
+				}
 			}
 		}
 		return errors.New("never answered")

@@ -135,7 +135,13 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 	failed := make(chan error, 1)
 	c.Deliver([]machine.Send{markerFor(10, "t", 0)}, false, func(_ int, _ any, err error) { failed <- err })
 	<-n.asked
+	timers := clock.Pending()
 	clock.Advance(watchTime)
+	for deadline := time.Now().Add(time.Minute); clock.Pending() < timers && len(failed) == 0; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the timer was not re-armed")
+		}
+	}
 	select {
 	case err := <-failed:
 		t.Fatalf("given up while it leads: %v", err)
