@@ -75,6 +75,9 @@ func (g *avroGenerator) typ(path, space string, inUnion bool) generatedType {
 				g.defined = g.defined[:before]
 				continue
 			}
+			if branch.key == "map" && len(texts) > 0 {
+				branch.value = "" // Java crashes when it tries {} on an earlier branch that is a recursive record
+			}
 			texts = append(texts, branch.text)
 			keys = append(keys, branch.key)
 			values = append(values, branch.value)

@@ -2,6 +2,7 @@ package formats
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,6 +16,8 @@ import (
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
+
+	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
 // parse takes references as pairs of name and text.
@@ -322,5 +325,32 @@ func TestReferenceGraph(t *testing.T) {
 	}
 	if _, err := Parse(chain(2), func(Reference) (Source, error) { return Source{}, os.ErrPermission }, Options{}); !errors.Is(err, os.ErrPermission) {
 		t.Errorf("the resolver's error: %v", err)
+	}
+}
+
+func TestSmallValuesCannotExpandWithoutBound(t *testing.T) {
+	doubling := func(fieldDefault string) string {
+		text := `{"type":"record","name":"R0","fields":[]}`
+		for i := range 21 {
+			text = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s%s},{"name":"b","type":"R%d"%[3]s}]}`, i+1, text, fieldDefault, i)
+		}
+		return text
+	}
+	if _, err := parse(Avro, doubling(`,"default":{}`), Options{}); !errors.Is(err, ErrTooLarge) {
+		t.Errorf("doubling defaults: %v", err)
+	}
+	if _, err := mustParse(t, Avro, doubling("")).Decode(nil); !errors.Is(err, limit.ErrValue) {
+		t.Errorf("doubling empty records: %v", err)
+	}
+	long := strings.Repeat("n", 1000)
+	list := mustParse(t, Avro, `{"type":"array","items":{"type":"record","name":"R","fields":[{"name":"`+long+`","type":"string","default":"`+long+`"}]}}`)
+	message := mustParse(t, Protobuf, `syntax="proto3"; message M{repeated M m=1; int32 `+long+`=2;}`)
+	for count, want := range map[int]error{100: nil, 70_000: limit.ErrValue} {
+		_, defaults := list.Encode([]byte("["+strings.Repeat("{},", count)+"{}]"), "")
+		_, avroNames := list.Decode(append(binary.AppendVarint(nil, int64(count)), make([]byte, count+1)...))
+		_, protobufNames := message.Decode([]byte("\x00" + strings.Repeat("\x0a\x00", count)))
+		if !errors.Is(defaults, want) || !errors.Is(avroNames, want) || !errors.Is(protobufNames, want) {
+			t.Errorf("%d elements: %v; %v; %v", count, defaults, avroNames, protobufNames)
+		}
 	}
 }

@@ -121,8 +121,8 @@ func (c *comparison) field(f *field, writer *node, path string) diff.List {
 		other := writer.fieldsByName[alias]
 		if match == nil {
 			match = other
-		} else if other != nil && other != match {
-			return diff.New("AMBIGUOUS_FIELD_ALIAS", path, "the reader's field matches the writer's fields %s and %s", match.name, other.name)
+		} else if other != nil { // Java also rejects an alias that repeats the field's own name
+			return diff.New("AMBIGUOUS_FIELD_ALIAS", path, "the reader's field matches the writer's field %s and, by an alias, %s too", match.name, other.name)
 		}
 	}
 	switch {

@@ -9,6 +9,9 @@ import (
 	"sync"
 
 	"github.com/twmb/avro"
+
+	"github.com/streambus/streambus/internal/registry/formats/jsontree"
+	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
 // Schema is an immutable Avro schema with its references resolved.
@@ -33,13 +36,20 @@ func Parse(text string, references []string, maxDepth int, stored bool) (*Schema
 		return nil, err
 	}
 	s := &Schema{root: root}
+	defaultsErr := checkDefaults(p.named)
 	if !stored {
+		if defaultsErr != nil {
+			return nil, defaultsErr
+		}
 		if _, err := avro.Parse(s.print(printer{inline: true, omit: omitUnvalidated}), avro.WithLaxNames(avro.JavaNaming)); err != nil {
 			return nil, err
 		}
 	}
 	s.codec = sync.OnceValues(func() (codec *avro.Schema, err error) {
 		for _, omit := range []omission{omitNothing, omitUnvalidated, omitAll} {
+			if defaultsErr != nil {
+				omit = omitAll
+			}
 			if codec, err = avro.Parse(s.print(printer{inline: true, omit: omit}), avro.WithLaxNames(nil)); err == nil {
 				break
 			}
@@ -70,6 +80,14 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	tree, err := jsontree.ParseValue(text)
+	if err != nil {
+		return nil, err
+	}
+	budget := limit.NewValueBudget()
+	if meterJSON(budget, s.root, tree); budget.Err() != nil {
+		return nil, limit.ErrValue
+	}
 	var value any
 	if err := codec.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
@@ -77,19 +95,29 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	return codec.Encode(value)
 }
 
-// Decode converts Avro's binary encoding to its JSON encoding, in which union values are tagged.
-func (s *Schema) Decode(data []byte) ([]byte, error) {
+// Unmarshal reads Avro's binary encoding into the library's generic Go values.
+func (s *Schema) Unmarshal(data []byte, options ...avro.Opt) (value any, err error) {
 	codec, err := s.codec()
 	if err != nil {
 		return nil, err
 	}
-	var value any
-	rest, err := codec.Decode(data, &value, avro.TaggedUnions())
+	meter := binaryMeter{Budget: limit.NewValueBudget(), data: data}
+	if meter.walk(s.root, 0); meter.Err() != nil {
+		return nil, limit.ErrValue
+	}
+	rest, err := codec.Decode(data, &value, options...)
+	if err == nil && len(rest) > 0 {
+		err = errors.New("trailing bytes after the value")
+	}
+	return value, err
+}
+
+// Decode converts Avro's binary encoding to its JSON encoding, in which union values are tagged.
+func (s *Schema) Decode(data []byte) ([]byte, error) {
+	value, err := s.Unmarshal(data, avro.TaggedUnions())
 	if err != nil {
 		return nil, err
 	}
-	if len(rest) > 0 {
-		return nil, errors.New("trailing bytes after the value")
-	}
+	codec, _ := s.codec() // Unmarshal has used it
 	return codec.EncodeJSON(value, avro.TaggedUnions())
 }

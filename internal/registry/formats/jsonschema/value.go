@@ -6,17 +6,13 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/streambus/streambus/internal/registry/formats/jsontree"
-	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
 const (
-	maxValueDepth = 1000
-
 	// A validation may evaluate this many subschemas. Shared definitions can make the number exponential in the schema's size.
 	baseSteps    = 100_000
 	stepsPerByte = 10
@@ -27,9 +23,9 @@ type abort struct{ err error }
 
 // Encode validates a value and returns it compact.
 func (s *Schema) Encode(text []byte) ([]byte, error) {
-	tree, err := jsontree.Parse(string(text), maxValueDepth)
-	if err != nil { // the value is at fault, not the schema
-		return nil, errors.New(strings.TrimPrefix(err.Error(), limit.ErrExceeded.Error()+": "))
+	tree, err := jsontree.ParseValue(text)
+	if err != nil {
+		return nil, err
 	}
 	if err := s.validate(jsontree.Unordered(tree), baseSteps+stepsPerByte*len(text)); err != nil {
 		return nil, err

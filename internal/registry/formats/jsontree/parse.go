@@ -58,6 +58,16 @@ func Parse(text string, maxDepth int) (any, error) {
 	return value, p.err
 }
 
+// ParseValue parses a record's key or value.
+func ParseValue(text []byte) (any, error) {
+	const maxDepth = 1000
+	tree, err := Parse(string(text), maxDepth)
+	if errors.Is(err, limit.ErrExceeded) {
+		return nil, fmt.Errorf("the value has more than %d levels of nesting or a number with more than %d digits", maxDepth, maxDigits)
+	}
+	return tree, err
+}
+
 // StripComments replaces // and /* */ comments with a space.
 func StripComments(text string) string {
 	var out strings.Builder

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
 // A value starts with its message indexes, as zigzag varints: their count, the position of a message in the file, and the positions of
@@ -79,8 +81,12 @@ func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
 		descriptor = messages[i]
 		parent = descriptor
 	}
+	size := meter{limit.NewValueBudget(), linker.ResolverFromFile(s.file)}
+	if size.message(descriptor, in.Bytes()); size.Err() != nil {
+		return nil, limit.ErrValue
+	}
 	m := dynamicpb.NewMessage(descriptor)
-	return m, proto.UnmarshalOptions{Resolver: linker.ResolverFromFile(s.file)}.Unmarshal(in.Bytes(), m)
+	return m, proto.UnmarshalOptions{Resolver: size.resolver}.Unmarshal(in.Bytes(), m)
 }
 
 // Decode converts message indexes and a message to Protobuf's JSON mapping.
