@@ -125,7 +125,11 @@ func (g *avroGenerator) named(kind, path, space string) generatedType {
 		if typ.value != "" && g.choose(at+":=", 3) > 0 {
 			field += `, "default": ` + typ.value
 		}
-		field += g.pick(at+":~", "", `, "order": "ascending"`, `, "order": "descending"`, `, "aliases": ["`+letter+`2", "`+letter+`"]`)
+		alias := letter
+		if name == letter {
+			alias += "2"
+		}
+		field += g.pick(at+":~", "", `, "order": "ascending"`, `, "order": "descending"`, `, "aliases": ["z", "`+alias+`"]`)
 		fields = append(fields, field+"}")
 	}
 	return generatedType{text + `"fields": [` + strings.Join(fields, ", ") + "]}", full, ""}
@@ -144,6 +148,12 @@ func avroPairs(n int) (lines []string) {
 		for _, b := range generatedPrimitives[:i] {
 			add(a, b)
 		}
+	}
+	record := func(fields string) generatedType {
+		return generatedType{text: `{"type": "record", "name": "R", "fields": [{"type": "int", ` + fields + `}]}`}
+	}
+	for _, ambiguous := range []string{`"name": "a", "aliases": ["a"]`, `"name": "a", "aliases": ["b"]`, `"name": "c", "aliases": ["a", "b"]`} {
+		add(record(ambiguous), record(`"name": "a"}, {"type": "int", "name": "b"`))
 	}
 	for seed := 0; len(lines) < n; seed++ {
 		mutant := avroGenerator{seed: seed, mutate: rand.New(rand.NewPCG(1, uint64(seed))), rarity: 4 + seed%30}

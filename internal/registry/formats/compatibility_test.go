@@ -190,6 +190,7 @@ func TestJSONSchemaRules(t *testing.T) {
 		{"DEPENDENCY_ARRAY_EXTENDED", `"dependentRequired":{"a":["b"]}`, `"dependentRequired":{"a":[]}`, `"dependentRequired":{"b":["a"]}`},
 		{"ADDITIONAL_PROPERTIES_REMOVED", `"type":"object"`, `"unevaluatedProperties":true`, `"unevaluatedProperties":false`},
 		{"MIN_CONTAINS_INCREASED", `"contains":INT`, `"contains":INT,"minContains":0`, `"contains":INT,"minContains":2`},
+		{"MAX_CONTAINS_ADDED", `"contains":INT`, `"maxContains":1`, `"contains":INT,"maxContains":1`},
 		{"MAX_CONTAINS_DECREASED", `"contains":INT,"maxContains":2`, `"contains":INT,"maxContains":3`, `"contains":INT,"maxContains":1`},
 	}...)
 	jsonRules(t, `{"properties":{"next":{"oneOf":[{"type":"null"},{"$ref":"#"}]},"v":{"$ref":"#/definitions/v"}},"definitions":{"v":%s}}`, false,

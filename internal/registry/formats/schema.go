@@ -57,8 +57,10 @@ const (
 const (
 	storedDepth      = 2000 // protects the stack
 	referencedFactor = 16   // all references together may have this many times Limits.Bytes
-	memoryFactor     = 16   // estimated bytes of a parsed schema for each byte of text
 )
+
+// memoryFactors are the typical bytes of a parsed schema for each byte of compact text.
+var memoryFactors = map[Type]int{Avro: 16, Protobuf: 40, JSON: 40}
 
 // Limits bound the work for one schema. Zero means the default.
 type Limits struct {
@@ -146,7 +148,7 @@ func trimBOM(text string) string { return strings.TrimPrefix(text, "\uFEFF") }
 func (s *Schema) Type() Type { return s.typ }
 
 // Size estimates the bytes of memory that the schema holds.
-func (s *Schema) Size() int { return 1024 + memoryFactor*s.textBytes }
+func (s *Schema) Size() int { return 1024 + memoryFactors[s.typ]*s.textBytes }
 
 // Resolved is an Avro schema with its references inlined. For other formats it is Canonical.
 func (s *Schema) Resolved() string {

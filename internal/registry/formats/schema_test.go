@@ -210,10 +210,12 @@ func TestJSONValidationFailsWhenItCannotDecide(t *testing.T) {
 		return fmt.Sprintf(`"%d":{"allOf":[{"$ref":"#/definitions/%d"},{"$ref":"#/definitions/%[2]d"}]},`, i, i+1)
 	})
 	for want, text := range map[string]string{
-		"too many steps":  `{"$ref":"#/definitions/0","definitions":{` + doubling + `"60":{}}}`,
-		"cannot validate": `{"not":{"pattern":"(?=x)"}}`,
+		"too many steps":    `{"$ref":"#/definitions/0","definitions":{` + doubling + `"60":{}}}`,
+		"steps to validate": `{"pattern":"` + strings.Repeat(".{1000}", 100) + `"}`,
+		"$dynamicRef":       `{"$schema":"https://json-schema.org/draft/2020-12/schema","$dynamicRef":"#a","$defs":{"a":{"$dynamicAnchor":"a"}}}`,
+		"cannot validate":   `{"not":{"pattern":"(?=x)"}}`,
 	} {
-		if _, err := mustParse(t, JSON, text).Encode([]byte(`"x"`), ""); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := mustParse(t, JSON, text).Encode([]byte(`"`+strings.Repeat("x", 1000)+`"`), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -249,6 +251,9 @@ func TestStoredSchemasAreParsedLeniently(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if rule := firstRule(t, s, s, CheckOptions{Level: Backward}); (rule == "INVALID_SCHEMA") != (s.Type() == JSON) {
+			t.Errorf("%s compared with itself: %q", c[0], rule)
+		}
 		if text, err := s.Decode([]byte(c[2])); string(text) != `{"a":1}` {
 			t.Errorf("%s: %s, %v", c[0], text, err)
 		}
@@ -280,6 +285,11 @@ func TestLimits(t *testing.T) {
 	padded := func(format, pad string) func(int) string {
 		return func(n int) string { return fmt.Sprintf(format, strings.Repeat(pad, n)) }
 	}
+	numbered := func(format, item string) func(int) string {
+		return func(n int) string {
+			return fmt.Sprintf(format, repeat(n, func(i int) string { return fmt.Sprintf(item, i+1) }))
+		}
+	}
 	for i, c := range []struct {
 		typ            Type
 		text           func(int) string
@@ -291,7 +301,16 @@ func TestLimits(t *testing.T) {
 		{Protobuf, nested(`message M{`, ``), 30, 101},
 		{Protobuf, padded(`message %s{}`, "n"), 1000, 1025},
 		{JSON, nested(`{"not":`, `true`), 100, 101},
-		{JSON, padded(`{"anyOf":[%s{}]}`, "{},"), 500, 20000},
+		{JSON, padded(`{"anyOf":[%s{}]}`, "{},"), 500, 10_000},
+		{JSON, padded(`{"properties":{"`+strings.Repeat("n", 4000)+`":{"anyOf":[%s{}]}}}`, "{},"), 100, 600},
+		{JSON, numbered(`{"anyOf":[%s{}]}`, `{"$id":"%d.json"},`), 1000, 1001},
+		{JSON, numbered(`{"$defs":{%s"end":{}}}`, `"%d":{"$ref":"#/$defs/%[1]d"},`), 2000, 2001},
+		{JSON, padded(`{"pattern":"%s"}`, "a"), 16 << 10, 16<<10 + 1},
+		{JSON, padded(`{"patternProperties":{"%s":{}}}`, ".{1000}"), 400, 600},
+		{Protobuf, numbered(`enum E{%s}`, `V%d=%[1]d;`), 500, 10_001},
+		{Protobuf, numbered(`message M{%s}`, `extensions %d;`), 100, 101},
+		{Avro, numbered(`{"type":"record","name":"R","fields":[{"name":"a","default":[%s"z"],
+			"type":{"type":"array","items":{"type":"enum","name":"E","symbols":[%[1]s"z"]}}}]}`, `"s%d",`), 500, 9000},
 		{JSON, padded(`{"properties":{"%s":{}}}`, "n"), 4000, 4100},
 		{JSON, padded(`{"minimum":1e%s}`, "9"), 3, 30},
 	} {

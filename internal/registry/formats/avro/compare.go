@@ -17,6 +17,9 @@ var promotions = map[kind][]kind{
 }
 
 // Compare applies the specification's schema resolution, as Java's SchemaCompatibility does. Logical types are ignored.
+//
+// Java throws an exception for an ambiguous field alias, even against a union branch of another name that it would never select.
+// Here that is an incompatibility only between records that match.
 func Compare(reader, writer *Schema, budget *limit.Budget) diff.List {
 	c := comparison{budget: budget, results: map[[2]*node]diff.List{}}
 	return c.compare(reader.root, writer.root, "/")

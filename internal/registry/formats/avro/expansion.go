@@ -87,6 +87,8 @@ func meterJSON(b *limit.Budget, n *node, value any) {
 	defer b.Leave()
 	object, isObject := value.(jsontree.Object)
 	switch {
+	case n.kind == kindEnum:
+		b.Spend(len(n.symbols)) // the library searches them linearly
 	case n.kind == kindArray:
 		items, _ := value.([]any)
 		for _, item := range items {
@@ -105,7 +107,7 @@ func meterJSON(b *limit.Budget, n *node, value any) {
 			if len(object) == 1 && slices.Contains([]string{string(branch.kind), branch.name.simple, branch.name.String()}, object[0].Key) {
 				meterJSON(b, branch, object[0].Value)
 			}
-			if branch.kind == kindFixed || branch.kind == kindArray || isObject && (branch.kind == kindMap || branch.kind == kindRecord) {
+			if branch.kind == kindFixed || branch.kind == kindEnum || branch.kind == kindArray || isObject && (branch.kind == kindMap || branch.kind == kindRecord) {
 				meterJSON(b, branch, value)
 			}
 			if branch.kind == kindMap && isObject && len(object) == 0 {
@@ -148,7 +150,7 @@ func checkDefaults(named map[name]*node) error {
 		}
 	}
 	if b.Err() != nil {
-		return limit.Errorf("the defaults are recursive or expand to more than %d MiB", b.Steps>>20)
+		return limit.Errorf("the defaults are recursive or too large once expanded")
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func (k *keywords) matches(p jsonschema.Regexp, name string) bool {
 	if err != nil {
 		k.reportf("UNSUPPORTED_PATTERN", "cannot match the property %.100q against the pattern %.100s", name, p)
 	}
-	return err == nil && k.budget.Spend(len(p.String())*len(name)/64) && compiled.MatchString(name)
+	return err == nil && k.budget.Spend(p.(*pattern).steps(name)) && compiled.MatchString(name)
 }
 
 // patternProperties pairs patterns by their text and assumes that different patterns match different names.

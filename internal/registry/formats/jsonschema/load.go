@@ -14,29 +14,23 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/streambus/streambus/internal/registry/formats/jsontree"
-	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
-const (
-	// rootURL is the base of a schema without $id. It is absolute, so the library does not resolve it against the working directory.
-	rootURL = "registry://schema/"
-
-	// The library's compile time is quadratic in the number of subschemas, and it stores the location of each.
-	maxSubschemas    = 20_000
-	maxLocationBytes = 4 * limit.NameBytes
-)
+// rootURL is the base of a schema without $id. It is absolute, so the library does not resolve it against the working directory.
+const rootURL = "registry://schema/"
 
 var knownDraft = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|draft/2019-09|draft/2020-12)/schema#?$`)
 
 // loader serves a schema's references to the compiler.
 type loader struct {
-	byURL      map[string]any // by name, by name relative to the root's $id, and by own $id
-	byPath     map[string]any // by relative name, as an absolute path
-	subschemas int
+	byURL  map[string]any // by name, by name relative to the root's $id, and by own $id
+	byPath map[string]any // by relative name, as an absolute path
+	usage  usage
 }
 
-func compile(root any, references map[string]string, maxDepth int) (*jsonschema.Schema, error) {
-	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}}
+// compile compiles a schema. Its patterns call spend before they match a value.
+func compile(root any, references map[string]string, maxDepth int, spend func(steps int)) (*jsonschema.Schema, error) {
+	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}}
 	base := resolve(rootURL, declaredID(root))
 	for _, name := range slices.Sorted(maps.Keys(references)) {
 		tree, err := jsontree.Parse(references[name], maxDepth)
@@ -53,7 +47,7 @@ func compile(root any, references map[string]string, maxDepth int) (*jsonschema.
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
 	compiler.UseLoader(l)
-	compiler.UseRegexpEngine(parsePattern)
+	compiler.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) { return parsePattern(text, spend) })
 	compiled, err := compiler.Compile(rootURL)
 	if load, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return nil, load.Err
@@ -80,7 +74,7 @@ func resolve(base, reference string) string {
 // Load finds the reference that a URL means. A nested reference's name is relative to its referrer, so it matches the URL's end.
 func (l *loader) Load(location string) (any, error) {
 	tree := l.byURL[location]
-	for i := 0; tree == nil && i < min(len(location), maxLocationBytes); i++ {
+	for i := 0; tree == nil && i < min(len(location), maxPathBytes); i++ {
 		if location[i] == '/' {
 			tree = l.byPath[location[i:]]
 		}
@@ -88,7 +82,7 @@ func (l *loader) Load(location string) (any, error) {
 	if tree == nil {
 		return nil, fmt.Errorf("$ref %.200q is not a reference of the schema", strings.TrimPrefix(location, rootURL))
 	}
-	if err := l.checkLimits(tree, len(location)); err != nil {
+	if err := l.usage.addDocument(tree, location); err != nil {
 		return nil, err
 	}
 	document := jsontree.Unordered(tree)
@@ -96,30 +90,6 @@ func (l *loader) Load(location string) (any, error) {
 		delete(object, "$schema") // a custom meta-schema cannot be fetched; the default draft applies
 	}
 	return document, nil
-}
-
-func (l *loader) checkLimits(tree any, locationBytes int) (err error) {
-	switch v := tree.(type) {
-	case bool:
-		l.subschemas++
-	case []any:
-		for i := 0; i < len(v) && err == nil; i++ {
-			err = l.checkLimits(v[i], locationBytes+2)
-		}
-	case jsontree.Object:
-		l.subschemas++
-		locationBytes += len(declaredID(v))
-		for i := 0; i < len(v) && err == nil; i++ {
-			err = l.checkLimits(v[i].Value, locationBytes+1+len(v[i].Key))
-		}
-	}
-	switch {
-	case l.subschemas > maxSubschemas:
-		return limit.Errorf("more than %d subschemas", maxSubschemas)
-	case locationBytes > maxLocationBytes:
-		return limit.Errorf("a subschema's path has more than %d bytes", maxLocationBytes)
-	}
-	return err
 }
 
 // oneLine shortens the library's tree of causes to the first innermost one.

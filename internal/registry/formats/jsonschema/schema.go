@@ -28,7 +28,7 @@ func Parse(text string, references map[string]string, maxDepth int, stored bool)
 	}
 	s := &Schema{tree: tree}
 	s.compiled = sync.OnceValues(func() (*jsonschema.Schema, error) {
-		root, err := compile(tree, references, maxDepth)
+		root, err := compile(tree, references, maxDepth, s.spend)
 		if err == nil {
 			s.meter(root, map[*jsonschema.Schema]bool{})
 		}

@@ -16,6 +16,8 @@ const (
 	// A validation may evaluate this many subschemas. Shared definitions can make the number exponential in the schema's size.
 	baseSteps    = 100_000
 	stepsPerByte = 10
+
+	comparisonsPerStep = 64 // with the entries of enum or required
 )
 
 // abort is the panic that ends a validation from within a callback: the library treats a returned error as a mismatch and continues.
@@ -60,6 +62,12 @@ func (s *Schema) validate(value any, steps int) (err error) {
 	return oneLine(root.Validate(value))
 }
 
+func (s *Schema) spend(steps int) {
+	if s.stepsLeft -= steps; s.stepsLeft < 0 {
+		panic(abort{errors.New("the schema needs too many steps to validate the value")})
+	}
+}
+
 // meter makes every subschema count its evaluations. The format check is the only callback that runs before the library descends.
 func (s *Schema) meter(sub *jsonschema.Schema, seen map[*jsonschema.Schema]bool) {
 	if sub == nil || seen[sub] {
@@ -68,9 +76,14 @@ func (s *Schema) meter(sub *jsonschema.Schema, seen map[*jsonschema.Schema]bool)
 	seen[sub] = true
 	children := subschemas(sub)
 	format := sub.Format
+	steps := 1 + len(sub.AllOf) + len(sub.AnyOf) + len(sub.OneOf) + len(sub.Required)/comparisonsPerStep
+	if sub.Enum != nil {
+		steps += len(sub.Enum.Values) / comparisonsPerStep
+	}
 	sub.Format = &jsonschema.Format{Validate: func(value any) error {
-		if s.stepsLeft -= 1 + len(sub.AllOf) + len(sub.AnyOf) + len(sub.OneOf); s.stepsLeft < 0 {
-			panic(abort{errors.New("the schema needs too many steps to validate the value")})
+		s.spend(steps)
+		if sub.DynamicRef != nil && sub.DynamicRef.Ref.DynamicAnchor != "" { // the library hides its targets, so they cannot be metered
+			panic(abort{errors.New("cannot validate with $dynamicRef")})
 		}
 		if format == nil {
 			return nil

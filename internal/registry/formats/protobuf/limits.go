@@ -9,6 +9,13 @@ import (
 	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
+// protocompile searches a declaration's lists linearly: its fields for each oneof, an enum's values for each default, and the
+// extension ranges for each extension.
+const (
+	maxListLength      = 10_000
+	maxExtensionRanges = 100
+)
+
 // nesting returns the deepest level of brackets outside strings and comments.
 func nesting(text string) (deepest int) {
 	for i, level := 0, 0; i < len(text); i++ {
@@ -37,14 +44,17 @@ func nesting(text string) (deepest int) {
 	return deepest
 }
 
-// checkLimits bounds the qualified names and the nesting of an unlinked descriptor. nameBytes is the length of its scope's name.
-func checkLimits(element protoreflect.Message, nameBytes, levelsLeft int) (err error) {
+// checkLimits bounds the qualified names, lists and nesting of an unlinked descriptor. nameBytes is the length of its scope's name.
+func (l *loader) checkLimits(element protoreflect.Message, nameBytes, levelsLeft int) (err error) {
 	switch e := element.Interface().(type) {
 	case *descriptorpb.FileDescriptorProto:
 		nameBytes = len(e.GetPackage())
 	case *descriptorpb.UninterpretedOption:
 		levelsLeft -= len(e.Name) - 1
 	case *descriptorpb.DescriptorProto:
+		if !l.stored && len(e.ExtensionRange) > maxExtensionRanges {
+			return limit.Errorf("message %.100s has more than %d extension ranges", e.GetName(), maxExtensionRanges)
+		}
 		levelsLeft--
 		nameBytes += 1 + len(e.GetName())
 	case interface{ GetName() string }:
@@ -59,12 +69,14 @@ func checkLimits(element protoreflect.Message, nameBytes, levelsLeft int) (err e
 	element.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case f.Message() == nil || f.IsMap():
+		case f.IsList() && !l.stored && v.List().Len() > maxListLength:
+			err = limit.Errorf("more than %d declarations of one kind (%s) in a file, message or enum", maxListLength, f.Name())
 		case f.IsList():
 			for i := 0; i < v.List().Len() && err == nil; i++ {
-				err = checkLimits(v.List().Get(i).Message(), nameBytes, levelsLeft)
+				err = l.checkLimits(v.List().Get(i).Message(), nameBytes, levelsLeft)
 			}
 		default:
-			err = checkLimits(v.Message(), nameBytes, levelsLeft)
+			err = l.checkLimits(v.Message(), nameBytes, levelsLeft)
 		}
 		return err == nil
 	})

@@ -22,6 +22,7 @@ import (
 type loader struct {
 	sources  map[string]string
 	maxDepth int
+	stored   bool
 	files    map[string]linker.File // nil while a file's imports are loading
 	linked   linker.Files
 	symbols  linker.Symbols
@@ -59,7 +60,7 @@ func (l *loader) parse(path, text string, validate bool) (parser.Result, error) 
 	if err != nil {
 		return nil, err
 	}
-	return parsed, checkLimits(parsed.FileDescriptorProto().ProtoReflect(), 0, l.maxDepth)
+	return parsed, l.checkLimits(parsed.FileDescriptorProto().ProtoReflect(), 0, l.maxDepth)
 }
 
 func (l *loader) link(parsed parser.Result, symbols *linker.Symbols, strict bool) (linker.File, error) {
@@ -124,7 +125,7 @@ func (l *loader) descriptorText(path string, data []byte) (string, error) {
 	}
 	descriptor.Name = &path
 	descriptor.SourceCodeInfo = nil
-	if err := checkLimits(descriptor.ProtoReflect(), 0, l.maxDepth); err != nil {
+	if err := l.checkLimits(descriptor.ProtoReflect(), 0, l.maxDepth); err != nil {
 		return "", err
 	}
 	imports, err := l.imports(descriptor)

@@ -27,7 +27,7 @@ type printer struct {
 }
 
 func printFile(file linker.File, edition descriptorpb.Edition, sorted bool) (string, error) {
-	p := &printer{sorted: sorted, syntax: file.Syntax(), resolver: linker.ResolverFromFile(file)}
+	p := &printer{sorted: sorted, syntax: file.Syntax(), resolver: newResolver(file)}
 	p.innerNames = sync.OnceValue(func() map[string]bool { return innerNames(file) })
 	if p.syntax == protoreflect.Editions {
 		p.linef("edition = %q;", strings.TrimPrefix(edition.String(), "EDITION_"))

@@ -28,7 +28,7 @@ func Parse(text string, imports map[string]string, maxDepth int, stored bool) (s
 			err = fmt.Errorf("cannot link the schema: %v", cause)
 		}
 	}()
-	l := loader{sources: imports, maxDepth: maxDepth, files: map[string]linker.File{}}
+	l := loader{sources: imports, maxDepth: maxDepth, stored: stored, files: map[string]linker.File{}}
 	s = &Schema{}
 	if s.file, err = l.compile(rootPath, text, !stored); err != nil {
 		return nil, err

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/bufbuild/protocompile/linker"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -39,7 +38,7 @@ func (s *Schema) Encode(text []byte, message string) ([]byte, error) {
 		return nil, fmt.Errorf("the schema has no message %q", name)
 	}
 	m := dynamicpb.NewMessage(descriptor)
-	if err := (protojson.UnmarshalOptions{Resolver: linker.ResolverFromFile(s.file)}).Unmarshal(text, m); err != nil {
+	if err := (protojson.UnmarshalOptions{Resolver: newResolver(s.file)}).Unmarshal(text, m); err != nil {
 		return nil, err
 	}
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(messageIndexes(descriptor), m)
@@ -81,7 +80,7 @@ func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
 		descriptor = messages[i]
 		parent = descriptor
 	}
-	size := meter{limit.NewValueBudget(), linker.ResolverFromFile(s.file)}
+	size := meter{limit.NewValueBudget(), newResolver(s.file)}
 	if size.message(descriptor, in.Bytes()); size.Err() != nil {
 		return nil, limit.ErrValue
 	}
@@ -95,7 +94,7 @@ func (s *Schema) Decode(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := protojson.MarshalOptions{Resolver: linker.ResolverFromFile(s.file), EmitDefaultValues: true}.Marshal(m.Interface())
+	text, err := protojson.MarshalOptions{Resolver: newResolver(s.file), EmitDefaultValues: true}.Marshal(m.Interface())
 	if err != nil {
 		return nil, err
 	}
