@@ -59,7 +59,7 @@ type Options struct {
 	KnownHost func(name string) bool
 	// Refused is told of each request that is refused for its "host" or "origin".
 	Refused func(reason string)
-	// Schemas has those by which records were written, for the console. nil: there is no registry.
+	// Schemas is an external registry for the console and the REST proxy. nil: they use the built-in one, if it is enabled.
 	Schemas *schemas.Registry
 	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
 	RESTProxy bool
@@ -114,6 +114,9 @@ type Server struct {
 // New makes a server; Serve starts it.
 func New(o Options) *Server {
 	registry := newRegistryHandler(&o)
+	if o.Schemas == nil && registry != nil {
+		o.Schemas = schemas.NewBuiltIn(registry)
+	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", guarded(o.MayScrape, o.Login, o.Metrics.ServeHTTP))
 	addProbes(mux, &o)
@@ -138,6 +141,7 @@ func New(o Options) *Server {
 	}
 	if o.RESTProxy {
 		s.proxy = proxy.New(o.API)
+		s.proxy.Schemas = o.Schemas
 		if o.RESTLogin == nil {
 			o.RESTLogin = o.Login
 		}

@@ -30,6 +30,8 @@ type ConsumeOptions struct {
 	Template      string // see RecordFormat
 	KeyEncoding   Encoding
 	ValueEncoding Encoding
+	// Deserialize, if not nil, modifies a copy of each record before it is printed. An error ends the reading.
+	Deserialize func(*kgo.Record) error
 
 	Progress *Progress // counts the records; may be nil
 
@@ -301,6 +303,12 @@ const tableRow = `%p\t%o\t%T\t%k\t%s\n`
 
 // Record implements RecordSink.
 func (p *recordPrinter) Record(r *kgo.Record) error {
+	if p.o.Deserialize != nil {
+		r = new(*r)
+		if err := p.o.Deserialize(r); err != nil {
+			return errors.Join(err, p.Flush())
+		}
+	}
 	p.o.Progress.Add(1)
 	switch p.o.Output {
 	case JSON:

@@ -27,6 +27,9 @@ type ProduceOptions struct {
 	EmptyAsNull  bool     // for lines: an empty key or value is a null (a tombstone)
 	MaxLine      int      // bytes; a longer line is an error
 
+	// Serialize, if not nil, modifies each record that Produce has read. An error ends the input.
+	Serialize func(*kgo.Record) error
+
 	Partition   int32 // -1: chosen by Partitioner
 	Partitioner string
 	Compression string

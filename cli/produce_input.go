@@ -57,10 +57,18 @@ func newRecordReader(in io.Reader, o ProduceOptions) (*recordReader, error) {
 // next returns the next record, or io.EOF.
 func (r *recordReader) next() (*kgo.Record, error) {
 	r.count++
+	read := r.nextLine
 	if r.dec != nil {
-		return r.nextJSON()
+		read = r.nextJSON
 	}
-	return r.nextLine()
+	rec, err := read()
+	if err != nil || r.o.Serialize == nil {
+		return rec, err
+	}
+	if err := r.o.Serialize(rec); err != nil {
+		return nil, fmt.Errorf("record %d of the input: %v", r.count, err) // not %w: an io.EOF in it would pass for the end of the input
+	}
+	return rec, nil
 }
 
 func (r *recordReader) nextLine() (*kgo.Record, error) {

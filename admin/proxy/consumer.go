@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
+	registryclient "github.com/streambus/streambus/internal/registry/client"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -281,6 +282,10 @@ func (c *consumer) records(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
+	var decoder *registryclient.Decoder
+	if schemaTypes[c.format] != "" {
+		decoder = c.server.Schemas.Client().NewDecoder()
+	}
 	list, bytes := []any{}, 0
 	for bytes < min(c.minBytes, most) {
 		if len(c.held) == 0 {
@@ -290,15 +295,13 @@ func (c *consumer) records(r *http.Request) (any, error) {
 		}
 		for len(c.held) > 0 {
 			record := c.held[0]
-			size := len(record.Key) + len(record.Value)
-			if len(list) > 0 && bytes+size > most {
-				bytes = most
+			row, size, err := c.row(r.Context(), decoder, record)
+			if len(list) > 0 && (err != nil || bytes+size > most) {
+				bytes = most // the next request gets this record, or its error
 				break
 			}
-			row, err := c.row(record)
-			if err != nil && len(list) > 0 {
-				bytes = most // the error comes alone, next time
-				break
+			if _, retry := errors.AsType[retryRecord](err); retry {
+				return nil, err
 			}
 			c.held = c.held[1:]
 			c.next.set(topicPartition{record.Topic, record.Partition}, record.Offset+1)
@@ -335,10 +338,16 @@ func (c *consumer) poll(ctx context.Context) error {
 	return nil
 }
 
-func (c *consumer) row(r *kgo.Record) (any, error) {
+// row returns a record as the response has it, and the size of its key and value. decoder is nil for formats without schemas.
+func (c *consumer) row(ctx context.Context, decoder *registryclient.Decoder, r *kgo.Record) (row any, size int, err error) {
+	if decoder != nil {
+		if r, err = deserialize(ctx, decoder, r); err != nil {
+			return nil, 0, err
+		}
+	}
 	key, err := c.format.encode(r.Key)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	value, err := c.format.encode(r.Value)
 	return struct {
@@ -347,7 +356,7 @@ func (c *consumer) row(r *kgo.Record) (any, error) {
 		Value     any    `json:"value"`
 		Partition int32  `json:"partition"`
 		Offset    int64  `json:"offset"`
-	}{r.Topic, key, value, r.Partition, r.Offset}, err
+	}{r.Topic, key, value, r.Partition, r.Offset}, len(r.Key) + len(r.Value), err
 }
 
 type partitionOffset struct {

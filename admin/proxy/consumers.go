@@ -142,8 +142,8 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 	invalid := func(format string, args ...any) error {
 		return &failure{http.StatusUnprocessableEntity, codeInvalid, "Invalid consumer configuration: " + fmt.Sprintf(format, args...)}
 	}
-	if one.format != binaryFormat && one.format != jsonFormat {
-		return nil, invalid("format %.40q is not supported (allowed: binary, json)", body.Format)
+	if err := s.checkFormat(one.format); err != nil {
+		return nil, invalid("%v", err)
 	}
 	switch body.Reset {
 	case "", "latest":

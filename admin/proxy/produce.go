@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math"
 	"mime"
 	"net/http"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/registry/client"
 )
 
 // format is how keys and values stand in the JSON of a request or an answer.
@@ -23,6 +25,13 @@ const (
 	binaryFormat format = "binary" // base64
 	jsonFormat   format = "json"   // as they are
 )
+
+const formatNames = "binary, json, avro, protobuf, jsonschema"
+
+// isJSON reports whether keys and values are embedded as JSON.
+func (f format) isJSON() bool { return f == jsonFormat || schemaTypes[f] != "" }
+
+func (f format) known() bool { return f == binaryFormat || f.isJSON() }
 
 // formatOf reads a type of contents such as application/vnd.kafka.json.v2+json. Empty: it names no format.
 func formatOf(contentType string) (format, error) {
@@ -36,11 +45,11 @@ func formatOf(contentType string) (format, error) {
 	}
 	name, ok := strings.CutPrefix(kind, typeStart)
 	name, version := strings.CutSuffix(name, typeEnd)
-	if f := format(name); ok && version && (f == binaryFormat || f == jsonFormat) {
+	if f := format(name); ok && version && f.known() {
 		return f, nil
 	}
 	return "", &failure{http.StatusUnsupportedMediaType, http.StatusUnsupportedMediaType,
-		fmt.Sprintf("HTTP 415 Unsupported Media Type: %.100s is not supported; records are json or binary, without a schema registry", kind)}
+		fmt.Sprintf("HTTP 415 Unsupported Media Type: %.100s is not supported (formats: %s)", kind, formatNames)}
 }
 
 // decode returns the bytes of a key or a value; nil for null.
@@ -48,7 +57,7 @@ func (f format) decode(v json.RawMessage) ([]byte, error) {
 	if len(v) == 0 || string(v) == "null" {
 		return nil, nil
 	}
-	if f == jsonFormat {
+	if f.isJSON() {
 		var compact bytes.Buffer
 		err := json.Compact(&compact, v)
 		return compact.Bytes(), err
@@ -69,7 +78,7 @@ func (f format) encode(b []byte) (any, error) {
 	switch {
 	case b == nil:
 		return nil, nil
-	case f != jsonFormat:
+	case !f.isJSON():
 		return base64.StdEncoding.EncodeToString(b), nil
 	case !json.Valid(b):
 		return nil, &failure{http.StatusInternalServerError, codeKafka, fmt.Sprintf("Kafka error: a key or value is not JSON: %.40q; read it with the format binary", b)}
@@ -92,13 +101,21 @@ func (s *Server) produce(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	schemaType, depth := schemaTypes[f], listDepth
+	if schemaType != "" {
+		if err := s.checkFormat(f); err != nil {
+			return nil, &failure{http.StatusUnsupportedMediaType, http.StatusUnsupportedMediaType, "HTTP 415 Unsupported Media Type: " + err.Error()}
+		}
+		depth = math.MaxInt // keys and values are decoded too
+	}
 	var body struct {
+		requestSchemas
 		Records []struct {
 			Key, Value json.RawMessage
 			Partition  *int32
 		}
 	}
-	if err := readBody(r, &body, false); err != nil {
+	if err := readNestedBody(r, &body, false, depth); err != nil {
 		return nil, err
 	}
 	if len(body.Records) == 0 || len(body.Records) > maxRecords {
@@ -126,11 +143,20 @@ func (s *Server) produce(r *http.Request) (any, error) {
 		}
 		records[i] = record
 	}
+	var keyID, valueID *uint32
+	if schemaType != "" {
+		if keyID, err = s.serialize(r.Context(), schemaType, client.Key, body.KeySchema, body.KeySchemaID, records); err != nil {
+			return nil, err
+		}
+		if valueID, err = s.serialize(r.Context(), schemaType, client.Value, body.ValueSchema, body.ValueSchemaID, records); err != nil {
+			return nil, err
+		}
+	}
 	offsets, err := s.write(r.Context(), records)
 	if err != nil {
 		return nil, err
 	}
-	return map[string]any{"offsets": offsets, "key_schema_id": nil, "value_schema_id": nil}, nil
+	return map[string]any{"offsets": offsets, "key_schema_id": keyID, "value_schema_id": valueID}, nil
 }
 
 func partitionOf(text string) (int32, error) {

@@ -17,11 +17,15 @@ import (
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // Server answers requests. Close ends its consumers.
 type Server struct {
+	// Schemas enables the formats avro, protobuf and jsonschema. Set it before the first request.
+	Schemas *schemas.Registry
+
 	api       *rpc.Server
 	mux       *http.ServeMux
 	consumers consumers
@@ -183,6 +187,11 @@ const listDepth = 2
 
 // readBody reads the body of a request into v. An empty one leaves v as it is, and is not an error if it may be empty.
 func readBody(r *http.Request, v any, mayBeEmpty bool) error {
+	return readNestedBody(r, v, mayBeEmpty, listDepth)
+}
+
+// readNestedBody is readBody that reserves memory for the JSON elements down to depth.
+func readNestedBody(r *http.Request, v any, mayBeEmpty bool, depth int) error {
 	text, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
 	switch {
 	case err != nil:
@@ -192,7 +201,7 @@ func readBody(r *http.Request, v any, mayBeEmpty bool) error {
 	case len(text) == 0 && mayBeEmpty:
 		return nil
 	}
-	if err := budget.Of(r.Context()).Decode(len(text), budget.JSONElements(text, listDepth)); err != nil {
+	if err := budget.Of(r.Context()).Decode(len(text), budget.JSONElements(text, depth)); err != nil {
 		return &failure{http.StatusRequestEntityTooLarge, http.StatusRequestEntityTooLarge, err.Error()}
 	}
 	if err := json.Unmarshal(text, v); err != nil {

@@ -3,37 +3,25 @@ package schemas
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/big"
 	"slices"
 	"time"
 
 	"github.com/twmb/avro"
+
+	avroformat "github.com/streambus/streambus/internal/registry/formats/avro"
 )
 
-var errMore = errors.New("trailing bytes after the value")
-
-func avroSchema(files []file, text string) (*Schema, error) {
-	var known avro.SchemaCache // has the types that the others define
-	places := map[string]int{}
-	for _, f := range append(files, file{text: text}) {
-		schema, err := known.Parse(f.text)
-		if err != nil {
-			return nil, err
-		}
-		placeFields(schema.Root(), places)
-	}
-	schema, err := known.Parse(text)
+func avroSchema(schema *avroformat.Schema) (*Schema, error) {
+	codec, err := schema.Codec()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("invalid schema: %w", err)
 	}
+	places := map[string]int{}
+	placeFields(codec.Root(), places)
 	return &Schema{Format: "Avro", read: func(b []byte) (any, error) {
-		var v any
-		rest, err := schema.Decode(b, &v)
-		if err == nil && len(rest) > 0 {
-			err = errMore
-		}
+		v, err := schema.Unmarshal(b)
 		return avroValue(v, places), err
 	}}, nil
 }

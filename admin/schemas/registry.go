@@ -1,29 +1,27 @@
-// Package schemas decodes records in the schema registry wire format: a zero byte, a schema ID and the encoded value. It fetches schemas from
-// the configured registry and caches them. Timeouts are short, because the console can always show the raw bytes.
+// Package schemas gives the console and the REST proxy access to the built-in or an external schema registry, and decodes Avro and
+// Protobuf values into trees for the console. It caches schemas and failures and times out early, because a page can always show raw bytes.
 //
-// Read registry.go first. avro.go and protobuf.go decode values into the types of value.go.
+// Read registry.go first. avro.go and protobuf.go convert decoded values to the types in value.go.
 package schemas
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
-	"net/url"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/internal/registry/formats/avro"
+	"github.com/streambus/streambus/internal/registry/formats/protobuf"
 )
 
 const (
-	answerTime    = 2 * time.Second  // for which a registry is waited for
-	retryTime     = 10 * time.Second // before what has failed is tried again
-	maxSchemas    = 1000             // that are kept
-	maxBytes      = 8 << 20          // of their texts
-	longestSchema = 1 << 20          // bytes of one answer
-	maxReferences = 100              // other schemas that one may need
+	answerTime    = 2 * time.Second  // to load one schema
+	retryTime     = 10 * time.Second // before a failed load is retried
+	maxSchemas    = 1000             // in the cache
+	maxBytes      = 64 << 20         // estimated memory of the cache
+	longestSchema = 4 << 20          // bytes of one response
 )
 
 // Options say where the registry is.
@@ -35,13 +33,13 @@ type Options struct {
 
 // Registry finds schemas by their ids.
 type Registry struct {
-	o       Options
-	client  *http.Client
+	client  *client.Client
+	builtIn bool
 	timeout time.Duration // for one schema, with all that it refers to
 
 	mu     sync.Mutex
-	found  map[uint32]*entry
-	bytes  int       // of all texts in found
+	found  map[client.ID]*entry
+	bytes  int       // of all schemas in found
 	silent time.Time // until then the registry is not asked
 }
 
@@ -56,19 +54,45 @@ type entry struct {
 // New returns a registry. It is asked only when a schema is needed.
 func New(o Options) *Registry {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // a schema is asked for once
-	return &Registry{o: o, client: &http.Client{Transport: transport}, timeout: answerTime, found: map[uint32]*entry{}}
+	return newRegistry(&client.Client{URLs: o.URLs, User: o.User, Password: o.Password, HTTP: &http.Client{Transport: transport}, ResponseBytes: longestSchema}, false)
+}
+
+// NewBuiltIn returns a registry that calls the built-in registry's handler as the user of each context.
+func NewBuiltIn(handler http.Handler) *Registry { return newRegistry(client.InProcess(handler), true) }
+
+func newRegistry(c *client.Client, builtIn bool) *Registry {
+	return &Registry{client: c, builtIn: builtIn, timeout: answerTime, found: map[client.ID]*entry{}}
+}
+
+// BuiltIn reports whether the registry authorizes each caller. An external one sees only the broker's credentials.
+func (r *Registry) BuiltIn() bool { return r.builtIn }
+
+// Client returns the registry's REST client.
+func (r *Registry) Client() *client.Client { return r.client }
+
+// ForRequest returns the registry for one user's request. Answers of the built-in registry depend on ACLs, so requests share no cache.
+func (r *Registry) ForRequest() *Registry {
+	if r.builtIn {
+		return newRegistry(r.client, true)
+	}
+	return r
 }
 
 // Errors that are meant for who looks at a record. They say nothing of the registry's address.
 var (
-	errSilent  = errors.New("the schema registry is unreachable")
-	errRefused = errors.New("the schema registry rejected the credentials in schema.registry.basic.auth.user.info")
-	errRubbish = errors.New("invalid response from the schema registry")
-	errUnknown = errors.New("not found in the schema registry")
+	errUnavailable     = client.ErrUnavailable
+	errRefused         = errors.New("the schema registry rejected the credentials in schema.registry.basic.auth.user.info")
+	errInvalidResponse = client.ErrInvalidResponse
+	errUnknown         = errors.New("not found in the schema registry")
 )
 
-// Find returns a schema. Whoever asks first for one waits until the registry has answered, for answerTime at most; the others wait with him.
+// Find returns the schema with an id in the default context.
 func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
+	return r.Lookup(ctx, client.ID{Number: id})
+}
+
+// Lookup returns a schema by id or GUID. Concurrent callers share one load, which takes at most answerTime.
+func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	r.mu.Lock()
 	e, now := r.found[id], time.Now()
 	if e != nil && (e.until.IsZero() || now.Before(e.until)) {
@@ -77,15 +101,15 @@ func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
 		case <-e.ready:
 			return e.schema, e.err
 		case <-ctx.Done():
-			return nil, errSilent
+			return nil, errUnavailable
 		}
 	}
 	if now.Before(r.silent) || ctx.Err() != nil {
 		r.mu.Unlock()
-		return nil, errSilent
+		return nil, errUnavailable
 	}
 	if len(r.found) >= maxSchemas || r.bytes >= maxBytes {
-		r.found, r.bytes = map[uint32]*entry{}, 0
+		r.found, r.bytes = map[client.ID]*entry{}, 0
 	}
 	e = &entry{ready: make(chan struct{})}
 	r.found[id] = e
@@ -99,117 +123,44 @@ func (r *Registry) Find(ctx context.Context, id uint32) (*Schema, error) {
 	if err != nil {
 		e.until = time.Now().Add(retryTime)
 	}
-	if errors.Is(err, errSilent) {
+	if errors.Is(err, errUnavailable) {
 		r.silent = e.until
 	}
 	close(e.ready)
 	return schema, err
 }
 
-// answer is what the registry says of a schema.
-type answer struct {
-	Schema     string
-	SchemaType string // empty: AVRO
-	References []struct {
-		Name, Subject string
-		Version       int
-	}
-}
-
-// file is a schema that another one refers to by a name.
-type file struct{ name, text string }
-
-// fetch asks for a schema and for all that it refers to. size is that of their texts.
-func (r *Registry) fetch(ctx context.Context, id uint32) (s *Schema, size int, err error) {
+// fetch loads a schema with its references, and estimates its memory.
+func (r *Registry) fetch(ctx context.Context, id client.ID) (s *Schema, size int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	a, err := r.ask(ctx, fmt.Sprintf("/schemas/ids/%d", id))
+	schema, err := r.client.Load(ctx, id)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, r.publicError(err)
 	}
-	files, err := r.references(ctx, a, map[string]bool{})
-	if err != nil {
-		return nil, 0, err
-	}
-	size = len(a.Schema)
-	for _, f := range files {
-		size += len(f.text)
-	}
-	switch a.SchemaType {
-	case "", "AVRO":
-		s, err = avroSchema(files, a.Schema)
-	case "PROTOBUF":
-		s, err = protobufSchema(ctx, files, a.Schema)
+	switch parsed := schema.Parsed.(type) {
+	case *avro.Schema:
+		s, err = avroSchema(parsed)
+	case *protobuf.Schema:
+		s = protobufSchema(parsed)
 	default: // JSON needs no schema to be read
 		s = &Schema{}
 	}
-	if err != nil {
-		err = fmt.Errorf("invalid schema: %w", err)
-	}
-	return s, size, err
+	return s, schema.Size(), err
 }
 
-// references returns the schemas that a needs, each behind those that it needs itself.
-func (r *Registry) references(ctx context.Context, a *answer, seen map[string]bool) (files []file, err error) {
-	for _, ref := range a.References {
-		if seen[ref.Name] {
-			continue
-		}
-		if seen[ref.Name] = true; len(seen) > maxReferences {
-			return nil, fmt.Errorf("more than %d schema references", maxReferences)
-		}
-		other, err := r.ask(ctx, fmt.Sprintf("/subjects/%s/versions/%d", url.PathEscape(ref.Subject), ref.Version))
-		if err != nil {
-			return nil, err
-		}
-		its, err := r.references(ctx, other, seen)
-		if err != nil {
-			return nil, err
-		}
-		files = append(append(files, its...), file{ref.Name, other.Schema})
+func (r *Registry) publicError(err error) error {
+	switch status := client.Status(err); {
+	case errors.Is(err, errUnavailable):
+		return errUnavailable
+	case status == http.StatusNotFound:
+		return errUnknown
+	case r.builtIn:
+		return err
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return errRefused
+	case status != 0 || errors.Is(err, errInvalidResponse):
+		return errInvalidResponse
 	}
-	return files, nil
-}
-
-// ask makes a request of the first registry that answers.
-func (r *Registry) ask(ctx context.Context, path string) (a *answer, err error) {
-	for _, address := range r.o.URLs {
-		if a, err = r.askOne(ctx, strings.TrimSuffix(address, "/")+path); !errors.Is(err, errSilent) {
-			return a, err
-		}
-	}
-	return nil, err
-}
-
-func (r *Registry) askOne(ctx context.Context, address string) (*answer, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
-	if err != nil {
-		return nil, errSilent
-	}
-	req.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
-	if r.o.User != "" {
-		req.SetBasicAuth(r.o.User, r.o.Password)
-	}
-	resp, err := r.client.Do(req)
-	if err != nil {
-		return nil, errSilent
-	}
-	defer resp.Body.Close()
-	switch {
-	case resp.StatusCode == http.StatusNotFound:
-		return nil, errUnknown
-	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden:
-		return nil, errRefused
-	case resp.StatusCode >= http.StatusInternalServerError:
-		return nil, errSilent
-	}
-	text, err := io.ReadAll(io.LimitReader(resp.Body, longestSchema+1))
-	if err != nil {
-		return nil, errSilent
-	}
-	a := &answer{}
-	if resp.StatusCode != http.StatusOK || len(text) > longestSchema || json.Unmarshal(text, a) != nil || a.Schema == "" {
-		return nil, errRubbish
-	}
-	return a, nil
+	return err
 }

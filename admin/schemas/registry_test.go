@@ -135,13 +135,13 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 		answer any
 		want   error
 	}{
-		"slow": {slow, errSilent}, "broken": {says(500, "no database"), errSilent}, "another server": {says(200, "<html>"), errRubbish}, "empty": {says(200, "{}"), errRubbish},
-		"endless": {says(200, `{"schema":"`+strings.Repeat("x", longestSchema)+`"}`), errRubbish}, "without this id": {nil, errUnknown}, "closed": {says(401, ""), errRefused},
+		"slow": {slow, errUnavailable}, "broken": {says(500, "no database"), errUnavailable}, "another server": {says(200, "<html>"), errInvalidResponse}, "empty": {says(200, "{}"), errInvalidResponse},
+		"endless": {says(200, `{"schema":"`+strings.Repeat("x", longestSchema)+`"}`), errInvalidResponse}, "without this id": {nil, errUnknown}, "closed": {says(401, ""), errRefused},
 	} {
 		m := startMock(t, map[string]any{"/schemas/ids/1": c.answer})
 		r := New(Options{URLs: []string{m.URL}})
-		sent := &countingTransport{next: r.client.Transport} // a request may time out before the server sees it
-		r.client.Transport = sent
+		sent := &countingTransport{next: r.client.HTTP.Transport} // a request may time out before the server sees it
+		r.client.HTTP.Transport = sent
 		if what == "slow" {
 			r.timeout = 10 * time.Millisecond
 		}
@@ -153,7 +153,7 @@ func TestARegistryMayBeDownOrAnswerRubbish(t *testing.T) {
 		if n := sent.count.Load(); n != 1 {
 			t.Errorf("%s: asked %d times", what, n)
 		}
-		if _, err := r.Find(t.Context(), 2); errors.Is(c.want, errSilent) && (!errors.Is(err, errSilent) || sent.count.Load() != 1) {
+		if _, err := r.Find(t.Context(), 2); errors.Is(c.want, errUnavailable) && (!errors.Is(err, errUnavailable) || sent.count.Load() != 1) {
 			t.Errorf("%s: another schema: %v, after %d requests", what, err, sent.count.Load())
 		}
 	}

@@ -3,6 +3,8 @@ package schemas
 import (
 	"errors"
 	"fmt"
+
+	"github.com/streambus/streambus/internal/registry/formats/limit"
 )
 
 // maxValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
@@ -30,6 +32,9 @@ func (s *Schema) Read(b []byte) (any, error) {
 		return nil, fmt.Errorf("values larger than %d KiB are not decoded", maxValue>>10)
 	}
 	v, err := s.read(b)
+	if errors.Is(err, limit.ErrValue) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, errors.New("the value does not match its schema")
 	}

@@ -7,8 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/schemas"
+	"github.com/streambus/streambus/internal/registry/client"
 )
 
 // schemaTime is how long a page waits for the schemas of all its records.
@@ -23,8 +26,15 @@ func (v *visit) explain(ctx context.Context, r *v1.Record) (key, value *viewOfBy
 	if v.Schemas == nil {
 		return nil, nil, nil
 	}
-	key, wrongKey := v.bySchema(ctx, r.Key)
-	value, wrongValue := v.bySchema(ctx, r.Value)
+	if v.schemaCache == nil {
+		v.schemaCache = v.Schemas.ForRequest()
+	}
+	record := &kgo.Record{Topic: r.Topic, Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
+	}
+	key, wrongKey := v.bySchema(ctx, record, client.Key)
+	value, wrongValue := v.bySchema(ctx, record, client.Value)
 	return key, value, errors.Join(wrongKey, wrongValue)
 }
 
@@ -41,13 +51,13 @@ func treeView(name string, tree *treeNode) *viewOfBytes {
 	return &viewOfBytes{Name: name, Tree: tree}
 }
 
-// bySchema shows bytes that begin with the id of a schema. JSON shows itself.
-func (v *visit) bySchema(ctx context.Context, b []byte) (*viewOfBytes, error) {
-	id, rest, ok := withoutSchema(b)
-	if !ok || id == 0 {
+// bySchema decodes a key or value that has a schema id. JSON needs no decoding.
+func (v *visit) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*viewOfBytes, error) {
+	id, rest, ok := part.Split(r)
+	if !ok {
 		return nil, nil
 	}
-	schema, err := v.Schemas.Find(ctx, id)
+	schema, err := v.schemaCache.Lookup(ctx, id)
 	if err == nil && schema.Format == "" {
 		return nil, nil
 	}
@@ -56,9 +66,9 @@ func (v *visit) bySchema(ctx context.Context, b []byte) (*viewOfBytes, error) {
 		value, err = schema.Read(rest)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("schema %d: %w", id, err)
+		return nil, fmt.Errorf("schema %s: %w", id, err)
 	}
-	return treeView(fmt.Sprintf("%s, schema %d", schema.Format, id), treeOfValue("", value, 0, &growth{})), nil
+	return treeView(fmt.Sprintf("%s, schema %s", schema.Format, id), treeOfValue("", value, 0, &growth{})), nil
 }
 
 // treeOfValue returns nil where there is no room for more.

@@ -38,6 +38,8 @@ share.auto.offset.reset sets the starting position.
 Text output (-o text, --format) prints keys and values unchanged. JSON and YAML encode non-UTF-8 data as base64 and set
 keyEncoding or valueEncoding; "produce --format json" reads this format. Tables escape control characters as \n, \x1b.
 
+--decode prints keys or values that have a schema id as JSON. The command fails at a record that it cannot decode.
+
 Placeholders for --format:
   %s value      %S its length (-1: null)   %R its length as 4 bytes
   %k key        %K its length (-1: null)   %h headers, name=value,...
@@ -47,6 +49,7 @@ Placeholders for --format:
 		Example: `  streambus consume orders
   streambus consume orders --offset -10 --until-end
   streambus consume orders --partition 0,3-5 --offset 1500 --count 20
+  streambus consume orders --decode value
   streambus consume orders --since 15m --until-end -o json
   streambus consume orders --timestamp 2026-01-31T12:00:00Z --format '%p:%o %k=%s\n'
   streambus consume orders payments --group billing --count 100
@@ -68,6 +71,7 @@ Placeholders for --format:
 	choice(c, &flags.valEncoding, "value-encoding", "", string(cli.String), "output encoding of values", cli.Encodings)
 	choice(c, &flags.isolation, "isolation-level", "", isolations[0], "transaction isolation level", isolations)
 	a.cluster(c)
+	deserializer := a.deserializer(c)
 	format := a.output(c, cli.Text, cli.Text, cli.Table, cli.JSON, cli.YAML)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if o.Output, err = format(); err != nil {
@@ -86,6 +90,9 @@ Placeholders for --format:
 		}
 		ctx, stop := interruptible()
 		defer stop()
+		if o.Deserialize, err = deserializer(ctx); err != nil {
+			return err
+		}
 		if flags.member.Group != "" {
 			consume := cli.ConsumeGroup
 			if flags.share {

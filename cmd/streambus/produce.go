@@ -27,10 +27,14 @@ byte order mark is dropped and UTF-16 input with one is converted to UTF-8.
 With --format json, each record is an object as printed by "consume -o json":
   {"partition":0, "key":"k", "value":"v", "headers":[{"key":"h","value":"x"}], "timestamp":1700000000000}
 All fields are optional. A record's topic field is used if TOPIC is omitted. For binary data, set
-"valueEncoding":"base64" (or keyEncoding, or a header's encoding).`,
+"valueEncoding":"base64" (or keyEncoding, or a header's encoding).
+
+With --value-subject or --key-subject, that part is JSON and is encoded with the subject's Avro, Protobuf or JSON schema.
+The command stops at the first record that does not match.`,
 		Example: `  echo 'hello' | streambus produce orders
   streambus produce orders --file orders.txt --key-separator : --compression zstd
   streambus consume orders --until-end -o json | streambus produce copy --format json --acks all
+  echo '{"id":7}' | streambus produce orders --value-subject orders-value
   printf 'a\nb\n' | streambus produce orders --partition 3 --header source=test`,
 		Args:              takes(0, 1),
 		ValidArgsFunction: a.topicNames(false),
@@ -52,6 +56,7 @@ All fields are optional. A record's topic field is used if TOPIC is omitted. For
 	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")
 	a.cluster(c)
+	serializer := a.serializer(c)
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := format()
@@ -69,6 +74,9 @@ All fields are optional. A record's topic field is used if TOPIC is omitted. For
 		if report {
 			enc := json.NewEncoder(a.out)
 			o.PerRecord = func(r cli.ProducedRecord) { _ = enc.Encode(r) }
+		}
+		if o.Serialize, err = serializer(c.Context()); err != nil {
+			return err
 		}
 		return a.produce(o, file, f)
 	}

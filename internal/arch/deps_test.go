@@ -14,7 +14,7 @@ var modules = map[string]struct {
 }{
 	"github.com/twmb/franz-go/pkg/kmsg":       {nil, "the protocol's messages"},
 	"github.com/twmb/franz-go/pkg/kbin":       {nil, "the protocol's primitive types"},
-	"github.com/twmb/franz-go/pkg/kgo":        {[]string{"cli", "bench", "cmd/streambus", "admin", "link"}, "a client: the admin API speaks to its own node through one, as its users, and links to other clusters"},
+	"github.com/twmb/franz-go/pkg/kgo":        {[]string{"cli", "bench", "cmd/streambus", "admin", "link", "internal/registry/client", "internal/registry/schemacli"}, "a client: the admin API speaks to its own node through one, as its users, and links to other clusters"},
 	"github.com/twmb/franz-go/pkg/kadm":       {[]string{"cli", "bench", "cmd/streambus"}, "an admin client"},
 	"github.com/twmb/franz-go/pkg/kerr":       {[]string{"cli", "bench", "cmd/streambus"}, "the client's error names; servers have kafkaproto.Error"},
 	"github.com/twmb/franz-go/pkg/sasl":       {[]string{"cli", "bench", "internal/kerberos"}, "logging in, for clusters that ask for it"},
@@ -35,7 +35,7 @@ var modules = map[string]struct {
 	"google.golang.org/genproto":              {[]string{"internal/registry/formats"}, "google/type/*.proto, which schemas import without registering"},
 	"github.com/santhosh-tekuri/jsonschema":   {[]string{"internal/registry/formats"}, "compiles JSON Schemas and validates values"},
 	"connectrpc.com/connect":                  {[]string{"admin", "examples", "bench"}, "gRPC, gRPC-Web and Connect for the admin API"},
-	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "admin/schemas", "internal/registry/formats"}, "reads .proto files without protoc; 2 MB of the binary"},
+	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "internal/registry/formats"}, "reads .proto files without protoc; 2 MB of the binary"},
 	"github.com/HdrHistogram/hdrhistogram-go": {[]string{"bench"}, "latency percentiles"},
 	"software.sslmate.com/src/go-pkcs12":      {[]string{"cli"}, "writing stores that Java reads"},
 	"golang.org/x/sys":                        {[]string{"internal/env", "internal/resources", "broker"}, "pwritev, fallocate, sendfile"},

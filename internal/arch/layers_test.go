@@ -64,8 +64,9 @@ var lines = map[string]int{
 	"internal/health/wire": 2,
 	"internal/health":      0,
 
-	"internal/registry/client":  2,
-	"internal/registry/formats": 1,
+	"internal/registry/schemacli": 7,
+	"internal/registry/client":    2,
+	"internal/registry/formats":   1,
 }
 
 // outside are the packages that no production code may import, with the reason.

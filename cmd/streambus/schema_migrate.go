@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/internal/registry/schemacli"
+)
+
+func newSchemaCopy(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "copy --from URL",
+		Short: "Copy another registry's schemas, keeping their ids",
+		Long: `Copies every subject with its versions, ids, soft deletes, config and mode, and the global config, to --registry.
+It writes nothing if an id or version conflicts. The destination is in IMPORT mode during the copy and rejects other new
+schemas. Run the command again to resume, or to copy newer versions.`,
+		Example: `  streambus schema copy --from http://old-registry:8081 --dry-run
+  streambus schema copy --from https://old-registry --from-user alice --from-password-file secret`,
+		Args: takes(0, 0),
+	}
+	from := addNamedRegistryFlags(c, "from", "URL of the source registry")
+	dryRun := c.Flags().Bool("dry-run", false, "look for conflicts and count the changes without making them")
+	return a.registryAnswer(c, func(ctx context.Context, to *client.Client, _ []string) (cli.Printable, error) {
+		source, err := from.connect(c, cli.Target{Timeout: a.timeout})
+		if err != nil {
+			return nil, err
+		}
+		defer source.HTTP.CloseIdleConnections()
+		return schemacli.Copy(ctx, source, to, *dryRun)
+	})
+}
+
+func newSchemaAdopt(a *app) *cobra.Command {
+	return a.registryAnswer(&cobra.Command{
+		Use:     "adopt",
+		Short:   "Make the built-in registry the writer of the topic _schemas",
+		Long:    `Takes the topic _schemas over from an external registry. Stop that registry first: it can no longer produce to the topic.`,
+		Example: `  streambus schema adopt`,
+		Args:    takes(0, 0),
+	}, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
+		return schemacli.SetOwner(ctx, r, true)
+	})
+}
+
+func newSchemaRelease(a *app) *cobra.Command {
+	return a.registryAnswer(&cobra.Command{
+		Use:     "release",
+		Short:   "Hand the topic _schemas to an external registry",
+		Long:    `Lets an external registry produce to the topic _schemas. The built-in registry keeps serving reads and rejects changes.`,
+		Example: `  streambus schema release`,
+		Args:    takes(0, 0),
+	}, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
+		return schemacli.SetOwner(ctx, r, false)
+	})
+}

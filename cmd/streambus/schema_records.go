@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/internal/registry/schemacli"
+)
+
+// recordConverter evaluates the schema flags of produce or consume. It returns a nil function if there are none.
+type recordConverter func(context.Context) (func(*kgo.Record) error, error)
+
+// serializer adds the schema flags of produce.
+func (a *app) serializer(c *cobra.Command) recordConverter {
+	f, flags := c.Flags(), addRegistryFlags(c)
+	all := []*schemacli.Encoding{{Part: client.Key, Version: "latest"}, {Part: client.Value, Version: "latest"}}
+	for _, e := range all {
+		part := string(e.Part)
+		f.StringVar(&e.Subject, part+"-subject", "", "read each "+part+" as JSON and encode it with this subject's schema")
+		f.Var((*schemaVersion)(&e.Version), part+"-version", "version of --"+part+"-subject")
+		f.StringVar(&e.Message, part+"-message", "", "Protobuf message of --"+part+"-subject; the first if empty")
+	}
+	return func(ctx context.Context) (func(*kgo.Record) error, error) {
+		var used []schemacli.Encoding
+		for _, e := range all {
+			if part := string(e.Part); e.Subject != "" {
+				used = append(used, *e)
+			} else if f.Changed(part+"-subject") || f.Changed(part+"-version") || f.Changed(part+"-message") {
+				return nil, usage(c, fmt.Errorf("--%s-subject is missing or empty", part))
+			}
+		}
+		if len(used) == 0 {
+			if flags.given() {
+				return nil, usage(c, errors.New("--registry requires --value-subject or --key-subject"))
+			}
+			return nil, nil
+		}
+		registry, err := flags.connect(c, a.target())
+		if err != nil {
+			return nil, err
+		}
+		defer registry.HTTP.CloseIdleConnections()
+		return schemacli.Serializer(ctx, registry, used)
+	}
+}
+
+// deserializer adds the schema flags of consume.
+func (a *app) deserializer(c *cobra.Command) recordConverter {
+	flags := addRegistryFlags(c)
+	var decode string
+	choice(c, &decode, "decode", "", "", "parts to decode to JSON with their registered schemas", []string{"value", "key", "key,value"})
+	return func(ctx context.Context) (func(*kgo.Record) error, error) {
+		if !c.Flags().Changed("decode") {
+			if flags.given() {
+				return nil, usage(c, errors.New("--registry requires --decode"))
+			}
+			return nil, nil
+		}
+		var parts []client.Part
+		for name := range strings.SplitSeq(strings.ToLower(decode), ",") {
+			part := client.Part(name)
+			if part != client.Key && part != client.Value || slices.Contains(parts, part) {
+				return nil, usage(c, errors.New("--decode must be value, key or key,value"))
+			}
+			parts = append(parts, part)
+		}
+		registry, err := flags.connect(c, a.target())
+		if err != nil {
+			return nil, err
+		}
+		return schemacli.Deserializer(ctx, registry, parts), nil
+	}
+}
