@@ -130,7 +130,8 @@ func New(o Options) *Server {
 		for spec := range o.API.Specs() {
 			mux.Handle(spec.Procedure, g)
 		}
-		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession, Schemas: o.Schemas})
+		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession,
+			Schemas: o.Schemas, Registry: registry})
 		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: console})
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}

@@ -148,7 +148,7 @@ func TestTheConsoleIsForEverybody(t *testing.T) {
 	for _, path := range []string{
 		"/topics", "/topics:new", "/topics/orders", "/topics/orders/records/0/0", "/topics/empty", "/topics/orders/partitions", "/topics/orders/producers",
 		"/topics/orders/groups", "/topics/orders/configs", "/topics/orders/replay?into=payments", "/groups", "/group?name=" + url.QueryEscape(fmt.Sprintf(markup, 1)),
-		"/brokers", "/brokers/1", "/configs", "/tiered-storage", "/backups", "/links", "/access", "/access/users", "/access/quotas",
+		"/schemas", "/brokers", "/brokers/1", "/configs", "/tiered-storage", "/backups", "/links", "/access", "/access/users", "/access/quotas",
 		"/transactions", "/transactions/hanging", "/audit", "/diagnostics", "/diagnostics/metrics", "/diagnostics/listeners", "/diagnostics/log",
 		"/diagnostics/bundle", "/login", "/nope", "/?range=15m",
 	} {

@@ -41,7 +41,7 @@ func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 	u.expect("GET /brokers/7", "", 404, "node 7 is not in the cluster")
 	u.expect("GET /brokers/x", "", 400, "invalid node ID")
 	u.expect("GET /?range=1y", "", 200, "Unknown time range")
-	for _, page := range []string{"/access", "/audit", "/backups", "/tiered-storage"} {
+	for _, page := range []string{"/access", "/audit", "/backups", "/tiered-storage", "/schemas"} {
 		u.expect("GET "+page, "", 200, "not enabled")
 	}
 	status, answer := u.post("/brokers:elect")

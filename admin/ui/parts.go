@@ -39,6 +39,7 @@ type part struct {
 	Notice   *notice
 	Lines    []line
 	Code     string
+	Diff     []diffLine
 	Search   *searched
 	Record   *recordShown
 	Charts   []*chart

@@ -47,6 +47,8 @@ type Options struct {
 	Address func() string
 	// Schemas has those by which records were written. nil: there is no registry.
 	Schemas *schemas.Registry
+	// Registry is the REST API of the built-in schema registry, or nil if that is disabled.
+	Registry http.Handler
 }
 
 // console is what all visits have in common.

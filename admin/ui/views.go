@@ -31,6 +31,9 @@ var views = map[string]view{
 	"POST /group:reset":  resetGroup,
 	"POST /group:delete": deleteGroup,
 
+	"GET /schemas": subjects,
+	"GET /schema":  subject,
+
 	"GET /brokers":                 brokers,
 	"POST /brokers:elect":          electLeaders,
 	"GET /brokers/{node}":          broker,
@@ -81,6 +84,7 @@ func (p *page) Menu() []entry {
 		{"Overview", "/", "M2 2h5v6H2zM9 2h5v4H9zM2 10h5v4H2zM9 8h5v6H9z"},
 		{"Topics", "/topics", "M2 4l6-2 6 2-6 2zM2 8l6 2 6-2M2 12l6 2 6-2"},
 		{"Consumer groups", "/groups", "M6 7a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5zM1.500 14v-2a3 3 0 0 1 3-3h3a3 3 0 0 1 3 3v2M11 2.500a2.500 2.500 0 0 1 0 4.500M12 9.200a3 3 0 0 1 2.500 3V14"},
+		{"Schemas", "/schemas", "M6 2C2 2 6 8 2 8c4 0 0 6 4 6M10 2c4 0 0 6 4 6-4 0 0 6-4 6"},
 		{"Transactions", "/transactions", "M2 5h11l-3-3M14 11H3l3 3"},
 		{"Brokers", "/brokers", "M2 2h12v5H2zM2 9h12v5H2zM4.500 4.500h1M4.500 11.500h1"},
 		{"Configs", "/configs", "M2 4h7M13 4h1M9 2.500v3h4v-3zM2 12h1M7 12h7M3 10.500v3h4v-3z"},

@@ -1,0 +1,148 @@
+package ui
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	registryPrefix = "/schema-registry" // of the registry's API on the admin listener
+	// Larger schemas are not indented, because that can multiply their size.
+	maxIndentedSchema = 256 << 10
+	maxSchemaLines    = 20_000
+)
+
+// schemaVersion is a version of a subject in the registry's API.
+type schemaVersion struct{ client.Schema }
+
+func (s *schemaVersion) format() cell { return badge(info, cmp.Or(string(s.Type), "AVRO")) }
+
+func (s *schemaVersion) lines() []string {
+	source := []byte(strings.ReplaceAll(s.Text, "\r\n", "\n"))
+	var indented bytes.Buffer
+	if len(source) <= maxIndentedSchema && depthOf(source) <= maxDepth && json.Indent(&indented, source, "", "  ") == nil {
+		source = indented.Bytes()
+	}
+	return strings.SplitN(string(bytes.TrimSpace(source)), "\n", maxSchemaLines)
+}
+
+func versionsPath(subject string) string { return client.Path("subjects", subject, "versions") }
+
+func subjectPage(subject, version string) string {
+	return address("/schema", "subject", subject, "version", version)
+}
+
+// subjects lists the subjects of the built-in schema registry.
+func subjects(v *visit) error {
+	v.Title = "Schemas"
+	if v.Registry == nil {
+		v.add("").Notice = &notice{
+			Title: "The built-in schema registry is not enabled",
+			Text: "It stores Avro, Protobuf and JSON schemas and works with Confluent's serializers. An external registry (`schema.registry.url`) " +
+				"is used only to deserialize records. To enable the built-in one, set this property and restart the node:",
+			Code: "schema.registry.listener=127.0.0.1:8081",
+		}
+		return nil
+	}
+	v.Curl = v.curl(registryPrefix + "/subjects")
+	v.add("").Form = &form{To: "/schemas", Button: "Apply", Fields: []field{
+		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: v.get("filter")},
+	}}
+	names, err := askRegistry[[]string](v, "/subjects")
+	if err != nil {
+		return err
+	}
+	filter := strings.ToLower(v.get("filter"))
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(strings.ToLower(name), filter) })
+	t := &table{Head: head("Subject", "Format", "Compatibility", "Latest version#", "Schema ID#"), Empty: "No subjects found."}
+	v.add("").Table = t
+	for _, name := range cut(v, t, names) {
+		label := cell{Text: name, To: subjectPage(name, "")}
+		switch latest, err := askRegistry[schemaVersion](v, versionsPath(name)+"/latest"); {
+		case err == nil:
+			t.addRow(label, latest.format(), compatibility(v, name), number(latest.Version), numeric(fmt.Sprint(latest.ID)))
+		case errors.Is(err, kafkaproto.ErrBrokerNotAvailable): // every further subject would wait for the same timeout
+			return err
+		default: // just deleted, or an alias of an unreadable subject; its page shows the error
+			t.addRow(label, orDash(""), orDash(""), orDash(""), orDash(""))
+		}
+	}
+	return nil
+}
+
+func compatibility(v *visit, subject string) cell {
+	config, _ := askRegistry[struct{ CompatibilityLevel string }](v, client.Path("config", subject)+"?defaultToGlobal=true")
+	return orDash(config.CompatibilityLevel)
+}
+
+// subject shows a version of a subject, or its differences from another version.
+func subject(v *visit) error {
+	name := v.r.Form.Get("subject")
+	if v.Registry == nil || name == "" {
+		v.goTo = "/schemas"
+		return nil
+	}
+	v.Title = name
+	v.Parent = link{"Schemas", "/schemas"}
+	path := versionsPath(name) + client.Path(cmp.Or(v.get("version"), "latest"))
+	v.Curl = v.curl(registryPrefix + path)
+	shown, err := askRegistry[schemaVersion](v, path)
+	if err != nil {
+		return err
+	}
+	versions, err := askRegistry[[]int32](v, versionsPath(name))
+	if err != nil {
+		return err
+	}
+	v.Summary = []stat{{"Format", shown.format()}, {"Compatibility", compatibility(v, name)}, {"Versions", number(len(versions))}, {"Schema ID", text(fmt.Sprint(shown.ID))}}
+	var choices []string
+	for _, n := range slices.Backward(versions) {
+		choices = append(choices, fmt.Sprint(n))
+	}
+	compare := cmp.Or(v.get("compare"), "none")
+	v.add("").Form = &form{To: "/schema", Button: "Apply", Fields: []field{
+		{Name: "subject", Kind: "hidden", Value: name},
+		{Name: "version", Label: "Version", Kind: "choice", Value: fmt.Sprint(shown.Version), Choices: choices},
+		{Name: "compare", Label: "Compare with", Kind: "choice", Value: compare, Choices: append([]string{"none"}, choices...)},
+	}}
+	source := &part{Heading: fmt.Sprintf("Version %d", shown.Version)}
+	if i := slices.Index(versions, shown.Version); i > 0 {
+		source.Choices = []choice{{link{"Schema", v.with("compare", "")}, compare == "none"}, {link{"Diff", v.with("compare", fmt.Sprint(versions[i-1]))}, compare != "none"}}
+	}
+	v.include(source)
+	if compare == "none" {
+		source.Code = strings.Join(shown.lines(), "\n")
+		v.include(shown.referenceList())
+		return nil
+	}
+	base, err := askRegistry[schemaVersion](v, versionsPath(name)+client.Path(compare))
+	if err != nil {
+		return err
+	}
+	source.Heading = fmt.Sprintf("Changes from version %d to %d", base.Version, shown.Version)
+	source.Diff = diffLines(base.lines(), shown.lines())
+	if base.Text == shown.Text {
+		source.say("faint", link{"The schema text is identical.", ""})
+	}
+	v.include(base.referenceList(), shown.referenceList())
+	return nil
+}
+
+func (s *schemaVersion) referenceList() *part {
+	if len(s.References) == 0 {
+		return nil
+	}
+	t := &table{Head: head("Name", "Subject", "Version#")}
+	for _, r := range s.Source().References {
+		t.addRow(text(r.Name), cell{Text: r.Subject, To: subjectPage(r.Subject, fmt.Sprint(r.Version))}, number(r.Version))
+	}
+	return &part{Heading: fmt.Sprintf("References of version %d", s.Version), Table: t}
+}
