@@ -48,7 +48,7 @@ func record(v *visit) error {
 	}
 	ctx, cancel := context.WithTimeout(v.r.Context(), schemaTime)
 	defer cancel()
-	key, value, problem := v.explain(ctx, r)
+	key, value, problem := newRecordDecoder(v.Schemas).decode(ctx, r)
 	shown := &recordShown{Key: viewsOf(r.Key, key, longest), Value: viewsOf(r.Value, value, longest)}
 	if problem != nil {
 		shown.Remark = remark(problem)

@@ -144,9 +144,10 @@ func recordPage(topic string, partition int32, offset int64) string {
 func (s *search) rows(ctx context.Context) (rows [][]cell, problem error) {
 	ctx, cancel := context.WithTimeout(ctx, schemaTime)
 	defer cancel()
+	decoder := newRecordDecoder(s.registry)
 	for _, r := range s.records {
 		place := fmt.Sprintf("%d:%d", r.GetPartition(), r.GetOffset())
-		key, value, err := s.explain(ctx, r.Record)
+		key, value, err := decoder.decode(ctx, r.Record)
 		if err != nil && r.size == len(r.Value) { // else the row has only the first bytes
 			problem = err
 		}

@@ -1,15 +1,16 @@
 package ui
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/streambus/streambus/internal/registry/client"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// askRegistry reads a path of the built-in schema registry's REST API as the user of the page.
-func askRegistry[T any](v *visit, path string) (result T, err error) {
-	if err = client.InProcess(v.Registry).Get(v.r.Context(), path, &result); err == nil {
+// askRegistry reads a path of the built-in schema registry's REST API as the user of ctx.
+func askRegistry[T any](ctx context.Context, registry http.Handler, path string) (result T, err error) {
+	if err = client.InProcess(registry).Get(ctx, path, &result); err == nil {
 		return result, nil
 	}
 	code := kafkaproto.ErrBrokerNotAvailable

@@ -17,24 +17,32 @@ import (
 // schemaTime is how long a page waits for the schemas of all its records.
 const schemaTime = 3 * time.Second
 
-// explain finds out what the bytes of a record don't say themselves: those of Kafka's coordinators by the topic, others by their schemas. The
-// error says why a schema can't help.
-func (v *visit) explain(ctx context.Context, r *v1.Record) (key, value *viewOfBytes, problem error) {
+// recordDecoder decodes records for one user.
+type recordDecoder struct {
+	registry *schemas.Registry // nil if there is none
+}
+
+func newRecordDecoder(registry *schemas.Registry) recordDecoder {
+	if registry == nil {
+		return recordDecoder{}
+	}
+	return recordDecoder{registry.ForRequest()}
+}
+
+// decode decodes coordinators' records by their topic, and others by their schemas. The error says why a schema cannot be used.
+func (d recordDecoder) decode(ctx context.Context, r *v1.Record) (key, value *viewOfBytes, problem error) {
 	if keyTree, valueTree := coordinatorTrees(r.Topic, r.Key, r.Value); keyTree != nil || valueTree != nil {
 		return treeView("Kafka", keyTree), treeView("Kafka", valueTree), nil
 	}
-	if v.Schemas == nil {
+	if d.registry == nil {
 		return nil, nil, nil
-	}
-	if v.schemaCache == nil {
-		v.schemaCache = v.Schemas.ForRequest()
 	}
 	record := &kgo.Record{Topic: r.Topic, Key: r.Key, Value: r.Value}
 	for _, h := range r.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
 	}
-	key, wrongKey := v.bySchema(ctx, record, client.Key)
-	value, wrongValue := v.bySchema(ctx, record, client.Value)
+	key, wrongKey := d.bySchema(ctx, record, client.Key)
+	value, wrongValue := d.bySchema(ctx, record, client.Value)
 	return key, value, errors.Join(wrongKey, wrongValue)
 }
 
@@ -52,12 +60,12 @@ func treeView(name string, tree *treeNode) *viewOfBytes {
 }
 
 // bySchema decodes a key or value that has a schema id. JSON needs no decoding.
-func (v *visit) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*viewOfBytes, error) {
+func (d recordDecoder) bySchema(ctx context.Context, r *kgo.Record, part client.Part) (*viewOfBytes, error) {
 	id, rest, ok := part.Split(r)
 	if !ok {
 		return nil, nil
 	}
-	schema, err := v.schemaCache.Lookup(ctx, id)
+	schema, err := d.registry.Lookup(ctx, id)
 	if err == nil && schema.Format == "" {
 		return nil, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/cli"
 )
 
@@ -49,7 +50,7 @@ type search struct {
 	dropped  int  // records that came and had no place
 	flooded  bool // the last interval of following had such records
 	onUpdate func() error
-	explain  func(context.Context, *v1.Record) (key, value *viewOfBytes, problem error)
+	registry *schemas.Registry // may be nil
 }
 
 // row is a record without the bytes that the page doesn't show.
@@ -116,7 +117,7 @@ func (s *search) cut() {
 // searchFor makes the call that the fields of the page stand for. It is there with an error, too. Without a start, the newest records come first.
 func (v *visit) searchFor(t *v1.TopicDescription) (*search, *v1.ReadRequest, error) {
 	request := &v1.ReadRequest{Topic: t.Name, From: v.get("from"), Until: v.get("to"), Filter: v.get("filter"), Announce: true}
-	s := &search{longest: longValue, most: pageSize, left: ranges{}, explain: v.explain}
+	s := &search{longest: longValue, most: pageSize, left: ranges{}, registry: v.Schemas}
 	s.request, s.asked = request, request
 	if at := v.get("at"); at != "" {
 		request.Ranges, request.From, request.Until = strings.Split(at, ","), "", ""

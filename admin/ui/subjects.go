@@ -3,9 +3,11 @@ package ui
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -52,11 +54,12 @@ func subjects(v *visit) error {
 		}
 		return nil
 	}
+	ctx := v.r.Context()
 	v.Curl = v.curl(registryPrefix + "/subjects")
 	v.add("").Form = &form{To: "/schemas", Button: "Apply", Fields: []field{
 		{Name: "filter", Label: "Search", Kind: "search", Live: true, Class: "grow", Value: v.get("filter")},
 	}}
-	names, err := askRegistry[[]string](v, "/subjects")
+	names, err := askRegistry[[]string](ctx, v.Registry, "/subjects")
 	if err != nil {
 		return err
 	}
@@ -66,9 +69,9 @@ func subjects(v *visit) error {
 	v.add("").Table = t
 	for _, name := range cut(v, t, names) {
 		label := cell{Text: name, To: subjectPage(name, "")}
-		switch latest, err := askRegistry[schemaVersion](v, versionsPath(name)+"/latest"); {
+		switch latest, err := askRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+"/latest"); {
 		case err == nil:
-			t.addRow(label, latest.format(), compatibility(v, name), number(latest.Version), numeric(fmt.Sprint(latest.ID)))
+			t.addRow(label, latest.format(), compatibility(ctx, v.Registry, name), number(latest.Version), numeric(fmt.Sprint(latest.ID)))
 		case errors.Is(err, kafkaproto.ErrBrokerNotAvailable): // every further subject would wait for the same timeout
 			return err
 		default: // just deleted, or an alias of an unreadable subject; its page shows the error
@@ -78,8 +81,8 @@ func subjects(v *visit) error {
 	return nil
 }
 
-func compatibility(v *visit, subject string) cell {
-	config, _ := askRegistry[struct{ CompatibilityLevel string }](v, client.Path("config", subject)+"?defaultToGlobal=true")
+func compatibility(ctx context.Context, registry http.Handler, subject string) cell {
+	config, _ := askRegistry[struct{ CompatibilityLevel string }](ctx, registry, client.Path("config", subject)+"?defaultToGlobal=true")
 	return orDash(config.CompatibilityLevel)
 }
 
@@ -93,16 +96,17 @@ func subject(v *visit) error {
 	v.Title = name
 	v.Parent = link{"Schemas", "/schemas"}
 	path := versionsPath(name) + client.Path(cmp.Or(v.get("version"), "latest"))
+	ctx := v.r.Context()
 	v.Curl = v.curl(registryPrefix + path)
-	shown, err := askRegistry[schemaVersion](v, path)
+	shown, err := askRegistry[schemaVersion](ctx, v.Registry, path)
 	if err != nil {
 		return err
 	}
-	versions, err := askRegistry[[]int32](v, versionsPath(name))
+	versions, err := askRegistry[[]int32](ctx, v.Registry, versionsPath(name))
 	if err != nil {
 		return err
 	}
-	v.Summary = []stat{{"Format", shown.format()}, {"Compatibility", compatibility(v, name)}, {"Versions", number(len(versions))}, {"Schema ID", text(fmt.Sprint(shown.ID))}}
+	v.Summary = []stat{{"Format", shown.format()}, {"Compatibility", compatibility(ctx, v.Registry, name)}, {"Versions", number(len(versions))}, {"Schema ID", text(fmt.Sprint(shown.ID))}}
 	var choices []string
 	for _, n := range slices.Backward(versions) {
 		choices = append(choices, fmt.Sprint(n))
@@ -123,7 +127,7 @@ func subject(v *visit) error {
 		v.include(shown.referenceList())
 		return nil
 	}
-	base, err := askRegistry[schemaVersion](v, versionsPath(name)+client.Path(compare))
+	base, err := askRegistry[schemaVersion](ctx, v.Registry, versionsPath(name)+client.Path(compare))
 	if err != nil {
 		return err
 	}

@@ -91,8 +91,6 @@ func setHeaders(w http.ResponseWriter) {
 type visit struct {
 	page
 	*console
-	schemaCache *schemas.Registry // nil until a record needs it
-
 	r        *http.Request
 	w        http.ResponseWriter
 	goTo     string // where a form that has done its work leads

@@ -128,7 +128,7 @@ func newACLRemove(a *app) *cobra.Command {
 				if err := list.WriteTable(a.err); err != nil {
 					return err
 				}
-				return a.confirm(ctx, fmt.Sprintf("Remove these %d ACLs?", len(list)))
+				return confirm(ctx, a.stdio, fmt.Sprintf("Remove these %d ACLs?", len(list)))
 			}
 		}
 		changes, err := cli.RemoveACLs(ctx, a.target(), o)

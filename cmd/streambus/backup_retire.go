@@ -30,7 +30,7 @@ been started is not known to the store: start it first.`,
 	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		store, err := openBackupStore(args[0])
 		if err == nil && !*yes {
-			err = a.confirm(ctx, fmt.Sprintf("Permanently delete the backup and tiered data of timeline %s?", args[1]))
+			err = confirm(ctx, a.stdio, fmt.Sprintf("Permanently delete the backup and tiered data of timeline %s?", args[1]))
 		}
 		if err != nil {
 			return nil, err

@@ -58,7 +58,7 @@ from an out-of-sync one. Afterwards start this node, and join the replacements w
 				return err
 			}
 			report.planShown = true
-			return a.confirm(ctx, "Recover the quorum? This cannot be undone.")
+			return confirm(ctx, a.stdio, "Recover the quorum? This cannot be undone.")
 		})
 		if err != nil && !errors.Is(err, errDryRun) {
 			return nil, fmt.Errorf("recover the quorum: %w", err)

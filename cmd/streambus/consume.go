@@ -71,7 +71,7 @@ Placeholders for --format:
 	choice(c, &flags.valEncoding, "value-encoding", "", string(cli.String), "output encoding of values", cli.Encodings)
 	choice(c, &flags.isolation, "isolation-level", "", isolations[0], "transaction isolation level", isolations)
 	a.cluster(c)
-	deserializer := a.deserializer(c)
+	deserializer := addDeserializerFlags(c)
 	format := a.output(c, cli.Text, cli.Text, cli.Table, cli.JSON, cli.YAML)
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if o.Output, err = format(); err != nil {
@@ -90,7 +90,7 @@ Placeholders for --format:
 		}
 		ctx, stop := interruptible()
 		defer stop()
-		if o.Deserialize, err = deserializer(ctx); err != nil {
+		if o.Deserialize, err = deserializer(ctx, a.target()); err != nil {
 			return err
 		}
 		if flags.member.Group != "" {

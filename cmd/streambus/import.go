@@ -114,7 +114,7 @@ configs, ACLs, users and quotas are printed as Kafka commands. The command can b
 			if *yes {
 				return nil
 			}
-			return a.confirm(ctx, "Stop the whole cluster and write its records back to Kafka?")
+			return confirm(ctx, a.stdio, "Stop the whole cluster and write its records back to Kafka?")
 		}
 		o.Progress = a.progress("B", 0)
 		defer o.Progress.Done()
@@ -145,7 +145,7 @@ command does it for a stopped node.`,
 		o.Progress = func(done, total int64) { bar.Set(done, total) }
 		o.Confirm = func(f *disk.Finished) (err error) {
 			if bar.Done(); !*yes {
-				err = a.confirm(context.Background(), fmt.Sprintf("Remove Kafka's files in %s? Kafka cannot be restarted on them afterwards.", strings.Join(f.Dirs, ", ")))
+				err = confirm(context.Background(), a.stdio, fmt.Sprintf("Remove Kafka's files in %s? Kafka cannot be restarted on them afterwards.", strings.Join(f.Dirs, ", ")))
 			}
 			bar = a.progress("logs", 0)
 			return err

@@ -56,7 +56,7 @@ The command stops at the first record that does not match.`,
 	f.DurationVar(&o.Timeout, "delivery-timeout", o.Timeout, "time after which an unacknowledged record fails")
 	f.BoolVar(&report, "offsets", false, "also print a JSON line for each record, with its partition and offset")
 	a.cluster(c)
-	serializer := a.serializer(c)
+	serializer := addSerializerFlags(c)
 	format := a.read(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := format()
@@ -75,7 +75,7 @@ The command stops at the first record that does not match.`,
 			enc := json.NewEncoder(a.out)
 			o.PerRecord = func(r cli.ProducedRecord) { _ = enc.Encode(r) }
 		}
-		if o.Serialize, err = serializer(c.Context()); err != nil {
+		if o.Serialize, err = serializer(c.Context(), a.target()); err != nil {
 			return err
 		}
 		return a.produce(o, file, f)
@@ -84,7 +84,7 @@ The command stops at the first record that does not match.`,
 }
 
 func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
-	in, done, err := a.input(file)
+	in, done, err := openInput(a.in, file)
 	if err != nil {
 		return err
 	}
@@ -115,9 +115,9 @@ func (a *app) produce(o cli.ProduceOptions, file string, f cli.Format) error {
 	return err
 }
 
-func (a *app) input(file string) (io.Reader, func(), error) {
+func openInput(stdin io.Reader, file string) (io.Reader, func(), error) {
 	if file == "-" {
-		return a.in, func() {}, nil
+		return stdin, func() {}, nil
 	}
 	f, err := os.Open(file)
 	if err != nil {

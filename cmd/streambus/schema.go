@@ -26,35 +26,49 @@ Confluent's REST API. To encode and decode records, see produce --value-subject 
   streambus schema check orders-value order.avsc
   streambus schema list --registry http://localhost:8081`,
 	}
-	c.AddCommand(newSchemaList(a), newSchemaGet(a), newSchemaRegister(a), newSchemaCheck(a), newSchemaDelete(a),
-		newSchemaConfig(a), newSchemaMode(a), newSchemaCopy(a), newSchemaAdopt(a), newSchemaRelease(a))
+	add := func(sub *cobra.Command, action registryAction) {
+		a.brokers(sub)
+		sub.Flags().DurationVar(&a.timeout, "timeout", 30*time.Second, "request timeout")
+		c.AddCommand(a.show(sub, action.connected(sub, a.target)))
+	}
+	add(newSchemaList())
+	add(newSchemaGet())
+	add(newSchemaRegister(a.in))
+	add(newSchemaCheck(a.in))
+	add(newSchemaDelete(a.stdio))
+	add(newSchemaConfig())
+	add(newSchemaMode())
+	add(newSchemaCopy())
+	add(newSchemaAdopt())
+	add(newSchemaRelease())
 	group(c)
 	return c
 }
 
-// registryAnswer completes a command that calls a schema registry. The result is printed if the error is nil or errSilent.
-func (a *app) registryAnswer(c *cobra.Command, ask func(context.Context, *client.Client, []string) (cli.Printable, error)) *cobra.Command {
-	a.brokers(c)
-	c.Flags().DurationVar(&a.timeout, "timeout", 30*time.Second, "request timeout")
+// registryAction is the body of a schema command. The result is printed if the error is nil or errSilent.
+type registryAction func(ctx context.Context, registry *client.Client, args []string) (cli.Printable, error)
+
+// connected adds the registry's flags to c and returns a function that runs the action against that registry.
+func (action registryAction) connected(c *cobra.Command, cluster func() cli.Target) func(context.Context, []string) (cli.Printable, error) {
 	flags := addRegistryFlags(c)
 	if !strings.HasSuffix(c.Use, "FILE") {
 		c.ValidArgsFunction = cobra.NoFileCompletions
 	}
-	return a.show(c, func(ctx context.Context, args []string) (cli.Printable, error) {
+	return func(ctx context.Context, args []string) (cli.Printable, error) {
 		if slices.Contains(args, "") { // an unset shell variable must not select the global setting
 			return nil, usage(c, errors.New("an argument is empty"))
 		}
-		registry, err := flags.connect(c, a.target())
+		registry, err := flags.connect(c, cluster())
 		if err != nil {
 			return nil, err
 		}
 		defer registry.HTTP.CloseIdleConnections()
-		result, err := ask(ctx, registry, args)
+		result, err := action(ctx, registry, args)
 		if err != nil && !errors.Is(err, errSilent) {
 			return nil, err
 		}
 		return result, err
-	})
+	}
 }
 
 // schemaVersion is a flag that takes a version number or "latest".
@@ -80,7 +94,7 @@ func optionalSubject(args []string) string {
 	return args[0]
 }
 
-func newSchemaList(a *app) *cobra.Command {
+func newSchemaList() (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "list [SUBJECT]",
 		Short: "List the subjects, or the versions of one",
@@ -89,15 +103,15 @@ func newSchemaList(a *app) *cobra.Command {
 		Args: takes(0, 1),
 	}
 	deleted := c.Flags().Bool("deleted", false, "include soft-deleted subjects and versions")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		if len(args) == 0 {
 			return schemacli.ListSubjects(ctx, r, *deleted)
 		}
 		return schemacli.ListVersions(ctx, r, args[0], *deleted)
-	})
+	}
 }
 
-func newSchemaGet(a *app) *cobra.Command {
+func newSchemaGet() (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "get [SUBJECT]",
 		Short: "Print a schema by subject, id or GUID",
@@ -113,7 +127,7 @@ func newSchemaGet(a *app) *cobra.Command {
 	f.Uint32Var(&id.Number, "id", 0, "schema id")
 	f.StringVar(&id.GUID, "guid", "", "schema GUID")
 	deleted := f.Bool("deleted", false, "include soft-deleted versions")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		var text schemacli.Text
 		id.Subject = optionalSubject(args)
 		err := exclusive(c, "version", "id", "guid")
@@ -127,10 +141,10 @@ func newSchemaGet(a *app) *cobra.Command {
 			text.Schema, err = r.Version(ctx, args[0], string(version), *deleted)
 		}
 		return text, err
-	})
+	}
 }
 
-func newSchemaDelete(a *app) *cobra.Command {
+func newSchemaDelete(streams stdio) (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "delete SUBJECT",
 		Short: "Delete a subject or one of its versions",
@@ -144,12 +158,12 @@ func newSchemaDelete(a *app) *cobra.Command {
 	c.Flags().Var(&version, "version", "version to delete; all by default")
 	permanent := c.Flags().Bool("permanent", false, "remove soft-deleted versions permanently")
 	yes := c.Flags().BoolP("yes", "y", false, "do not ask before a permanent delete")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		if *permanent && !*yes {
-			if err := a.confirm(ctx, fmt.Sprintf("Records written with these schemas of %q may become unreadable. Delete permanently?", args[0])); err != nil {
+			if err := confirm(ctx, streams, fmt.Sprintf("Records written with these schemas of %q may become unreadable. Delete permanently?", args[0])); err != nil {
 				return nil, err
 			}
 		}
 		return schemacli.Delete(ctx, r, args[0], string(version), *permanent)
-	})
+	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/registry/schemacli"
 )
 
-func newSchemaCopy(a *app) *cobra.Command {
+func newSchemaCopy() (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "copy --from URL",
 		Short: "Copy another registry's schemas, keeping their ids",
@@ -23,36 +23,38 @@ schemas. Run the command again to resume, or to copy newer versions.`,
 	}
 	from := addNamedRegistryFlags(c, "from", "URL of the source registry")
 	dryRun := c.Flags().Bool("dry-run", false, "look for conflicts and count the changes without making them")
-	return a.registryAnswer(c, func(ctx context.Context, to *client.Client, _ []string) (cli.Printable, error) {
-		source, err := from.connect(c, cli.Target{Timeout: a.timeout})
+	return c, func(ctx context.Context, to *client.Client, _ []string) (cli.Printable, error) {
+		source, err := from.connect(c, cli.Target{Timeout: to.HTTP.Timeout})
 		if err != nil {
 			return nil, err
 		}
 		defer source.HTTP.CloseIdleConnections()
 		return schemacli.Copy(ctx, source, to, *dryRun)
-	})
+	}
 }
 
-func newSchemaAdopt(a *app) *cobra.Command {
-	return a.registryAnswer(&cobra.Command{
+func newSchemaAdopt() (*cobra.Command, registryAction) {
+	c := &cobra.Command{
 		Use:     "adopt",
 		Short:   "Make the built-in registry the writer of the topic _schemas",
 		Long:    `Takes the topic _schemas over from an external registry. Stop that registry first: it can no longer produce to the topic.`,
 		Example: `  streambus schema adopt`,
 		Args:    takes(0, 0),
-	}, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
+	}
+	return c, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
 		return schemacli.SetOwner(ctx, r, true)
-	})
+	}
 }
 
-func newSchemaRelease(a *app) *cobra.Command {
-	return a.registryAnswer(&cobra.Command{
+func newSchemaRelease() (*cobra.Command, registryAction) {
+	c := &cobra.Command{
 		Use:     "release",
 		Short:   "Hand the topic _schemas to an external registry",
 		Long:    `Lets an external registry produce to the topic _schemas. The built-in registry keeps serving reads and rejects changes.`,
 		Example: `  streambus schema release`,
 		Args:    takes(0, 0),
-	}, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
+	}
+	return c, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
 		return schemacli.SetOwner(ctx, r, false)
-	})
+	}
 }

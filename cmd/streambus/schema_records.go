@@ -10,15 +10,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/registry/client"
 	"github.com/streambus/streambus/internal/registry/schemacli"
 )
 
 // recordConverter evaluates the schema flags of produce or consume. It returns a nil function if there are none.
-type recordConverter func(context.Context) (func(*kgo.Record) error, error)
+type recordConverter func(context.Context, cli.Target) (func(*kgo.Record) error, error)
 
-// serializer adds the schema flags of produce.
-func (a *app) serializer(c *cobra.Command) recordConverter {
+// addSerializerFlags adds the schema flags of produce.
+func addSerializerFlags(c *cobra.Command) recordConverter {
 	f, flags := c.Flags(), addRegistryFlags(c)
 	all := []*schemacli.Encoding{{Part: client.Key, Version: "latest"}, {Part: client.Value, Version: "latest"}}
 	for _, e := range all {
@@ -27,7 +28,7 @@ func (a *app) serializer(c *cobra.Command) recordConverter {
 		f.Var((*schemaVersion)(&e.Version), part+"-version", "version of --"+part+"-subject")
 		f.StringVar(&e.Message, part+"-message", "", "Protobuf message of --"+part+"-subject; the first if empty")
 	}
-	return func(ctx context.Context) (func(*kgo.Record) error, error) {
+	return func(ctx context.Context, cluster cli.Target) (func(*kgo.Record) error, error) {
 		var used []schemacli.Encoding
 		for _, e := range all {
 			if part := string(e.Part); e.Subject != "" {
@@ -42,7 +43,7 @@ func (a *app) serializer(c *cobra.Command) recordConverter {
 			}
 			return nil, nil
 		}
-		registry, err := flags.connect(c, a.target())
+		registry, err := flags.connect(c, cluster)
 		if err != nil {
 			return nil, err
 		}
@@ -51,12 +52,12 @@ func (a *app) serializer(c *cobra.Command) recordConverter {
 	}
 }
 
-// deserializer adds the schema flags of consume.
-func (a *app) deserializer(c *cobra.Command) recordConverter {
+// addDeserializerFlags adds the schema flags of consume.
+func addDeserializerFlags(c *cobra.Command) recordConverter {
 	flags := addRegistryFlags(c)
 	var decode string
 	choice(c, &decode, "decode", "", "", "parts to decode to JSON with their registered schemas", []string{"value", "key", "key,value"})
-	return func(ctx context.Context) (func(*kgo.Record) error, error) {
+	return func(ctx context.Context, cluster cli.Target) (func(*kgo.Record) error, error) {
 		if !c.Flags().Changed("decode") {
 			if flags.given() {
 				return nil, usage(c, errors.New("--registry requires --decode"))
@@ -71,7 +72,7 @@ func (a *app) deserializer(c *cobra.Command) recordConverter {
 			}
 			parts = append(parts, part)
 		}
-		registry, err := flags.connect(c, a.target())
+		registry, err := flags.connect(c, cluster)
 		if err != nil {
 			return nil, err
 		}

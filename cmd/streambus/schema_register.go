@@ -44,7 +44,7 @@ func addSchemaFileFlags(c *cobra.Command) *schemaFile {
 	return s
 }
 
-func (s *schemaFile) read(a *app, c *cobra.Command, file string) (schema *client.Schema, err error) {
+func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schema *client.Schema, err error) {
 	format := cmp.Or(s.format, schemaExtensions[strings.ToLower(filepath.Ext(file))])
 	if format == "" {
 		return nil, usage(c, errors.New("specify --type avro, protobuf or json"))
@@ -61,7 +61,7 @@ func (s *schemaFile) read(a *app, c *cobra.Command, file string) (schema *client
 		version, _ := strconv.Atoi(parts[3]) // at most nine digits
 		schema.References = append(schema.References, formats.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
 	}
-	in, done, err := a.input(file)
+	in, done, err := openInput(stdin, file)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *schemaFile) read(a *app, c *cobra.Command, file string) (schema *client
 	return schema, nil
 }
 
-func newSchemaRegister(a *app) *cobra.Command {
+func newSchemaRegister(stdin io.Reader) (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "register SUBJECT FILE",
 		Short: "Register a schema as the next version of a subject",
@@ -93,16 +93,16 @@ func newSchemaRegister(a *app) *cobra.Command {
 		Args: takes(2, 2),
 	}
 	file := addSchemaFileFlags(c)
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
-		schema, err := file.read(a, c, args[1])
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+		schema, err := file.read(stdin, c, args[1])
 		if err != nil {
 			return nil, err
 		}
 		return schemacli.Register(ctx, r, args[0], schema, file.normalize)
-	})
+	}
 }
 
-func newSchemaCheck(a *app) *cobra.Command {
+func newSchemaCheck(stdin io.Reader) (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "check SUBJECT FILE",
 		Short: "Check a schema's compatibility without registering it",
@@ -114,8 +114,8 @@ func newSchemaCheck(a *app) *cobra.Command {
 	file := addSchemaFileFlags(c)
 	var version schemaVersion
 	c.Flags().Var(&version, "version", "version to compare with; by default those that the level requires")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
-		schema, err := file.read(a, c, args[1])
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+		schema, err := file.read(stdin, c, args[1])
 		if err != nil {
 			return nil, err
 		}
@@ -124,5 +124,5 @@ func newSchemaCheck(a *app) *cobra.Command {
 			err = errSilent
 		}
 		return verdict, err
-	})
+	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/streambus/streambus/internal/registry/schemacli"
 )
 
-func newSchemaConfig(a *app) *cobra.Command {
+func newSchemaConfig() (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "config [SUBJECT]",
 		Short: "Show or change compatibility settings",
@@ -30,7 +30,7 @@ func newSchemaConfig(a *app) *cobra.Command {
 	normalize := f.Bool("normalize", false, "normalize every new schema")
 	alias := f.String("alias", "", "subject that this subject stands for")
 	reset := f.Bool("reset", false, "remove the settings, so that inherited ones apply")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		change := schemacli.Change{Set: schemacli.Fields{}, Reset: *reset}
 		set := func(flag, field string, value any) {
 			if f.Changed(flag) {
@@ -45,10 +45,10 @@ func newSchemaConfig(a *app) *cobra.Command {
 			return nil, usage(c, errors.New("--reset cannot be combined with new settings"))
 		}
 		return schemacli.Config.Apply(ctx, r, optionalSubject(args), change)
-	})
+	}
 }
 
-func newSchemaMode(a *app) *cobra.Command {
+func newSchemaMode() (*cobra.Command, registryAction) {
 	c := &cobra.Command{
 		Use:   "mode [SUBJECT]",
 		Short: "Show or change whether schemas can be registered",
@@ -62,7 +62,7 @@ func newSchemaMode(a *app) *cobra.Command {
 	choice(c, &mode, "set", "", "", "new mode", []string{"READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"})
 	c.Flags().BoolVar(&change.Force, "force", false, "enter IMPORT although subjects exist")
 	c.Flags().BoolVar(&change.Reset, "reset", false, "remove the mode, so that the inherited one applies")
-	return a.registryAnswer(c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
+	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
 		if err := exclusive(c, "set", "reset"); err != nil {
 			return nil, err
 		}
@@ -72,5 +72,5 @@ func newSchemaMode(a *app) *cobra.Command {
 			return nil, usage(c, errors.New("--force requires --set"))
 		}
 		return schemacli.Mode.Apply(ctx, r, optionalSubject(args), change)
-	})
+	}
 }

@@ -70,7 +70,7 @@ var (
 		"cli/kafkatools.Command":   92,
 		"cli/kafkatools.call":      118,
 		"cli/kafkatools.given":     103,
-		"cmd/streambus.app":        179,
+		"cmd/streambus.app":        178,
 		"config.Config":            80,
 		"controller.Image":         66,
 		"controller.Machine":       68,
