@@ -205,6 +205,27 @@ func TestValuesRoundTrip(t *testing.T) {
 	}
 }
 
+func TestAvroLogicalTypesConstrainOnlyEncoding(t *testing.T) {
+	s := mustParse(t, Avro, `["null",{"type":"long","logicalType":"time-micros"},{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]`)
+	for wire, want := range map[string]string{
+		string(binary.AppendVarint([]byte{2}, 1<<62)): `{"long":4611686018427387904}`,
+		"\x04\x08ABCD": `{"bytes":"ABCD"}`,
+	} {
+		if text, err := s.Decode([]byte(wire)); string(text) != want {
+			t.Errorf("decoded %s, %v; want %s", text, err, want)
+		}
+	}
+	if _, err := s.Encode([]byte(`{"bytes":"ABCD"}`), ""); err == nil || !strings.Contains(err.Error(), "precision") {
+		t.Errorf("a decimal beyond its precision: %v", err)
+	}
+	for precision, converted := range map[int]bool{1000: true, 1001: false} {
+		s := mustParse(t, Avro, fmt.Sprintf(`{"type":"bytes","logicalType":"decimal","precision":%d,"scale":2}`, precision))
+		if _, err := s.Encode([]byte(`1.5`), ""); (err == nil) != converted {
+			t.Errorf("a number with precision %d: %v", precision, err)
+		}
+	}
+}
+
 func TestJSONValidationFailsWhenItCannotDecide(t *testing.T) {
 	doubling := repeat(60, func(i int) string {
 		return fmt.Sprintf(`"%d":{"allOf":[{"$ref":"#/definitions/%d"},{"$ref":"#/definitions/%[2]d"}]},`, i, i+1)

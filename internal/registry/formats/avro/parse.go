@@ -86,7 +86,12 @@ type parser struct {
 	maxDepth int
 	named    map[name]*node
 	defined  map[name]bool // by the current document
+
+	oversizedDecimal bool // a type's precision exceeds maxPrecision
 }
+
+// maxPrecision bounds the decimals that are converted to numbers, because even a one-byte value expands to all of its digits.
+const maxPrecision = 1000
 
 func (p *parser) document(text string) (*node, error) {
 	tree, err := jsontree.Parse(jsontree.StripComments(text), p.maxDepth)
@@ -135,6 +140,10 @@ func (p *parser) object(o jsontree.Object, space string) (n *node, err error) {
 		return nil, fmt.Errorf(`"type" must be a string in %.100s`, jsontree.Print(o))
 	}
 	n = &node{kind: kind(keyword), properties: without(o, typeKeys...)}
+	if precision, ok := o.Get("precision"); ok {
+		digits, _ := strconv.ParseFloat(fmt.Sprint(precision), 64) // zero unless it is a number
+		p.oversizedDecimal = p.oversizedDecimal || digits > maxPrecision
+	}
 	switch n.kind {
 	case kindRecord, kindError, kindEnum, kindFixed:
 		return p.define(n, o, space)

@@ -4,6 +4,7 @@
 package avro
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -18,6 +19,7 @@ import (
 type Schema struct {
 	root  *node
 	codec func() (*avro.Schema, error)
+	plain func() (*avro.Schema, error) // without logical types, whose Go values cannot represent all data
 }
 
 // Parse parses text. Each of the references follows those that it depends on. A stored schema is not validated.
@@ -45,16 +47,22 @@ func Parse(text string, references []string, maxDepth int, stored bool) (*Schema
 			return nil, err
 		}
 	}
+	attempts := []omission{omitNothing, omitUnvalidated, omitAll}
+	if defaultsErr != nil {
+		attempts = []omission{omitAll}
+	} else if p.oversizedDecimal {
+		attempts = []omission{omitUnvalidated, omitAll}
+	}
 	s.codec = sync.OnceValues(func() (codec *avro.Schema, err error) {
-		for _, omit := range []omission{omitNothing, omitUnvalidated, omitAll} {
-			if defaultsErr != nil {
-				omit = omitAll
-			}
+		for _, omit := range attempts {
 			if codec, err = avro.Parse(s.print(printer{inline: true, omit: omit}), avro.WithLaxNames(nil)); err == nil {
 				break
 			}
 		}
 		return codec, err
+	})
+	s.plain = sync.OnceValues(func() (*avro.Schema, error) {
+		return avro.Parse(s.print(printer{inline: true, omit: omitAll}), avro.WithLaxNames(nil))
 	})
 	return s, nil
 }
@@ -92,15 +100,27 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	if err := codec.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
 	}
-	return codec.Encode(value)
+	data, err := codec.Encode(value)
+	if err != nil { // the library's error for a tagged union omits the cause
+		var bare any
+		if codec.DecodeJSON(text, &bare) == nil {
+			_, cause := codec.Encode(bare)
+			err = cmp.Or(cause, err)
+		}
+	}
+	return data, err
 }
 
 // Unmarshal reads Avro's binary encoding into the library's generic Go values.
-func (s *Schema) Unmarshal(data []byte, options ...avro.Opt) (value any, err error) {
+func (s *Schema) Unmarshal(data []byte) (any, error) {
 	codec, err := s.codec()
 	if err != nil {
 		return nil, err
 	}
+	return s.unmarshal(codec, data)
+}
+
+func (s *Schema) unmarshal(codec *avro.Schema, data []byte, options ...avro.Opt) (value any, err error) {
 	meter := binaryMeter{Budget: limit.NewValueBudget(), data: data}
 	if meter.walk(s.root, 0); meter.Err() != nil {
 		return nil, limit.ErrValue
@@ -114,10 +134,13 @@ func (s *Schema) Unmarshal(data []byte, options ...avro.Opt) (value any, err err
 
 // Decode converts Avro's binary encoding to its JSON encoding, in which union values are tagged.
 func (s *Schema) Decode(data []byte) ([]byte, error) {
-	value, err := s.Unmarshal(data, avro.TaggedUnions())
+	codec, err := s.plain()
 	if err != nil {
 		return nil, err
 	}
-	codec, _ := s.codec() // Unmarshal has used it
+	value, err := s.unmarshal(codec, data, avro.TaggedUnions())
+	if err != nil {
+		return nil, err
+	}
 	return codec.EncodeJSON(value, avro.TaggedUnions())
 }
