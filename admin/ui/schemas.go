@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,6 +45,22 @@ func (d recordDecoder) decode(ctx context.Context, r *v1.Record) (key, value *vi
 	key, wrongKey := d.bySchema(ctx, record, client.Key)
 	value, wrongValue := d.bySchema(ctx, record, client.Value)
 	return key, value, errors.Join(wrongKey, wrongValue)
+}
+
+// maxSchemaHeader is enough for a GUID and Protobuf message indexes.
+const maxSchemaHeader = 256
+
+// schemaHeaders returns the headers that decoding needs: the last schema id of the key and of the value.
+func schemaHeaders(headers []*v1.Header) (needed []*v1.Header) {
+	for _, part := range []client.Part{client.Key, client.Value} {
+		for _, h := range slices.Backward(headers) {
+			if part.IsIDHeader(kgo.RecordHeader{Key: string(h.Key)}) && len(h.Value) <= maxSchemaHeader {
+				needed = append(needed, h)
+				break
+			}
+		}
+	}
+	return needed
 }
 
 // remark explains why records are shown as raw bytes.

@@ -77,7 +77,7 @@ func (s *search) Send(msg any) error {
 	s.left[record.GetPartition()] = cli.OffsetRange{Start: record.GetOffset() + 1, End: s.left[record.GetPartition()].End}
 	// The message shares its bytes with the batch that it came in, so only a copy lets go of that.
 	size := len(record.Value)
-	record.Value, record.Key, record.Headers = start(record.Value, s.longest), start(record.Key, s.longest), nil
+	record.Value, record.Key, record.Headers = start(record.Value, s.longest), start(record.Key, s.longest), schemaHeaders(record.Headers)
 	s.records = append(s.records, row{proto.Clone(record).(*v1.Record), size})
 	if len(s.records) >= 2*s.most {
 		s.cut()

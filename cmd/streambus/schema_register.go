@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -73,8 +74,8 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 		return nil, fmt.Errorf("%s is larger than %d MiB", file, maxSchemaFile>>20)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", file, err)
-	case !utf8.Valid(text):
-		return nil, fmt.Errorf("%s is not valid UTF-8", file)
+	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
+		return nil, fmt.Errorf("%s is neither UTF-8 nor UTF-16 with a byte order mark", file)
 	case strings.TrimSpace(string(text)) == "": // a registry may take this to mean the previous version's text
 		return nil, fmt.Errorf("%s is empty", file)
 	}

@@ -127,7 +127,9 @@ func (c *Client) send(ctx context.Context, method, address string, body []byte, 
 		return fmt.Errorf("%w: a redirect turned %s into %s; use the registry's final URL", ErrInvalidResponse, method, resp.Request.Method)
 	case resp.StatusCode >= http.StatusMultipleChoices:
 		failure := &Error{Status: resp.StatusCode}
-		if json.Unmarshal(text, failure) != nil {
+		if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") {
+			failure.Message = http.StatusText(resp.StatusCode) + " (the response is a web page: check the registry's URL)"
+		} else if json.Unmarshal(text, failure) != nil {
 			failure.Message = fmt.Sprintf("%.300s", bytes.TrimSpace(text))
 		}
 		return failure
