@@ -78,6 +78,9 @@ func TestRESTProxyAndConsoleReadSchemasAsTheCaller(t *testing.T) {
 	proxy("admin").must("POST /topics/public", byID)
 	console("admin").expect("GET /topics/public/records/0/0", "", 200, "Avro, schema 1")
 	console("bob").expect("GET /topics/public/records/0/0", "", 200, "schema 1: schema registry error 403")
+	console("admin").expect("GET /schemas", "", 200, "private-value")
+	console("bob").expect("GET /schemas", "", 200, "No subjects found")
+	console("bob").expect("GET /schema?subject=private-value", "", 403, "40301")
 	proxy("bob").expect("POST /topics/private", byText, 403, "40301")
 	proxy("bob").expect("POST /topics/public", byID, 403, "40301")
 }

@@ -205,6 +205,15 @@ func TestValuesRoundTrip(t *testing.T) {
 	}
 }
 
+func TestProtobufIndexesMayCountMapEntries(t *testing.T) {
+	s := mustParse(t, Protobuf, `syntax="proto3"; message M{map<int32,M> a=1; message N{int32 i=1;} map<int32,M> b=2;}`)
+	for index, want := range []string{`{"i":1}`, `{"i":1}`, "", ""} {
+		if text, err := s.Decode([]byte{4, 0, byte(2 * index), 8, 1}); string(text) != want {
+			t.Errorf("index %d: %s, %v", index, text, err)
+		}
+	}
+}
+
 func TestAvroLogicalTypesConstrainOnlyEncoding(t *testing.T) {
 	s := mustParse(t, Avro, `["null",{"type":"long","logicalType":"time-micros"},{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]`)
 	for wire, want := range map[string]string{
@@ -319,7 +328,7 @@ func TestLimits(t *testing.T) {
 		{Avro, padded(`"int"%s`, " "), DefaultBytes - 5, DefaultBytes - 4},
 		{Avro, nested(`{"type":"array","items":`, `"int"`), 100, 101},
 		{Avro, padded(`{"type":"fixed","size":1,"name":"%s"}`, "n"), 1024, 1025},
-		{Protobuf, nested(`message M{`, ``), 30, 101},
+		{Protobuf, nested(`message M{`, ``), 31, 101},
 		{Protobuf, padded(`message %s{}`, "n"), 1000, 1025},
 		{JSON, nested(`{"not":`, `true`), 100, 101},
 		{JSON, padded(`{"anyOf":[%s{}]}`, "{},"), 500, 10_000},

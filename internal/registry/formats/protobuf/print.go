@@ -165,7 +165,7 @@ func (p *printer) isGroup(f protoreflect.FieldDescriptor) bool {
 
 // declaredOneof ignores the synthetic oneof of a proto3 optional field.
 func declaredOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
-	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
+	if oneof := f.ContainingOneof(); oneof != nil && !f.HasOptionalKeyword() { // IsSynthetic scans all fields
 		return oneof
 	}
 	return nil

@@ -74,7 +74,10 @@ func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
 			i, err = binary.ReadVarint(in)
 		}
 		messages := declared(parent)
-		if err != nil || i < 0 || i >= int64(len(messages)) {
+		if i >= int64(len(messages)) { // serializers that work from a descriptor, such as Python's, count map entries
+			messages = all(parent.Messages())
+		}
+		if err != nil || i < 0 || i >= int64(len(messages)) || messages[i].IsMapEntry() {
 			return nil, errMessageIndex
 		}
 		descriptor = messages[i]
