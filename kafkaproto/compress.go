@@ -106,6 +106,9 @@ const maxIdleReads = 100
 func newDecompressor(codec Codec, src []byte, max int) (io.ReadCloser, error) {
 	switch codec {
 	case CodecGzip:
+		if buf, ok := gunzipInMemory(src, max); ok {
+			return &memoryReader{left: buf, buf: buf}, nil
+		}
 		return newGzipReader(src)
 	case CodecSnappy:
 		return newSnappyReader(src, max)

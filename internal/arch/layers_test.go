@@ -49,6 +49,7 @@ var lines = map[string]int{
 	"config":               1,
 	"internal/kerberos":    1,
 	"internal/resources":   1,
+	"internal/clickstream": 0,
 	"internal/machine":     0,
 	"internal/env":         0,
 	"internal/invariants":  0,
