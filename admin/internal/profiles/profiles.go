@@ -91,6 +91,10 @@ func serveNamed(w http.ResponseWriter, r *http.Request, name string, duration ti
 		http.Error(w, "seconds and debug can't be combined", http.StatusBadRequest)
 		return nil
 	case duration > 0:
+		if s := samplers[name]; s != nil {
+			s.acquire()
+			defer s.release()
+		}
 		return writeDelta(r.Context(), w, p, duration)
 	case debug != 0:
 		w.Header().Set("Content-Type", plainText)
