@@ -123,6 +123,11 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	} else if session.follower && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived) {
 		session.loan.Return() // see lend
 	}
+	if session.follower && session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined) {
+		f.reportOnly = true
+		f.maxBytes = 0
+		f.wait = 0
+	}
 	f.session = session
 	session.update(req)
 	if len(session.partitions) == 0 {

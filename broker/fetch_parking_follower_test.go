@@ -38,6 +38,9 @@ func openRestingFollower(t *testing.T) *restingFollower {
 	if f.id = opened.SessionID; !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagAllFlushed) {
 		t.Fatal("the leader does not say that it knows TagAllFlushed")
 	}
+	if !kafkaproto.HasTag(&opened.UnknownTags, kafkaproto.TagPipelined) {
+		t.Fatal("the leader does not offer pipelining")
+	}
 	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
 	if n := f.session().parking.parked; n != parkedPartitions {
 		t.Fatalf("%d partitions are parked", n)
@@ -158,5 +161,25 @@ func TestRecordsCountAsFlushedOnlyIfTheFollowerSaysSo(t *testing.T) {
 				t.Errorf("the high watermark is %d", p.HighWatermark)
 			}
 		})
+	}
+}
+
+func TestPipelinedFetchDoesNotRepeatRecords(t *testing.T) {
+	f := openRestingFollower(t)
+	pipelined := func(written, flushed int64) *kmsg.FetchResponse {
+		req := f.having(7, written, 600_000)
+		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
+		req.Topics[0].Partitions[0].UnknownTags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, flushed))
+		return ask[*kmsg.FetchResponse](f.c, req)
+	}
+	f.copyOne(7)
+	f.write(7, "b")
+	for i, want := range []struct {
+		flushed int64
+		records bool
+	}{{0, false}, {0, true}, {1, false}} {
+		if p := fetched(t, pipelined(1, want.flushed)); p.HighWatermark != want.flushed || (len(p.RecordBatches) > 0) != want.records {
+			t.Errorf("response %d: high watermark %d, %d bytes, want %+v", i, p.HighWatermark, len(p.RecordBatches), want)
+		}
 	}
 }

@@ -62,10 +62,12 @@ func (f *fetch) answer(mayBlock bool) {
 	if !f.r.responsePool().halfFull() {
 		f.r.chargeResponse(f.session.backlogged * cursorCost)
 	}
+	f.session.sentRecords = b.bytes > 0
 	if f.cacheSession {
 		f.s.sessions.add(f.session, f.s.env.Clock.Now())
 	}
 	b.resp.SessionID, b.resp.AllFlushed = f.session.id, f.full && f.session.follower && f.session.id != noSession
+	b.resp.Pipelined = b.resp.AllFlushed
 	if f.session.id == noSession {
 		f.r.conn.storeSessionless(f.session)
 	} else {

@@ -27,6 +27,7 @@ type fetch struct {
 	anyReplica    bool // see partition.ReadRequest, also for near
 	near          func(int32) bool
 	wantsHigh     bool // the follower waits for the high watermark of a partition
+	reportOnly    bool // the response has no records; see kafkaproto.TagPipelined
 	minBytes      int
 	maxBytes      int
 	wait          time.Duration
@@ -143,7 +144,9 @@ func (f *fetch) readAll() bool {
 		f.wantsHigh = f.wantsHigh || p.knownHigh != kafkaproto.AnyHighWatermark
 	}
 	f.hasRead = true
-	f.session.backlogged = room.limited
+	if !f.reportOnly {
+		f.session.backlogged = room.limited
+	}
 	return urgent || !anyKnown && f.session.parking.parked == 0 || room.satisfies(f.minBytes)
 }
 
@@ -201,7 +204,7 @@ func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 	}
 	maxBytes := min(max(p.maxBytes, 0), room.bytesLeft())
 	p.result = p.part.Read(partition.ReadRequest{
-		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0, ReadCommitted: f.readCommitted,
+		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
 		ReplicaID: f.replica, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,

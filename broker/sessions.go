@@ -91,6 +91,7 @@ type fetchSession struct {
 	loan        log.Loan          // files that sockets may still read for answers to a follower; see lend
 	waits       uint32            // counts the fetches that have waited
 	backlogged  int               // partitions whose last read reached its limit of spans
+	sentRecords bool              // the last response had records
 	parking     parking
 
 	// Guarded by sessionCache.mu.

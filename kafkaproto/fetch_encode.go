@@ -15,6 +15,7 @@ type FetchResponse struct {
 	Topics         []FetchResponseTopic
 	Brokers        []ResponseBroker // NodeEndpoints, v16+, left out if empty
 	AllFlushed     bool             // TagAllFlushed
+	Pipelined      bool             // TagPipelined
 }
 
 // FetchResponseTopic has Topic (v0-v12) or TopicID (v13+).
@@ -154,6 +155,10 @@ func (e *FetchEncoder) response(resp *FetchResponse) {
 	if e.brokers(resp.Brokers); resp.AllFlushed {
 		e.buf[count]++
 		e.tagged(TagAllFlushed, func() {})
+	}
+	if resp.Pipelined {
+		e.buf[count]++
+		e.tagged(TagPipelined, func() {})
 	}
 }
 

@@ -54,6 +54,9 @@ func kmsgFrame(version int16, correlation int32, resp *FetchResponse) []byte {
 	for _, b := range resp.Brokers {
 		k.Brokers = append(k.Brokers, kmsg.FetchResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
 	}
+	if resp.Pipelined {
+		k.UnknownTags.Set(TagPipelined, nil)
+	}
 	if resp.AllFlushed {
 		k.UnknownTags.Set(TagAllFlushed, nil)
 	}
@@ -90,6 +93,7 @@ func kmsgPartition(p *FetchResponsePartition) kmsg.FetchResponseTopicPartition {
 
 func randomFetchResponse(r *rand.Rand) *FetchResponse {
 	resp := &FetchResponse{ThrottleMillis: r.Int32(), ErrorCode: int16(r.Uint32()), SessionID: r.Int32(), AllFlushed: r.IntN(2) == 0}
+	resp.Pipelined = r.IntN(2) == 0
 	for range r.IntN(4) {
 		t := FetchResponseTopic{Topic: randomString(r, 300), Partitions: nil}
 		for i := range t.TopicID {

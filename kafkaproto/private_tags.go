@@ -29,6 +29,11 @@ const TagTieredEnd = 10003
 // fetch offset. That spares both nodes a map for each partition. A follower sends it only if the answer that opened the session had it, too.
 const TagAllFlushed = 10004
 
+// TagPipelined is a field of a follower's Fetch request as a whole, without a value: the follower has not yet handled the response to its
+// previous request. If that response had records, the fetch offsets are outdated, so the leader only records the follower's ends and responds
+// at once without records. A follower sends it only if the response that opened the session had it, too.
+const TagPipelined = 10005
+
 // FlushedEnd returns how far a follower has flushed a partition, -1 if it does not say. allFlushed is whether its request has TagAllFlushed.
 func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
 	end := TaggedOffset(&p.UnknownTags, TagFlushedEnd)

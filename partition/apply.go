@@ -306,7 +306,7 @@ func (s *step) follow() {
 			if part := t.Partitions[i]; part.Leader == s.m.nodeID {
 				p.lead(decidedOf(part))
 			} else {
-				p.follow(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.Adding, s.m.nodeID))
+				p.follow(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.ISR, s.m.nodeID))
 			}
 		}
 	}

@@ -24,6 +24,32 @@ type fakeNet struct {
 	// holds, if not nil, says whether the answers of a lane wait until heldUntil is closed.
 	holds     func(lane int) bool
 	heldUntil chan struct{}
+
+	last map[connection]turn // of the latest request
+}
+
+type connection struct {
+	from, to int32
+	lane     int
+}
+
+// turn keeps the requests of a connection in order, and their responses.
+type turn struct{ admitted, answered chan struct{} }
+
+func (f *fakeNet) nextTurn(c connection) (previous, own turn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.last == nil {
+		f.last = map[connection]turn{}
+	}
+	previous, ok := f.last[c]
+	if !ok {
+		done := make(chan struct{})
+		close(done)
+		previous = turn{done, done}
+	}
+	f.last[c] = turn{make(chan struct{}), make(chan struct{})}
+	return previous, f.last[c]
 }
 
 func (f *fakeNet) isCut(a, b int32) bool {
@@ -78,8 +104,14 @@ func (l link) travel(ctx context.Context) error {
 }
 
 func (l link) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRequest, then func(Fetched)) {
+	previous, own := l.n.c.net.nextTurn(connection{l.n.id, node, lane})
 	go func() {
-		resp, release, err := l.fetch(ctx, node, req)
+		defer close(own.answered)
+		<-previous.admitted
+		admitted := sync.OnceFunc(func() { close(own.admitted) })
+		resp, release, err := l.fetch(ctx, node, req, admitted)
+		admitted()
+		<-previous.answered
 		net := &l.n.c.net
 		net.mu.Lock()
 		held, until := net.holds != nil && net.holds(lane), net.heldUntil
@@ -94,7 +126,7 @@ func (l link) Fetch(ctx context.Context, node int32, lane int, req *kmsg.FetchRe
 	}()
 }
 
-func (l link) fetch(ctx context.Context, node int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, func(), error) {
+func (l link) fetch(ctx context.Context, node int32, req *kmsg.FetchRequest, admitted func()) (*kmsg.FetchResponse, func(), error) {
 	to := l.n.c.nodes[node]
 	if l.n.c.net.isCut(l.n.id, node) || !to.isAlive() {
 		return nil, nil, errNet
@@ -109,7 +141,7 @@ func (l link) fetch(ctx context.Context, node int32, req *kmsg.FetchRequest) (*k
 	to.outside.RLock()
 	server := to.fetches
 	to.outside.RUnlock()
-	given := server.serve(ctx, l.n, &asked)
+	given := server.serve(ctx, l.n, &asked, admitted)
 	if given == nil || l.n.c.net.isCut(l.n.id, node) {
 		return nil, nil, errNet
 	}
@@ -166,6 +198,8 @@ type served struct {
 	parts map[kafkaproto.TopicPartition]*servedPart
 	end   chan struct{} // of the fetch that waits
 	mu    sync.Mutex    // one fetch at a time
+
+	sentRecords, reportOnly bool // see kafkaproto.TagPipelined
 }
 
 type servedPart struct {
@@ -205,7 +239,7 @@ func (s *fetchServer) open(req *kmsg.FetchRequest) (session *served, id int32, c
 }
 
 // serve answers; nil if the node is down.
-func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.FetchRequest) *kmsg.FetchResponse {
+func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.FetchRequest, admitted func()) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	session, id, code := s.open(req)
 	if resp.ErrorCode = code; code != 0 {
@@ -216,10 +250,13 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	s.mu.Lock()
 	end := session.end
 	s.mu.Unlock()
+	admitted()
 	resp.SessionID = id
+	session.reportOnly = session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	knowsAllFlushed := s.n.id != 2 // that one is of an earlier release
 	if knowsAllFlushed && req.SessionEpoch == 0 {
 		resp.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
+		resp.UnknownTags.Set(kafkaproto.TagPipelined, nil)
 	}
 	allFlushed := knowsAllFlushed && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed)
 	for _, t := range req.Topics {
@@ -248,12 +285,13 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	}
 	timer := time.NewTimer(time.Duration(req.MaxWaitMillis) * time.Millisecond)
 	defer timer.Stop()
-	for last := req.MaxWaitMillis == 0; ; {
+	for last := req.MaxWaitMillis == 0 || session.reportOnly; ; {
 		enough, ok := s.look(from, session, req, resp, last)
 		if !ok {
 			return nil
 		}
 		if enough || last {
+			session.sentRecords = withRecords(resp.Topics) > 0
 			return resp
 		}
 		select {
@@ -283,6 +321,9 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	resp.Topics = nil
 	for key, part := range session.parts {
 		out, told := s.read(key, part, req)
+		if session.reportOnly {
+			out.RecordBatches = nil
+		}
 		enough = enough || told
 		tiered := kafkaproto.TaggedOffset(&out.UnknownTags, kafkaproto.TagTieredEnd)
 		if told || last && (out.HighWatermark != int64(part.high) || tiered != part.tiered || out.LogStartOffset != part.start) {

@@ -45,6 +45,7 @@ type clusterNode struct {
 	c       *testCluster
 	id      int32
 	mem     *env.MemFS
+	faults  *env.FaultFS
 	life    byte
 	epoch   int64
 	dir     *log.Directory
@@ -176,7 +177,8 @@ func (n *clusterNode) start() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := env.Env{Clock: env.System().Clock, Rand: env.System().Rand, FS: n.mem}
+	n.faults = env.NewFaultFS(n.mem)
+	e := env.Env{Clock: env.System().Clock, Rand: env.System().Rand, FS: n.faults}
 	if n.dir, err = log.OpenDirectory(e, "data", n.id); err != nil {
 		t.Fatal(err)
 	}

@@ -30,8 +30,8 @@ type truncating struct {
 	action replication.Action
 }
 
-// answered handles the answer to a request. When it returns, the records are written to the logs, and flushed if the topic is durable.
-// The next request tells the leader the new ends.
+// answered handles the answer to a request. When it returns, the records are written to the logs. The next request tells the leader
+// the new ends.
 func (r *round) answered(a fetchAnswer) {
 	if a.Release != nil {
 		defer a.Release() // by then all appends are written, so nothing refers to the answer's memory
@@ -56,6 +56,7 @@ func (r *round) answered(a fetchAnswer) {
 	if a.full {
 		r.session, r.epoch, r.sessionless = a.Response.SessionID, 1, a.Response.SessionID == 0
 		r.allFlushed = !r.sessionless && kafkaproto.HasTag(&a.Response.UnknownTags, kafkaproto.TagAllFlushed)
+		r.pipelined = !r.sessionless && kafkaproto.HasTag(&a.Response.UnknownTags, kafkaproto.TagPipelined)
 	}
 	var appends []appending
 	var cuts []truncating
@@ -157,9 +158,7 @@ func (r *round) followStart(f *following, now time.Time) bool {
 // nothingToFetch returns whether the partition can't be fetched now, or would be fetched with the same values as last time. The next request
 // then need not name it.
 func (r *round) nothingToFetch(f *following) bool {
-	f.p.mu.Lock()
-	defer f.p.mu.Unlock()
-	next, ok := f.f.Next(r.m.now())
+	next, ok := f.nextFetch(r.m.now())
 	return !ok || next == f.sent
 }
 
@@ -212,9 +211,8 @@ func usable(records []byte, asked replication.Fetch) ([]byte, error) {
 	return records[from:to], nil
 }
 
-// finishAppends waits until the records are written, and for durable topics until they are flushed. The next fetch tells the leader
-// both ends, so no extra fetch is needed for the flushed one. Waiting costs nothing: records that arrived meanwhile would need the
-// next sync anyway.
+// finishAppends waits until the records are written. Without pipelining it also waits until those of durable topics are flushed, so
+// that the next fetch reports both ends.
 func (r *round) finishAppends(appends []appending) {
 	now := r.m.now()
 	errs := make([]error, len(appends))
@@ -222,7 +220,9 @@ func (r *round) finishAppends(appends []appending) {
 		for i, t := range appends {
 			errs[i] = <-t.written
 		}
-		r.awaitFlushed(appends, errs)
+		if !r.pipelined {
+			r.awaitFlushed(appends, errs)
+		}
 	}
 	for i, t := range appends {
 		if errs[i] != nil {

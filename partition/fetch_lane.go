@@ -1,7 +1,19 @@
 package partition
 
+// Pipelined replication
+//
+// A follower fetches again as soon as it has written a response, so one sync covers all records that arrived during the previous one. Each
+// request carries the flushed ends, and only those count for the high watermark of a durable topic.
+//
+// When a sync ends, a request is usually waiting at the leader. The lane sends a second one with the new flushed ends, which replaces it.
+// If the second request crosses a response with records, the follower still uses that response (following.sentIn), and the leader does not
+// send the records again (kafkaproto.TagPipelined).
+//
+// This needs a session, and a leader that knows the tag. Otherwise the lane waits for the sync before it fetches again (awaitFlushed).
+
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,6 +44,7 @@ type round struct {
 	epoch               int32 // of the session's next request
 	sessionless         bool  // the leader has refused to open a session
 	allFlushed          bool  // the leader of this session knows kafkaproto.TagAllFlushed
+	pipelined           bool  // it knows kafkaproto.TagPipelined
 	partitionsInSession int
 	sessionCount        int // sessions so far, the current one included
 	requests            int64
@@ -155,7 +168,10 @@ func (r *round) quick(a *fetchAnswer) bool {
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			f := r.all[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}]
-			if f == nil || p.ErrorCode != 0 || p.DivergingEpoch.Epoch >= 0 || len(p.RecordBatches) > 0 && f.p.topic.Load().rules.Durable {
+			if f == nil || p.ErrorCode != 0 || p.DivergingEpoch.Epoch >= 0 {
+				return false
+			}
+			if !r.pipelined && len(p.RecordBatches) > 0 && f.p.topic.Load().rules.Durable {
 				return false
 			}
 			bytes += len(p.RecordBatches)
@@ -189,13 +205,22 @@ func (f *following) retryAt() time.Time {
 // collect applies what was queued since the last call: partitions that were added, removed or changed. It also ends delays that are over.
 func (r *round) collect() {
 	todo, removed, added := r.takeQueued()
+	var leaving []*following
 	for _, f := range todo {
 		if !f.current() || !f.started && !f.start() {
 			continue // it is no longer followed, or its log still has appends to write
 		}
-		r.all[f.key()] = f
+		if r.m.fetchers.laneOf(f) != r.id {
+			leaving = append(leaving, f)
+			continue
+		}
+		if r.all[f.key()] != f {
+			r.all[f.key()] = f
+			r.delay(f, r.m.now()) // a backoff that began in another lane continues
+		}
 		r.includeInNext(f)
 	}
+	r.handOver(leaving)
 	for _, f := range removed {
 		r.removeFromSession(f)
 		if r.all[f.key()] == f {
@@ -216,6 +241,26 @@ func (r *round) collect() {
 	}
 	clear(r.delayed[len(still):])
 	r.delayed = still
+}
+
+// handOver passes partitions that have joined or left the ISR to their new lanes. No response is being handled, so no append or truncation
+// is in progress, and this lane ignores the partitions in later responses.
+func (r *round) handOver(leaving []*following) {
+	if len(leaving) == 0 {
+		return
+	}
+	for _, f := range leaving {
+		r.removeFromSession(f)
+		delete(r.all, f.key())
+		f.dirty = false
+		f.sentIn = math.MaxInt64 // no request of the new lane has named it
+	}
+	gone := func(f *following) bool { return r.all[f.key()] != f }
+	r.dirty = slices.DeleteFunc(r.dirty, gone)
+	r.delayed = slices.DeleteFunc(r.delayed, gone)
+	for _, f := range leaving {
+		r.m.fetchers.transfer(f)
+	}
 }
 
 // includeInNext makes the next request name the partition.
@@ -247,6 +292,7 @@ func (r *round) delay(f *following, now time.Time) {
 // endSession forgets the session: the next request names every partition and asks for a new one.
 func (r *round) endSession() {
 	r.session, r.epoch, r.sessionless, r.allFlushed, r.partitionsInSession = 0, 0, false, false, 0
+	r.pipelined = false
 	r.sessionCount++
 	r.forget = nil
 	r.inFlightBefore, r.inFlight = r.inFlightBefore+r.inFlight, 0
@@ -328,6 +374,9 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 	if r.inFlight+r.inFlightBefore == 0 {
 		req.UnknownTags.Set(kafkaproto.TagAllReceived, nil)
 	}
+	if r.pipelined && r.inFlight > 0 {
+		req.UnknownTags.Set(kafkaproto.TagPipelined, nil)
+	}
 	if req.Topics = topics.list; r.allFlushed {
 		req.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
 	}
@@ -344,10 +393,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 
 // addToRequest adds a partition to a request, if it may be fetched now.
 func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
-	f.p.mu.Lock()
-	next, ok := f.f.Next(now)
-	high := f.knownHighWatermark()
-	f.p.mu.Unlock()
+	next, ok := f.nextFetch(now)
 	if !ok {
 		return
 	}
@@ -356,7 +402,14 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 		r.delay(f, now)
 		return
 	}
-	f.sent, f.sentIn = next, r.requests
+	f.p.mu.Lock()
+	f.reportedFlushed = next.FlushedEnd
+	high := f.knownHighWatermark()
+	f.p.mu.Unlock()
+	f.sent.FlushedEnd = next.FlushedEnd
+	if flushOnly := r.pipelined && f.inSession && f.sent == next; !flushOnly {
+		f.sent, f.sentIn = next, r.requests
+	}
 	if !f.inSession {
 		f.inSession = true
 		r.partitionsInSession++

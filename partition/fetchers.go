@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"hash/fnv"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -11,8 +12,8 @@ import (
 )
 
 // fetchers are the lanes with which this node follows other nodes. It has at most num.replica.fetchers lanes for each of them, whatever
-// the number of partitions, and as many again for new replicas. These have a whole log to copy, and in a common lane each of their answers
-// would hold up the records that producers wait for.
+// the number of partitions, and as many again for replicas outside the ISR. These may have a whole log to read from disk, and in a common
+// lane each of their answers would hold up the records that producers wait for.
 type fetchers struct {
 	m *Manager
 
@@ -52,7 +53,7 @@ func (s *fetchers) laneOf(f *following) laneID {
 	_, _ = h.Write(f.p.id.Topic[:])
 	_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(f.p.id.Partition)))
 	number := int(h.Sum32() % uint32(s.m.replica.lanes))
-	if f.newReplica {
+	if !f.inISR.Load() {
 		number += s.m.replica.lanes
 	}
 	return laneID{f.metadataLeader.id, number}
@@ -62,9 +63,22 @@ func (s *fetchers) laneOf(f *following) laneID {
 func (s *fetchers) add(f *following) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
-		return
+	if !s.closed {
+		s.assign(f)
 	}
+}
+
+// transfer moves a partition that its lane has released (round.handOver) to the lane that it now belongs in.
+func (s *fetchers) transfer(f *following) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed && f.current() { // otherwise remove is called for the old lane
+		s.assign(f)
+	}
+}
+
+// assign makes a partition a member of its lane, and of no other. s.mu is held.
+func (s *fetchers) assign(f *following) {
 	id := s.laneOf(f)
 	l := s.lanes[id]
 	if l == nil {
@@ -81,6 +95,9 @@ func (s *fetchers) add(f *following) {
 	l.added = true
 	l.mu.Unlock()
 	f.p.mu.Lock()
+	if f.lane != nil {
+		f.lane.withdraw(f)
+	}
 	f.lane = l
 	l.push(f)
 	f.p.mu.Unlock()
@@ -126,7 +143,7 @@ func (s *fetchers) close() {
 	s.ended.Wait()
 }
 
-// push queues a partition, for the lane to include it in its next request.
+// push queues a partition, for the lane to include it in its next request. Partition.mu is held, so that l is still its lane.
 func (l *lane) push(f *following) {
 	l.mu.Lock()
 	if !f.queued {
@@ -135,6 +152,17 @@ func (l *lane) push(f *following) {
 	}
 	l.mu.Unlock()
 	signalOne(l.wake)
+}
+
+// withdraw ends the membership of a partition that moves to another lane.
+func (l *lane) withdraw(f *following) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.members--
+	if f.queued {
+		f.queued = false
+		l.todo = slices.DeleteFunc(l.todo, func(queued *following) bool { return queued == f })
+	}
 }
 
 // takeQueued empties todo and removed, and returns what was in them. added says that todo has partitions that are new in the lane.

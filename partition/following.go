@@ -17,14 +17,16 @@ import (
 type following struct {
 	p              *Partition
 	metadataLeader leaderHint
-	lane           *lane
-	newReplica     bool // a reassignment was adding this replica when the following began
+	lane           *lane       // Partition.mu guards it
+	inISR          atomic.Bool // according to the metadata; selects the lane
 
 	// Partition.mu guards f, because others ask for its high watermark. Only the lane acts upon it.
 	f       replication.Follower
 	started bool // f is valid; before, the log may still be writing appends from when this node led
 	// consumedAt is Manager.elapsed when a consumer last read here; 0: there is none (nearest.go).
 	consumedAt time.Duration
+	// reportedFlushed is the flushed end in the last request.
+	reportedFlushed kafkaproto.Offset
 
 	queued          bool         // in lane.todo; lane.mu guards it
 	noting          atomic.Bool  // see tieredTo
@@ -32,7 +34,7 @@ type following struct {
 
 	// The goroutine that holds round.mu owns the rest.
 	sent           replication.Fetch // the last fetch
-	sentIn         int64             // the number of the request that had it
+	sentIn         int64             // the first request with its position; responses to earlier ones are ignored
 	inSession      bool              // it is in the leader's fetch session
 	suspect        kafkaproto.Offset // offset at which the leader sent damaged records, until a request has reported it; else -1
 	dirty          bool              // in round.dirty
@@ -41,7 +43,7 @@ type following struct {
 
 // follow makes this node a follower of the leader that the metadata names. Without peers, or without a leader, the partition
 // only stops leading.
-func (p *Partition) follow(leader leaderHint, newReplica bool) {
+func (p *Partition) follow(leader leaderHint, inISR bool) {
 	m := p.manager
 	if m.peers == nil || leader.id == controller.NoLeader {
 		p.retire(notLeader, leader)
@@ -49,11 +51,15 @@ func (p *Partition) follow(leader leaderHint, newReplica bool) {
 	}
 	p.mu.Lock()
 	same := p.follows != nil && p.follows.metadataLeader == leader
+	if f := p.follows; same && f.inISR.Swap(inISR) != inISR && f.lane != nil {
+		f.lane.push(f) // the lane hands it over
+	}
 	p.mu.Unlock()
 	if same {
 		return
 	}
-	f := &following{p: p, metadataLeader: leader, newReplica: newReplica, suspect: kafkaproto.NoOffset}
+	f := &following{p: p, metadataLeader: leader, suspect: kafkaproto.NoOffset}
+	f.inISR.Store(inISR)
 	p.become(notLeader, leader, f)
 	m.fetchers.add(f)
 }
@@ -65,15 +71,25 @@ func (f *following) stop() {
 	}
 }
 
-// moved is called when the ends of the log have moved. p.mu is held.
+// moved is called when the ends of the log have moved. ends may be outdated, so they only wake the lane; see nextFetch. p.mu is held.
 func (f *following) moved(ends log.Ends) {
 	if f.lane == nil {
 		return // fetchers.add is not finished, and will queue it
 	}
 	signalOne(f.lane.moved)
-	if !f.started || f.f.Flushed(ends.Flushed) && f.p.topic.Load().rules.Durable {
+	if !f.started || ends.Flushed > f.reportedFlushed && f.p.topic.Load().rules.Durable {
 		f.lane.push(f)
 	}
+}
+
+// nextFetch returns the values of the next fetch, with the log's current flushed end. The caller holds round.mu, so the log is not
+// truncated meanwhile.
+func (f *following) nextFetch(now time.Time) (replication.Fetch, bool) {
+	flushed := f.p.log().Ends().Flushed
+	f.p.mu.Lock()
+	defer f.p.mu.Unlock()
+	f.f.Flushed(flushed)
+	return f.f.Next(now)
 }
 
 // start initializes f.f from the log, and returns false if that is not possible yet: the log must have written all its appends.

@@ -187,19 +187,21 @@ func (n *testNode) must(err error) {
 }
 
 // holdSyncs keeps SyncData of WAL files from returning until the function it returns is called.
-func (n *testNode) holdSyncs() (release func()) {
+func (n *testNode) holdSyncs() (release func()) { return holdSyncs(n.t, n.faults) }
+
+func holdSyncs(t testing.TB, faults *env.FaultFS) (release func()) {
 	gate := make(chan struct{})
-	n.faults.Change(func(h *env.FaultHooks) {
+	faults.Change(func(h *env.FaultHooks) {
 		h.SyncData = func(string) error { <-gate; return nil }
 	})
 	var once sync.Once
 	release = func() {
 		once.Do(func() {
-			n.faults.Change(func(h *env.FaultHooks) { h.SyncData = nil })
+			faults.Change(func(h *env.FaultHooks) { h.SyncData = nil })
 			close(gate)
 		})
 	}
-	n.t.Cleanup(release)
+	t.Cleanup(release)
 	return release
 }
 

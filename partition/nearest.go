@@ -54,7 +54,9 @@ func readAtFollower(p *Partition, r *ReadRequest, refused ReadResult) ReadResult
 	}
 	res.HighWatermark, res.LastStable = high, p.lastStable(high)
 	if inSync && r.Offset < ends.Local {
+		p.mu.Lock()
 		f.lane.push(f) // the leader's knowledge of what this disk has is out of date
+		p.mu.Unlock()
 	} else if inSync && readCommittedCopy(p, r, &res) {
 		return res
 	}

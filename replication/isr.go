@@ -56,8 +56,8 @@ type tracked struct {
 	brokerEpoch int64
 	ends        Ends              // of its last fetch
 	caughtUp    time.Time         // the last time at which its log is known to have had all records of the leader's
-	fetched     time.Time         // its last fetch
-	leaderEnd   kafkaproto.Offset // the leader's end at its last fetch
+	fetched     time.Time         // its last fetch, not counting repetitions while it was behind
+	leaderEnd   kafkaproto.Offset // the leader's end at that fetch
 	unflushed   time.Time         // since when it has had unflushed records without flushing any; zero if it has none
 }
 
@@ -146,8 +146,12 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 		t.unflushed = now
 	}
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
+	// A pipelined fetch repeats the offset while the records up to t.leaderEnd are in transit. If it raised t.leaderEnd, a follower of a
+	// busy partition would never reach it.
+	if repeated := e.Written == t.ends.Written && e.Written < t.leaderEnd; !repeated {
+		t.fetched, t.leaderEnd = now, max(t.leaderEnd, leaderEnd)
+	}
 	t.ends = Ends{Written: e.Written, Flushed: min(e.Flushed, e.Written)}
-	t.fetched, t.leaderEnd = now, max(t.leaderEnd, leaderEnd)
 	return newRegistration, nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // A follower whose fsync hangs keeps fetching into its page cache. It must not hold the high watermark beyond replica.lag.time.max.ms.
@@ -52,5 +54,26 @@ func TestFollowerWithStalledFlushLeavesISR(t *testing.T) {
 				t.Fatalf("after the flush: %+v", p)
 			}
 		})
+	}
+}
+
+func TestRepeatedFetchOffsets(t *testing.T) {
+	for name, c := range map[string]struct {
+		step   kafkaproto.Offset // of the follower, while the leader advances by 10
+		leaves bool
+	}{"pipelined": {10, false}, "slow": {5, true}, "stuck": {0, true}} {
+		now := time.Unix(1, 0)
+		isr := NewISR(1, Decided{Assignment: Assignment{Replicas: []int32{1, 2}, ISR: []int32{1, 2}}}, now)
+		for i := range kafkaproto.Offset(100) {
+			now = now.Add(time.Second)
+			for _, leaderEnd := range []kafkaproto.Offset{10*i + 10, 10*i + 15} {
+				if _, err := isr.Fetched(now, 2, AnyBrokerEpoch, Ends{Written: i * c.step}, leaderEnd); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if _, leaves := isr.Propose(View{Now: now, Lag: 30 * time.Second, LeaderEnd: 1005}); leaves != c.leaves {
+			t.Errorf("%s follower: leaves the ISR: %v", name, leaves)
+		}
 	}
 }

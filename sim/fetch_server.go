@@ -24,6 +24,8 @@ type session struct {
 	order   []kafkaproto.TopicPartition
 	parts   map[kafkaproto.TopicPartition]*sessionPart
 	waiting *pendingFetch
+
+	sentRecords bool // in the last response
 }
 
 type sessionPart struct {
@@ -46,6 +48,8 @@ type pendingFetch struct {
 	on      []*partition.Partition
 	timer   *event
 	over    bool
+
+	reportOnly bool // see kafkaproto.TagPipelined
 }
 
 func newFetchServer(l *process) *fetchServer {
@@ -62,6 +66,7 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		return
 	}
 	p.session.update(req)
+	p.reportOnly = p.session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	newWaiter := partition.NewReplicaWaiter
 	if f.l.s.plan.operated() {
 		newWaiter = partition.NewServingReplicaWaiter
@@ -76,7 +81,7 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		}
 	}
 	p.session.waiting = p
-	if p.look(req.MaxWaitMillis == 0) {
+	if p.look(req.MaxWaitMillis == 0 || p.reportOnly) {
 		return
 	}
 	wait := time.Duration(req.MaxWaitMillis) * time.Millisecond
@@ -145,6 +150,9 @@ func (p *pendingFetch) look(last bool) bool {
 	if p.req.SessionEpoch == 0 && p.id%2 == 0 { // the other sessions are like those of earlier releases
 		resp.UnknownTags.Set(kafkaproto.TagAllFlushed, nil)
 	}
+	if p.req.SessionEpoch == 0 && p.id%5 != 2 { // likewise
+		resp.UnknownTags.Set(kafkaproto.TagPipelined, nil)
+	}
 	enough := false
 	var cur *kmsg.FetchResponseTopic
 	for _, id := range p.session.order {
@@ -178,10 +186,12 @@ func (p *pendingFetch) answer(resp *kmsg.FetchResponse) {
 	if p.session.waiting == p {
 		p.session.waiting = nil
 	}
+	p.session.sentRecords = false
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
 			out := &t.Partitions[j]
+			p.session.sentRecords = p.session.sentRecords || len(out.RecordBatches) > 0
 			part := p.session.parts[kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(out.Partition)}]
 			if part.high, part.start, part.tiered = out.HighWatermark, out.LogStartOffset, tieredEnd(out); out.ErrorCode != 0 {
 				part.high = -1
@@ -205,6 +215,9 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
 		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, FlushedEnd: part.flushed, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
 		Cursor: &part.cursor,
+	}
+	if p.reportOnly {
+		r.MaxBytes, r.MinOneBatch = 0, false
 	}
 	res := on.Read(r)
 	switch {
