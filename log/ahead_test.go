@@ -61,3 +61,24 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 		})
 	}
 }
+
+func TestNoZerosWhileSyncsAreLarge(t *testing.T) {
+	e := newWorld(t).open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushAlways, 16<<20 })
+	l := mustLog(t, e, topic(1, 0))
+	writtenFor := func(size int) int64 {
+		before := e.counts.writtenBytes.Load()
+		for range 20 {
+			mustAppend(t, l, spec{n: 1, size: size})
+			flush(t, e)
+		}
+		return e.counts.writtenBytes.Load() - before
+	}
+	const large = maxWriteWithZeros - 1000
+	writtenFor(large)
+	if extra := writtenFor(large) - 20*large; extra >= zerosAhead/2 {
+		t.Errorf("%d bytes were written besides large batches", extra)
+	}
+	if written := writtenFor(100); written < 20*1000 {
+		t.Errorf("only %d bytes were written for small batches: no zeros", written)
+	}
+}

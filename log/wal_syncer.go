@@ -32,6 +32,7 @@ type syncer struct {
 	round          uint64        // number of the list logs
 	unsynced       int64         // bytes of logs with FlushAlways
 	lastBytes      [2]int64      // how many such bytes the last two syncs made durable, the last one first
+	meanBytes      atomic.Int64  // moving average of such bytes per sync
 	lastTook       time.Duration // how long the last sync took
 	markDue        bool          // see markSynced; the goroutine's own
 	timer          env.Timer     // of requestWithin
@@ -208,6 +209,9 @@ func (s *syncer) run() {
 			continue
 		}
 		s.lastBytes = [2]int64{bytes, s.lastBytes[0]}
+		if bytes > 0 {
+			s.meanBytes.Store((3*s.meanBytes.Load() + bytes) / 4)
+		}
 		s.publish(logs, target, bytes)
 	}
 }

@@ -92,7 +92,7 @@ type writer struct {
 
 	sinceDiskCheck int64 // bytes written
 	sinceSync      int64 // bytes written since the last sync or write-back was requested
-	smallSyncs     bool  // the last round that needed a sync was small, and no data without FlushAlways came since
+	smallSyncs     bool  // the last round that needed a sync was small, as were recent syncs, and no data without FlushAlways came since
 
 	// The round. The slices keep their memory for the next one.
 	round       uint64
@@ -400,6 +400,9 @@ const (
 	zerosAhead = 512 << 10
 	// maxWriteWithZeros is the largest write that zeros are added to. The sync of a larger one takes its time for the bytes.
 	maxWriteWithZeros = 256 << 10
+	// maxSyncWithZeros is the mean size of syncs above which zeros cost more CPU time than they save, however small each write is. They
+	// also double the bytes that reach the disk.
+	maxSyncWithZeros = 128 << 10
 )
 
 // zeros are written ahead of the frames, and as padding between them.
@@ -565,7 +568,7 @@ func (w *writer) publishControl(l *Log) {
 // afterRound requests the sync that the round needs, and checks the disk's free room after every diskCheckBytes.
 func (w *writer) afterRound() {
 	if w.unsynced > 0 {
-		w.smallSyncs = w.unsynced <= maxWriteWithZeros
+		w.smallSyncs = w.unsynced <= maxWriteWithZeros && w.e.sync.meanBytes.Load() <= maxSyncWithZeros
 	} else if w.otherPolicy {
 		w.smallSyncs = false
 	}
