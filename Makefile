@@ -188,6 +188,10 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 	@go build -o bin/ ./bench/ceiling ./bench/compare
 	@exec bin/compare -targets -streambus='$(BIN)' -ceiling='$(CURDIR)/bin/ceiling' -rows='$(ROWS)' -pairs='$(PAIRS)' -size='$(SIZE)' -out='$(OUT)' $(ARGS)
 
+.PHONY: bench-headline
+bench-headline: ## Measure the README's performance figures and rewrite them and their chart (needs an idle machine)
+	@$(MAKE) --no-print-directory bench PAIRS=3 SIZE=1500000000 ARGS='-headline=. -duration=2s -kafka-warm-up=15s $(ARGS)'
+
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)
 	@go build -o bin/ ./bench/compare

@@ -20,7 +20,23 @@ const batchHeader = 61
 // bytes may be sent any number of times. Values are capital letters, different in each record, as those of Kafka's own
 // producer-perf-test are: they compress to about six tenths.
 func encodeBatch(n, size int, codec string, now time.Time) ([]byte, error) {
-	records := encodeRecords(n, size)
+	return wrapRecords(n, encodeRecords(n, size), codec, now)
+}
+
+// batch builds the batch that Produce sends.
+func (o *ProduceOptions) batch(now time.Time) ([]byte, error) {
+	if len(o.Values) == 0 {
+		return encodeBatch(o.BatchRecords, o.RecordSize, o.Compression, now)
+	}
+	var records []byte
+	for i, value := range o.Values {
+		records = appendRecord(records, i, value)
+	}
+	return wrapRecords(len(o.Values), records, o.Compression, now)
+}
+
+// wrapRecords makes a batch of n encoded records.
+func wrapRecords(n int, records []byte, codec string, now time.Time) ([]byte, error) {
 	attributes, records, err := compress(codec, records)
 	if err != nil {
 		return nil, err
@@ -45,21 +61,25 @@ func encodeBatch(n, size int, codec string, now time.Time) ([]byte, error) {
 
 func encodeRecords(n, size int) []byte {
 	random := rand.New(rand.NewPCG(1, 2)) // a fixed seed, so that every run has the same load
-	var all, one []byte
+	var all []byte
+	value := make([]byte, size)
 	for i := range n {
-		one = append(one[:0], 0)                    // attributes
-		one = binary.AppendVarint(one, 0)           // timestamp delta
-		one = binary.AppendVarint(one, int64(i))    // offset delta
-		one = binary.AppendVarint(one, -1)          // no key
-		one = binary.AppendVarint(one, int64(size)) // value
-		for range size {
-			one = append(one, 'A'+byte(random.IntN(26)))
+		for j := range value {
+			value[j] = 'A' + byte(random.IntN(26))
 		}
-		one = binary.AppendVarint(one, 0) // headers
-		all = binary.AppendVarint(all, int64(len(one)))
-		all = append(all, one...)
+		all = appendRecord(all, i, value)
 	}
 	return all
+}
+
+func appendRecord(dst []byte, offsetDelta int, value []byte) []byte {
+	head := make([]byte, 2, 32) // attributes and timestamp delta
+	head = binary.AppendVarint(head, int64(offsetDelta))
+	head = binary.AppendVarint(head, -1) // no key
+	head = binary.AppendVarint(head, int64(len(value)))
+	dst = binary.AppendVarint(dst, int64(len(head)+len(value)+1))
+	dst = append(append(dst, head...), value...)
+	return append(dst, 0) // no headers
 }
 
 // compress returns the bits of the batch's attributes that name the codec.

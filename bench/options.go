@@ -50,6 +50,7 @@ type ProduceOptions struct {
 	WarmUp       time.Duration // before measuring starts
 	Rate         float64       // records a second over all connections; 0: as fast as it goes
 	Progress     func(Progress)
+	Values       [][]byte // of the batch's records, in place of generated ones; they determine BatchRecords and RecordSize
 }
 
 // Compressions are the names ProduceOptions.Compression may have.
@@ -65,6 +66,10 @@ const (
 func (o *ProduceOptions) check() error {
 	if err := o.Target.check(); err != nil {
 		return err
+	}
+	if n := len(o.Values); n > 0 {
+		o.BatchRecords = n
+		o.RecordSize = max(len(slices.Concat(o.Values...))/n, 1)
 	}
 	setDefault(&o.RecordSize, 100)
 	setDefault(&o.BatchRecords, 1000)

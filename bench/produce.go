@@ -22,7 +22,7 @@ func Produce(ctx context.Context, o ProduceOptions) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	batch, err := encodeBatch(o.BatchRecords, o.RecordSize, o.Compression, time.Now())
+	batch, err := o.batch(time.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -201,6 +201,8 @@ func (s *server) produce(req *kmsg.ProduceRequest) (kmsg.Response, uint64) {
 			row.Partition = t.Partitions[j].Partition
 			if p := s.topics.find(t.Topic, row.Partition); p == nil {
 				row.ErrorCode = kafkaproto.ErrUnknownTopicOrPartition.Num
+			} else if s.store.o.decompress {
+				row.ErrorCode = kafkaproto.Code(decompressOnly(t.Partitions[j].Records))
 			} else if base, sync, err := p.append(t.Partitions[j].Records); err != nil {
 				row.ErrorCode = kafkaproto.Code(err)
 			} else {

@@ -28,9 +28,10 @@ func main() {
 	dir := flag.String("dir", os.TempDir(), "where a directory for its files is made, and removed at the end: the disk that is measured")
 	group := flag.Bool("group-commit", false, "answer when the data is synced, with one sync for all that wait")
 	apart := flag.Bool("apart", false, "files of its own for each partition, so that a fetch is one piece of a file")
+	decompress := flag.Bool("decompress-only", false, "decompress each batch and discard it")
 	identity := flag.String("bucket", "", "be an object store instead, with the key and the certificate of this PEM file")
 	flag.Parse()
-	if err := run(*listen, *dir, *identity, options{groupCommit: *group, apart: *apart}); err != nil {
+	if err := run(*listen, *dir, *identity, options{groupCommit: *group, apart: *apart, decompress: *decompress}); err != nil {
 		fmt.Fprintln(os.Stderr, "ceiling:", err)
 		os.Exit(1)
 	}

@@ -16,6 +16,7 @@ import (
 type options struct {
 	groupCommit bool // answers wait for a sync
 	apart       bool // each partition has files of its own
+	decompress  bool // batches are decompressed and discarded
 }
 
 const (

@@ -40,6 +40,7 @@ type settings struct {
 	warmUp    time.Duration
 	maxBytes  int64
 	out       string
+	headline  string // checkout whose README and chart are rewritten; may be empty
 	log       io.Writer
 	identity  *identity // nil unless a subject is secure
 
@@ -74,7 +75,11 @@ func main() {
 	flag.DurationVar(&plan.kafkaWarmUp, "kafka-warm-up", plan.kafkaWarmUp, "-targets: of a row's load that Kafka has before its first round, at least")
 	flag.DurationVar(&plan.rowTimeout, "row-timeout", plan.rowTimeout, "-targets: how long a row may take")
 	flag.StringVar(&s.out, "out", "-", "file for the table; -: standard output")
+	flag.StringVar(&s.headline, "headline", "", "-targets: rewrite the README's figures and chart in this checkout; -rows defaults to those it needs")
 	flag.Parse()
+	if s.headline != "" && plan.rows == "" {
+		plan.rows = headlineRows
+	}
 	s.subjects = strings.Split(subjects, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

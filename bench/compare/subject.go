@@ -33,6 +33,10 @@ type subject struct {
 type place struct {
 	dir   string
 	ports [4]int // clients, cluster, admin, a second one for clients
+
+	// In a cluster only.
+	nodeID int
+	voters string // controller.quorum.voters
 }
 
 func (p place) address(i int) string { return "127.0.0.1:" + strconv.Itoa(p.ports[i]) }
@@ -74,8 +78,14 @@ var measures = map[string]subject{
 	"ceiling-apart":  {title: "ceiling that answers by sendfile", command: ceilingCommand("--apart")},
 	"kafka-tidy": {
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
-		prepare: formatKafka("log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"),
+		prepare: formatKafka(promptDeletion),
 	},
+	"kafka-stock":           {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + noJoinDelay)},
+	"streambus-stock":       {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
+	"streambus-stock-never": {title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", "log.flush.policy=never")},
+	"ceiling-decompress":    {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
+
+	withSlowSyncs:  {title: "StreamBus with slow syncs", command: slowSyncCommand},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
 	withBudget:     {title: "StreamBus with a memory budget", command: streambusCommand("--set", "log.flush.policy=never", "--set", fmt.Sprint("node.memory.bytes=", budgetBytes))},
 	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
@@ -83,6 +93,8 @@ var measures = map[string]subject{
 	ourSecure:      {title: "StreamBus with TLS and logins", command: secureStreamBus},
 	theirSecure:    {title: "Apache Kafka " + kafkaVersion + " with TLS and logins", command: kafkaCommand, prepare: formatSecureKafka},
 }
+
+const promptDeletion = "log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=500\n"
 
 func subjectOf(name string) (subject, bool) {
 	for _, known := range []map[string]subject{subjects, measures} {
@@ -102,6 +114,9 @@ func streambusCommand(extra ...string) func(settings, place) *exec.Cmd {
 		args := []string{
 			"serve", "--data-dir", filepath.Join(p.dir, "data"), "--listen", p.address(0),
 			"--cluster-listen", p.address(1), "--admin-listen", p.address(2), "--log-level", "warn",
+		}
+		if p.voters != "" {
+			args = append(args, "--node-id", strconv.Itoa(p.nodeID), "--quorum", p.voters)
 		}
 		return exec.Command(s.streambus, append(args, extra...)...)
 	}
@@ -129,9 +144,12 @@ func properties(p place) string { return filepath.Join(p.dir, "server.properties
 // formatKafka formats the directory. Where extra names a property again, it holds.
 func formatKafka(extra string, more ...string) func(context.Context, settings, place) error {
 	return func(ctx context.Context, s settings, p place) error {
+		quorum, mode := "node.id=1\ncontroller.quorum.bootstrap.servers="+p.address(1), []string{"--standalone"}
+		if p.voters != "" {
+			quorum, mode = fmt.Sprintf("node.id=%d\ncontroller.quorum.voters=%s", p.nodeID, p.voters), nil
+		}
 		text := fmt.Sprintf(`process.roles=broker,controller
-node.id=1
-controller.quorum.bootstrap.servers=%[2]s
+%[5]s
 listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
 advertised.listeners=PLAINTEXT://%[1]s
 controller.listener.names=CONTROLLER
@@ -141,14 +159,14 @@ transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
-%[4]s`, p.address(0), p.address(1), filepath.Join(p.dir, "data"), extra)
+%[4]s`, p.address(0), p.address(1), filepath.Join(p.dir, "data"), extra, quorum)
 		if err := os.WriteFile(properties(p), []byte(text), 0o600); err != nil {
 			return err
 		}
 		args := []string{
-			"-cp", filepath.Join(s.jars, "*"), "kafka.tools.StorageTool", "format", "--standalone", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", properties(p),
+			"-cp", filepath.Join(s.jars, "*"), "kafka.tools.StorageTool", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", properties(p),
 		}
-		out, err := exec.CommandContext(ctx, "java", append(args, more...)...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, "java", slices.Concat(args, mode, more)...).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("format: %w\n%s", err, out)
 		}
@@ -163,6 +181,7 @@ type running struct {
 	started time.Time
 	ended   chan struct{} // closed when the process has ended
 	secured bench.Security
+	peers   []*running // the other nodes of its cluster
 }
 
 func (s settings) start(ctx context.Context, name string) (*running, error) {
@@ -170,9 +189,13 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 	if isEarlier {
 		s.streambus = s.before
 	}
+	name, isCluster := strings.CutSuffix(name, threeNodes)
 	subject, ok := subjectOf(name)
 	if !ok {
 		return nil, fmt.Errorf("unknown subject %q", name)
+	}
+	if isCluster {
+		return s.startCluster(ctx, subject)
 	}
 	r, err := s.startNew(ctx, subject)
 	if err == nil && isSecure(name) {
@@ -187,6 +210,11 @@ func (s settings) startNew(ctx context.Context, subject subject) (*running, erro
 	if err != nil {
 		return nil, err
 	}
+	return s.startAt(ctx, subject, p)
+}
+
+// startAt starts a subject in an empty place. After an error the place is gone.
+func (s settings) startAt(ctx context.Context, subject subject, p place) (*running, error) {
 	if subject.prepare != nil {
 		if err := subject.prepare(ctx, s, p); err != nil {
 			return nil, errors.Join(err, os.RemoveAll(p.dir))
@@ -266,16 +294,23 @@ func (r *running) await(ctx context.Context) error {
 
 // stop ends the broker and removes its data. If the run has failed, the error has the end of the broker's log.
 func (r *running) stop(failed bool) error {
-	_ = r.cmd.Process.Signal(syscall.SIGTERM)
+	var err error
+	for _, peer := range r.peers {
+		err = errors.Join(err, peer.stop(failed))
+	}
+	signal := syscall.SIGTERM
+	if r.place.voters != "" {
+		signal = syscall.SIGKILL // a controlled shutdown would wait for the lost quorum
+	}
+	_ = r.cmd.Process.Signal(signal)
 	select {
 	case <-r.ended:
 	case <-time.After(30 * time.Second):
 		_ = r.cmd.Process.Kill()
 		<-r.ended
 	}
-	var err error
 	if text, _ := os.ReadFile(filepath.Join(r.place.dir, "log")); failed && len(text) > 0 {
-		err = fmt.Errorf("its log ends with:\n%s", text[max(0, len(text)-2000):])
+		err = errors.Join(err, fmt.Errorf("its log ends with:\n%s", text[max(0, len(text)-2000):]))
 	}
 	return errors.Join(err, os.RemoveAll(r.place.dir))
 }

@@ -59,6 +59,8 @@ type row struct {
 	warmUps int // rounds of each side that don't count
 	most    int // pairs at most; 0: as many as asked for
 	figures []figure
+	// sharesWarmUp: all rows of its Kafka run much the same code, so that one warm-up, three times as long, serves them all.
+	sharesWarmUp bool
 }
 
 // outcome is what became of a row.
@@ -80,6 +82,7 @@ type suite struct {
 	count  int                      // topics so far
 	warms  bool                     // the round does not count
 	java   *javaLoad                // nil until a row needs it
+	stock  *javaLoad                // likewise
 }
 
 // targets runs the rows, and writes the table anew after each of them. The error is about rows that could not be measured, not
@@ -115,6 +118,7 @@ func (s settings) targets(ctx context.Context, p plan) (err error) {
 func (u *suite) run(ctx context.Context, rows []row) error {
 	var outcomes []outcome
 	var failed error
+	load := loadAverage()
 	for _, r := range rows {
 		o := u.measure(ctx, r)
 		outcomes = append(outcomes, o)
@@ -131,6 +135,10 @@ func (u *suite) run(ctx context.Context, rows []row) error {
 	}
 	if u.out == "-" {
 		failed = errors.Join(failed, u.writeTargets(outcomes))
+	}
+	if u.headline != "" && failed == nil {
+		conditions := fmt.Sprintf("Medians of %s of rounds; load average before the run: %s.\n%s", count(u.plan.pairs, "pair"), load, machine(u.dir))
+		return publishHeadline(u.headline, conditions, outcomes)
 	}
 	return failed
 }
@@ -167,7 +175,9 @@ func (u *suite) measure(ctx context.Context, r row) outcome {
 	defer cancel()
 	o, begun := outcome{row: r}, time.Now()
 	u.filled = map[string]string{}
-	o.err = u.rounds(ctx, &o)
+	if o.err = u.endUnusedClusters(r); o.err == nil {
+		o.err = u.rounds(ctx, &o)
+	}
 	if o.err != nil {
 		o.err = errors.Join(o.err, u.endAll(true))
 	} else {
@@ -237,7 +247,11 @@ func (u *suite) warmKafka(ctx context.Context, r row) error {
 		return nil
 	}
 	u.warms = true
-	for from := u.loaded[side]; u.loaded[side]-from < u.plan.kafkaWarmUp; {
+	from, needed := u.loaded[side], u.plan.kafkaWarmUp
+	if r.sharesWarmUp {
+		from, needed = 0, 3*needed
+	}
+	for u.loaded[side]-from < needed {
 		if _, err := u.round(ctx, r, theirs); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
@@ -282,10 +296,12 @@ func (u *suite) endAll(failed bool) (err error) {
 			err = errors.Join(err, fmt.Errorf("%s: %w", side, e))
 		}
 	}
-	if u.java != nil {
-		err = errors.Join(err, u.java.end())
-		u.java = nil
+	for _, jvm := range []*javaLoad{u.java, u.stock} {
+		if jvm != nil {
+			err = errors.Join(err, jvm.end())
+		}
 	}
+	u.java, u.stock = nil, nil
 	syscall.Sync()
 	return err
 }
@@ -348,7 +364,8 @@ func (r *running) load(ctx context.Context, topic string, partitions int32, load
 
 func (r *running) target(topic string, partitions int32) bench.Target {
 	return bench.Target{
-		Bootstrap: []string{r.place.address(0)}, Topic: topic, Partitions: partitions, ReplicationFactor: 1, PIDs: []int{r.pid()}, Security: r.secured,
+		Bootstrap: []string{r.place.address(0)}, Topic: topic, Partitions: partitions,
+		ReplicationFactor: int16(1 + len(r.peers)), PIDs: r.pids(), Security: r.secured,
 	}
 }
 

@@ -27,7 +27,7 @@ type transactionOptions struct {
 	offsets   bool // each transaction also commits an offset
 }
 
-// javaLoad is the JVM that runs all loads of transactions.
+// javaLoad is a JVM that runs a load for each line of its input.
 type javaLoad struct {
 	cmd   *exec.Cmd
 	dir   string
@@ -36,7 +36,7 @@ type javaLoad struct {
 }
 
 // startJavaLoad has the JVM compile the load from its source. Its classes are those of Kafka's jars.
-func (s *settings) startJavaLoad(ctx context.Context) (*javaLoad, error) {
+func (s *settings) startJavaLoad(ctx context.Context, name string, code []byte, options ...string) (*javaLoad, error) {
 	if err := s.fetchKafka(ctx); err != nil {
 		return nil, err
 	}
@@ -44,16 +44,16 @@ func (s *settings) startJavaLoad(ctx context.Context) (*javaLoad, error) {
 	if err != nil {
 		return nil, err
 	}
-	source := filepath.Join(dir, "TransactionLoad.java")
+	source := filepath.Join(dir, name)
 	j := &javaLoad{dir: dir, lines: make(chan string, 1)}
-	j.cmd = exec.Command("java", "-Xmx512m", "-cp", filepath.Join(s.jars, "*"), source)
+	j.cmd = exec.Command("java", append(options, "-cp", filepath.Join(s.jars, "*"), source)...)
 	j.cmd.Stderr = s.log
 	out, err := j.cmd.StdoutPipe()
 	if err == nil {
 		j.stdin, err = j.cmd.StdinPipe()
 	}
 	if err == nil {
-		err = os.WriteFile(source, transactionLoad, 0o600)
+		err = os.WriteFile(source, code, 0o600)
 	}
 	if err == nil {
 		err = j.cmd.Start()
@@ -126,7 +126,7 @@ func (u *suite) transactions(o transactionOptions) loadFunc {
 		}
 		if u.java == nil {
 			var err error
-			if u.java, err = u.startJavaLoad(ctx); err != nil {
+			if u.java, err = u.startJavaLoad(ctx, "TransactionLoad.java", transactionLoad, "-Xmx512m"); err != nil {
 				return nil, err
 			}
 		}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// threeNodes, as the suffix of a subject's name, selects a cluster of three such brokers, each also a controller.
+const threeNodes = "-x3"
+
+// startCluster starts a cluster and returns its first node, which owns the others.
+func (s settings) startCluster(ctx context.Context, subject subject) (*running, error) {
+	places, err := clusterPlaces(s.dir, 3)
+	if err != nil {
+		return nil, err
+	}
+	nodes := make([]*running, len(places))
+	errs := make([]error, len(places))
+	var starting sync.WaitGroup
+	for i, p := range places {
+		starting.Go(func() { nodes[i], errs[i] = s.startAt(ctx, subject, p) }) // each waits for the quorum
+	}
+	starting.Wait()
+	err = errors.Join(errs...)
+	if nodes = slices.DeleteFunc(nodes, func(n *running) bool { return n == nil }); len(nodes) == 0 {
+		return nil, err
+	}
+	first := nodes[0]
+	first.peers = nodes[1:]
+	if err == nil {
+		err = first.awaitPeers(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, first.stop(true))
+	}
+	return first, nil
+}
+
+func clusterPlaces(parent string, n int) (places []place, err error) {
+	var voters []string
+	for id := 1; id <= n; id++ {
+		p, err := newPlace(parent)
+		if err != nil {
+			for _, p := range places {
+				err = errors.Join(err, os.RemoveAll(p.dir))
+			}
+			return nil, err
+		}
+		p.nodeID = id
+		places = append(places, p)
+		voters = append(voters, fmt.Sprintf("%d@%s", id, p.address(1)))
+	}
+	for i := range places {
+		places[i].voters = strings.Join(voters, ",")
+	}
+	return places, nil
+}
+
+func (r *running) awaitPeers(ctx context.Context) error {
+	client, err := r.place.client(kgo.MetadataMinAge(10 * time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return until(ctx, func() (bool, error) {
+		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
+		return err == nil && len(brokers) > len(r.peers), nil // a node that is still starting fails requests
+	})
+}
+
+// pids are the processes of the broker and its peers.
+func (r *running) pids() []int {
+	pids := []int{r.pid()}
+	for _, peer := range r.peers {
+		pids = append(pids, peer.pid())
+	}
+	return pids
+}
+
+// endUnusedClusters stops the clusters that a row does not need. Even idle, they would take memory and CPU from it.
+func (u *suite) endUnusedClusters(r row) (err error) {
+	for side, b := range u.pool {
+		if len(b.peers) > 0 && !slices.Contains(r.sides[:], side) {
+			err = errors.Join(err, u.end(side, false))
+		}
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package main
+
+// The headline: the README's table and chart, generated from one run.
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	headlineRows  = `^(stock-default-.*|replay-lz4)$`
+	headlineBegin = "<!-- begin: make bench-headline -->\n"
+	headlineEnd   = "<!-- end: make bench-headline -->\n"
+	chartPath     = "docs/benchmarks.svg"
+)
+
+// headline looks up the figures of a run, and remembers those that it lacks.
+type headline struct {
+	outcomes []outcome
+	missing  []string
+}
+
+func (h *headline) figure(row, name string) (m measured) {
+	if i := slices.IndexFunc(h.outcomes, func(o outcome) bool { return o.row.name == row && o.err == nil }); i >= 0 {
+		m = h.outcomes[i].measured(name)
+	}
+	if m.pairs[theirs] == 0 {
+		h.missing = append(h.missing, row+" "+name)
+	}
+	return m
+}
+
+// publishHeadline rewrites the chart and the generated part of the README in a checkout. An incomplete run changes nothing.
+func publishHeadline(checkout, conditions string, outcomes []outcome) error {
+	h := &headline{outcomes: outcomes}
+	text, svg := h.markdown(), h.chart()
+	if len(h.missing) > 0 {
+		return fmt.Errorf("the headline needs figures that were not measured: %s", strings.Join(h.missing, ", "))
+	}
+	path := filepath.Join(checkout, "README.md")
+	readme, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	before, rest, _ := strings.Cut(string(readme), headlineBegin)
+	_, after, ok := strings.Cut(rest, headlineEnd)
+	if !ok {
+		return fmt.Errorf("%s has no section from %q to %q", path, headlineBegin, headlineEnd)
+	}
+	if err := os.WriteFile(filepath.Join(checkout, chartPath), []byte(svg), 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(before+headlineBegin+text+"\n"+conditions+"\n"+headlineEnd+after), 0o644)
+}
+
+func (h *headline) markdown() string {
+	spread := func(name string) string {
+		var ratios []float64
+		for _, codec := range stockCodecs {
+			ratios = append(ratios, h.figure("stock-default-"+codec.name, name).ratio[theirs].Median)
+		}
+		return fmt.Sprintf("%.2fx to %.2fx", slices.Min(ratios), slices.Max(ratios))
+	}
+	rate, latency := h.figure("replay-lz4", recordsSec), h.figure("stock-default-latency", p99)
+	var b strings.Builder
+	b.WriteString("| Load | Throughput vs. Kafka | Broker CPU per record vs. Kafka |\n|---|---|---|\n")
+	fmt.Fprintf(&b, "| Kafka's `ProducerPerformance`, by codec | %s | %s |\n", spread(recordsSec), spread(cpuRecord))
+	fmt.Fprintf(&b, "| Kafka's `ConsumerPerformance`, by codec | %s | %s |\n", spread(consumedSec), spread(cpuConsumed))
+	fmt.Fprintf(&b, "| Saturation: StreamBus's load driver replays an lz4 batch | %.2fx (%s records/s) | %.2fx |\n",
+		rate.ratio[theirs].Median, thousands(rate.value[ours].Median), h.figure("replay-lz4", cpuRecord).ratio[theirs].Median)
+	fmt.Fprintf(&b, "\nAt 10,000 records/s, the producer's p99 latency is %.0f ms (Kafka: %.0f ms).", latency.value[ours].Median, latency.value[theirs].Median)
+	return b.String()
+}
+
+func (h *headline) chart() string {
+	panels := []chartPanel{{title: "Produce"}, {title: "Consume"}}
+	for i, name := range []string{cpuRecord, cpuConsumed} {
+		for _, codec := range stockCodecs {
+			m := h.figure("stock-default-"+codec.name, name)
+			panels[i].bars = append(panels[i].bars, barPair{codec.name, m.value[ours].Median, m.value[theirs].Median})
+		}
+	}
+	return barChart("Broker CPU per record with Kafka's Java clients, in µs (lower is better)", panels)
+}
+
+// loadAverage tells readers whether other work competed with a run.
+func loadAverage() string {
+	text, err := os.ReadFile("/proc/loadavg")
+	if err != nil {
+		return "unknown"
+	}
+	lastMinute, _, _ := strings.Cut(string(text), " ")
+	return lastMinute
+}

@@ -1,0 +1,166 @@
+package main
+
+// Rows with JSON records of about 500 B: from Kafka's own clients, which limit the rate, and replayed by package bench, which does not.
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/internal/clickstream"
+)
+
+const (
+	consumedSec = "consumed records/s"
+	cpuConsumed = "CPU a consumed record"
+
+	stockPartitions = 12
+	stockRate       = 10_000 // records/s of the latency rows
+	replayRecords   = 32     // fill the Java producer's batch.size of 16 KiB
+
+	// noJoinDelay keeps ConsumerPerformance from waiting three seconds for further members.
+	noJoinDelay = "group.initial.rebalance.delay.ms=0"
+)
+
+type stockCodec struct {
+	name      string
+	slowdown  int64   // of the client; divides the records of a round
+	cpuTarget float64 // relative to Kafka, at the defaults
+}
+
+var stockCodecs = []stockCodec{{"none", 1, 0.5}, {"lz4", 1, 0.5}, {"snappy", 1, 0.5}, {"zstd", 2, 0.65}, {"gzip", 4, 0.65}}
+
+// durability selects which brokers sync before they acknowledge.
+type durability struct {
+	name, title string
+	streambus   string            // subject
+	configs     map[string]string // of the topic
+}
+
+const defaultDurability = "default"
+
+var durabilities = []durability{
+	{defaultDurability, "only StreamBus syncs", "streambus-stock", nil},
+	{"unsynced", "neither syncs", "streambus-stock-never", nil},
+	{"synced", "both sync", "streambus-stock", map[string]string{"flush.messages": "1"}},
+}
+
+func stockRows() (rows []row) {
+	for _, cluster := range []string{"", threeNodes} {
+		for _, d := range durabilities {
+			for _, codec := range stockCodecs {
+				rows = append(rows, throughputRow(cluster, d, codec))
+			}
+			rows = append(rows, latencyRow(cluster, d))
+		}
+	}
+	for _, codec := range stockCodecs {
+		rows = append(rows, replayRow(codec.name))
+	}
+	return rows
+}
+
+// stockLoadFunc is the measured part of a round. The topic exists.
+type stockLoadFunc func(context.Context, *suite, stockClient, bench.Target) (values, error)
+
+func stockRow(cluster string, d durability, name, title string, load stockLoadFunc) row {
+	nodes := "one node"
+	if cluster != "" {
+		nodes = "three nodes"
+	}
+	return row{
+		name: "stock" + cluster + "-" + d.name + "-" + name, title: "Java clients, " + title + ", " + nodes + "; " + d.title,
+		sides: [columns]string{ours: d.streambus + cluster, theirs: "kafka-stock" + cluster}, warmUps: 1, sharesWarmUp: true,
+		round: func(ctx context.Context, u *suite, side string) (v values, err error) {
+			client, err := u.stockClient(ctx)
+			if err != nil {
+				return nil, err
+			}
+			_, err = u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (*bench.Result, error) {
+				t.Configs = d.configs
+				r, err := bench.Produce(ctx, bench.ProduceOptions{Target: t, BatchRecords: 1, Acks: -1, Records: stockPartitions}) // creates the topic
+				if err != nil {
+					return nil, err
+				}
+				began := time.Now()
+				v, err = load(ctx, u, client, t)
+				r.Seconds = time.Since(began).Seconds()
+				return r, err
+			})
+			return v, err
+		},
+	}
+}
+
+func throughputRow(cluster string, d durability, codec stockCodec) row {
+	r := stockRow(cluster, d, codec.name, "compression "+codec.name, func(ctx context.Context, u *suite, c stockClient, t bench.Target) (values, error) {
+		records := max(u.plan.size/10/clickstream.MeanBytes/codec.slowdown, 1)
+		var v, consumed values
+		producing, err := cpuOf(ctx, t.PIDs, u.idlePeriod(), func() (err error) {
+			v, err = c.produce(ctx, t, codec.name, records, unthrottled)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		consuming, err := cpuOf(ctx, t.PIDs, 0, func() (err error) {
+			consumed, err = c.consume(ctx, t, records)
+			return err
+		})
+		maps.Copy(v, consumed)
+		v[cpuRecord] = microsPer(producing, records)
+		v[cpuConsumed] = microsPer(consuming, records)
+		return v, err
+	})
+	var produceGoals, consumeGoals []goal
+	if d.name == defaultDurability {
+		produceGoals = []goal{atMost(theirs, codec.cpuTarget, unit("%g of Kafka's")(codec.cpuTarget))}
+		consumeGoals = []goal{atMost(theirs, 0.6, "0.6 of Kafka's")}
+	}
+	r.figures = []figure{
+		{recordsSec, thousands, nil}, {cpuRecord, unit("%.2f µs"), produceGoals},
+		{consumedSec, thousands, nil}, {cpuConsumed, unit("%.2f µs"), consumeGoals},
+	}
+	return r
+}
+
+func microsPer(cpu time.Duration, records int64) float64 {
+	return cpu.Seconds() * 1e6 / float64(records)
+}
+
+func latencyRow(cluster string, d durability) row {
+	r := stockRow(cluster, d, "latency", "10,000 uncompressed records/s", func(ctx context.Context, u *suite, c stockClient, t bench.Target) (values, error) {
+		return c.produce(ctx, t, "none", int64(u.duration.Seconds()*stockRate), stockRate)
+	})
+	var goals []goal
+	if d.name != defaultDurability {
+		goals = []goal{atMost(theirs, 0.99, "below Kafka's")}
+	}
+	r.figures = []figure{{p50, unit("%.0f ms"), nil}, {p99, unit("%.0f ms"), goals}}
+	return r
+}
+
+func replayRow(codec string) row {
+	return row{
+		name: "replay-" + codec, title: "replay of a batch of 32 JSON records, compression " + codec + "; only StreamBus syncs",
+		sides: [columns]string{"streambus-stock", "ceiling-decompress", "kafka-stock"}, reference: "a process that only decompresses",
+		warmUps: 1, sharesWarmUp: true,
+		round: func(ctx context.Context, u *suite, side string) (values, error) {
+			load := u.produce(bench.ProduceOptions{
+				Values: clickstream.Events(replayRecords), BatchRecords: replayRecords, Compression: codec, Connections: stockPartitions, Acks: -1,
+			})
+			return valuesOf(u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (r *bench.Result, err error) {
+				cpu, err := cpuOf(ctx, t.PIDs, u.idlePeriod(), func() (err error) {
+					r, err = load(ctx, t)
+					return err
+				})
+				if err == nil && r.Broker != nil && r.Records > 0 {
+					r.Broker.MicrosPerRecord = microsPer(cpu, r.Records)
+				}
+				return r, err
+			}))
+		},
+		figures: []figure{{recordsSec, thousands, nil}, {cpuRecord, unit("%.2f µs"), nil}},
+	}
+}
