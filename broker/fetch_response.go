@@ -49,6 +49,7 @@ func (f *fetch) answer(mayBlock bool) {
 	if f.throttled() {
 		return
 	}
+	f.r.bulk = f.bytesRead() >= bulkBytes
 	b := newFetchBuilder(f)
 	for p := f.session.first; p != nil; {
 		next := p.next
@@ -84,18 +85,25 @@ func (f *fetch) answer(mayBlock bool) {
 	}
 }
 
-// throttled answers without records if the client is above a quota. Its session stays as it was.
-func (f *fetch) throttled() bool {
-	if f.session.follower || !f.s.limitsFetches() {
-		return false
-	}
-	bytes := 0
+// bulkBytes is the size from which a response uses sendfile for smaller spans, too. Consumers that keep up usually get less, and so do not
+// keep files from being recycled (see lend).
+const bulkBytes = 512 << 10
+
+func (f *fetch) bytesRead() (bytes int) {
 	for p := f.session.first; p != nil; p = p.next {
 		if p.result.Read != nil {
 			bytes += p.result.Read.Bytes
 		}
 	}
-	millis := f.r.throttle(f.r.useUnlessAbove(security.ConsumerByteRate, float64(bytes)))
+	return bytes
+}
+
+// throttled answers without records if the client is above a quota. Its session stays as it was.
+func (f *fetch) throttled() bool {
+	if f.session.follower || !f.s.limitsFetches() {
+		return false
+	}
+	millis := f.r.throttle(f.r.useUnlessAbove(security.ConsumerByteRate, float64(f.bytesRead())))
 	if millis == 0 {
 		return false
 	}
@@ -205,7 +213,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 func (f *fetch) lend(read *log.Read) {
 	for i := range read.Spans {
 		switch {
-		case !f.r.conn.sendsFile(read.Spans[i]):
+		case !f.r.sendsFile(read.Spans[i]):
 		case f.session.follower:
 			f.session.loan.Lend(read)
 			return

@@ -35,6 +35,7 @@ type request struct {
 	returned   time.Time // when the handler returned, if the answer was not ready; else zero
 	resp       appender
 	chunks     []kafkaproto.Chunk
+	bulk       bool   // chunks have at least bulkBytes of records; set before files are lent
 	size       int    // bytes of chunks
 	onReleased func() // called when the answer was written or dropped; may be nil
 	err        error  // the connection is closed in place of an answer

@@ -300,7 +300,7 @@ func (w *responseWriter) add(r *request) error {
 		if w.limit == gatherBufferBytes {
 			w.grow(min(r.size, w.limit)) // in one step
 		}
-		return w.addChunks(r.chunks)
+		return w.addChunks(r)
 	case r.resp != nil:
 		return w.addResponse(r)
 	}
@@ -327,7 +327,8 @@ func (w *responseWriter) addResponse(r *request) error {
 
 // addChunks sends the answer to a fetch. Small pieces are copied to the buffer and written together. Large pieces of files are sent from
 // the page cache with sendfile, and what a gateway has in pipes from there.
-func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
+func (w *responseWriter) addChunks(r *request) error {
+	chunks := r.chunks
 	w.unsent = chunks
 	defer func() { w.unsent = nil }()
 	for i, chunk := range chunks {
@@ -347,7 +348,7 @@ func (w *responseWriter) addChunks(chunks []kafkaproto.Chunk) error {
 			if err = w.flush(); err == nil {
 				err = w.write(chunk.Bytes)
 			}
-		case w.c.sendsFile(chunk.Span):
+		case r.sendsFile(chunk.Span):
 			if w.unsent != nil && w.notCached(chunk.Span) {
 				w.prefetchRest()
 			}

@@ -122,7 +122,7 @@ func TestFailedReadSendsNoStaleBytes(t *testing.T) {
 	span := env.InMemory(make([]byte, 10), 0, 10)
 	span.File = unreadableFile{span.File}
 	w := responseWriter{c: &conn{}, limit: maxBufferBytes, buf: []byte(strings.Repeat("secret", 10))[:0]}
-	err := w.addChunks([]kafkaproto.Chunk{{Bytes: []byte("head")}, {Span: span}, {Bytes: []byte("tail")}})
+	err := w.addChunks(&request{conn: w.c, chunks: []kafkaproto.Chunk{{Bytes: []byte("head")}, {Span: span}, {Bytes: []byte("tail")}}})
 	if err == nil || string(w.buf) != "head" {
 		t.Errorf("buffer %q, error %v", w.buf, err)
 	}

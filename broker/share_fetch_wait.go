@@ -276,7 +276,7 @@ func (f *shareFetch) addError(resp *kmsg.ShareFetchResponse, out *kmsg.ShareFetc
 
 // lend is for files that the socket may read after the answer was sent, see fetch.lend.
 func (f *shareFetch) lend(g *shareGot) {
-	if slices.ContainsFunc(g.Spans, f.r.conn.sendsFile) {
+	if slices.ContainsFunc(g.Spans, f.r.sendsFile) {
 		g.Read.Lend()
 	}
 }

@@ -17,9 +17,17 @@ import (
 // KiB 33 us against 27 us (two cores, loopback). It must stay below the size of sorted frames, which are just under 64 KiB.
 const sendfileBytes = 32 << 10
 
-// sendsFile says whether a span is sent with sendfile.
-func (c *conn) sendsFile(span env.Span) bool {
-	if c.raw == nil || c.tls != nil || span.Len < sendfileBytes {
+// bulkSendfileBytes replaces sendfileBytes in a bulk response, where many spans share the cost of corking and of the headers. Spans of
+// 16 KB, the Java producer's batch size, then take 25 to 30% less CPU time with sendfile; those of 4 KB take the same.
+const bulkSendfileBytes = 12 << 10
+
+// sendsFile says whether a span of the response is sent with sendfile.
+func (r *request) sendsFile(span env.Span) bool {
+	minBytes := sendfileBytes
+	if r.bulk {
+		minBytes = bulkSendfileBytes
+	}
+	if r.conn.raw == nil || r.conn.tls != nil || span.Len < minBytes {
 		return false
 	}
 	_, ok := span.File.Fd()

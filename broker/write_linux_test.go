@@ -3,9 +3,11 @@ package broker
 import (
 	"encoding/binary"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
@@ -63,4 +65,34 @@ func packetsIn(t *testing.T, nc net.Conn) (packets uint32) {
 	}))
 	must(t, err)
 	return packets
+}
+
+// A socket may read the pages that sendfile gave it at any later time, so their file must not be recycled.
+func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
+	const maxBytes = 2 * bulkBytes
+	b := startBroker(t, onDisk(), withConfig("log.flush.policy=never"))
+	b.createTopic("t", 1)
+	c := b.dial()
+	for range 2 * bulkBytes / bulkSendfileBytes {
+		c.mustProduce("t", 0, strings.Repeat("x", bulkSendfileBytes))
+	}
+	req := waitingFetch("t", 0)
+	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = maxBytes, maxBytes
+	for rest := fetched(t, ask[*kmsg.FetchResponse](c, req)).RecordBatches; len(rest) > 0; {
+		batch, tail, err := kafkaproto.NextBatch(rest)
+		must(t, err)
+		must(t, batch.CheckCRC())
+		rest = tail
+	}
+	for range 5 { // more than one WAL file holds
+		c.mustProduce("t", 0, strings.Repeat("x", 900<<10))
+	}
+	b.deleteTopic("t")
+	eventually(t, "the removal of the first file", func() bool {
+		must(t, b.engine.Retain())
+		return b.engine.Stats().Unlinks > 0
+	})
+	if got := b.engine.Stats(); int64(got.Spares) >= got.Unlinks {
+		t.Errorf("all %d removed files are kept for recycling", got.Unlinks)
+	}
 }
