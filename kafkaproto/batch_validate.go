@@ -234,9 +234,10 @@ func (c *recordCheck) packed(b Batch) error {
 	defer u.close()
 	u.maxRecord = int64(c.opts.MaxRecordBytes)
 	var raw rawRecord
-	for i := range b.NumRecords() {
+	singly := c.opts.Inspector != nil || u.maxRecord > 0 && u.maxRecord < maxQuickRecord
+	for i := int32(0); i < b.NumRecords(); {
 		if c.opts.Inspector == nil {
-			err = u.check(&raw)
+			err = u.check(&raw) // also refills the window
 		} else if err = u.next(&raw); err == nil {
 			c.inspect(i, &raw)
 		}
@@ -245,6 +246,14 @@ func (c *recordCheck) packed(b Batch) error {
 		}
 		if err := c.record(i, &raw); err != nil {
 			return err
+		}
+		if i++; singly {
+			continue
+		}
+		run := quickRecords(u.win[u.pos:u.end], i, b.NumRecords())
+		if singly = !c.run(&run); !singly {
+			u.pos += run.size
+			i += run.records
 		}
 	}
 	return u.finish()

@@ -79,5 +79,8 @@ func quickRecords(p []byte, first, end int32) quickRun {
 	return quickRun{records: next - first, size: size, least: least, greatest: greatest, nullKey: nullKey}
 }
 
+// maxQuickRecord is the largest record length that quickRecords accepts: the most that a varint of two bytes holds.
+const maxQuickRecord = 1<<13 - 1
+
 // nullLength is -1 as a varint.
 const nullLength = 1
