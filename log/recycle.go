@@ -42,7 +42,7 @@ type spares struct {
 func (t *fileTable) retire(id uint32) error {
 	t.mu.Lock()
 	f := t.byID[id]
-	keep := f != nil && f.kind == fileWAL && f.begun && f.refs == 0 && f.lent.Load() == 0 && !f.given.Load() &&
+	keep := f != nil && f.kind == fileWAL && f.begun && f.refs.Load() == 0 && f.lent.Load() == 0 && !f.given.Load() &&
 		f.end <= t.spares.maxSize && !t.spares.noRoom && len(t.spares.ready)+len(t.spares.renamed) < t.spares.max
 	if !keep {
 		t.mu.Unlock()

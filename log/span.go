@@ -26,10 +26,12 @@ type file struct {
 	salt  uint64
 	table *fileTable
 
+	// Changed under fileTable.mu or its read lock.
+	refs     atomic.Int32
+	lastUsed atomic.Uint64
+
 	// Guarded by fileTable.mu.
 	handle   env.File
-	refs     int
-	lastUsed uint64
 	unlinked bool
 	begun    bool // this process created the file
 	listed   bool // a WAL file may list it
@@ -51,11 +53,11 @@ type file struct {
 type fileTable struct {
 	fs        env.FS
 	dir       string
-	directory [16]byte // the data directory's id, which is part of the frames' checksums
-	mu        sync.Mutex
+	directory [16]byte     // the data directory's id, which is part of the frames' checksums
+	mu        sync.RWMutex // readers of open files share it
 	byID      map[uint32]*file
 	open      map[uint32]*file // those with a descriptor
-	tick      uint64           // counts calls of acquire, for file.lastUsed
+	tick      atomic.Uint64    // counts references, for file.lastUsed
 	spares    spares
 
 	pinned atomic.Int32 // files that unreleased Reads keep open
@@ -113,35 +115,64 @@ func (t *fileTable) add(id uint32, kind fileKind) *file {
 
 // acquire takes a reference to a file, and opens it if it is not open.
 func (t *fileTable) acquire(id uint32) (*file, error) {
+	t.mu.RLock()
+	f := t.byID[id]
+	open := f != nil && f.handle != nil
+	if open {
+		f.retain()
+	}
+	t.mu.RUnlock()
+	switch {
+	case open:
+		return f, nil
+	case f == nil:
+		return nil, unlinkedError(id)
+	}
+	return t.openAndRetain(f)
+}
+
+func unlinkedError(id uint32) error {
+	return fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, errUnlinked)
+}
+
+// openAndRetain opens the file without the lock, so that a slow disk does not hold up the readers of other files.
+func (t *fileTable) openAndRetain(f *file) (*file, error) {
+	h, err := t.fs.Open(f.path)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f := t.byID[id]
-	if f == nil {
-		return nil, fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, errUnlinked)
+	removed := t.byID[f.id] != f // and possibly recycled
+	if err == nil && (removed || f.handle != nil) {
+		_ = h.Close()
 	}
-	if f.handle == nil {
-		h, err := t.fs.Open(f.path)
-		if err != nil {
-			return nil, err
-		}
+	switch {
+	case removed:
+		return nil, unlinkedError(f.id)
+	case err != nil:
+		return nil, err
+	case f.handle == nil:
 		f.handle = h
-		t.open[id] = f
+		t.open[f.id] = f
 	}
-	f.refs++
-	t.tick++
-	f.lastUsed = t.tick
+	f.retain()
 	return f, nil
+}
+
+func (f *file) retain() {
+	f.refs.Add(1)
+	f.lastUsed.Store(f.table.tick.Add(1))
 }
 
 // release releases a reference. A file that was unlinked meanwhile is closed with its last reference, so readers can always finish.
 func (t *fileTable) release(f *file) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	f.refs--
-	if f.refs > 0 {
+	t.mu.RLock()
+	closes := f.refs.Add(-1) == 0 && (f.unlinked || len(t.open) > maxIdleFiles)
+	t.mu.RUnlock()
+	if !closes {
 		return
 	}
-	if f.unlinked {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if f.unlinked && f.refs.Load() == 0 {
 		t.close(f)
 	} else if len(t.open) > maxIdleFiles {
 		t.closeIdlest()
@@ -159,7 +190,7 @@ func (t *fileTable) close(f *file) {
 func (t *fileTable) closeIdlest() {
 	var oldest *file
 	for _, f := range t.open {
-		if f.refs == 0 && (oldest == nil || f.lastUsed < oldest.lastUsed) {
+		if f.refs.Load() == 0 && (oldest == nil || f.lastUsed.Load() < oldest.lastUsed.Load()) {
 			oldest = f
 		}
 	}
@@ -178,7 +209,7 @@ func (t *fileTable) unlink(id uint32) error {
 	}
 	t.remove(f)
 	f.unlinked = true
-	if f.refs == 0 {
+	if f.refs.Load() == 0 {
 		t.close(f)
 	}
 	t.mu.Unlock()
@@ -213,7 +244,7 @@ func (t *fileTable) closeAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, f := range t.byID {
-		if f.refs == 0 {
+		if f.refs.Load() == 0 {
 			t.close(f)
 		}
 		f.unlinked = true // closed by its last reader
