@@ -23,7 +23,7 @@ package log
 //     and no more than MaxInline bytes are queued.
 //   - The writer's goroutine (writer.run): it is woken by all other appends, and for what the others hand over: more than MaxInline
 //     bytes, and what was queued while another goroutine was writing.
-//   - The syncer: it writes what Log.LeaveForSync has left in the queue, right before its next sync.
+//   - The syncer: it writes what Log.LeaveForSync has left in the queue, right before its next sync, and the marker after a sync.
 //
 // Invariants:
 //
@@ -402,7 +402,7 @@ const (
 	maxWriteWithZeros = 256 << 10
 	// maxSyncWithZeros is the mean size of syncs above which zeros cost more CPU time than they save, however small each write is. They
 	// also double the bytes that reach the disk.
-	maxSyncWithZeros = 128 << 10
+	maxSyncWithZeros = 64 << 10
 )
 
 // zeros are written ahead of the frames, and as padding between them.
