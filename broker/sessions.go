@@ -2,11 +2,9 @@ package broker
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -94,7 +92,8 @@ type fetchSession struct {
 	sentRecords bool              // the last response had records
 	parking     parking
 
-	// Guarded by sessionCache.mu.
+	// Guarded by sessionCache.mu, or by its read lock together with mu.
+	mu       sync.Mutex
 	epoch    int32
 	size     int
 	created  time.Time
@@ -182,143 +181,4 @@ func (f *fetchSession) moveToEnd(p *sessionPartition) {
 		f.unlink(p)
 		f.link(p)
 	}
-}
-
-// Session ids and epochs with a meaning of their own.
-const (
-	noSession    int32 = 0
-	initialEpoch int32 = 0  // a full fetch that asks for a new session
-	finalEpoch   int32 = -1 // a full fetch without a session; ends the session that it names
-)
-
-// sessionCache holds the sessions of all clients. If it is full, a new session replaces the one that was unused for the longest time, if
-// that is more than sessionIdle. Otherwise it replaces a less valuable one that is at least sessionIdle old: a client's for a broker's, or
-// a smaller one for a larger one. If there is none, the client gets no session.
-type sessionCache struct {
-	max  int
-	rand env.Rand
-
-	evicted  atomic.Uint64
-	mu       sync.Mutex
-	sessions map[int32]*fetchSession
-}
-
-// sessionIdle is how long a session can't be replaced (Kafka's min.incremental.fetch.session.eviction.ms).
-const sessionIdle = 2 * time.Minute
-
-func (c *sessionCache) init(max int, rand env.Rand) {
-	c.max, c.rand = max, rand
-	c.sessions = map[int32]*fetchSession{}
-}
-
-func (c *sessionCache) size() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.sessions)
-}
-
-// drop ends a session.
-func (c *sessionCache) drop(id int32) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
-		c.remove(s)
-	}
-}
-
-func (c *sessionCache) remove(s *fetchSession) {
-	delete(c.sessions, s.id)
-	s.parking.close()
-}
-
-// beginFetch finds the session that an incremental fetch names, checks and raises its epoch, and makes f its current fetch. The previous
-// fetch of the session may still wait, if the client pipelines or has lost its connection. It is returned, too, and the caller must end it
-// before it uses the session.
-func (c *sessionCache) beginFetch(id, epoch int32, byTopicID bool, now time.Time, f *fetch) (s *fetchSession, previous *fetch, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s = c.sessions[id]
-	switch {
-	case s == nil:
-		return nil, nil, kafkaproto.ErrFetchSessionIDNotFound
-	case s.epoch != epoch:
-		return nil, nil, kafkaproto.ErrInvalidFetchSessionEpoch
-	case s.byTopicID != byTopicID:
-		return nil, nil, kafkaproto.ErrFetchSessionTopicIDError
-	}
-	previous, s.fetching = s.fetching, f
-	s.epoch = nextSessionEpoch(epoch)
-	s.used = now
-	return s, previous, nil
-}
-
-// endFetch is called when a fetch does not use its session any more. It notes the number of the session's partitions.
-func (c *sessionCache) endFetch(s *fetchSession, f *fetch) {
-	c.mu.Lock()
-	if s.fetching == f {
-		s.fetching = nil
-	}
-	s.size = len(s.partitions)
-	c.mu.Unlock()
-}
-
-// add adds a new session if there is room, and sets its id and epoch. If there is none, the id stays 0, which tells the client that it has
-// no session.
-func (c *sessionCache) add(s *fetchSession, now time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s.size = len(s.partitions)
-	if s.size == 0 || c.max <= 0 {
-		return
-	}
-	if len(c.sessions) >= c.max && !c.evict(s, now) {
-		return
-	}
-	for s.id == noSession || c.sessions[s.id] != nil {
-		s.id = int32(c.rand.Uint64() & 0x7fffffff)
-	}
-	s.epoch = nextSessionEpoch(initialEpoch)
-	s.created, s.used = now, now
-	c.sessions[s.id] = s
-}
-
-// evict removes a session to make room for s. It returns false if none may be removed.
-func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
-	var longestIdle, leastValuable *fetchSession
-	for _, x := range c.sessions {
-		if longestIdle == nil || x.used.Before(longestIdle.used) {
-			longestIdle = x
-		}
-		if now.Sub(x.created) >= sessionIdle && (leastValuable == nil || x.evictedBefore(leastValuable)) {
-			leastValuable = x
-		}
-	}
-	switch {
-	case longestIdle != nil && now.Sub(longestIdle.used) > sessionIdle:
-		c.remove(longestIdle)
-	case leastValuable != nil && leastValuable.evictedBefore(s):
-		c.remove(leastValuable)
-	default:
-		return false
-	}
-	c.evicted.Add(1)
-	return true
-}
-
-// evictedBefore says whether f is less valuable than other.
-func (f *fetchSession) evictedBefore(other *fetchSession) bool {
-	if f.follower != other.follower {
-		return other.follower
-	}
-	return f.size < other.size
-}
-
-func nextSessionEpoch(epoch int32) int32 {
-	switch {
-	case epoch < 0:
-		return finalEpoch
-	case epoch == 1<<31-1:
-		return 1
-	}
-	return epoch + 1
 }

@@ -168,3 +168,14 @@ func TestPartitionsThatGaveDataGoToTheEnd(t *testing.T) {
 	s.put(key(5))
 	same(5)
 }
+
+func TestFullSessionCacheIsScannedOncePerInterval(t *testing.T) {
+	_, add := cacheOf(1)
+	add(sessionTime, false, 5)
+	lastYoung := sessionTime.Add(sessionIdle)
+	for _, after := range []time.Duration{0, rescanInterval / 2, rescanInterval} {
+		if added := add(lastYoung.Add(after), false, 1).id != noSession; added != (after == rescanInterval) {
+			t.Errorf("%s after the scan: added %v", after, added)
+		}
+	}
+}
