@@ -126,7 +126,6 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	if session.follower && session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined) {
 		f.reportOnly = true
 		f.maxBytes = 0
-		f.wait = 0
 	}
 	f.session = session
 	session.update(req)

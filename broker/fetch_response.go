@@ -213,7 +213,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 func (f *fetch) lend(read *log.Read) {
 	for i := range read.Spans {
 		switch {
-		case !f.r.sendsFile(read.Spans[i]):
+		case !f.r.conn.sendsFile(read.Spans[i], f.r.bulk):
 		case f.session.follower:
 			f.session.loan.Lend(read)
 			return

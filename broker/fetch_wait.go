@@ -49,7 +49,7 @@ func (f *fetch) answerOrWait() {
 		f.r.conn.reserveInline() // the follower's position may move the high watermark, and so let producers be answered
 	}
 	enough := f.readAll()
-	if enough || f.wait <= 0 || f.full && f.session.first == nil {
+	if enough || f.wait <= 0 || f.reportOnly || f.full && f.session.first == nil {
 		f.finish(false)
 		return
 	}

@@ -147,3 +147,21 @@ func TestAnswersOfARebalanceAreNoLargerThanEstimated(t *testing.T) {
 		}
 	}
 }
+
+func TestProduceResponsesAreNoLargerThanEstimated(t *testing.T) {
+	for _, partitions := range []int{0, 1, 200} {
+		for _, name := range []string{"", strings.Repeat("x", 249)} {
+			topic := kafkaproto.ProduceResponseTopic{Topic: name}
+			for i := range partitions {
+				topic.Partitions = append(topic.Partitions, kafkaproto.NewProduceResponsePartition(int32(i)))
+			}
+			for version := range new(kmsg.ProduceResponse).MaxVersion() + 1 {
+				resp := &kafkaproto.ProduceResponse{Version: version, Topics: []kafkaproto.ProduceResponseTopic{topic, topic, topic}}
+				size := len(resp.AppendTo(kafkaproto.AppendResponseHeader(make([]byte, 4), 0, version, 1)))
+				if r := (&request{resp: resp}); size > r.maxSize() || size > r.batchSize() {
+					t.Errorf("v%d, %d partitions: %d bytes, estimated %d, counted %d", version, partitions, size, r.maxSize(), r.batchSize())
+				}
+			}
+		}
+	}
+}

@@ -80,9 +80,7 @@ func (r *request) maxSize() int {
 	// Only these answers are worth an estimate: they are the ones that other goroutines complete in great numbers.
 	switch p := r.resp.(type) {
 	case *kafkaproto.ProduceResponse:
-		if len(p.Topics) == 1 && len(p.Topics[0].Partitions) == 1 && p.Topics[0].Partitions[0].ErrorCode == 0 {
-			return smallProduce + len(p.Topics[0].Topic)
-		}
+		return maxProduceSize(p)
 	case *kmsg.JoinGroupResponse:
 		if len(p.Members) == 0 {
 			return smallGroupAnswer + len(textOf(p.ProtocolType)) + len(textOf(p.Protocol)) + len(p.LeaderID) + len(p.MemberID)
@@ -93,14 +91,32 @@ func (r *request) maxSize() int {
 	return math.MaxInt32
 }
 
+// maxProduceSize is maxSize for Produce. Errors come with messages and leader addresses of any length.
+func maxProduceSize(resp *kafkaproto.ProduceResponse) int {
+	const headerBytes, topicBytes, partitionBytes = 32, 32, 40
+	size := headerBytes
+	for _, t := range resp.Topics {
+		size += topicBytes + len(t.Topic) + len(t.Partitions)*partitionBytes
+		for i := range t.Partitions {
+			if t.Partitions[i].ErrorCode != 0 {
+				return math.MaxInt32
+			}
+		}
+	}
+	return size
+}
+
 // smallGroupAnswer is more than the size of an answer to JoinGroup or SyncGroup without its texts, members and assignment.
 const smallGroupAnswer = 64
 
-// batchSize is the size with which an answer counts towards a batch. An answer that is not encoded yet counts as a small one.
-func (r *request) batchSize() int { return max(r.size, smallProduce) }
-
-// smallProduce is more than the size of an answer to Produce for one partition without an error, not counting the topic's name.
-const smallProduce = 128
+// batchSize is the size with which a response counts towards a batch. One without an estimate counts as small; inline batches have none.
+func (r *request) batchSize() int {
+	const small = 128
+	if size := r.maxSize(); size < math.MaxInt32 {
+		return max(size, small)
+	}
+	return max(r.size, small)
+}
 
 // fitsBatch says whether an answer is added to a batch that has so many bytes already.
 func (r *request) fitsBatch(bytes int) bool { return bytes < writeBatchBytes }
@@ -348,7 +364,7 @@ func (w *responseWriter) addChunks(r *request) error {
 			if err = w.flush(); err == nil {
 				err = w.write(chunk.Bytes)
 			}
-		case r.sendsFile(chunk.Span):
+		case w.c.sendsFile(chunk.Span, r.bulk):
 			if w.unsent != nil && w.notCached(chunk.Span) {
 				w.prefetchRest()
 			}

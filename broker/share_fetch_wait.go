@@ -276,7 +276,7 @@ func (f *shareFetch) addError(resp *kmsg.ShareFetchResponse, out *kmsg.ShareFetc
 
 // lend is for files that the socket may read after the answer was sent, see fetch.lend.
 func (f *shareFetch) lend(g *shareGot) {
-	if slices.ContainsFunc(g.Spans, f.r.sendsFile) {
+	if slices.ContainsFunc(g.Spans, func(s env.Span) bool { return f.r.conn.sendsFile(s, f.r.bulk) }) {
 		g.Read.Lend()
 	}
 }

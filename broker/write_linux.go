@@ -21,13 +21,13 @@ const sendfileBytes = 32 << 10
 // 16 KB, the Java producer's batch size, then take 25 to 30% less CPU time with sendfile; those of 4 KB take the same.
 const bulkSendfileBytes = 12 << 10
 
-// sendsFile says whether a span of the response is sent with sendfile.
-func (r *request) sendsFile(span env.Span) bool {
+// sendsFile says whether a span of a response is sent with sendfile.
+func (c *conn) sendsFile(span env.Span, bulk bool) bool {
 	minBytes := sendfileBytes
-	if r.bulk {
+	if bulk {
 		minBytes = bulkSendfileBytes
 	}
-	if r.conn.raw == nil || r.conn.tls != nil || span.Len < minBytes {
+	if c.raw == nil || c.tls != nil || span.Len < minBytes {
 		return false
 	}
 	_, ok := span.File.Fd()

@@ -19,6 +19,6 @@ func (c *conn) socketDrained() bool { return false }
 
 func (c *conn) cork(bool) {}
 
-func (r *request) sendsFile(env.Span) bool { return false }
+func (c *conn) sendsFile(env.Span, bool) bool { return false }
 
 func (c *conn) sendfile(env.Span) error { return errors.ErrUnsupported }
