@@ -58,7 +58,29 @@ type tracked struct {
 	caughtUp    time.Time         // the last time at which its log is known to have had all records of the leader's
 	fetched     time.Time         // its last fetch, not counting repetitions while it was behind
 	leaderEnd   kafkaproto.Offset // the leader's end at that fetch
-	unflushed   time.Time         // since when it has had unflushed records without flushing any; zero if it has none
+	flush       flushTimer
+}
+
+// flushTimer measures how long a follower takes to flush what it has written.
+type flushTimer struct {
+	target kafkaproto.Offset
+	since  time.Time     // when it reported target as written; zero if everything is flushed
+	took   time.Duration // to reach the previous target
+}
+
+func (f *flushTimer) observe(now time.Time, e Ends) {
+	switch pending := !f.since.IsZero(); {
+	case pending && e.Flushed < min(f.target, e.Written):
+		return
+	case pending:
+		f.took = now.Sub(f.since)
+	case e.Flushed > f.target: // written and flushed between two fetches
+		f.took = 0
+	}
+	f.target, f.since = e.Written, time.Time{}
+	if e.Flushed < e.Written {
+		f.since = now
+	}
 }
 
 // ISR decides for the leader which replicas should leave the ISR and which may join, in one leader epoch. One proposal is in flight at a
@@ -139,12 +161,7 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 	case t.leaderEnd >= 0 && e.Written >= t.leaderEnd && t.fetched.After(t.caughtUp):
 		t.caughtUp = t.fetched
 	}
-	switch {
-	case e.Flushed >= e.Written:
-		t.unflushed = time.Time{}
-	case t.unflushed.IsZero() || e.Flushed != t.ends.Flushed:
-		t.unflushed = now
-	}
+	t.flush.observe(now, e)
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
 	// A pipelined fetch repeats the offset while the records up to t.leaderEnd are in transit. If it raised t.leaderEnd, a follower of a
 	// busy partition would never reach it.
@@ -160,16 +177,16 @@ func (t *tracked) keepsUp(v View) bool {
 	return t.ends.Written == v.LeaderEnd || !t.caughtUp.IsZero() && v.Now.Sub(t.caughtUp) <= v.Lag
 }
 
-// flushStalled returns whether a replica of a durable topic has flushed nothing for View.Lag. A follower with a hung disk still fetches
-// into its page cache, and so keeps up, but the high watermark waits for its flush.
+// flushStalled returns whether a replica of a durable topic has left records unflushed for View.Lag. A follower with a hung disk still
+// fetches into its page cache, and so keeps up, but the high watermark waits for its flush.
 func (t *tracked) flushStalled(v View) bool {
-	return v.Durable && !t.unflushed.IsZero() && v.Now.Sub(t.unflushed) > v.Lag
+	return v.Durable && !t.flush.since.IsZero() && v.Now.Sub(t.flush.since) > v.Lag
 }
 
-// eligible returns whether a replica's broker may be in an ISR, and has not registered again since its last fetch.
+// eligible returns whether a replica's broker may be in an ISR, has not registered again since its last fetch, and flushes.
 func (t *tracked) eligible(v View) bool {
 	i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.ID == t.id })
-	return i >= 0 && v.Peers[i].Active && (t.brokerEpoch == AnyBrokerEpoch || t.brokerEpoch == v.Peers[i].Epoch)
+	return i >= 0 && v.Peers[i].Active && (t.brokerEpoch == AnyBrokerEpoch || t.brokerEpoch == v.Peers[i].Epoch) && !t.flushStalled(v)
 }
 
 // hasCommitted returns whether a replica has all committed records: up to the high watermark, and up to the start of the leader epoch,
@@ -202,7 +219,7 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 			p.Leaves = append(p.Leaves, id)
 		case in:
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
-		case t.eligible(v) && t.hasCommitted(v) && !t.flushStalled(v):
+		case t.eligible(v) && t.hasCommitted(v):
 			p.Joins = append(p.Joins, id)
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
 		}
@@ -234,7 +251,8 @@ func (s *ISR) CountedToo(v View) []int32 {
 			continue
 		}
 		joins := s.pending != nil && slices.Contains(s.pending.Joins, t.id)
-		if joins || t.keepsUp(v) && t.eligible(v) && !t.flushStalled(v) {
+		slowDisk := v.Durable && t.flush.took > v.Lag // waiting for it would stall writes again after each of its syncs
+		if joins || t.keepsUp(v) && t.eligible(v) && !slowDisk {
 			out = append(out, t.id)
 		}
 	}

@@ -77,3 +77,23 @@ func TestRepeatedFetchOffsets(t *testing.T) {
 		}
 	}
 }
+
+func TestHighWatermarkDoesNotWaitForSlowDiskOutsideISR(t *testing.T) {
+	v := View{Now: time.Unix(1000, 0), Lag: 5 * time.Second, Durable: true, Peers: []Peer{{1, 1, true}, {2, 1, true}}}
+	s := NewISR(1, Decided{Assignment: Assignment{Replicas: []int32{1, 2}, ISR: []int32{1}}}, v.Now)
+	var flushed, syncing kafkaproto.Offset
+	for _, syncSeconds := range []int{8, 1} {
+		for second := range 60 {
+			v.Now = v.Now.Add(time.Second)
+			if v.LeaderEnd++; second%syncSeconds == 0 {
+				flushed, syncing = syncing, v.LeaderEnd
+			}
+			if _, err := s.Fetched(v.Now, 2, 1, Ends{Written: v.LeaderEnd, Flushed: flushed}, v.LeaderEnd); err != nil {
+				t.Fatal(err)
+			}
+			if counted := len(s.CountedToo(v)) > 0; second > 5 && counted != (syncSeconds == 1) {
+				t.Fatalf("syncs of %d s, after %d s: counted %v", syncSeconds, second, counted)
+			}
+		}
+	}
+}
