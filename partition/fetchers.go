@@ -97,6 +97,7 @@ func (s *fetchers) assign(f *following) {
 	f.p.mu.Lock()
 	if f.lane != nil {
 		f.lane.withdraw(f)
+		l.answeredAt.CompareAndSwap(0, f.lane.answeredAt.Load()) // both lanes have the same leader
 	}
 	f.lane = l
 	l.push(f)

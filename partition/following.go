@@ -82,12 +82,16 @@ func (f *following) moved(ends log.Ends) {
 	}
 }
 
-// nextFetch returns the values of the next fetch, with the log's current flushed end. The caller holds round.mu, so the log is not
-// truncated meanwhile.
+// nextFetch returns the values of the next fetch, with the log's current flushed end. The caller holds round.mu, so this lane does not
+// truncate meanwhile.
 func (f *following) nextFetch(now time.Time) (replication.Fetch, bool) {
 	flushed := f.p.log().Ends().Flushed
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
+	if f.p.follows != f {
+		return replication.Fetch{}, false // the flushed end may cover the next leader's records
+	}
+	f.reportedFlushed = min(f.reportedFlushed, flushed) // after a truncation
 	f.f.Flushed(flushed)
 	return f.f.Next(now)
 }
