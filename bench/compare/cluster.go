@@ -18,7 +18,7 @@ import (
 const threeNodes = "-x3"
 
 // startCluster starts a cluster and returns its first node, which owns the others.
-func (s settings) startCluster(ctx context.Context, subject subject) (*running, error) {
+func (subject subject) startCluster(ctx context.Context, s settings) (*running, error) {
 	places, err := clusterPlaces(s.dir, 3)
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func (s settings) startCluster(ctx context.Context, subject subject) (*running, 
 	errs := make([]error, len(places))
 	var starting sync.WaitGroup
 	for i, p := range places {
-		starting.Go(func() { nodes[i], errs[i] = s.startAt(ctx, subject, p) }) // each waits for the quorum
+		starting.Go(func() { nodes[i], errs[i] = subject.startAt(ctx, s, p) }) // each waits for the quorum
 	}
 	starting.Wait()
 	err = errors.Join(errs...)

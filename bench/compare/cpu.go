@@ -49,10 +49,10 @@ func cpuOf(ctx context.Context, pids []int, period time.Duration, work func() er
 	return after - before, err
 }
 
-// idlePeriod is cpuOf's period for the current round. In a full run it is a second, the interval of StreamBus's background jobs.
-func (u *suite) idlePeriod() time.Duration {
-	if u.warms {
+// idlePeriod is cpuOf's period for a round. In a full run it is a second, the interval of StreamBus's background jobs.
+func (p plan) idlePeriod(warmUp bool) time.Duration {
+	if warmUp {
 		return 0
 	}
-	return min(u.plan.quiet, time.Second)
+	return min(p.quiet, time.Second)
 }

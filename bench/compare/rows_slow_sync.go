@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/bench"
@@ -21,12 +22,15 @@ const (
 	mbPerSync = "MB a sync"
 )
 
-func slowSyncCommand(s settings, p place) *exec.Cmd {
+// withSyncDelay runs a broker's command under strace.
+func withSyncDelay(command func(settings, place) *exec.Cmd) func(settings, place) *exec.Cmd {
 	args := []string{
 		"--daemonize", "--follow-forks", "--seccomp-bpf", "--output=" + os.DevNull, "--trace=fdatasync",
 		fmt.Sprint("--inject=fdatasync:delay_exit=", syncDelay.Microseconds()),
 	}
-	return exec.Command("strace", append(args, streambusCommand()(s, p).Args...)...)
+	return func(s settings, p place) *exec.Cmd {
+		return exec.Command("strace", slices.Concat(args, command(s, p).Args)...)
+	}
 }
 
 func slowSyncRows() []row {

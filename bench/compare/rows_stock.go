@@ -21,15 +21,20 @@ const (
 
 	// noJoinDelay keeps ConsumerPerformance from waiting three seconds for further members.
 	noJoinDelay = "group.initial.rebalance.delay.ms=0"
+	// smallWALFiles makes a round pay for sorting its batches, which begins only when a WAL file is full.
+	smallWALFiles = "log.wal.file.bytes=8388608"
 )
 
 type stockCodec struct {
 	name      string
 	slowdown  int64   // of the client; divides the records of a round
 	cpuTarget float64 // relative to Kafka, at the defaults
+	sorted    bool    // its batches are small enough for StreamBus to sort them
 }
 
-var stockCodecs = []stockCodec{{"none", 1, 0.5}, {"lz4", 1, 0.5}, {"snappy", 1, 0.5}, {"zstd", 2, 0.65}, {"gzip", 4, 0.65}}
+var stockCodecs = []stockCodec{
+	{"none", 1, 0.5, false}, {"lz4", 1, 0.5, false}, {"snappy", 1, 0.5, false}, {"zstd", 2, 0.65, true}, {"gzip", 4, 0.65, true},
+}
 
 // durability selects which brokers sync before they acknowledge.
 type durability struct {
@@ -94,10 +99,13 @@ func stockRow(cluster string, d durability, name, title string, load stockLoadFu
 }
 
 func throughputRow(cluster string, d durability, codec stockCodec) row {
+	if codec.sorted {
+		d.streambus += "-sorted"
+	}
 	r := stockRow(cluster, d, codec.name, "compression "+codec.name, func(ctx context.Context, u *suite, c stockClient, t bench.Target) (values, error) {
 		records := max(u.plan.size/10/clickstream.MeanBytes/codec.slowdown, 1)
 		var v, consumed values
-		producing, err := cpuOf(ctx, t.PIDs, u.idlePeriod(), func() (err error) {
+		producing, err := cpuOf(ctx, t.PIDs, u.plan.idlePeriod(u.warms), func() (err error) {
 			v, err = c.produce(ctx, t, codec.name, records, unthrottled)
 			return err
 		})
@@ -151,7 +159,7 @@ func replayRow(codec string) row {
 				Values: clickstream.Events(replayRecords), BatchRecords: replayRecords, Compression: codec, Connections: stockPartitions, Acks: -1,
 			})
 			return valuesOf(u.onTopic(ctx, side, stockPartitions, func(ctx context.Context, t bench.Target) (r *bench.Result, err error) {
-				cpu, err := cpuOf(ctx, t.PIDs, u.idlePeriod(), func() (err error) {
+				cpu, err := cpuOf(ctx, t.PIDs, u.plan.idlePeriod(u.warms), func() (err error) {
 					r, err = load(ctx, t)
 					return err
 				})

@@ -80,12 +80,16 @@ var measures = map[string]subject{
 		title: "Apache Kafka " + kafkaVersion, command: kafkaCommand,
 		prepare: formatKafka(promptDeletion),
 	},
-	"kafka-stock":           {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + noJoinDelay)},
-	"streambus-stock":       {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
+	"kafka-stock":            {title: "Apache Kafka " + kafkaVersion, command: kafkaCommand, prepare: formatKafka(promptDeletion + noJoinDelay)},
+	"streambus-stock":        {title: "StreamBus", command: streambusCommand("--set", noJoinDelay)},
+	"streambus-stock-sorted": {title: "StreamBus", command: streambusCommand("--set", noJoinDelay, "--set", smallWALFiles)},
+	"streambus-stock-never-sorted": {
+		title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", smallWALFiles, "--set", "log.flush.policy=never"),
+	},
 	"streambus-stock-never": {title: "StreamBus, not synced", command: streambusCommand("--set", noJoinDelay, "--set", "log.flush.policy=never")},
 	"ceiling-decompress":    {title: "ceiling that only decompresses", command: ceilingCommand("--decompress-only")},
 
-	withSlowSyncs:  {title: "StreamBus with slow syncs", command: slowSyncCommand},
+	withSlowSyncs:  {title: "StreamBus with slow syncs", command: withSyncDelay(streambusCommand())},
 	withACLs:       {title: "StreamBus with ACLs", command: authorizingCommand, started: addACLs},
 	withBudget:     {title: "StreamBus with a memory budget", command: streambusCommand("--set", "log.flush.policy=never", "--set", fmt.Sprint("node.memory.bytes=", budgetBytes))},
 	withSomeTraces: {title: "StreamBus with some traces", command: tracingCommand("0.01")},
@@ -195,7 +199,7 @@ func (s settings) start(ctx context.Context, name string) (*running, error) {
 		return nil, fmt.Errorf("unknown subject %q", name)
 	}
 	if isCluster {
-		return s.startCluster(ctx, subject)
+		return subject.startCluster(ctx, s)
 	}
 	r, err := s.startNew(ctx, subject)
 	if err == nil && isSecure(name) {
@@ -210,11 +214,11 @@ func (s settings) startNew(ctx context.Context, subject subject) (*running, erro
 	if err != nil {
 		return nil, err
 	}
-	return s.startAt(ctx, subject, p)
+	return subject.startAt(ctx, s, p)
 }
 
 // startAt starts a subject in an empty place. After an error the place is gone.
-func (s settings) startAt(ctx context.Context, subject subject, p place) (*running, error) {
+func (subject subject) startAt(ctx context.Context, s settings, p place) (*running, error) {
 	if subject.prepare != nil {
 		if err := subject.prepare(ctx, s, p); err != nil {
 			return nil, errors.Join(err, os.RemoveAll(p.dir))

@@ -59,7 +59,7 @@ type row struct {
 	warmUps int // rounds of each side that don't count
 	most    int // pairs at most; 0: as many as asked for
 	figures []figure
-	// sharesWarmUp: all rows of its Kafka run much the same code, so that one warm-up, three times as long, serves them all.
+	// sharesWarmUp: the rows of its Kafka run much the same code. They share a warm-up of three times the length, and each adds a third.
 	sharesWarmUp bool
 }
 
@@ -249,7 +249,7 @@ func (u *suite) warmKafka(ctx context.Context, r row) error {
 	u.warms = true
 	from, needed := u.loaded[side], u.plan.kafkaWarmUp
 	if r.sharesWarmUp {
-		from, needed = 0, 3*needed
+		needed = max(3*needed-from, needed/3)
 	}
 	for u.loaded[side]-from < needed {
 		if _, err := u.round(ctx, r, theirs); err != nil {

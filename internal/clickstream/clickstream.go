@@ -1,4 +1,5 @@
-// Package clickstream generates the JSON events that benchmarks use as realistic, compressible record values.
+// Package clickstream generates the JSON events that benchmarks use as realistic, compressible record values. [Events] is
+// deterministic, so every run and every broker gets the same data. Only benchmarks and codec tests use it; the broker never does.
 package clickstream
 
 import (
