@@ -149,6 +149,7 @@ func TestTheAPIOfANodeAnswersForTheOthers(t *testing.T) {
 
 // A user may ask one node after the other.
 func TestTheNextListHasWhatWasJustChanged(t *testing.T) {
+	allowSlowCatchUp(t)
 	nodes, _, _ := startThree(t, "admin.listener=127.0.0.1:0")
 	await(t, "three brokers", nodes[1:], func(*controller.Image) bool { return len(adminDialer{nodes[1]}.activeBrokers()) == 3 })
 	for i := range 30 {

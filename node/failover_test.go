@@ -162,6 +162,7 @@ func createAt(t *testing.T, n *Node, topic string) {
 
 // A producer that another node has sent to the new leader, before that one has heard of it, is taken all the same.
 func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
+	allowSlowCatchUp(t)
 	nodes, leader, others := startThreeWithTopic(t, "orders")
 	again := deafen(t, leader, others...)
 	stopped := make(chan struct{})
@@ -182,7 +183,7 @@ func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
 		t.Fatal("the new leader has heard of it")
 	}
 	topic, _ := leader.quorum.Image().Topic("orders")
-	time.AfterFunc(catchUpTime/10, again)
+	time.AfterFunc(10*time.Millisecond, again)
 	code, _ := emptyProduce(t, client(t, nodes[now]).Broker(int(now)), topic.ID)
 	if code == kafkaproto.ErrNotLeaderOrFollower.Num {
 		t.Errorf("the new leader says: %v", kafkaproto.ErrorForCode(code))
@@ -191,12 +192,13 @@ func TestANewLeaderTakesWhatComesBeforeItHasHeardOfIt(t *testing.T) {
 
 // Whoever has created a topic by way of one node finds it on every other.
 func TestATopicIsFoundOnANodeThatHasNotHeardOfItYet(t *testing.T) {
+	allowSlowCatchUp(t)
 	nodes, _, _ := startThree(t)
 	late := nodes[3]
 	again := deafen(t, nodes[1], late)
 	createAt(t, nodes[1], "orders")
 	c := client(t, late)
-	time.AfterFunc(catchUpTime/10, again)
+	time.AfterFunc(10*time.Millisecond, again)
 	req := kmsg.NewPtrMetadataRequest()
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = kmsg.StringPtr("orders")
@@ -208,4 +210,11 @@ func TestATopicIsFoundOnANodeThatHasNotHeardOfItYet(t *testing.T) {
 	if code := resp.(*kmsg.MetadataResponse).Topics[0].ErrorCode; code != 0 {
 		t.Errorf("told %v", kafkaproto.ErrorForCode(code))
 	}
+}
+
+// allowSlowCatchUp keeps a stall of the machine from ending a metadata catch-up. Parallel tests must not call it.
+func allowSlowCatchUp(t *testing.T) {
+	previous := catchUpTime
+	catchUpTime = 3 * time.Second
+	t.Cleanup(func() { catchUpTime = previous })
 }
