@@ -19,8 +19,8 @@ var scramMechanisms = map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.Scram
 
 // Limits of the iterations that brokers accept. The lower one is Kafka's default.
 const (
-	leastIterations = 4096
-	maxIterations   = 16384
+	minIterations = 4096
+	maxIterations = 16384
 )
 
 // Credential says that a user has a password for a mechanism. Nobody can read the password.
@@ -116,7 +116,7 @@ func AddUser(ctx context.Context, t Target, o PasswordOptions) (CredentialList, 
 			if slices.ContainsFunc(existing, func(c Credential) bool { return c.Mechanism == m }) {
 				return nil, fmt.Errorf("add user %s: a credential for %s already exists", o.User, m)
 			}
-			wanted = append(wanted, Credential{User: o.User, Mechanism: m, Iterations: leastIterations, Change: "added"})
+			wanted = append(wanted, Credential{User: o.User, Mechanism: m, Iterations: minIterations, Change: "added"})
 		}
 		return wanted, nil
 	})
@@ -151,7 +151,7 @@ func SetPassword(ctx context.Context, t Target, o PasswordOptions) (CredentialLi
 	return setPasswords(ctx, t, o, func(CredentialList) (CredentialList, error) {
 		var wanted CredentialList
 		for _, m := range o.Mechanisms {
-			wanted = append(wanted, Credential{User: o.User, Mechanism: m, Iterations: leastIterations, Change: "changed"})
+			wanted = append(wanted, Credential{User: o.User, Mechanism: m, Iterations: minIterations, Change: "changed"})
 		}
 		return wanted, nil
 	})
@@ -204,8 +204,8 @@ func (o *PasswordOptions) check() error {
 	if o.User == "" {
 		return usagef("the user name is empty")
 	}
-	if o.Iterations != 0 && (o.Iterations < leastIterations || o.Iterations > maxIterations) {
-		return usagef("%d iterations: must be between %d and %d", o.Iterations, leastIterations, maxIterations)
+	if o.Iterations != 0 && (o.Iterations < minIterations || o.Iterations > maxIterations) {
+		return usagef("%d iterations: must be between %d and %d", o.Iterations, minIterations, maxIterations)
 	}
 	var err error
 	o.Mechanisms, err = knownNames("mechanism", distinct(o.Mechanisms), SCRAMMechanisms)

@@ -306,7 +306,7 @@ func (r *round) failed(err error) {
 	r.m.retrying("replica_fetch", err, "leader", r.id.node)
 	r.endSession()
 	most := r.m.replica.backoff
-	pause := min(leastBackoff<<min(r.failures, 10), most)
+	pause := min(minBackoff<<min(r.failures, 10), most)
 	r.failures++
 	r.retryAt = r.m.now().Add(pause)
 }

@@ -130,13 +130,13 @@ func (f *following) start() bool {
 		return false
 	}
 	most := p.manager.replica.backoff
-	f.f = replication.Follow(f.metadataLeader.id, f.metadataLeader.epoch, local, p.remembered, replication.Backoff{Min: min(leastBackoff, most), Max: most})
+	f.f = replication.Follow(f.metadataLeader.id, f.metadataLeader.epoch, local, p.remembered, replication.Backoff{Min: min(minBackoff, most), Max: most})
 	f.started = true
 	return true
 }
 
-// leastBackoff is the first pause after an error of a partition. It is short, because a new leader often does not know yet that it leads.
-const leastBackoff = 20 * time.Millisecond
+// minBackoff is the first pause after an error of a partition. It is short, because a new leader often does not know yet that it leads.
+const minBackoff = 20 * time.Millisecond
 
 // localLog describes the log for replication.Follower. No one else changes the log meanwhile.
 func (p *Partition) localLog() replication.LocalLog {

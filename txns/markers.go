@@ -11,10 +11,10 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// What failed is sent again after leastBackoff, and after twice as long each time, up to maxBackoff.
+// What failed is sent again after minBackoff, and after twice as long each time, up to maxBackoff.
 const (
-	leastBackoff = 20 * time.Millisecond
-	maxBackoff   = time.Second
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
 )
 
 // sendMarkers has every partition of a decided transaction told. Without partitions it is complete.

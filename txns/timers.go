@@ -74,7 +74,7 @@ func (m *Machine) armRepeat(t *transaction) {
 		return
 	}
 	t.repeating = true
-	m.timer(repeatKind+t.id, m.now.Add(min(leastBackoff<<min(t.repeats, 10), maxBackoff)))
+	m.timer(repeatKind+t.id, m.now.Add(min(minBackoff<<min(t.repeats, 10), maxBackoff)))
 	t.repeats++
 }
 

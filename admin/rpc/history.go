@@ -33,7 +33,7 @@ var historyMetrics = []historyMetric{
 }
 
 const (
-	leastStep   = 5 * time.Second
+	minStep     = 5 * time.Second
 	fineHistory = time.Hour // for which there are steps of less than a minute
 	allHistory  = 24 * time.Hour
 	// maxValues limits an answer to some 4 MB.
@@ -136,13 +136,13 @@ func windowOf(req *v1.ReadHistoryRequest, now time.Time) (w window, err error) {
 	if req.StepSeconds < 0 || time.Duration(req.StepSeconds)*time.Second > allHistory {
 		return w, invalid("stepSeconds %d is not between 5 and 86400", req.StepSeconds)
 	}
-	w.step = max(time.Duration(req.StepSeconds)*time.Second, leastStep)
-	unit := leastStep
+	w.step = max(time.Duration(req.StepSeconds)*time.Second, minStep)
+	unit := minStep
 	if now.Sub(from) > fineHistory+time.Second || w.step > time.Minute {
 		unit = time.Minute
 	}
 	w.step = (w.step + unit - 1) / unit * unit
-	if over := now.Truncate(leastStep); to.After(over) {
+	if over := now.Truncate(minStep); to.After(over) {
 		to = over
 	}
 	if oldest := now.Add(-allHistory); from.Before(oldest) {
@@ -232,7 +232,7 @@ func (t telemetryService) ownHistory(req *v1.ReadHistoryRequest) (*v1.ReadHistor
 	from, err1 := strconv.ParseInt(req.From, 10, 64)
 	to, err2 := strconv.ParseInt(req.To, 10, 64)
 	step := time.Duration(req.StepSeconds) * time.Second
-	if err1 != nil || err2 != nil || step < leastStep || to < from || time.Duration(to-from)*time.Millisecond/step > maxValues {
+	if err1 != nil || err2 != nil || step < minStep || to < from || time.Duration(to-from)*time.Millisecond/step > maxValues {
 		return nil, invalid("invalid inter-node request")
 	}
 	points := int(time.Duration(to-from) * time.Millisecond / step)
