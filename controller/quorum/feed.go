@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
 )
@@ -18,7 +19,7 @@ type feed struct {
 	ready       bool
 	closed      bool
 	pending     []change
-	current     *controller.Image // the newest that watchers have seen
+	current     atomic.Pointer[controller.Image] // the newest that watchers have seen; every request reads it, without mu
 	watchers    []watcher
 	newWatchers []watcher
 	delivered   chan struct{} // closed and replaced whenever current changes
@@ -33,7 +34,8 @@ type change struct {
 }
 
 func newFeed() *feed {
-	f := &feed{current: controller.NewImage(), delivered: make(chan struct{}), done: make(chan struct{})}
+	f := &feed{delivered: make(chan struct{}), done: make(chan struct{})}
+	f.current.Store(controller.NewImage())
 	f.wake.L = &f.mu
 	go f.run()
 	return f
@@ -75,7 +77,8 @@ func (f *feed) open() {
 	defer f.mu.Unlock()
 	f.ready = true
 	if n := len(f.pending); n > 0 {
-		f.current, f.pending = f.pending[n-1].image, nil
+		f.current.Store(f.pending[n-1].image)
+		f.pending = nil
 		f.wakeWaiters()
 	}
 	f.wake.Signal()
@@ -107,7 +110,7 @@ func (f *feed) run() {
 // step delivers one change, or the current image to new watchers. It is called, and returns, with the lock held.
 func (f *feed) step() {
 	if f.ready && len(f.newWatchers) > 0 {
-		joining, img := f.newWatchers, f.current
+		joining, img := f.newWatchers, f.image()
 		f.newWatchers = nil
 		f.watchers = append(f.watchers, joining...)
 		f.call(joining, img, controller.Changes{All: true})
@@ -119,7 +122,7 @@ func (f *feed) step() {
 	if f.ready {
 		f.call(f.watchers, next.image, next.changes)
 	}
-	f.current = next.image
+	f.current.Store(next.image)
 	f.wakeWaiters()
 }
 
@@ -136,17 +139,13 @@ func (f *feed) call(watchers []watcher, img *controller.Image, c controller.Chan
 	}
 }
 
-func (f *feed) image() *controller.Image {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.current
-}
+func (f *feed) image() *controller.Image { return f.current.Load() }
 
 // wait returns when all watchers have seen the batch with the given index.
 func (f *feed) wait(ctx context.Context, index uint64) error {
 	for {
 		f.mu.Lock()
-		seen, moved := f.current.LastIndex() >= index && len(f.newWatchers) == 0, f.delivered
+		seen, moved := f.image().LastIndex() >= index && len(f.newWatchers) == 0, f.delivered
 		closed := f.closed
 		f.mu.Unlock()
 		if seen {
