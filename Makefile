@@ -190,7 +190,7 @@ bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and wri
 
 .PHONY: bench-headline
 bench-headline: ## Measure the README's performance figures and rewrite them and their chart (needs an idle machine)
-	@$(MAKE) --no-print-directory bench PAIRS=3 SIZE=1500000000 ARGS='-headline=. -duration=2s -kafka-warm-up=15s $(ARGS)'
+	@$(MAKE) --no-print-directory bench PAIRS=3 ARGS='-headline=. -duration=2s $(ARGS)'
 
 .PHONY: bench-growth
 bench-growth: build ## Print time, CPU and memory at 1, 10 and 100 times the partitions, connections, groups and so on (ROWS=regexp)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/streambus/streambus/bench"
@@ -76,35 +77,35 @@ func (s settings) load(ctx context.Context, r *round, t bench.Target) (err error
 	if r.large, err = bench.Produce(ctx, large); err != nil {
 		return fmt.Errorf("produce 1000 x 100 B: %w", err)
 	}
-	s.tell("1000 x 100 B", r.large)
+	logResult(s.log, "1000 x 100 B", r.large)
 	consume := bench.ConsumeOptions{Target: t, Connections: largeConnections, Duration: s.duration}
 	consume.Topic = "large"
 	if r.consume, err = bench.Consume(ctx, consume); err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
-	s.tell("consume", r.consume)
+	logResult(s.log, "consume", r.consume)
 	small := large
 	small.Topic, small.BatchRecords, small.Connections = "small", 10, smallConnections
 	if r.small, err = bench.Produce(ctx, small); err != nil {
 		return fmt.Errorf("produce 10 x 100 B: %w", err)
 	}
-	s.tell("10 x 100 B", r.small)
+	logResult(s.log, "10 x 100 B", r.small)
 	e2e := bench.EndToEndOptions{Target: t, Rate: e2eRate, RecordSize: 100, Acks: -1, Duration: s.duration, WarmUp: s.warmUp}
 	e2e.Topic = "e2e"
 	if r.e2e, err = bench.EndToEnd(ctx, e2e); err != nil {
 		return fmt.Errorf("end to end: %w", err)
 	}
-	s.tell("end to end", r.e2e)
+	logResult(s.log, "end to end", r.e2e)
 	return ctx.Err()
 }
 
-func (s settings) tell(what string, r *bench.Result) {
-	fmt.Fprintf(s.log, "  %-13s %12.0f records/s", what, r.RecordsSec)
+func logResult(w io.Writer, what string, r *bench.Result) {
+	fmt.Fprintf(w, "  %-13s %12.0f records/s", what, r.RecordsSec)
 	if r.Latency != nil {
-		fmt.Fprintf(s.log, "  p50 %.2f ms  p99 %.2f ms", float64(r.Latency.P50)/1000, float64(r.Latency.P99)/1000)
+		fmt.Fprintf(w, "  p50 %.2f ms  p99 %.2f ms", float64(r.Latency.P50)/1000, float64(r.Latency.P99)/1000)
 	}
 	if r.Broker != nil {
-		fmt.Fprintf(s.log, "  %.3f us CPU a record", r.Broker.MicrosPerRecord)
+		fmt.Fprintf(w, "  %.3f us CPU a record", r.Broker.MicrosPerRecord)
 	}
-	fmt.Fprintln(s.log)
+	fmt.Fprintln(w)
 }

@@ -33,7 +33,7 @@ type plan struct {
 }
 
 var fullPlan = plan{
-	pairs: 5, size: 2_000_000_000, kafka: true, kafkaWarmUp: 20 * time.Second, rowTimeout: 15 * time.Minute,
+	pairs: 5, size: 2_000_000_000, kafka: true, kafkaWarmUp: 30 * time.Second, rowTimeout: 15 * time.Minute,
 	many: 10_000, members: 1000, spread: 1000, rest: 30 * time.Second, idle: settle, quiet: 5 * time.Second, warmUp: 2 * time.Second,
 }
 

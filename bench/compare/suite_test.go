@@ -227,7 +227,7 @@ func TestRowsHaveSidesAndNames(t *testing.T) {
 		seen[r.name] = true
 		others := []string{"", engineSide, syncLoop, fewPartitions, kafkaPort, undisturbed, fromTheDisk, tieringOff, withStore, withBucket, withLogins}
 		for _, side := range r.sides {
-			if _, ok := subjectOf(side); !ok && !slices.Contains(others, side) {
+			if _, ok := subjectOf(strings.TrimSuffix(side, threeNodes)); !ok && !slices.Contains(others, side) {
 				t.Errorf("%s: no subject %s", r.name, side)
 			}
 		}
