@@ -102,7 +102,7 @@ func machine(dir string) string {
 	if v := output("uname", "-sr"); v != "" {
 		parts = append(parts, v)
 	}
-	if v := output("stat", "-f", "-c", "%T", dir); v != "" {
+	if v := output("findmnt", "--noheadings", "--output=FSTYPE", "--target", dir); v != "" {
 		parts = append(parts, "data on "+v)
 	}
 	parts = append(parts, runtime.Version())
