@@ -151,12 +151,14 @@ func writesAndReads(t *testing.T, sys system, name string) {
 
 // composeFiles are those of docker/, and two with the settings of Apache Kafka's examples.
 var composeFiles = []struct {
-	file      string
+	file      string // or several, separated by spaces
 	addresses string
 	topics    []string // that are created at the start
 }{
 	{"../docker/compose.yml", "localhost:9092", nil},
 	{"../docker/compose.cluster.yml", "localhost:9092,localhost:9102,localhost:9112", nil},
+	{"../docker/compose.yml ../docker/compose.registry.yml", "localhost:9092", nil},
+	{"../docker/compose.cluster.yml ../docker/compose.cluster.registry.yml", "localhost:9092,localhost:9102,localhost:9112", nil},
 	{"testdata/compose/single.yml", "localhost:9092", nil},
 	{"testdata/compose/cluster.yml", "localhost:29092,localhost:39092,localhost:49092", nil},
 	{"testdata/compose/bitnami.yml", "localhost:9092", []string{"orders", "others"}},
@@ -165,8 +167,12 @@ var composeFiles = []struct {
 func composeFilesStartTheImage(t *testing.T, e *engine) {
 	for _, c := range composeFiles {
 		t.Run(strings.TrimSuffix(filepath.Base(c.file), ".yml"), func(t *testing.T) {
+			var files []string
+			for file := range strings.FieldsSeq(c.file) {
+				files = append(files, "--file", file)
+			}
 			compose := func(args ...string) {
-				if out, err := exec.Command("docker-compose", append([]string{"--file", c.file}, args...)...).CombinedOutput(); err != nil {
+				if out, err := exec.Command("docker-compose", slices.Concat(files, args)...).CombinedOutput(); err != nil {
 					t.Errorf("docker-compose %s: %v\n%s", args, err, out)
 				}
 			}
@@ -174,7 +180,7 @@ func composeFilesStartTheImage(t *testing.T, e *engine) {
 			compose("up", "--detach")
 			defer func() {
 				if t.Failed() {
-					out, _ := exec.Command("docker-compose", "--file", c.file, "logs").CombinedOutput()
+					out, _ := exec.Command("docker-compose", append(files, "logs")...).CombinedOutput()
 					t.Logf("%s", lastBytes(out, 20_000))
 				}
 				began := time.Now()
@@ -193,6 +199,9 @@ func composeFilesStartTheImage(t *testing.T, e *engine) {
 					return !slices.ContainsFunc(m.Topics, func(there kmsg.MetadataResponseTopic) bool { return *there.Topic == name })
 				})
 			})
+			if strings.HasSuffix(c.file, ".registry.yml") {
+				eventually(t, clusterWithin, "the schema registry accepts a schema", func() bool { return registersSchema(t, "http://localhost:8081") })
+			}
 			createTopic(t, sys, "hello", 1)
 			client := openClient(t, sys, kgo.DefaultProduceTopic("hello"))
 			if err := client.ProduceSync(t.Context(), &kgo.Record{Value: []byte("world")}).FirstErr(); err != nil {

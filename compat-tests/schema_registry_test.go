@@ -74,3 +74,11 @@ func testFranzRegistryClient(t *testing.T, url string) {
 		t.Errorf("SchemaByID after the delete: %v", err)
 	}
 }
+
+func registersSchema(t *testing.T, url string) bool {
+	client, err := sr.NewClient(sr.URLs(url))
+	if err == nil {
+		_, err = client.CreateSchema(t.Context(), "hello-value", sr.Schema{Schema: `"string"`})
+	}
+	return err == nil
+}

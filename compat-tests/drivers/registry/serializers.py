@@ -35,7 +35,8 @@ def round_trip(topic, value, serializer, deserializer):
     assert len(client().get_latest_version(topic + "-value").schema.references) == 1, topic
 
 
-order = {"customer": {"name": "Zoë"}}
+# The deserializers reject values shorter than 6 bytes, even if the schema id is in a header.
+order = {"customer": {"name": "Zoë Müller"}}
 
 avro = with_reference(
     "AVRO",
