@@ -214,6 +214,21 @@ func TestProtobufIndexesMayCountMapEntries(t *testing.T) {
 	}
 }
 
+func TestAvroFloatsAreNonFiniteOnlyOnRequest(t *testing.T) {
+	s := mustParse(t, Avro, `["float",{"type":"array","items":"float"},
+		{"type":"record","name":"n.R","fields":[{"name":"a","type":"float"},{"name":"b","type":["null","double"]}]}]`)
+	for _, form := range []string{`%s`, `{"float":%s}`, `[1,%s]`, `{"a":%s,"b":null}`, `{"n.R":{"a":%s,"b":1e300}}`} {
+		for value, valid := range map[string]bool{`1.5`: true, `null`: false, `1e300`: false} {
+			if _, err := s.Encode(fmt.Appendf(nil, form, value), ""); (err == nil) != valid {
+				t.Errorf("%s in %s: %v", value, form, err)
+			}
+		}
+	}
+	if _, err := s.Encode([]byte(`["NaN","-Infinity"]`), ""); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAvroLogicalTypesConstrainOnlyEncoding(t *testing.T) {
 	s := mustParse(t, Avro, `["null",{"type":"long","logicalType":"time-micros"},{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}]`)
 	for wire, want := range map[string]string{

@@ -100,6 +100,9 @@ func (s *Schema) Encode(text []byte) ([]byte, error) {
 	if err := codec.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
 		return nil, err
 	}
+	if err := checkFinite(tree, value); err != nil {
+		return nil, err
+	}
 	data, err := codec.Encode(value)
 	if err != nil { // the library's error for a tagged union omits the cause
 		var bare any
