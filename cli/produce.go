@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -251,6 +252,8 @@ func (p *production) done(number int64, r *kgo.Record, err error) {
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = p.retried.timeoutError(r.Topic, p.o.Timeout)
+	} else if errors.Is(err, kerr.InvalidRecord) {
+		err = errInvalidRecord
 	}
 	if err != nil {
 		p.fail(r, err)
@@ -267,6 +270,10 @@ func (p *production) done(number int64, r *kgo.Record, err error) {
 		p.o.PerRecord(e)
 	}
 }
+
+// errInvalidRecord names the usual causes, because kgo drops the broker's message.
+var errInvalidRecord = &brokerError{kerr.InvalidRecord,
+	"the broker rejected the batch: a compacted topic needs keys, and a topic with schema validation needs a schema id of its subject"}
 
 // maxErrorKinds limits the errors in the summary, however many records fail.
 const maxErrorKinds = 10
