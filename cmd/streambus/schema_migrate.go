@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +17,8 @@ func newSchemaCopy() (*cobra.Command, registryAction) {
 		Use:   "copy --from URL",
 		Short: "Copy another registry's schemas, keeping their ids",
 		Long: `Copies every subject with its versions, ids, soft deletes, config and mode, and the global config, to --registry.
-It writes nothing if an id or version conflicts. The destination is in IMPORT mode during the copy and rejects other new
-schemas. Run the command again to resume, or to copy newer versions.`,
+It writes nothing if an id or version conflicts. The destination is in IMPORT mode during the copy, and after a failed one, and
+rejects other new schemas. Run the command again to resume, or to copy newer versions.`,
 		Example: `  streambus schema copy --from http://old-registry:8081 --dry-run
   streambus schema copy --from https://old-registry --from-user alice --from-password-file secret`,
 		Args: takes(0, 0),
@@ -29,8 +31,15 @@ schemas. Run the command again to resume, or to copy newer versions.`,
 			return nil, err
 		}
 		defer source.HTTP.CloseIdleConnections()
+		if comparableURL(source) == comparableURL(to) {
+			return nil, usage(c, errors.New("--from is also the destination: name the new registry with --registry"))
+		}
 		return schemacli.Copy(ctx, source, to, *dryRun)
 	}
+}
+
+func comparableURL(registry *client.Client) string {
+	return strings.Replace(strings.TrimSuffix(registry.URLs[0], "/"), "//localhost:", "//127.0.0.1:", 1)
 }
 
 func newSchemaAdopt() (*cobra.Command, registryAction) {

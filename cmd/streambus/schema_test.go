@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -109,6 +111,8 @@ func TestSchemaEncodingInProduceAndConsume(t *testing.T) {
 	c.ok(`produce avro --key {"city":"Graz"} --key-subject avro-address`, "plain", "")
 	c.ok("consume avro -e --offset 2 --decode key --format %k=%s", "", `{"city":"Graz"}=plain`)
 	c.expect("consume avro -e --decode value", "", exitFailed, value+" streambus: decode the value of avro, partition 0, offset 2: no schema id")
+	must(t, "", "topic", "create", "checked", "--config=confluent.value.schema.validation=true", c.bootstrap)
+	c.expect("produce checked --value-subject avro-value", value, exitFailed, "schema id")
 	c.expect("produce avro --value-subject missing", value, exitFailed, "40401")
 }
 
@@ -119,6 +123,9 @@ func TestSchemaCopyKeepsIDs(t *testing.T) {
 		from.ok("schema register --type avro --reference Address=z:1 "+prefix+"a -", avroOrder, "a 1 2")
 	}
 	from.ok("schema register --type protobuf p -", `message M{}`, "p 1 3")
+	from.ok("schema register --type avro :.team:gone -", `"int"`, "gone 1 3")
+	from.ok("schema delete :.team:gone", "", "")
+	from.ok("schema delete :.team:gone --permanent --yes", "", "")
 	for _, command := range []string{"delete a", "delete z", "config p --compatibility FULL", "mode p --set READONLY"} {
 		from.ok("schema "+command, "", "")
 	}
@@ -126,17 +133,53 @@ func TestSchemaCopyKeepsIDs(t *testing.T) {
 	to.ok(command+" --dry-run", "", "5 0 2 2 READWRITE true")
 	to.ok(command, "", "5 0 2 2 READWRITE false")
 	to.ok(command, "", "0 5 0 0 READWRITE false")
-	for _, query := range []string{"list", "list --deleted a", "list --deleted z", "list :.team:a", "list p", "config p", "mode p"} {
+	for _, query := range []string{"list", "list --deleted", "list --deleted a", "list --deleted z", "list :.team:a", "list p", "config p", "mode p"} {
 		if got, want := to.ok("schema "+query+" -o json", "", ""), from.ok("schema "+query+" -o json", "", ""); got != want {
 			t.Errorf("%s: got %s, want %s", query, got, want)
 		}
 	}
 
+	to.ok("schema register --type avro :.team:new -", `"long"`, "new 1 4")
 	to.ok("schema register --type avro own -", `"int"`, "own 1 4")
 	from.ok("schema register --type avro y -", `"long"`, "y 1 4")
 	from.ok("schema register --type avro b -", `"bytes"`, "b 1 5")
 	to.expect(command, "", exitFailed, "nothing was copied: id 4")
 	to.expect("schema get b", "", exitFailed, "40401")
+}
+
+// refusing returns the cluster behind a proxy that answers some paths of its registry with 403.
+func (c schemaCluster) refusing(path string) schemaCluster {
+	target, err := url.Parse(c.url)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/", httputil.NewSingleHostReverseProxy(target))
+	mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
+	server := httptest.NewServer(mux)
+	c.t.Cleanup(server.Close)
+	c.url = server.URL
+	return c
+}
+
+func TestSchemaCopyFailsWithoutGivingIDsAway(t *testing.T) {
+	from, to := startSchemaCluster(t), startSchemaCluster(t)
+	const command = "schema copy --from "
+	to.expect(command+to.url+"/", "", exitUsage, "also the destination")
+	to.expect(command+from.url, "", exitFailed, "no subjects")
+	for _, name := range []string{"int", "long", "bytes"} {
+		from.ok("schema register --type avro "+name+" -", `"`+name+`"`, "")
+	}
+	from.ok("schema delete bytes", "", "")
+	from.ok("schema delete bytes --permanent --yes", "", "")
+	to.expect(command+from.refusing("/schemas/ids/3").url, "", exitFailed, "schema 3 is not readable")
+	to.refusing("/subjects/long/").expect(command+from.url, "", exitFailed, "stays in IMPORT mode")
+	to.expect("schema register --type avro own -", `"string"`, exitFailed, "42205")
+	to.refusing("DELETE /").expect(command+from.url, "", exitFailed, "delete the placeholder")
+	to.ok(command+from.url, "", "still in IMPORT mode")
+	to.ok("schema mode --set READWRITE", "", "")
+	to.expect("schema get --id 3", "", exitFailed, "40403")
+	to.ok("schema register --type avro own -", `"string"`, "own 1 4")
 }
 
 func TestSchemaCommandsAuthenticateAndReadAllPages(t *testing.T) {

@@ -26,13 +26,27 @@ type CopySummary struct {
 func (s CopySummary) WriteTable(w io.Writer) error {
 	t := cli.NewTableWriter(w, "COPIED", "ALREADY PRESENT", "SOFT-DELETED", "SETTINGS", "MODE", "DRY RUN")
 	t.Row(s.Copied, s.Present, s.Deleted, s.Settings, s.Mode, s.DryRun)
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	note := "Aliases and other settings of subjects without versions cannot be listed and are not copied. Set them with schema config."
+	if s.Mode == "IMPORT" {
+		note += "\nThe destination is still in IMPORT mode. To accept new schemas, run streambus schema mode --set READWRITE."
+	}
+	_, err := fmt.Fprintln(w, note)
+	return err
 }
 
 // Copy copies all versions with their ids, and the settings except the global mode. It reads both registries and looks for conflicts
 // before it writes. Running it again continues an interrupted copy.
 func Copy(ctx context.Context, from, to *client.Client, dryRun bool) (CopySummary, error) {
 	source, err := readSnapshot(ctx, from)
+	if err == nil && len(source.versions) == 0 {
+		err = errors.New("it has no subjects that this user may read")
+	}
+	if err == nil {
+		err = source.checkNoneHidden(ctx, from)
+	}
 	if err != nil {
 		return CopySummary{}, fmt.Errorf("read the source: %w", err)
 	}
@@ -62,21 +76,24 @@ func Copy(ctx context.Context, from, to *client.Client, dryRun bool) (CopySummar
 }
 
 func (p *copyPlan) apply(ctx context.Context, to *client.Client, mode string) error {
-	if len(p.imports) > 0 {
+	reserved := placeholders(p.source, p.destination)
+	if imports := slices.Concat(p.imports, reserved); len(imports) > 0 {
 		// IMPORT is global, so that no client takes an id that is still to be copied.
-		err := Mode.put(ctx, to, "", Fields{"mode": "IMPORT"}, true)
-		if err != nil && !errors.Is(err, client.ErrUnavailable) { // refused: there is nothing to restore
-			return err
+		if err := Mode.put(ctx, to, "", Fields{"mode": "IMPORT"}, true); err != nil {
+			return fmt.Errorf("enter IMPORT mode: %w", err)
 		}
-		for i := 0; i < len(p.imports) && err == nil; i++ {
-			err = p.importVersion(ctx, to, p.imports[i])
+		for _, s := range imports {
+			if err := p.importVersion(ctx, to, s); err != nil {
+				return fmt.Errorf("%w; the destination stays in IMPORT mode to keep the remaining ids free: "+
+					"repeat the copy, then run streambus schema mode --set READWRITE", err)
+			}
 		}
-		if restore := Mode.put(context.WithoutCancel(ctx), to, "", Fields{"mode": mode}, true); restore != nil {
-			err = errors.Join(err, fmt.Errorf("restore the mode with streambus schema mode --set %s: %w", mode, restore))
+		if err := Mode.put(context.WithoutCancel(ctx), to, "", Fields{"mode": mode}, true); err != nil {
+			return fmt.Errorf("restore the mode with streambus schema mode --set %s: %w", mode, err)
 		}
-		if err != nil {
-			return err
-		}
+	}
+	if err := deletePlaceholders(ctx, to, reserved); err != nil {
+		return err
 	}
 	for _, s := range slices.Backward(p.deletes) { // referrers first
 		if _, err := Delete(ctx, to, s.Subject, fmt.Sprint(s.Version), false); err != nil {

@@ -41,6 +41,8 @@ type snapshot struct {
 	byKey    map[versionKey]*client.Schema
 	byID     map[idKey]*client.Schema
 	settings map[settingKey]Fields // in the form that PUT takes
+
+	highestIDs map[string]uint32 // by context prefix
 }
 
 func readSnapshot(ctx context.Context, c *client.Client) (*snapshot, error) {
@@ -73,7 +75,7 @@ func readSnapshot(ctx context.Context, c *client.Client) (*snapshot, error) {
 			}
 		}
 	}
-	return s, nil
+	return s, s.readHighestIDs(ctx, c)
 }
 
 func (s *snapshot) readSetting(ctx context.Context, c *client.Client, key settingKey) error {
