@@ -53,6 +53,7 @@ type replica struct {
 	countsToo bool // the high watermark waits for it, though it is not in the ISR; see CountToo
 	ends      Ends
 	start     kafkaproto.Offset // its log start offset; -1: not reported in this epoch
+	maxStart  kafkaproto.Offset // the highest that it has reported
 	offer     Offer
 }
 
@@ -130,14 +131,18 @@ func (l *Leader) Report(id int32, e Ends) bool {
 	return (r.inSync || r.countsToo) && l.advance()
 }
 
-// ReportStart records the log start offset of a follower, and returns whether it has changed.
+// ReportStart records the log start offset of a follower, and returns whether it is the first or the highest so far. After a follower
+// has changed its session, two of its fetches may wait with different offsets. If every change counted, they would wake each other forever.
 func (l *Leader) ReportStart(id int32, start kafkaproto.Offset) bool {
 	r := l.find(id)
 	if r == nil || r.start == start {
 		return false
 	}
-	r.start = start
-	return true
+	rose := r.start == kafkaproto.NoOffset || start > r.maxStart
+	if r.start = start; rose {
+		r.maxStart = start
+	}
+	return rose
 }
 
 // LowWatermark returns the lowest log start offset among the leader (own) and the followers that are alive. No replica that may lead next

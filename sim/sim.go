@@ -154,6 +154,8 @@ func (s *Sim) next(by time.Duration) *event {
 
 // runUntil runs all events that are due by then, or until the condition holds.
 func (s *Sim) runUntil(by time.Duration, done func() bool) bool {
+	const maxEventsAtOnce = 100_000
+	instant, events := s.now(), 0
 	for !s.check.failed() {
 		if done != nil && done() {
 			return true
@@ -161,6 +163,11 @@ func (s *Sim) runUntil(by time.Duration, done func() bool) bool {
 		e := s.next(by)
 		if e == nil {
 			break
+		}
+		if s.now() != instant {
+			instant, events = s.now(), 0
+		} else if events++; events > maxEventsAtOnce {
+			s.check.fail("livelock: %d events without time passing, the last is %q", events, e.what)
 		}
 		s.fire(e)
 	}
