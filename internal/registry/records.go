@@ -82,7 +82,7 @@ func decodeStrictly(data []byte, v any) error {
 // withForeignKey remembers a key that another registry has spelled differently. Each spelling needs its own tombstone, or its record would
 // return after compaction.
 func withForeignKey(known []string, key []byte, own recordKey) []string {
-	if bytes.Equal(key, encode(own)) || slices.Contains(known, string(key)) {
+	if plain, ok := decodePlainKey(key); ok && plain == own || bytes.Equal(key, encode(own)) || slices.Contains(known, string(key)) {
 		return known
 	}
 	return append(slices.Clip(known), string(key))

@@ -20,9 +20,11 @@ func (m *Image) Replay(offset int64, r Record) error {
 }
 
 func (m *Image) replay(offset int64, r Record) error {
-	var key recordKey
-	if err := json.Unmarshal(r.Key, &key); err != nil {
-		return fmt.Errorf("invalid key: %w", err)
+	key, ok := decodePlainKey(r.Key)
+	if !ok {
+		if err := json.Unmarshal(r.Key, &key); err != nil {
+			return fmt.Errorf("invalid key: %w", err)
+		}
 	}
 	key.Subject = DefaultContext.Qualify(string(key.Subject))
 	if key.Seq != nil && *key.Seq != offset && r.Value != nil {

@@ -41,7 +41,7 @@ func liveHeap() float64 {
 
 const schemas = 100_000
 
-// BenchmarkLargeRegistry restarts a node with 100,000 schemas of 1 KB, and reads them by id.
+// BenchmarkLargeRegistry restarts a node with 100,000 schemas of 1 KB, and reads them by id. The empty response shows HTTP's share.
 func BenchmarkLargeRegistry(b *testing.B) {
 	f := start(b, embedded.Options{Dir: b.TempDir(), Topics: map[string]int{schemasTopic: 1}})
 	empty := liveHeap()
@@ -68,10 +68,10 @@ func BenchmarkLargeRegistry(b *testing.B) {
 	})
 	heap := liveHeap() - empty
 
-	for _, connections := range []int{1, 16} {
-		b.Run(fmt.Sprint("connections=", connections), func(b *testing.B) {
+	for name, path := range map[string]string{"by id": "/schemas/ids/", "empty response": "/?ignored="} {
+		b.Run(name, func(b *testing.B) {
 			client := exec.CommandContext(b.Context(), os.Args[0])
-			client.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", readerVariable, strings.TrimPrefix(f.url, "http://"), connections, b.N))
+			client.Env = append(os.Environ(), fmt.Sprintf("%s=%s %s %d", readerVariable, strings.TrimPrefix(f.url, "http://"), path, b.N))
 			client.Stderr = os.Stderr
 			reads := cpuTime(b, func() { check(b, client.Run()) })
 			b.ReportMetric(float64(reads.Microseconds())/float64(b.N), "cpu-µs/read")
@@ -85,9 +85,10 @@ func BenchmarkLargeRegistry(b *testing.B) {
 const readerVariable = "REGISTRY_BENCHMARK_READER"
 
 func TestMain(m *testing.M) {
-	var address string
-	var connections, reads int
-	if _, err := fmt.Sscan(os.Getenv(readerVariable), &address, &connections, &reads); err != nil {
+	const connections = 16
+	var address, path string
+	var reads int
+	if _, err := fmt.Sscan(os.Getenv(readerVariable), &address, &path, &reads); err != nil {
 		os.Exit(m.Run())
 	}
 	var running sync.WaitGroup
@@ -99,7 +100,7 @@ func TestMain(m *testing.M) {
 			}
 			responses := bufio.NewReader(c)
 			for i := first; i < reads; i += connections {
-				fmt.Fprintf(c, "GET /schemas/ids/%d HTTP/1.1\r\nHost: localhost\r\n\r\n", 1+i*7919%schemas)
+				fmt.Fprintf(c, "GET %s%d HTTP/1.1\r\nHost: localhost\r\n\r\n", path, 1+i*7919%schemas)
 				resp, err := http.ReadResponse(responses, nil)
 				if err != nil || resp.StatusCode != 200 {
 					log.Fatal(resp, err)

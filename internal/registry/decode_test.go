@@ -18,14 +18,7 @@ func TestDecodeSchemaValueAgreesWithEncodingJSON(t *testing.T) {
 		if _, _, ok := cutText([]byte(data)); ok != fast {
 			t.Errorf("cutText(%s) returned %t", data, ok)
 		}
-		variants := []string{data}
-		for i := range len(data) {
-			variants = append(variants, data[:i])
-			for _, c := range []string{"", `"`, `\`, "{", "}", "\n", "\xff"} {
-				variants = append(variants, data[:i]+c+data[i+1:])
-			}
-		}
-		for _, variant := range variants {
+		for _, variant := range variantsOf(data) {
 			got, gotExtra, gotErr := decodeSchemaValue([]byte(variant))
 			want, wantExtra, wantErr := unmarshalSchemaValue([]byte(variant))
 			if (gotErr == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(gotExtra, wantExtra) {
@@ -33,4 +26,25 @@ func TestDecodeSchemaValueAgreesWithEncodingJSON(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPlainKeysEncodeToTheSameBytes(t *testing.T) {
+	const data = `{"keytype":"SCHEMA","subject":"s","version":2147483647,"magic":1}`
+	for _, variant := range variantsOf(data) {
+		if key, ok := decodePlainKey([]byte(variant)); (ok || variant == data) && string(encode(key)) != variant {
+			t.Errorf("%q was decoded as %+v", variant, key)
+		}
+	}
+}
+
+// variantsOf returns a text, its prefixes, and copies with one byte replaced or removed.
+func variantsOf(data string) []string {
+	variants := []string{data}
+	for i := range len(data) {
+		variants = append(variants, data[:i])
+		for _, c := range []string{"", `"`, `\`, "0", "9", "+", "<", "{", "}", "\n", "\xff"} {
+			variants = append(variants, data[:i]+c+data[i+1:])
+		}
+	}
+	return variants
 }

@@ -1,10 +1,13 @@
 package registry
 
+// SCHEMA records dominate the time to load a registry, so their usual forms bypass encoding/json.
+
 import (
 	"bytes"
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"unicode/utf8"
 )
 
@@ -13,6 +16,22 @@ const (
 	// textPlaceholder stands for the text that cutText removed.
 	textPlaceholder = "?"
 )
+
+// decodePlainKey accepts a SCHEMA key only if encode would return the same bytes, and its subject is ASCII without escapes.
+func decodePlainKey(data []byte) (key recordKey, ok bool) {
+	data, hasPrefix := bytes.CutPrefix(data, []byte(`{"keytype":"SCHEMA","subject":"`))
+	data, hasSuffix := bytes.CutSuffix(data, []byte(`,"magic":1}`))
+	subject, digits, _ := bytes.Cut(data, []byte(`","version":`))
+	special := func(c byte) bool { return c < ' ' || c > '~' || c == '"' || c == '\\' }
+	if !hasPrefix || !hasSuffix || len(subject) == 0 || slices.ContainsFunc(subject, special) {
+		return key, false
+	}
+	version, err := strconv.ParseUint(string(digits), 10, 31)
+	if err != nil || digits[0] == '0' {
+		return key, false
+	}
+	return recordKey{Type: schemaKey, Subject: Subject(subject), Version: int32(version), Magic: 1}, true
+}
 
 // decodeSchemaValue also returns the fields other than the text, if any of them is unknown.
 func decodeSchemaValue(data []byte) (value schemaValue, extra Fields, err error) {
@@ -34,7 +53,7 @@ func unmarshalSchemaValue(data []byte) (value schemaValue, extra Fields, err err
 	return value, extra, err
 }
 
-// cutText takes the schema's text out of a SCHEMA value in one pass. encoding/json needs three, about half the time to load a registry.
+// cutText takes the schema's text out of a SCHEMA value in one pass. encoding/json needs three.
 // Anything unusual, such as a \u escape or a space after the colon, is left to encoding/json.
 func cutText(data []byte) (text string, rest []byte, ok bool) {
 	start := findText(data)
