@@ -190,6 +190,9 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 		if err := validateTopicConfigs(changed, next); err != nil {
 			return err
 		}
+		if t, ok := d.img.Topic(id.Name); ok && enablesRegistryRetention(t, now, next) {
+			return errRegistryRetention
+		}
 		return checkRegistryConfigs(d.img.level(), id.Name, next)
 	case BrokerConfig:
 		if d.img.Features()[EligibleReplicas] == 0 {

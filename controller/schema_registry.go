@@ -7,6 +7,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
+var errRegistryRetention = kafkaproto.ErrInvalidConfig.With("The schema registry requires cleanup.policy=compact on %s.", topicconfig.Topic)
+
 // checkRegistryConfigs checks the schema registry's configs among all configs of a topic. They need a feature level because an earlier
 // release applies the broker's defaults, including retention, to a topic with an unknown config.
 func checkRegistryConfigs(level int16, topic string, configs map[string]string) error {
@@ -20,8 +22,10 @@ func checkRegistryConfigs(level int16, topic string, configs map[string]string) 
 	case !topicconfig.Owned(configs):
 	case topic != topicconfig.Topic:
 		return kafkaproto.ErrInvalidConfig.With("%s applies only to the topic %s.", topicconfig.OwnerKey, topicconfig.Topic)
-	case strings.TrimSpace(configs["cleanup.policy"]) != "compact":
-		return kafkaproto.ErrInvalidConfig.With("The schema registry requires cleanup.policy=compact on %s.", topic)
+	case !topicconfig.Compacted(configs):
+		return errRegistryRetention
+	case strings.EqualFold(strings.TrimSpace(configs["unclean.leader.election.enable"]), "true"):
+		return kafkaproto.ErrInvalidConfig.With("Unclean elections on %s could make the schema registry assign an id twice.", topic)
 	}
 	return nil
 }
@@ -33,6 +37,11 @@ func checkNewRegistryConfigs(level int16, t CreateTopic) error {
 		configs[key] = *value
 	}
 	return checkRegistryConfigs(level, t.Name, configs)
+}
+
+// enablesRegistryRetention detects a change that drops compaction along with the owner, as AlterConfigs does with the configs that it omits.
+func enablesRegistryRetention(t *Topic, now, next map[string]string) bool {
+	return t.MirroredBy() == "" && topicconfig.Owned(now) && !topicconfig.Compacted(next)
 }
 
 // checkRegistryDeletion protects the built-in registry's topic: a new one would assign the ids in existing records to other schemas.

@@ -50,8 +50,9 @@ func newSchemaAdopt() (*cobra.Command, registryAction) {
 		Example: `  streambus schema adopt`,
 		Args:    takes(0, 0),
 	}
+	force := c.Flags().Bool("force", false, "adopt the topic even if records were skipped or deleted")
 	return c, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
-		return schemacli.SetOwner(ctx, r, true)
+		return schemacli.SetOwner(ctx, r, true, *force)
 	}
 }
 
@@ -64,6 +65,6 @@ func newSchemaRelease() (*cobra.Command, registryAction) {
 		Args:    takes(0, 0),
 	}
 	return c, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
-		return schemacli.SetOwner(ctx, r, false)
+		return schemacli.SetOwner(ctx, r, false, false)
 	}
 }

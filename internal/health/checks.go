@@ -92,6 +92,8 @@ var (
 		"Add replicas with `streambus topic alter TOPIC --replication-factor N`", ""}
 	schemaRecordsSkipped = &Check{"schema_records_skipped", Info, "The schema registry skipped records of another registry",
 		"Search the node's log for `schema registry skipped a record`, and compare the subjects of both registries", ""}
+	schemaRegistryConfig = &Check{"schema_registry_config", Info, "The schema registry's configuration is incomplete",
+		"Set `cleanup.policy=compact` on `_schemas`, and `schema.registry.listener` on every broker", ""}
 
 	notCaughtUp = &Check{"not_caught_up", Critical, "The node has not caught up",
 		"Wait. If this persists, run `streambus cluster health`", ""}
@@ -114,7 +116,7 @@ var ClusterChecks = []*Check{
 	nodeUnreachable, nodeNotReady, quorumDegraded, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,
-	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped,
+	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -123,7 +123,8 @@ type NodeStatus struct {
 	Groups              []GroupLag       `json:"groups,omitempty"`
 	Links               []Link           `json:"links,omitempty"`
 	// SkippedSchemaRecords counts the records of _schemas that the schema registry could not apply.
-	SkippedSchemaRecords int `json:"skippedSchemaRecords,omitempty"`
+	SkippedSchemaRecords int    `json:"skippedSchemaRecords,omitempty"`
+	SchemaRegistryIssue  string `json:"schemaRegistryIssue,omitempty"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
 }

@@ -18,6 +18,9 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
+		if n.SchemaRegistryIssue != "" {
+			fs.add(schemaRegistryConfig, n.object(), "%s", n.SchemaRegistryIssue)
+		}
 		if n.SkippedSchemaRecords > 0 {
 			fs.add(schemaRecordsSkipped, n.object(), "records skipped: %d", n.SkippedSchemaRecords)
 		}

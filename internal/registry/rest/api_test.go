@@ -39,7 +39,7 @@ func (f *fixture) checkCompactedCopy() {
 	}
 	copied := start(f.t, embedded.Options{Topics: map[string]int{schemasTopic: 1}})
 	check(f.t, copied.produce(compacted...))
-	copied.run("PUT /v1/owner => 200")
+	copied.run("PUT /v1/owner?force=true => 200")
 	for _, request := range []string{
 		"GET /schemas?deleted=true&subjectPrefix=:*:", "GET /config", "GET /mode", "GET /contexts", `POST /subjects/next/versions {"schema":"\"double\""}`,
 	} {

@@ -49,7 +49,7 @@ func adopt(c *call) (any, error) {
 				return registry.NotPermitted.With("Another registry is running: group %q has members. Stop it, then try again.", g.Group)
 			}
 		}
-		return c.o.Store.Adopt(ctx)
+		return c.o.Store.Adopt(ctx, c.flag("force"))
 	})
 }
 

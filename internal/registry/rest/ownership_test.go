@@ -77,6 +77,12 @@ func TestAdoptAndRelease(t *testing.T) {
 	altered, err := f.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("delete")}}, schemasTopic)
 	check(t, err)
 	expectError(t, "enabling retention", altered[0].Err, kerr.InvalidConfig)
+	altered, err = f.admin.AlterTopicConfigsState(t.Context(), []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}}, schemasTopic)
+	check(t, err)
+	expectError(t, "replacing all configs", altered[0].Err, kerr.InvalidConfig)
+	altered, err = f.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "unclean.leader.election.enable", Value: new("true")}}, schemasTopic)
+	check(t, err)
+	expectError(t, "enabling unclean elections", altered[0].Err, kerr.InvalidConfig)
 	expectError(t, "owning another topic", f.createTopic("other", "schema.registry.owner=streambus", "cleanup.policy=compact"), kerr.InvalidConfig)
 
 	f.run("DELETE /v1/owner => 200 external")
@@ -106,7 +112,8 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 		{"keytype":"ASSOC","magic":0} {}
 		garbage garbage`))
 	f.run(`
-		PUT /v1/owner => 200 "skippedRecords":5
+		PUT /v1/owner => 42205 skipped --force
+		PUT /v1/owner?force=true => 200 "skippedRecords":5
 		GET /subjects?deleted=true => 200 ["clash","extra","reordered","unparsable","won"]
 		GET /schemas/ids/3 => 200 string
 		GET /schemas/guids/00000000-0000-0000-0000-000000000001 => 200 string
@@ -122,10 +129,7 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 	if records := f.records(); !strings.Contains(string(records[len(records)-1].Value), `"future":[1]`) {
 		t.Error("a soft delete dropped an unknown field")
 	}
-	eventually(t, "doctor counts the skipped records", func() bool {
-		report, err := doctor.Run(t.Context(), doctor.Options{Bootstrap: f.Addrs(), Timeout: time.Minute})
-		return err == nil && strings.Contains(fmt.Sprint(report.Findings), "records skipped: 5")
-	})
+	f.awaitFinding("records skipped: 5")
 	f.checkCompactedCopy()
 }
 
@@ -150,4 +154,22 @@ func TestDisabledRegistryChangesNothing(t *testing.T) {
 		}
 	}
 	expectError(t, "enabling validation", f.createTopic("t", validateValues), kerr.InvalidConfig)
+}
+
+func TestAdoptingATruncatedTopicNeedsForce(t *testing.T) {
+	f := start(t, embedded.Options{Topics: map[string]int{schemasTopic: 1}})
+	check(t, f.write(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1} {"id":1,$int}`))
+	deleted, err := f.admin.DeleteRecords(t.Context(), kadm.Offsets{schemasTopic: {0: {Topic: schemasTopic, At: 1}}})
+	check(t, err, deleted.Error())
+	f.awaitFinding("is not compacted")
+	f.run(`
+		PUT /v1/owner => 42205 deleted --force
+		PUT /v1/owner?force=true => 200 streambus`)
+}
+
+func (f *fixture) awaitFinding(text string) {
+	eventually(f.t, "doctor reports "+text, func() bool {
+		report, err := doctor.Run(f.t.Context(), doctor.Options{Bootstrap: f.Addrs(), Timeout: time.Minute})
+		return err == nil && strings.Contains(fmt.Sprint(report.Findings), text)
+	})
 }

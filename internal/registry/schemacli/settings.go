@@ -68,13 +68,13 @@ func (s Setting) put(ctx context.Context, c *client.Client, subject string, fiel
 	return c.Do(ctx, http.MethodPut, fmt.Sprint(s.path(subject), "?force=", force), fields, nil)
 }
 
-// SetOwner makes the built-in registry the writer of _schemas, or hands the topic to an external registry.
-func SetOwner(ctx context.Context, c *client.Client, builtIn bool) (ownership Fields, err error) {
+// SetOwner makes the built-in registry the writer of _schemas, or hands the topic to an external registry. force adopts an incomplete topic.
+func SetOwner(ctx context.Context, c *client.Client, builtIn, force bool) (ownership Fields, err error) {
 	method := http.MethodDelete
 	if builtIn {
 		method = http.MethodPut
 	}
-	if err = c.Do(ctx, method, "/v1/owner", nil, &ownership); client.Status(err) == http.StatusNotFound {
+	if err = c.Do(ctx, method, fmt.Sprint("/v1/owner?force=", force), nil, &ownership); client.Status(err) == http.StatusNotFound {
 		err = fmt.Errorf("%w (--registry must be a broker's schema.registry.listener)", err)
 	}
 	return ownership, err

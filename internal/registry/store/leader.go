@@ -48,6 +48,7 @@ type response struct {
 	Reset    bool // At is not part of this log: read from Next into an empty image
 	Batches  []byte
 	Next     position
+	Start    kafkaproto.Offset
 	High     kafkaproto.Offset
 	Time     kafkaproto.Timestamp
 }
@@ -136,6 +137,7 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 	if err != nil {
 		return err
 	}
+	resp.Start = ends.Start
 	resp.High = latest.Offset
 	resp.Time = kafkaproto.Timestamp(now.UnixMilli())
 	from := req.At.Offset

@@ -72,6 +72,7 @@ type Store struct {
 type snapshot struct {
 	image *registry.Image
 	at    position
+	start kafkaproto.Offset    // the log start offset
 	time  kafkaproto.Timestamp // on the leader's clock
 	err   error
 }
@@ -194,6 +195,7 @@ func (s *Store) fetch(next snapshot) (snapshot, error) {
 			}
 		}
 		next.at = resp.Next
+		next.start = resp.Start
 		next.time = resp.Time
 		if next.at.Offset >= resp.High {
 			return next, nil

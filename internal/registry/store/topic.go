@@ -64,7 +64,7 @@ func (s *Store) findTopic() (*controller.Topic, error) {
 		image = s.o.Controller.Image()
 	}
 	topic, ok := image.Topic(topicconfig.Topic)
-	if ok && len(topic.Partitions) > 1 && ownershipOf(image).Owner != BuiltIn {
+	if ok && len(topic.Partitions) > 1 {
 		return nil, registry.StoreFailed.With("%s has %d partitions, but a registry needs exactly one.", topic.Name, len(topic.Partitions))
 	}
 	return topic, nil
@@ -116,15 +116,32 @@ func (s *Store) createTopic(ctx context.Context) error {
 	return nil
 }
 
-// Adopt makes the built-in registry the topic's only writer. When it returns nil, the leader rejects all producers.
-func (s *Store) Adopt(ctx context.Context) error {
+// Adopt makes the built-in registry the topic's only writer. When it returns nil, the leader rejects all producers. Without force, it
+// refuses a topic that may lack schemas.
+func (s *Store) Adopt(ctx context.Context, force bool) error {
 	if _, err := s.Current(ctx); err != nil {
 		return err
+	}
+	if gap := s.describeGap(); gap != "" && !force {
+		return registry.NotPermitted.With("%s, so schemas may be lost and their ids assigned again. To accept that, run `streambus schema adopt --force`.", gap)
 	}
 	if err := s.configure(ctx, ownedConfigs()); err != nil {
 		return err
 	}
 	return s.Update(ctx, func(m *registry.Image) ([]registry.Record, error) { return m.PinIDs(), nil })
+}
+
+// describeGap says why the image of another registry's topic may be incomplete, or returns "".
+func (s *Store) describeGap() string {
+	configs := s.o.Controller.Image().Config(controller.TopicConfig, topicconfig.Topic)
+	switch current := s.current.Load(); {
+	case topicconfig.Owned(configs):
+	case current.start > 0 && !topicconfig.Compacted(configs):
+		return fmt.Sprintf("The records of %s before offset %d were deleted", topicconfig.Topic, current.start)
+	case current.image.Skipped() > 0:
+		return fmt.Sprintf("%d records of %s were skipped (see the broker's log)", current.image.Skipped(), topicconfig.Topic)
+	}
+	return ""
 }
 
 // Release opens the topic to another registry, which the built-in one then follows.

@@ -26,6 +26,11 @@ func IsKey(name string) bool { return name == OwnerKey || strings.HasPrefix(name
 // Owned reports whether a topic's configs reserve it for the built-in registry.
 func Owned(configs map[string]string) bool { return strings.TrimSpace(configs[OwnerKey]) == Owner }
 
+// Compacted reports whether a topic's configs exempt it from retention, whatever the broker's defaults are.
+func Compacted(configs map[string]string) bool {
+	return strings.TrimSpace(configs["cleanup.policy"]) == "compact"
+}
+
 // DropUnusable removes the registry's configs that can't work on a mirror in a cluster at a level of streambus.version. Without a registry
 // there, validation would reject every record after the switch.
 func DropUnusable(configs map[string]string, mirror string, level int16, hasRegistry bool) {

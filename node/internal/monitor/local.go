@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/telemetry"
@@ -131,6 +132,7 @@ func (l *Local) collect() {
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		s.addTiering(&status)
+		status.SchemaRegistryIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag cli.LinkLag, _ int64, problems int) {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
@@ -234,4 +236,19 @@ func (s *Sources) addGroups(ctx context.Context, status *health.NodeStatus) {
 	if unknown > 0 {
 		status.Unchecked = append(status.Unchecked, fmt.Sprintf("group lag: no end offset for %d partitions", unknown))
 	}
+}
+
+// schemaRegistryIssue names no validated topic, because ACLs can hide it.
+func (s *Sources) schemaRegistryIssue() string {
+	image := s.Image()
+	if s.Config.String("schema.registry.listener") == "" {
+		for t := range image.Topics() {
+			if topicconfig.ValidationOf(image.Config(controller.TopicConfig, t.Name)).Enabled() {
+				return "rejects all records of topics with schema validation, because it has no schema.registry.listener"
+			}
+		}
+	} else if _, ok := image.Topic(topicconfig.Topic); ok && !topicconfig.Compacted(image.Config(controller.TopicConfig, topicconfig.Topic)) {
+		return "retention can delete schemas, because " + topicconfig.Topic + " is not compacted"
+	}
+	return ""
 }
