@@ -36,6 +36,8 @@ func (v View) Register(s Subject, r Request) (*Version, []Record, error) {
 		return nil, nil, NotPermitted.With("Subject %s is in import mode, which requires an id", s)
 	case r.ID > 0:
 		return nil, nil, NotPermitted.With("Subject %s is not in import mode", s)
+	case r.Metadata.property("confluent:version") != "":
+		return nil, nil, InvalidSchema.With(`The metadata property confluent:version is not supported: set the request's "version" instead.`)
 	}
 	return v.addVersion(c, r.Version)
 }
