@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -126,6 +127,9 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	if d.ForRestart {
 		return nil, nil
 	}
+	if err := d.checkTopicAccess(ctx, c, c.Brokers[i]); err != nil {
+		return nil, err
+	}
 	c.Brokers[i].Drained = true
 	plan, stuck := balance.Plan(c, balance.Drained)
 	// What other drained brokers still have is for the commands that drain them.
@@ -142,6 +146,30 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 		return nil, fmt.Errorf("nothing was moved: no eligible broker for replicas of topics %s: %s", some(slices.Compact(topics)), some(names))
 	}
 	return plan, nil
+}
+
+// checkTopicAccess fails if the broker has replicas of topics that ACLs hide from the user. Metadata omits those, so the broker would seem
+// empty after the drain. DescribeLogDirs lists them, if the broker is running.
+func (d *drainer) checkTopicAccess(ctx context.Context, c balance.Cluster, b balance.Broker) error {
+	unlisted := map[string]bool{}
+	for _, resp := range logDirs(ctx, d.client, []balance.Broker{b}) {
+		for _, dir := range resp.Dirs {
+			for _, t := range dir.Topics {
+				unlisted[t.Topic] = true
+			}
+		}
+	}
+	for _, p := range c.Partitions {
+		delete(unlisted, p.Topic)
+	}
+	if len(unlisted) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(unlisted))
+	if _, err := d.admin.Metadata(ctx, names...); err != nil { // a topic that was just created or deleted is no error
+		return fmt.Errorf("cannot describe topics %s, which have replicas on the node: %w", some(names), err)
+	}
+	return nil
 }
 
 // mark adds the broker to a list of drained ones, or takes it off.

@@ -44,4 +44,8 @@ func TestScaleDownCountsReplicasThatACLsHide(t *testing.T) {
 	if err := scaleDown(); err == nil || !strings.Contains(err.Error(), "cluster drain 1") {
 		t.Errorf("node with a hidden replica: %v", err)
 	}
+	_, err = cli.Drain(t.Context(), cli.Target{Bootstrap: []string{n.Addr()}}, cli.DrainOptions{Node: 1})
+	if err == nil || !strings.Contains(err.Error(), "cannot describe topics orders") {
+		t.Errorf("drain of that node: %v", err)
+	}
 }
