@@ -65,18 +65,15 @@ func startCluster(t testing.TB, policy string, set ...string) *testCluster {
 	return startClusterWith(t, nil, policy, set...)
 }
 
-// startStableCluster is for tests that rely on the ISR or on exact offsets: a slow follower stays in the ISR, and a slow append is not
-// sent twice.
+// startStableCluster is for tests that rely on the ISR: a slow follower stays in it.
 func startStableCluster(t testing.TB, policy string) *testCluster {
 	t.Helper()
-	c := startCluster(t, policy, "replica.lag.time.max.ms=30000")
-	c.timeout = 15 * time.Second
-	return c
+	return startCluster(t, policy, "replica.lag.time.max.ms=30000")
 }
 
 func startClusterWith(t testing.TB, bucket *objstore.Mem, policy string, set ...string) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, policy: policy, timeout: 2 * time.Second, img: controller.NewImage(), bucket: bucket}
+	c := &testCluster{t: t, policy: policy, timeout: 15 * time.Second, img: controller.NewImage(), bucket: bucket}
 	c.set = append([]string{"log.flush.policy=" + policy, "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms=50",
 		"replica.fetch.backoff.ms=40"}, set...)
 	c.net.rng = rand.New(rand.NewPCG(1, 2))

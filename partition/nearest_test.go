@@ -85,7 +85,7 @@ func TestNoConsumerIsSentToAFollowerWithoutTheSetting(t *testing.T) {
 
 func TestTheLeaderServesWhatAFollowerHasLeftToTheStore(t *testing.T) {
 	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", byRack)
-	id := part(c.topic("t", 1, "remote.storage.enable", "true", "internal.segment.bytes", "20000", "local.retention.bytes", "1", "retention.bytes", "-1"), 0)
+	id := part(c.topic("t", 1, tieredBySize...), 0)
 	for range 100 {
 		c.mustProduce(id, strings.Repeat("x", 1000))
 	}

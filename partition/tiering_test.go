@@ -30,9 +30,14 @@ func (n *clusterNode) openCarrier(e env.Env) {
 	}
 }
 
+// tieredBySize uploads only complete segments. With a retention time, the old test records would make the active segment due at any moment.
+var tieredBySize = []string{
+	"remote.storage.enable", "true", "internal.segment.bytes", "20000", "local.retention.bytes", "1", "retention.bytes", "-1", "retention.ms", "-1",
+}
+
 func startTieredCluster(t testing.TB) (*testCluster, kafkaproto.TopicPartition) {
 	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
-	id := part(c.topic("t", 1, "remote.storage.enable", "true", "internal.segment.bytes", "20000", "local.retention.bytes", "1", "retention.bytes", "-1"), 0)
+	id := part(c.topic("t", 1, tieredBySize...), 0)
 	return c, id
 }
 
@@ -83,7 +88,7 @@ func (c *testCluster) onlyStored(node int32, id kafkaproto.TopicPartition) {
 			c.t.Fatal(err)
 		}
 		ends := c.on(node, id).log().Ends()
-		return ends.Start == 0 && ends.Local > 70
+		return ends.Start == 0 && ends.Local >= 90 // of 100 records, 18 in a segment
 	})
 }
 
@@ -206,7 +211,7 @@ func TestALogThatMovesKeepsWhatIsKnownOfTheStore(t *testing.T) {
 // The only replica has lost its disk. Whoever writes at once must not make an end of what the store has.
 func TestALeaderWithANewDiskGoesOnBehindTheStore(t *testing.T) {
 	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
-	id := part(c.create("t", [][]int32{{1}}, "remote.storage.enable", "true", "internal.segment.bytes", "20000", "local.retention.bytes", "1", "retention.bytes", "-1"), 0)
+	id := part(c.create("t", [][]int32{{1}}, tieredBySize...), 0)
 	for range 100 {
 		c.mustProduce(id, strings.Repeat("x", 1000))
 	}

@@ -287,7 +287,8 @@ func loopback(t testing.TB, s script) (env.Net, string) {
 
 func loopbackPool(t testing.TB, s script) *Pool {
 	n, addr := loopback(t, s)
-	p := NewPool(Options{Net: n, Clock: env.System().Clock, Address: func(int32) (string, bool) { return addr, true }})
+	const timeout = 5 * time.Minute // 80 MB under the race detector on a busy machine
+	p := NewPool(Options{Net: n, Clock: env.System().Clock, Timeout: timeout, Address: func(int32) (string, bool) { return addr, true }})
 	t.Cleanup(p.Close)
 	return p
 }
