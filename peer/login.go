@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -66,7 +67,7 @@ func (p *Pool) ask(nc net.Conn, req kmsg.Request, answer kmsg.Response) error {
 		return ErrProtocol
 	}
 	answer.SetVersion(req.GetVersion())
-	if err := answer.ReadFrom(frame.Body()); err != nil {
+	if err := answer.ReadFrom(bytes.Clone(frame.Body())); err != nil { // byte fields point into it
 		return withCause(ErrProtocol, err)
 	}
 	return nil

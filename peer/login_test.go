@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -54,6 +55,31 @@ func TestAConnectionLogsInBeforeItsFirstRequest(t *testing.T) {
 		r.Close()
 		if got := strings.Join(<-said, " "); got != c.want || errors.Is(err, ErrLogin) != (c.want == "M") {
 			t.Errorf("the node got %q, want %q; %v", got, c.want, err)
+		}
+	}
+}
+
+// The proof in a login response is checked after the response's buffer has returned to the pool.
+func TestLoginResponsesOutliveTheirBuffers(t *testing.T) {
+	pool := newRig(t, nil).Pool
+	responses := make([]kmsg.SASLAuthenticateResponse, 10)
+	for i := range responses {
+		sent := kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte{byte(i)}}
+		frame := sent.AppendTo([]byte{0, 0, 0, 0, 0, 0, 0, 1})
+		frame[3] = byte(len(frame) - 4)
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			_, _ = server.Read(make([]byte, 1024))
+			_, _ = server.Write(frame)
+		}()
+		if err := pool.ask(client, kmsg.NewPtrSASLAuthenticateRequest(), &responses[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, r := range responses {
+		if r.SASLAuthBytes[0] != byte(i) {
+			t.Fatalf("response %d has the bytes of response %d", i, r.SASLAuthBytes[0])
 		}
 	}
 }
