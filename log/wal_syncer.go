@@ -34,10 +34,9 @@ type syncer struct {
 	lastBytes      [2]int64      // how many such bytes the last two syncs made durable, the last one first
 	meanBytes      atomic.Int64  // moving average of such bytes per sync
 	lastTook       time.Duration // how long the last sync took
-	emptyGathers   emptyGathers
-	markDue        bool      // see markSynced; the goroutine's own
-	timer          env.Timer // of requestWithin
-	due            time.Time // when it fires
+	markDue        bool          // see markSynced; the goroutine's own
+	timer          env.Timer     // of requestWithin
+	due            time.Time     // when it fires
 	closed         bool
 }
 
@@ -242,35 +241,12 @@ func (s *syncer) gatherAppends() {
 	wait := min(s.lastTook, maxGather)
 	enough := (s.lastBytes[0] + s.lastBytes[1]) / 2
 	arrived := func() int64 { return s.unsynced + int64(s.e.queue.inlineBytes()) }
-	n := arrived()
-	if n == 0 || n >= enough || enough > maxGatherBytes || s.lastBytes[0] < minGatherBytes || wait < minGather || s.emptyGathers.skip() {
+	if n := arrived(); n == 0 || n >= enough || enough > maxGatherBytes || s.lastBytes[0] < minGatherBytes || wait < minGather {
 		return
 	}
 	// Each append wakes the syncer, which only looks and waits again. That is faster than waking it once, by 7% with those 64
 	// producers: a processor that stays awake takes up the next request sooner.
 	env.WaitAtMost(s.e.env.Clock, &s.cond, wait, func() bool { return arrived() >= enough || s.waiters > 0 || s.closed || s.e.Failed() != nil })
-	s.emptyGathers.record(arrived() == n)
-}
-
-// emptyGathers suspends gatherAppends while it gathers nothing. Producers that send on a timer (linger.ms), and not in response to
-// acknowledgements, would only get the wait added to their latency.
-type emptyGathers struct{ consecutive, toSkip int }
-
-func (g *emptyGathers) record(empty bool) {
-	const maxConsecutive, skipped = 4, 32
-	if !empty {
-		g.consecutive = 0
-	} else if g.consecutive++; g.consecutive >= maxConsecutive {
-		g.toSkip = skipped
-	}
-}
-
-func (g *emptyGathers) skip() bool {
-	if g.toSkip == 0 {
-		return false
-	}
-	g.toSkip--
-	return true
 }
 
 // acceptQueued reports whether the syncer will have the queued appends written before its next sync. It refuses while it waits for
