@@ -122,6 +122,8 @@ func threeNodes(t *testing.T) (brokers, admin string) {
 			"audit.file": filepath.Join(t.TempDir(), "audit.log"), "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 			"super.users": "User:ANONYMOUS;User:admin", "cluster.scram.users": "SCRAM-SHA-512=[name=admin,password=admin-secret]", "log.flush.policy": "never",
 			"cluster.secret.file": secret,
+			// Otherwise the streams group changes its state between two reads.
+			"group.streams.initial.rebalance.delay.ms": "0",
 		}
 		if id > 1 {
 			flags["cluster.listener"], flags["controller.quorum.bootstrap.servers"] = "127.0.0.1:0", first
