@@ -107,7 +107,7 @@ func machine(dir string) string {
 	}
 	parts = append(parts, runtime.Version())
 	if v := output("java", "-version"); v != "" {
-		parts = append(parts, v)
+		parts = append(parts, v[:strings.LastIndex(v, `"`)+1]) // without the release date
 	}
 	return "Driver and broker share " + strings.Join(parts, ", ") + "."
 }
