@@ -51,8 +51,19 @@ func (q *Quorum) join(configured []string) bool {
 			return false
 		}
 		q.stream.retrying("quorum_join", err, "member", address)
-		if !q.stream.pause(joinPause) {
-			return false
+		// An accepted request is not repeated while its result is replicated: the leader would take the repetition for an interrupted
+		// first join, and give back a vote that was removed.
+		wait := joinPause
+		if address != "" && err == nil {
+			wait = joinTimeout / 2
+		}
+		for ; wait > 0; wait -= joinPause {
+			if !q.stream.pause(joinPause) {
+				return false
+			}
+			if q.joined() {
+				return true
+			}
 		}
 	}
 }
