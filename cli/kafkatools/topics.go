@@ -223,20 +223,26 @@ func assignmentOf(c *call) (string, error) {
 	return strings.ReplaceAll(text, " ", ""), nil
 }
 
-// selectTopics returns the topics that --topic matches, or all. It is an error if there is none, unless that is allowed.
+// selectTopics returns the topics that --topic matches, or all topics if the option is absent. An empty pattern matches nothing. As in
+// Kafka, any other pattern without a match is an error, except with --list and --if-exists.
 func selectTopics(c *call, t cli.Target) (cli.TopicList, error) {
-	pattern, err := c.one("topic", "")
+	text, err := c.one("topic", ".*")
 	if err != nil {
 		return nil, err
 	}
-	all, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: !c.has("exclude-internal"), Pattern: topicPattern(pattern)})
+	pattern, err := wholeMatch(topicPattern(text))
 	if err != nil {
 		return nil, err
 	}
-	if pattern != "" && len(all) == 0 && !c.has("if-exists") && !c.has("list") {
-		return nil, illegalArgument("Topic '%s' does not exist as expected", pattern)
+	topics, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: !c.has("exclude-internal")})
+	if err != nil {
+		return nil, err
 	}
-	return all, nil
+	topics = slices.DeleteFunc(topics, func(s cli.TopicSummary) bool { return !pattern.MatchString(s.Name) })
+	if c.has("topic") && text != "" && len(topics) == 0 && !c.has("if-exists") && !c.has("list") {
+		return nil, illegalArgument("Topic '%s' does not exist as expected", text)
+	}
+	return topics, nil
 }
 
 // topicPattern makes a regular expression of what Kafka takes for one: with commas for alternatives, and without blanks and outer quotes.

@@ -173,3 +173,15 @@ func TestConsoleProducerFailsWithARejectedRecord(t *testing.T) {
 		t.Errorf("--sync did not stop at the rejected record: %s", out)
 	}
 }
+
+func TestEmptyTopicPatternSelectsNoTopic(t *testing.T) {
+	address := broker(t, "")
+	must(t, "", "kafka-topics", "--bootstrap-server", address, "--create", "--topic", "orders", "--partitions", "1")
+	for _, pattern := range []string{"", " ", `""`, "''"} {
+		call(t, "", "kafka-topics", "--bootstrap-server", address, "--alter", "--partitions", "2", "--topic", pattern)
+		call(t, "", "kafka-topics", "--bootstrap-server", address, "--delete", "--topic", pattern)
+		if _, out, _ := call(t, "", "kafka-get-offsets", "--bootstrap-server", address); out != "orders:0:0\n" {
+			t.Fatalf("after --alter and --delete with --topic %q the partitions are %q, want only orders:0", pattern, out)
+		}
+	}
+}
