@@ -19,13 +19,19 @@ SIMARGS  ?=
 ARCH     ?= $(shell go env GOARCH)
 VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h 2>/dev/null || echo dev)
 
+# Every target, and every `go` command that a test or script starts, compiles with these flags, so all share one build cache.
+# -trimpath makes that cache independent of the checkout's path. DEBUG=1 keeps DWARF and source paths for a debugger.
+SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(if $(DEBUG),-trimpath=false,$(SHARED_FLAGS)))
+export CGO_ENABLED := 0
+
 .PHONY: help
 help: ## List the targets
 	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-14s %s\n", $$1, $$2}'
-	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat)"
+	@echo "  Variables: ARGS='--log-level warn' (run, cluster) or ARGS=-dir=/data (bench), FUZZTIME=$(FUZZTIME) (fuzz), BENCH=$(BENCH) (bench-go), RUN=Test.. (compat), DEBUG=1 (build)"
 
 .PHONY: run
-run: build ## Build and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C stops it)
+run: build ## Build (a few minutes the first time) and start a broker on 127.0.0.1:9092, data in ./data (Ctrl-C stops it)
 	@exec '$(BIN)' serve $(ARGS)
 
 .PHONY: image
@@ -80,7 +86,8 @@ cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data
 	@exec cmd/streambus/cluster.sh '$(BIN)' $(ARGS)
 
 .PHONY: build
-build: ## Build bin/streambus
+build: ## Build bin/streambus (DEBUG=1: with debug information)
+	@[ -e '$(BIN)' ] || echo 'Building bin/streambus. The first build takes a few minutes; later ones take seconds.' >&2
 	@go build -o '$(BIN)' ./cmd/streambus
 
 .PHONY: setup
@@ -159,8 +166,8 @@ RACEFLAGS ?= -short
 .PHONY: race
 race: export CGO_ENABLED = 1
 race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
-	@$(call gotest,race) -p=3 -race -gcflags=all=-dwarf=false $(RACEFLAGS) $(RACE)
-	@cd compat-tests/embedding && $(call gotest,race-embedding) -race -gcflags=all=-dwarf=false .
+	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(RACE)
+	@cd compat-tests/embedding && $(call gotest,race-embedding) -race .
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME
