@@ -25,6 +25,9 @@ SHARED_FLAGS := -trimpath -gcflags=all=-dwarf=false
 export GOFLAGS := $(strip $(filter-out $(SHARED_FLAGS),$(shell go env GOFLAGS)) $(if $(DEBUG),-trimpath=false,$(SHARED_FLAGS)))
 export CGO_ENABLED := 0
 
+# Trades memory for less CPU in the compiler, the linker and the linters.
+TOOL_GOGC := 300
+
 .PHONY: help
 help: ## List the targets
 	@grep -hE '^[a-z][a-z-]*:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-14s %s\n", $$1, $$2}'
@@ -72,9 +75,12 @@ vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vul
 
 API_RELEASE := 8e9ee6e
 
+# .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
+CHECK_TEST := go test -timeout=60m
+
 .PHONY: api-check
 api-check: ## Fail if the exported Go API is incompatible with the last release
-	cd tools/apicheck && go test . && go run . $(API_RELEASE).txtar.gz ../..
+	cd tools/apicheck && $(CHECK_TEST) . && go run . $(API_RELEASE).txtar.gz ../..
 
 .PHONY: api-baseline
 api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that commit)
@@ -85,19 +91,30 @@ api-baseline: ## Record the Go API of API_RELEASE for api-check (needs that comm
 cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data in ./data/1 to 3 (Ctrl-C stops them)
 	@exec cmd/streambus/cluster.sh '$(BIN)' $(ARGS)
 
+.PHONY: install
+install: ## Install streambus with `go install`, sharing the compiled packages with the other targets
+	GOGC=$(TOOL_GOGC) go install ./cmd/streambus
+
 .PHONY: build
 build: ## Build bin/streambus (DEBUG=1: with debug information)
 	@[ -e '$(BIN)' ] || echo 'Building bin/streambus. The first build takes a few minutes; later ones take seconds.' >&2
-	@go build -o '$(BIN)' ./cmd/streambus
+	@GOGC=$(TOOL_GOGC) go build -o '$(BIN)' ./cmd/streambus
 
 .PHONY: setup
 setup: ## Install the dependencies of test-all other than Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)
 	@compat-tests/setup.sh all
 
+.PHONY: modules
+modules: ## Download the Go modules of the tests, which otherwise happens on first use
+	@for module in compat-tests compat-tests/drivers/go compat-tests/drivers/containers/go compat-tests/helm; do \
+	  go -C $$module list -deps -test ./... >/dev/null; \
+	done
+
 # $(call gotest,NAME) is `go test` with a summary of skipped and failed tests. It records durations in bin/results/NAME.json.
-# vet is left to `make check`.
+# vet is left to `make check`. The tests themselves run with the default GOGC.
 GOTESTSUM := $(CURDIR)/bin/gotestsum
-gotest = STREAMBUS_BIN='$(BIN)' '$(GOTESTSUM)' --format-hide-empty-pkg --jsonfile='$(CURDIR)/bin/results/$(1).json' -- -vet=off -count=1 -timeout=60m
+gotest = GOGC=$(TOOL_GOGC) STREAMBUS_BIN='$(BIN)' '$(GOTESTSUM)' --format-hide-empty-pkg --jsonfile='$(CURDIR)/bin/results/$(1).json' -- \
+  -exec='env -u GOGC' -vet=off -count=1 -timeout=60m
 
 bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
@@ -122,36 +139,40 @@ ci: ## Run what continuous integration runs: check, test-all and race; a test th
 	@.ci/run
 
 .PHONY: nightly
-nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, full sizes, chaos and soak
-	$(MAKE) -k fuzz sim sim-bugs race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
+nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, all client matrices, full sizes, chaos and soak
+	$(MAKE) -k check-slow fuzz sim sim-bugs race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
 	$(MAKE) -k model chaos soak DURATION=30m
 
 .PHONY: slowest
 slowest: bin/gotestsum ## List the slowest tests of the last runs
 	@cat bin/results/*.json | '$(GOTESTSUM)' tool slowest --threshold=5s
 
-# vet compiles every dependency only for its types, so optimisation would be wasted.
-VET_DARWIN := GOOS=darwin go vet -gcflags='all=-N -l -dwarf=false'
-
-# GOGC trades memory for less CPU in the compiler and the linters.
 .PHONY: check
-check: export GOGC = 300
-check: api-check workflow-check ## Format, vet (linux and darwin), staticcheck, import layers, generated code, Go API, workflow
+check: export GOGC = $(TOOL_GOGC)
+check: api-check workflow-check ## Format, vet, staticcheck, type check for macOS, import layers, generated code, Go API, workflow
 	@files="$$(gofmt -l .)"; if [ -n "$$files" ]; then echo "not gofmt-ed:"; echo "$$files"; exit 1; fi
 	go vet ./...
-	$(VET_DARWIN) ./...
 	go tool staticcheck ./...
+	cd tools/typecheck && $(CHECK_TEST) . && go run . darwin ../.. ../../compat-tests ../../compat-tests/drivers/go
 	go vet -tags=clockstep ./internal/env
-	go test -tags=clockstep ./internal/env
+	$(CHECK_TEST) -tags=clockstep -run='^TestAStep' ./internal/env
 	go run ./admin/api/generate -check
-	go test ./internal/arch/... ./docs/...
-	cd compat-tests && go vet ./... && $(VET_DARWIN) ./...
-	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./... && $(VET_DARWIN) ./...
+	$(CHECK_TEST) ./internal/arch/... ./docs/...
+	cd compat-tests && go vet ./...
+	cd compat-tests/drivers/go && go vet ./... && go vet -modfile=sarama-1.45.mod -tags=sarama_old ./...
 	cd compat-tests/embedding && go vet ./...
 	cd compat-tests/drivers/containers/go && go vet ./...
 	cd compat-tests/helm && go vet -tags=apiserver ./...
 	cd tools/apicheck && go vet ./...
-	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding compat-tests/helm tools/apicheck; do (cd $$module && "$$tool" -tags=apiserver ./...) || exit; done
+	cd tools/typecheck && go vet ./...
+	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+
+# These take minutes for little code: vet compiles every dependency for macOS, and staticcheck analyses Kubernetes' client.
+.PHONY: check-slow
+check-slow: export GOGC = $(TOOL_GOGC)
+check-slow: ## Vet for macOS, and staticcheck of the Helm chart's tests (part of nightly)
+	for module in . compat-tests compat-tests/drivers/go; do GOOS=darwin go -C $$module vet -gcflags='all=-N -l -dwarf=false' ./... || exit; done
+	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
 .PHONY: proto
 proto: ## Generate the Go code of the admin API from its .proto files
@@ -168,6 +189,11 @@ race: export CGO_ENABLED = 1
 race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
 	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(RACE)
 	@cd compat-tests/embedding && $(call gotest,race-embedding) -race .
+
+# Fills the build cache for `make race`. .ci/run does that while other tests wait.
+.PHONY: race-compile
+race-compile:
+	CGO_ENABLED=1 GOGC=$(TOOL_GOGC) go list -race -test -export $(RACE) >/dev/null
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME
