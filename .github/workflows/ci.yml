@@ -17,7 +17,12 @@ jobs:
   ci:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 60
+    name: ${{ matrix.stage }}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [check, test, test-rest, race] # what .ci/run runs on one machine
     steps:
       - &checkout
         uses: actions/checkout@v5
@@ -30,7 +35,7 @@ jobs:
           go-version: "1.26.x"
           check-latest: true
       # Root installs the clients and runs the package and container tests.
-      - run: sudo env "PATH=$PATH" make ci
+      - run: sudo env "PATH=$PATH" CI=true make ${{ matrix.stage }}
 
   audit:
     runs-on: ubuntu-latest
