@@ -76,6 +76,7 @@ var outside = map[string]string{
 	"internal/modeltest": "it is tests only",
 	"docs":               "it is tests only",
 
+	"internal/testwait":        "it is for tests only",
 	"node/internal/quorumtest": "it is for tests only",
 	"internal/cmd/longtests":   "the Makefile runs it",
 }
