@@ -179,8 +179,8 @@ proto: ## Generate the Go code of the admin API from its .proto files
 	go run ./admin/api/generate
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./internal/kerberos/... ./link/... ./log ./node/... ./objstore/... ./internal/resources/... ./partition ./peer \
-  ./internal/registry/rest ./internal/rounds \
+RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./security/kerberos/... ./link/... ./log ./node/... ./objstore/... ./internal/resources/... ./partition ./peer \
+  ./registry/internal/rest ./internal/rounds \
   ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
 RACEFLAGS ?= -short
 
@@ -210,7 +210,7 @@ sim: ## Run N seeds of the simulated cluster starting at SEED (default: random),
 
 .PHONY: model
 model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see docs/HACKING.md
-	go test ./internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
+	go test ./sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
 
 .PHONY: sim-bugs

@@ -22,7 +22,7 @@ import (
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/admin/schemas"
 	"github.com/streambus/streambus/admin/ui"
-	registryrest "github.com/streambus/streambus/internal/registry/rest"
+	"github.com/streambus/streambus/registry"
 )
 
 // Options has the functions and handlers that a Server calls.
@@ -64,7 +64,7 @@ type Options struct {
 	// RESTProxy serves the calls of Confluent's REST Proxy, too, on a listener of their own (ServeRESTProxy).
 	RESTProxy bool
 	// SchemaRegistry enables the built-in registry, under /schema-registry and on a listener of its own (ServeSchemaRegistry).
-	SchemaRegistry *registryrest.Options
+	SchemaRegistry *registry.HandlerOptions
 	// RegistryLogin is Login for that listener. It is required with SchemaRegistry.
 	RegistryLogin func(*http.Request) (rpc.User, error)
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
-	registryrest "github.com/streambus/streambus/internal/registry/rest"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry"
 	"github.com/streambus/streambus/security"
 )
 
@@ -25,13 +25,13 @@ func newRegistryHandler(o *Options) http.Handler {
 	if o.SchemaRegistry == nil {
 		return nil
 	}
-	return registryrest.New(*o.SchemaRegistry, registryServer{o.API})
+	return registry.NewHandler(o.SchemaRegistry, registryServer{o.API})
 }
 
 // ServeSchemaRegistry serves the schema registry on l until Close. It requires Options.SchemaRegistry.
 func (s *Server) ServeSchemaRegistry(l net.Listener) { s.serve(s.registryHTTP, l) }
 
-// registryServer implements registryrest.Server.
+// registryServer implements registry.HTTPServer.
 type registryServer struct{ api *rpc.Server }
 
 func (registryServer) Caller(ctx context.Context) (security.Client, error) {

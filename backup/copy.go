@@ -9,9 +9,9 @@ import (
 	"path"
 	"strings"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Copied is what Copy has done.

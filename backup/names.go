@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Object names, where ROOT is the prefix of a timeline:

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // lineage returns the roots in which a point's tiered objects may be.

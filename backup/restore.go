@@ -14,11 +14,11 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Target is the node that a restore makes.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // RestoreMetadata gives a node that has its logs, and has lost the directory raft, the metadata of a point. It is done on all nodes, which then

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/timeline"
-	"github.com/streambus/streambus/internal/timeline/gc"
+	"github.com/streambus/streambus/backup/internal/gc"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Selection says which backup in a store is meant.
@@ -208,4 +208,10 @@ func Retire(ctx context.Context, s *objstore.Store, o RetireOptions) (deleted, k
 	}
 	c, err := gc.Collect(ctx, s, d, o.Progress)
 	return c.Deleted, c.Kept, err
+}
+
+// CollectAncestors deletes the unreferenced objects of a timeline's retired ancestors. With retire, it first retires the ancestors that have
+// been silent for the backup retention, and returns their ids. The active controller calls it daily.
+func CollectAncestors(ctx context.Context, s *objstore.Store, own timeline.Descriptor, retire bool) (retired []string, err error) {
+	return gc.CollectAncestors(ctx, s, own, retire)
 }

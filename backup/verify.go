@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/timeline"
-	"github.com/streambus/streambus/internal/timeline/gc"
+	"github.com/streambus/streambus/backup/internal/gc"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Verified is what Verify has found.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // writeRounds writes empty rounds of one node straight into a directory, and returns the names of their chunks.

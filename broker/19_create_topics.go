@@ -19,8 +19,8 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 func handleCreateTopics(s *Server, r *request) {

@@ -12,7 +12,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

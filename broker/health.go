@@ -1,6 +1,6 @@
 package broker
 
-// Health requests arrive in a tagged field of DescribeCluster (internal/health/wire).
+// Health requests arrive in a tagged field of DescribeCluster (health/wire).
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

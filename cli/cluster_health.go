@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/health/wire"
 )
 
 // HealthReport is the result of all health checks; see docs/health.md.

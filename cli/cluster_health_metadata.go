@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 )
 
 // metadataSnapshot builds the input of the health model with Kafka's requests alone. The first step of a rolling upgrade depends on it.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/internal/registry/topicconfig"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // CopiedRecord is a record that is written again as it was: to its partition, with its time.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberos"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 // Kerberos has the settings of the mechanism GSSAPI. Without a keytab or a password, the client uses the ticket cache of kinit.

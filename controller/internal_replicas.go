@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/streambus/streambus/internal/registry/topicconfig"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // addInternalReplicas gives the coordinators' topics more replicas when brokers are added. A topic that was created on the only broker would

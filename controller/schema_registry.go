@@ -3,8 +3,8 @@ package controller
 import (
 	"strings"
 
-	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 var errRegistryRetention = kafkaproto.ErrInvalidConfig.With("The schema registry requires cleanup.policy=compact on %s.", topicconfig.Topic)

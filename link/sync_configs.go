@@ -9,7 +9,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/registry/topicconfig"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // contentConfigs decide which records a topic takes and keeps. A mirror gets them also where the source has them from its brokers' defaults:

@@ -11,7 +11,6 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/registry/store"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/security"
@@ -112,8 +111,8 @@ func (n adminDialer) serve(c net.Conn, client string) {
 	who, err := security.ParseClient(user)
 	select {
 	case <-n.ready:
-		if client == store.ClusterClient && n.http.registry.leader != nil {
-			n.http.registry.leader.Serve(n.ending, c)
+		if client == registryClient && n.http.registry.service != nil {
+			n.http.registry.service.ServeBroker(n.ending, c)
 			return
 		}
 		if client == otherNode && n.http.server != nil {

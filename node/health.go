@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"runtime/debug"
 
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/node/internal/eventlog"
 	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/telemetry"
@@ -35,8 +35,8 @@ func startMonitoring(n *Node, links telemetry.LinkFigures) {
 	if n.settings.broker {
 		s.Lag = lagSampler(n)
 	}
-	if store := n.http.registry.store; store != nil {
-		s.SkippedSchemaRecords = func() int { return store.Cached().Skipped() }
+	if registry := n.http.registry.service; registry != nil {
+		s.SkippedSchemaRecords = registry.SkippedRecords
 	}
 	n.monitor.Local.Attach(s)
 	n.running.Go(n.monitor.Local.Run)

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/health"
 )
 
 // healthSettings enable the API, and keep the internal topics small.

@@ -25,9 +25,9 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/health/wire"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

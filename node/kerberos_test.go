@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberos"
-	"github.com/streambus/streambus/internal/kerberos/kerberostest"
+	"github.com/streambus/streambus/internal/kerberostest"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 const (

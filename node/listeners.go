@@ -10,11 +10,11 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 // listenerTLS are the keys and certificates of the listeners that have TLS, by the listener's name.

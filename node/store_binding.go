@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // storeBinding tells the cluster's object store from an empty mount point or a wrong prefix. A partition without tiered records has no

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/timeline"
-	"github.com/streambus/streambus/internal/timeline/gc"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 const (
@@ -102,7 +102,7 @@ func sweepStore(n *Node) error {
 	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
 		return err
 	}
-	retired, err := gc.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
+	retired, err := backup.CollectAncestors(n.ending, n.objects.store, own, n.o.Config.Bool("backup.enable"))
 	for _, id := range retired {
 		n.log.Info("retired an inactive ancestor timeline", "timeline", id)
 	}

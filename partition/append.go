@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/replication"
 )
 

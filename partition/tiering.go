@@ -6,12 +6,12 @@ import (
 	"math"
 	"time"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/tier"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // tiering is what a partition has while this node leads it and an object store gets its log. It is the carrier's view of the log.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // KafkaDirectory is the only directory of each broker in an image that was taken over. A broker that has imported its logs names it in its

@@ -3,7 +3,7 @@ package telemetry
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 )
 
 // WatchHealth exports the findings of the report that each scrape gets. Nothing is exported while the report is nil.

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/telemetry/catalog"
 )
 

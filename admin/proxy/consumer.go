@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
-	registryclient "github.com/streambus/streambus/internal/registry/client"
 	"github.com/streambus/streambus/kafkaproto"
+	registryclient "github.com/streambus/streambus/registry/client"
 	"github.com/streambus/streambus/security"
 )
 

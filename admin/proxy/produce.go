@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // format is how keys and values stand in the JSON of a request or an answer.

@@ -10,12 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/internal/registry/client"
-	"github.com/streambus/streambus/internal/registry/formats"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // schemaTypes has the formats that need a schema registry.
-var schemaTypes = map[format]formats.Type{"avro": formats.Avro, "protobuf": formats.Protobuf, "jsonschema": formats.JSON}
+var schemaTypes = map[format]client.Type{"avro": client.Avro, "protobuf": client.Protobuf, "jsonschema": client.JSON}
 
 const (
 	codeRegistry      = 40801
@@ -45,7 +44,7 @@ type requestSchemas struct {
 }
 
 // serialize replaces the JSON in one part of all records with its encoding. It returns the schema's id, or nil if all are null.
-func (s *Server) serialize(ctx context.Context, typ formats.Type, part client.Part, text string, id *uint32, records []*kgo.Record) (*uint32, error) {
+func (s *Server) serialize(ctx context.Context, typ client.Type, part client.Part, text string, id *uint32, records []*kgo.Record) (*uint32, error) {
 	var encoder *client.Encoder
 	var err error
 	total := 0
@@ -83,7 +82,7 @@ func (s *Server) serialize(ctx context.Context, typ formats.Type, part client.Pa
 // credentials and cannot authorize the caller.
 func (s *Server) encoder(ctx context.Context, subject string, given client.Schema, id *uint32) (_ *client.Encoder, err error) {
 	registry := s.Schemas.Client()
-	schema := &client.Schema{Type: formats.Avro}
+	schema := &client.Schema{Type: client.Avro}
 	switch {
 	case id != nil:
 		schema, err = registry.ByID(ctx, client.ID{Number: *id, Subject: subject})

@@ -7,7 +7,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/security"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/avro"
 
-	avroformat "github.com/streambus/streambus/internal/registry/formats/avro"
+	"github.com/streambus/streambus/registry/client"
 )
 
-func avroSchema(schema *avroformat.Schema) (*Schema, error) {
+func avroSchema(schema *client.AvroSchema) (*Schema, error) {
 	codec, err := schema.Codec()
 	if err != nil {
 		return nil, fmt.Errorf("invalid schema: %w", err)

@@ -7,10 +7,10 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/streambus/streambus/internal/registry/formats/protobuf"
+	"github.com/streambus/streambus/registry/client"
 )
 
-func protobufSchema(schema *protobuf.Schema) *Schema {
+func protobufSchema(schema *client.ProtobufSchema) *Schema {
 	return &Schema{Format: "Protobuf", read: func(b []byte) (any, error) {
 		m, err := schema.Unmarshal(b)
 		if err != nil {

@@ -11,9 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/internal/registry/client"
-	"github.com/streambus/streambus/internal/registry/formats/avro"
-	"github.com/streambus/streambus/internal/registry/formats/protobuf"
+	"github.com/streambus/streambus/registry/client"
 )
 
 const (
@@ -139,9 +137,9 @@ func (r *Registry) fetch(ctx context.Context, id client.ID) (s *Schema, size int
 		return nil, 0, r.publicError(err)
 	}
 	switch parsed := schema.Parsed.(type) {
-	case *avro.Schema:
+	case *client.AvroSchema:
 		s, err = avroSchema(parsed)
-	case *protobuf.Schema:
+	case *client.ProtobufSchema:
 		s = protobufSchema(parsed)
 	default: // JSON needs no schema to be read
 		s = &Schema{}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/streambus/streambus/internal/registry/formats/limit"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // maxValue is how many bytes of a value are read by a schema: each may become an object with a hundred times its size.
@@ -32,7 +32,7 @@ func (s *Schema) Read(b []byte) (any, error) {
 		return nil, fmt.Errorf("values larger than %d KiB are not decoded", maxValue>>10)
 	}
 	v, err := s.read(b)
-	if errors.Is(err, limit.ErrValue) {
+	if errors.Is(err, client.ErrValueLimit) {
 		return nil, err
 	}
 	if err != nil {

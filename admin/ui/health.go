@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 )
 
 // banner is a prominent verdict.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/streambus/streambus/internal/registry/client"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // askRegistry reads a path of the built-in schema registry's REST API as the user of ctx.

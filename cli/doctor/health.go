@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/kafkaproto"
 )
 

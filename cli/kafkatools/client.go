@@ -16,9 +16,9 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 // listenerPrefix matches the part of an address such as PLAINTEXT://host:9092 that Kafka's clients skip.

@@ -19,9 +19,9 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover/disk"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // restoring has the flags of backup restore.

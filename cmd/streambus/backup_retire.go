@@ -10,7 +10,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/timeline"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 func newBackupRetire(a *app) *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/container"
 	"github.com/streambus/streambus/node"
 )
 

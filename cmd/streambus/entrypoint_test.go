@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/container"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/node"
 )

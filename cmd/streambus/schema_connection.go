@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/registry/client"
+	"github.com/streambus/streambus/registry/client"
 )
 
 const defaultRegistryPort = "8081"

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/registry/client"
-	"github.com/streambus/streambus/internal/registry/schemacli"
+	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
+	"github.com/streambus/streambus/registry/client"
 )
 
 func newSchemaCopy() (*cobra.Command, registryAction) {

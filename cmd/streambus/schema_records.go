@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/registry/client"
-	"github.com/streambus/streambus/internal/registry/schemacli"
+	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // recordConverter evaluates the schema flags of produce or consume. It returns a nil function if there are none.

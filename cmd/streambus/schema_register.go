@@ -16,9 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
-	"github.com/streambus/streambus/internal/registry/client"
-	"github.com/streambus/streambus/internal/registry/formats"
-	"github.com/streambus/streambus/internal/registry/schemacli"
+	"github.com/streambus/streambus/cmd/streambus/internal/schemacli"
+	"github.com/streambus/streambus/registry/client"
 )
 
 // maxSchemaFile stops the read of a wrong file. The registry applies its own, lower limit.
@@ -51,7 +50,7 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 		return nil, usage(c, errors.New("specify --type avro, protobuf or json"))
 	}
 	schema = &client.Schema{}
-	if schema.Type, err = formats.ParseType(format); err != nil {
+	if schema.Type, err = client.ParseType(format); err != nil {
 		return nil, usage(c, err)
 	}
 	for _, text := range s.references {
@@ -60,7 +59,7 @@ func (s *schemaFile) read(stdin io.Reader, c *cobra.Command, file string) (schem
 			return nil, usage(c, fmt.Errorf("--reference %q is not NAME=SUBJECT:VERSION", text))
 		}
 		version, _ := strconv.Atoi(parts[3]) // at most nine digits
-		schema.References = append(schema.References, formats.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
+		schema.References = append(schema.References, client.Reference{Name: parts[1], Subject: parts[2], Version: int32(version)})
 	}
 	in, done, err := openInput(stdin, file)
 	if err != nil {

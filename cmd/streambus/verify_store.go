@@ -10,9 +10,9 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // verifyStore checks what an object store has of tiered topics, and backups.

@@ -8,73 +8,63 @@ import (
 // lines says how high each package stands. A package imports only packages of lower lines, so neighbours on a line never
 // import each other and nothing calls upward. A package that is not named stands with its nearest named parent.
 var lines = map[string]int{
-	"cmd/streambus":        9,
-	"sim":                  9,
-	"embedded":             9,
-	"examples":             9,
-	"node":                 8,
-	"admin":                7,
-	"telemetry":            7,
-	"link":                 7,
-	"bench":                7,
-	"broker":               6,
-	"backup":               6,
-	"cli":                  6,
-	"shard":                5,
-	"txns/courier":         5,
-	"groups/cluster":       5,
-	"shares/persister":     5,
-	"shares/leader":        5,
-	"shares/letters":       5,
-	"controller/quorum":    5,
-	"internal/timeline/gc": 4,
-	"partition":            4,
-	"internal/container":   4,
-	"takeover":             4,
-	"replication":          3,
-	"groups":               3,
-	"shares":               3,
-	"txns":                 3,
-	"controller":           3,
-	"balance":              3,
-	"tier":                 3,
-	"groups/format":        2,
-	"log":                  2,
-	"internal/timeline":    2,
-	"peer":                 2,
-	"security":             2,
-	"admin/api/streambus":  1, // generated messages and clients, which know nothing else
-	"objstore":             1,
-	"kafkaproto":           1,
-	"config":               1,
-	"internal/kerberos":    1,
-	"internal/resources":   1,
-	"internal/clickstream": 0,
-	"internal/machine":     0,
-	"internal/env":         0,
-	"internal/invariants":  0,
-	"internal/planted":     0,
-	"internal/wakeful":     0,
-	"internal/rounds":      0,
+	"cmd/streambus":       9,
+	"sim":                 9,
+	"embedded":            9,
+	"examples":            9,
+	"node":                8,
+	"admin":               7,
+	"telemetry":           7,
+	"link":                7,
+	"bench":               7,
+	"broker":              6,
+	"backup":              6,
+	"cli":                 6,
+	"shard":               5,
+	"txns/courier":        5,
+	"groups/cluster":      5,
+	"shares/persister":    5,
+	"shares/leader":       5,
+	"shares/letters":      5,
+	"controller/quorum":   5,
+	"backup/internal/gc":  4,
+	"partition":           4,
+	"takeover":            4,
+	"replication":         3,
+	"groups":              3,
+	"shares":              3,
+	"txns":                3,
+	"controller":          3,
+	"balance":             3,
+	"tier":                3,
+	"groups/format":       2,
+	"log":                 2,
+	"tier/timeline":       2,
+	"peer":                2,
+	"security":            2,
+	"admin/api/streambus": 1, // generated messages and clients, which know nothing else
+	"objstore":            1,
+	"kafkaproto":          1,
+	"config":              1,
+	"internal":            0,
+	"security/kerberos":   1,
 
-	"internal/registry/rest":        6,
-	"internal/registry/store":       5,
-	"internal/registry":             3,
-	"internal/registry/topicconfig": 2,
+	"registry":                  6,
+	"registry/internal/state":   3,
+	"registry/internal/formats": 1,
+	"registry/topicconfig":      2,
 
-	"internal/health/wire": 2,
-	"internal/health":      0,
+	"health/wire": 2,
+	"health":      0,
 
-	"internal/registry/schemacli": 7,
-	"internal/registry/client":    2,
-	"internal/registry/formats":   1,
+	"registry/client": 2,
 }
 
 // outside are the packages that no production code may import, with the reason.
 var outside = map[string]string{
-	"internal/arch":      "it is tests only",
-	"internal/modeltest": "it is tests only",
-	"docs":               "it is tests only",
+	"internal/arch":          "it is tests only",
+	"sim/internal/modeltest": "it is tests only",
+	"docs":                   "it is tests only",
 
 	"internal/testwait":        "it is for tests only",
 	"node/internal/quorumtest": "it is for tests only",
@@ -149,6 +139,20 @@ func checkEdge(t *testing.T, s source, from string, fromLine int, to string) {
 	for _, f := range forbidden {
 		if f.from == from && (f.to == toFamily || strings.HasPrefix(toFamily, f.to+"/")) {
 			t.Errorf("%s: %s imports %s: %s", s.path, from, to, f.reason)
+		}
+	}
+}
+
+// TestTopLevelInternalHoldsOnlyFoundations also covers tests, and the packages that are outside the lines.
+func TestTopLevelInternalHoldsOnlyFoundations(t *testing.T) {
+	for _, s := range sources(t) {
+		if !strings.HasPrefix(s.pkg, "internal/") {
+			continue
+		}
+		for _, im := range s.imports() {
+			if to, ok := strings.CutPrefix(im, module+"/"); ok && !strings.HasPrefix(to, "internal/") {
+				t.Errorf("%s imports %s: the top-level internal/ holds only foundations, so move the package beside its subsystem", s.path, to)
+			}
 		}
 	}
 }

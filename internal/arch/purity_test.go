@@ -10,7 +10,7 @@ import (
 
 // pure packages decide and never act, and so do the packages in their folders: what they are told is all they know. That is
 // what lets a text script test a whole rebalance and a seed repeat a whole cluster.
-var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine", "internal/health", "broker/internal/standby"}
+var pure = []string{"replication", "groups", "shares", "txns", "controller", "balance", "security", "tier", "takeover", "internal/machine", "health", "broker/internal/standby"}
 
 // impure packages stand in the folder of a pure one and act all the same, with the reason.
 var impure = map[string]string{
@@ -23,6 +23,8 @@ var impure = map[string]string{
 	"security/certs":    "it reads the files of certificates, and looks at them again",
 	"security/nodes":    "it encrypts the connections between nodes",
 	"security/jwks":     "it fetches the keys of an issuer of tokens",
+	"security/kerberos": "it reads keytabs and obtains tickets from a KDC",
+	"tier/timeline":     "it reads and writes timeline descriptors in an object store",
 	"tier/carrier":      "it carries logs to an object store and back",
 	"takeover/disk":     "it reads and writes the directories of Apache Kafka",
 	"controller/quorum": "it drives the controller's machine: it has raft, its stores and its connections",

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 )
 
 // Alert is a rule for Prometheus.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // Options of a Carrier. Env, Store, ClusterID and Dir are required.

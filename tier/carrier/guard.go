@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 func (c *Carrier) checkStore(ctx context.Context) error {

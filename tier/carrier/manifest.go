@@ -7,11 +7,11 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // ErrStoreBehind reports that the store has less of a log than was uploaded: it is unmounted, another store, or has lost the manifest.

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/streambus/streambus/internal/timeline"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
+	"github.com/streambus/streambus/tier/timeline"
 )
 
 // goneName is a note that a topic does not exist any more, below its prefix. It says since when that is known.

@@ -13,11 +13,11 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/registry/topicconfig"
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/telemetry"
 	"github.com/streambus/streambus/telemetry/lag"
 )

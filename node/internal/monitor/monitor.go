@@ -1,4 +1,4 @@
-// Package monitor collects the input of the health model (internal/health). Any node can do so, with or without a quorum: it combines its own
+// Package monitor collects the input of the health model (health). Any node can do so, with or without a quorum: it combines its own
 // copy of the metadata with the status that each node returns over the cluster listener. Nothing is written to disk, and every wait is bounded.
 //
 // monitor.go assembles the snapshot, remote.go exchanges statuses, local.go makes this node's status, progress.go detects stalls,
@@ -18,8 +18,8 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/controller/quorum"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/health"
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/peer"

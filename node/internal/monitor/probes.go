@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/streambus/streambus/internal/health"
+	"github.com/streambus/streambus/health"
 )
 
 // InCluster returns an error if the node knows no active controller, or if its broker may not accept writes.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller/quorum"
-	"github.com/streambus/streambus/internal/health"
-	"github.com/streambus/streambus/internal/health/wire"
+	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/peer"
 )
 

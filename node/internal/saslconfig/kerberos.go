@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/security"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 const (

@@ -18,10 +18,10 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/internal/kerberos"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/certs"
 	"github.com/streambus/streambus/security/jwks"
+	"github.com/streambus/streambus/security/kerberos"
 )
 
 // Options are what the mechanisms depend on.

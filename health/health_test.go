@@ -1,0 +1,101 @@
+package health
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+func healthyCluster() *Cluster {
+	c := &Cluster{Controller: 1, Now: time.Unix(1e9, 0), Topics: []Topic{
+		{Name: "orders", MinISR: 2, Partitions: []Partition{{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}}}},
+	}}
+	for id := int32(1); id <= 3; id++ {
+		c.Nodes = append(c.Nodes, NodeStatus{Node: Node{ID: id, State: NodeUp, Version: "v1", Broker: true, Voter: true}})
+	}
+	return c
+}
+
+func checksOf(findings []Finding) string {
+	var names []string
+	for _, f := range findings {
+		names = append(names, f.Check)
+	}
+	return strings.Join(names, " ")
+}
+
+func TestFindings(t *testing.T) {
+	for name, test := range map[string]struct {
+		change                    func(c *Cluster, third *NodeStatus, p *Partition)
+		status, findings, restart string // restart: of node 2
+	}{
+		"healthy":        {func(*Cluster, *NodeStatus, *Partition) {}, "healthy", "", ""},
+		"older release":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.State = NodeUnknown }, "unknown", "not_checked", ""},
+		"mixed versions": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Version = "v2" }, "healthy", "upgrade_unfinished", ""},
+		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
+		"fenced":         {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Fenced = true }, "warning", "node_not_ready", "would_lose_min_isr"},
+		"lagging voter":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.VoterLagging = true }, "warning", "quorum_degraded", "would_lose_quorum"},
+		"two voters":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Voter = false }, "healthy", "", "no_redundancy"},
+		"itself behind":  {func(_ *Cluster, _ *NodeStatus, p *Partition) { p.ISR = []int32{1, 3} }, "warning", "under_replicated", "not_caught_up"},
+		"another behind": {func(_ *Cluster, _ *NodeStatus, p *Partition) { p.ISR = []int32{1, 2} }, "warning", "under_replicated", "would_lose_min_isr"},
+
+		"min ISR above the replica count": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.Topics[0].MinISR = 5 }, "healthy", "", "no_redundancy"},
+		"stopping": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.State = NodeStopping },
+			"warning", "node_not_ready quorum_degraded not_checked", "would_lose_quorum would_lose_min_isr"},
+		"full disk in the ISR": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Disks = []Disk{{State: DiskFull}} },
+			"critical", "disk_full", "would_lose_min_isr"},
+		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },
+			"critical", "tiered_data_unavailable", ""},
+		"expired certificate": {func(c *Cluster, n *NodeStatus, _ *Partition) { n.Certificates = []Certificate{{ExpiresAt: c.Now}} },
+			"critical", "certificate_expired", ""},
+		"hourly backup on time": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Backup = &Backup{IntervalMs: 3600e3, AgeMs: 3700e3} },
+			"healthy", "", ""},
+		"hourly backup late": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Backup = &Backup{IntervalMs: 3600e3, AgeMs: 4000e3} },
+			"warning", "backup_late", ""},
+		"reassignment in progress": {func(_ *Cluster, _ *NodeStatus, p *Partition) {
+			p.ISR = []int32{1, 3}
+			p.Adding = []int32{2}
+		}, "healthy", "", ""},
+		"reassignment to an unregistered broker": {func(_ *Cluster, _ *NodeStatus, p *Partition) {
+			p.Replicas = []int32{1, 2, 3, 9}
+			p.Adding = []int32{9}
+		}, "warning", "reassignment_stalled", ""},
+	} {
+		c := healthyCluster()
+		test.change(c, &c.Nodes[2], &c.Topics[0].Partitions[0])
+		if r := Evaluate(c, Options{}); r.Status != test.status || checksOf(r.Findings) != test.findings || r.Healthy != (test.status == Healthy) {
+			t.Errorf("%s: %s with %q", name, r.Status, checksOf(r.Findings))
+		}
+		r, err := CheckRestart(c, 2, Options{})
+		if err != nil || checksOf(r.Findings) != test.restart || r.Ready != (test.restart == "") || r.Ready != (r.CaughtUp && r.SafeToStop) {
+			t.Errorf("%s: restart check: %+v, %v", name, r, err)
+		}
+	}
+}
+
+func TestHiddenObjectsAreCountedButNotListed(t *testing.T) {
+	c := healthyCluster()
+	c.Topics = []Topic{{Name: "secret", Partitions: make([]Partition, 100)}, {Name: "public", Partitions: make([]Partition, 100)}}
+	r := Evaluate(c, Options{MayDescribe: func(kind Kind, name string) bool { return kind == KindTopic && name == "public" }})
+	if f := r.Findings[0]; f.Count != 200 || len(f.Objects) != MaxObjects || f.Objects[0].Name != "public" {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestManualListsEveryCheck(t *testing.T) {
+	page, err := os.ReadFile("../docs/health.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range ClusterChecks {
+		if row := "| `" + c.Name + "` | " + string(c.Severity) + " |"; !strings.Contains(string(page), row) {
+			t.Errorf("docs/health.md lacks %s", row)
+		}
+	}
+	for _, c := range RestartChecks {
+		if !strings.Contains(string(page), "`"+c.Name+"`") {
+			t.Errorf("docs/health.md lacks %s", c.Name)
+		}
+	}
+}

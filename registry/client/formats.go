@@ -1,0 +1,50 @@
+package client
+
+import (
+	"github.com/streambus/streambus/registry/internal/formats"
+	"github.com/streambus/streambus/registry/internal/formats/avro"
+	"github.com/streambus/streambus/registry/internal/formats/limit"
+	"github.com/streambus/streambus/registry/internal/formats/protobuf"
+)
+
+// Type is a schema's format, as the REST API spells it.
+type Type = formats.Type
+
+// The supported formats.
+const (
+	Avro     = formats.Avro
+	Protobuf = formats.Protobuf
+	JSON     = formats.JSON
+)
+
+// ParseType accepts a format's name in any case. Empty means Avro.
+func ParseType(s string) (Type, error) { return formats.ParseType(s) }
+
+// Reference names a version of another subject that a schema imports.
+type Reference = formats.Reference
+
+type (
+	// AvroSchema is the field Parsed of an Avro schema that Client.Load returns.
+	AvroSchema = avro.Schema
+	// ProtobufSchema is the field Parsed of a Protobuf schema that Client.Load returns.
+	ProtobufSchema = protobuf.Schema
+)
+
+// ErrValueLimit marks a value that exceeds a limit of the decoder.
+var ErrValueLimit = limit.ErrValue
+
+// Normalized returns a text that is equal for equivalent schemas. lookup supplies the referenced schemas.
+func (s *Schema) Normalized(lookup func(Reference) (*Schema, error)) (string, error) {
+	resolve := func(r Reference) (formats.Source, error) {
+		other, err := lookup(r)
+		if err != nil {
+			return formats.Source{}, err
+		}
+		return other.Source(), nil
+	}
+	parsed, err := formats.Parse(s.Source(), resolve, formats.Options{Stored: true})
+	if err != nil {
+		return "", err
+	}
+	return parsed.Normalized(), nil
+}

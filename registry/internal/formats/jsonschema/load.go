@@ -1,0 +1,110 @@
+package jsonschema
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/streambus/streambus/registry/internal/formats/jsontree"
+)
+
+// rootURL is the base of a schema without $id. It is absolute, so the library does not resolve it against the working directory.
+const rootURL = "registry://schema/"
+
+var knownDraft = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|draft/2019-09|draft/2020-12)/schema#?$`)
+
+// loader serves a schema's references to the compiler.
+type loader struct {
+	byURL  map[string]any // by name, by name relative to the root's $id, and by own $id
+	byPath map[string]any // by relative name, as an absolute path
+	usage  usage
+}
+
+// compile compiles a schema. Its patterns call spend before they match a value.
+func compile(root any, references map[string]string, maxDepth int, spend func(steps int)) (*jsonschema.Schema, error) {
+	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}}
+	base := resolve(rootURL, declaredID(root))
+	for _, name := range slices.Sorted(maps.Keys(references)) {
+		tree, err := jsontree.Parse(references[name], maxDepth)
+		if err != nil {
+			return nil, fmt.Errorf("reference %q: %w", name, err)
+		}
+		if id := declaredID(tree); l.byURL[id] == nil {
+			l.byURL[id] = tree
+		}
+		l.byURL[resolve(base, name)] = tree
+		l.byPath[path.Join("/", name)] = tree
+	}
+	l.byURL[rootURL] = root
+	compiler := jsonschema.NewCompiler()
+	compiler.DefaultDraft(jsonschema.Draft7)
+	compiler.UseLoader(l)
+	compiler.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) { return parsePattern(text, spend) })
+	compiled, err := compiler.Compile(rootURL)
+	if load, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
+		return nil, load.Err
+	}
+	return compiled, oneLine(err)
+}
+
+func declaredID(tree any) string {
+	return strings.TrimSuffix(cmp.Or(keyword(tree, "$id"), keyword(tree, "id")), "#")
+}
+
+func resolve(base, reference string) string {
+	u, err := url.Parse(base)
+	if err == nil {
+		u, err = u.Parse(reference)
+	}
+	if err != nil {
+		return reference
+	}
+	u.Fragment = ""
+	return u.String()
+}
+
+// Load finds the reference that a URL means. A nested reference's name is relative to its referrer, so it matches the URL's end.
+func (l *loader) Load(location string) (any, error) {
+	tree := l.byURL[location]
+	for i := 0; tree == nil && i < min(len(location), maxPathBytes); i++ {
+		if location[i] == '/' {
+			tree = l.byPath[location[i:]]
+		}
+	}
+	if tree == nil {
+		return nil, fmt.Errorf("$ref %.200q is not a reference of the schema", strings.TrimPrefix(location, rootURL))
+	}
+	if err := l.usage.addDocument(tree, location); err != nil {
+		return nil, err
+	}
+	document := jsontree.Unordered(tree)
+	if object, ok := document.(map[string]any); ok && !knownDraft.MatchString(keyword(tree, "$schema")) {
+		delete(object, "$schema") // a custom meta-schema cannot be fetched; the default draft applies
+	}
+	return document, nil
+}
+
+// oneLine shortens the library's tree of causes to the first innermost one.
+func oneLine(err error) error {
+	if meta, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+		err = meta.Err
+	}
+	if invalid, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
+		for len(invalid.Causes) > 0 {
+			invalid = slices.MaxFunc(invalid.Causes, func(a, b *jsonschema.ValidationError) int { return len(a.Causes) - len(b.Causes) })
+		}
+		err = invalid
+	}
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%.500s", strings.ReplaceAll(err.Error(), rootURL, ""))
+}

@@ -1,0 +1,78 @@
+package jsonschema
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"sync"
+
+	"github.com/streambus/streambus/registry/internal/formats/limit"
+)
+
+// pattern is a regular expression that is compiled on first use. JSON Schema allows look-around and backreferences, which Go's
+// linear-time engine lacks. Such a pattern can be registered and compared as text; only matching it fails.
+type pattern struct {
+	text         string
+	instructions int
+	spend        func(steps int)
+	compiled     func() (*regexp.Regexp, error)
+}
+
+var escapeSequence = regexp.MustCompile(`\\(u[0-9a-fA-F]{4}|.)`)
+
+var errLongPattern = limit.Errorf("a pattern has more than %d bytes", maxPatternBytes)
+
+func parsePattern(text string, spend func(steps int)) (*pattern, error) {
+	if len(text) > maxPatternBytes {
+		return nil, errLongPattern
+	}
+	translated := escapeSequence.ReplaceAllStringFunc(text, func(escape string) string {
+		if len(escape) == len(`\u0000`) {
+			return `\x{` + escape[2:] + `}`
+		}
+		return escape
+	})
+	tree, err := syntax.Parse(translated, syntax.Perl)
+	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
+		switch invalid.Code {
+		case syntax.ErrInvalidPerlOp, syntax.ErrInvalidNamedCapture, syntax.ErrInvalidEscape, syntax.ErrInvalidRepeatSize, syntax.ErrInvalidRepeatOp:
+		default:
+			if invalid.Code != syntax.ErrInvalidCharRange || !strings.Contains(invalid.Expr, `\`) {
+				return nil, err
+			}
+		}
+	}
+	return &pattern{text, instructions(tree), spend, sync.OnceValues(func() (*regexp.Regexp, error) { return regexp.Compile(translated) })}, nil
+}
+
+// instructions estimates the size of the compiled program, in which x{1000} has a thousand copies of x.
+func instructions(tree *syntax.Regexp) int {
+	if tree == nil {
+		return 0
+	}
+	n := 1 + len(tree.Rune)
+	if tree.Op == syntax.OpCharClass {
+		n = 1 + len(tree.Rune)/64 // copies share the ranges
+	}
+	for _, sub := range tree.Sub {
+		n += instructions(sub)
+	}
+	return n * max(1, tree.Min, tree.Max)
+}
+
+// steps is the worst-case cost of matching s.
+func (p *pattern) steps(s string) int { return 1 + p.instructions*len(s)/256 }
+
+func (p *pattern) String() string { return p.text }
+
+// MatchString aborts the validation if the pattern is unsupported.
+func (p *pattern) MatchString(s string) bool {
+	p.spend(p.steps(s))
+	compiled, err := p.compiled()
+	if err != nil {
+		panic(abort{fmt.Errorf("cannot validate with the pattern %.100q: %w", p.text, err)})
+	}
+	return compiled.MatchString(s)
+}

@@ -1,0 +1,58 @@
+// Package jsonschema parses, prints and compares JSON Schemas of drafts 4 to 2020-12, and validates values. The library
+// santhosh-tekuri/jsonschema compiles them through the loader in load.go, so a $ref reaches the schema's references and never a file
+// or the network. compare.go explains the compatibility check.
+package jsonschema
+
+import (
+	"sync"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/streambus/streambus/registry/internal/formats/jsontree"
+)
+
+// Schema is a JSON Schema with its references. It is safe for concurrent use.
+type Schema struct {
+	tree     any
+	compiled func() (*jsonschema.Schema, error)
+
+	validating sync.Mutex
+	stepsLeft  int // of the running validation
+}
+
+// Parse parses text. references maps names to texts. A stored schema is compiled only when it is compared or validates a value.
+func Parse(text string, references map[string]string, maxDepth int, stored bool) (*Schema, error) {
+	tree, err := jsontree.Parse(text, maxDepth)
+	if err != nil {
+		return nil, err
+	}
+	s := &Schema{tree: tree}
+	s.compiled = sync.OnceValues(func() (*jsonschema.Schema, error) {
+		root, err := compile(tree, references, maxDepth, s.spend)
+		if err == nil {
+			s.meter(root, map[*jsonschema.Schema]bool{})
+		}
+		return root, err
+	})
+	if !stored {
+		if _, err := s.compiled(); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// Canonical is compact JSON with keys in the given order.
+func (s *Schema) Canonical() string { return jsontree.Print(s.tree) }
+
+// Normalized is compact JSON with sorted keys.
+func (s *Schema) Normalized() string { return jsontree.Print(jsontree.Sorted(s.tree)) }
+
+// Name is the schema's title, or empty.
+func (s *Schema) Name() string { return keyword(s.tree, "title") }
+
+func keyword(tree any, key string) string {
+	object, _ := tree.(jsontree.Object)
+	value, _ := jsontree.Lookup[string](object, key)
+	return value
+}

@@ -1,0 +1,37 @@
+package state
+
+import "github.com/tidwall/btree"
+
+// Image is the registry's state at an offset of its topic. Only its creator may call Replay, and only until it shares the image.
+type Image struct {
+	index      index
+	settings   settings
+	contexts   *btree.Map[Context, []string] // with foreign keys
+	highestIDs *btree.Map[Context, ID]       // never decrease
+	skipped    int
+}
+
+// NewImage returns the state of an empty topic.
+func NewImage() *Image {
+	return &Image{index: newIndex(), settings: newSettings(), contexts: new(btree.Map[Context, []string]), highestIDs: new(btree.Map[Context, ID])}
+}
+
+// Clone returns a copy-on-write copy in constant time. It may run concurrently with readers, but not with another Clone.
+func (m *Image) Clone() *Image {
+	return &Image{index: m.index.clone(), settings: m.settings.clone(), contexts: m.contexts.Copy(), highestIDs: m.highestIDs.Copy(), skipped: m.skipped}
+}
+
+// Skipped returns the number of records that Replay could not apply as written.
+func (m *Image) Skipped() int { return m.skipped }
+
+// HighestID returns the highest id that a context has ever assigned.
+func (m *Image) HighestID(c Context) ID {
+	id, _ := m.highestIDs.Get(c)
+	return id
+}
+
+func (m *Image) reserveID(c Context, id ID) {
+	if id > m.HighestID(c) {
+		m.highestIDs.Set(c, id)
+	}
+}

@@ -1,0 +1,169 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/internal/state"
+	"github.com/streambus/streambus/registry/topicconfig"
+)
+
+// Owner names the registry that writes to the topic.
+type Owner string
+
+// Owners.
+const (
+	BuiltIn  Owner = topicconfig.Owner
+	External Owner = "external"
+	NoTopic  Owner = "none"
+)
+
+// Ownership says who may write to the topic.
+type Ownership struct {
+	Owner  Owner `json:"owner"`
+	Mirror bool  `json:"mirror"`
+}
+
+var (
+	errMirror = state.NotPermitted.With("The registry is read-only, because a link mirrors %s: write to the source cluster, or switch the link.", topicconfig.Topic)
+	errOwner  = state.NotPermitted.With("The registry is read-only, because another registry owns %s: stop that one, then run `streambus schema adopt`.", topicconfig.Topic)
+)
+
+// Ownership returns the state in the current cluster metadata.
+func (s *Store) Ownership(ctx context.Context) (Ownership, error) {
+	if err := s.o.SyncMetadata(ctx); err != nil {
+		return Ownership{}, unavailable(err)
+	}
+	return ownershipOf(s.o.Controller.Image()), nil
+}
+
+func ownershipOf(image *controller.Image) Ownership {
+	topic, ok := image.Topic(topicconfig.Topic)
+	if !ok {
+		return Ownership{Owner: NoTopic, Mirror: image.Standby() != nil}
+	}
+	o := Ownership{Owner: External, Mirror: topic.MirroredBy() != ""}
+	if topicconfig.Owned(image.Config(controller.TopicConfig, topic.Name)) {
+		o.Owner = BuiltIn
+	}
+	return o
+}
+
+// findTopic returns nil without an error only if the controller confirms that the topic does not exist.
+func (s *Store) findTopic() (*controller.Topic, error) {
+	image := s.o.Controller.Image()
+	if _, ok := image.Topic(topicconfig.Topic); !ok {
+		ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
+		defer cancel()
+		if err := s.o.SyncMetadata(ctx); err != nil {
+			return nil, fmt.Errorf("asking the controller for %s: %w", topicconfig.Topic, err)
+		}
+		image = s.o.Controller.Image()
+	}
+	topic, ok := image.Topic(topicconfig.Topic)
+	if ok && len(topic.Partitions) > 1 {
+		return nil, state.StoreFailed.With("%s has %d partitions, but a registry needs exactly one.", topic.Name, len(topic.Partitions))
+	}
+	return topic, nil
+}
+
+// writableTopic checks the ownership, and creates the topic for the first change.
+func (s *Store) writableTopic(ctx context.Context) (id kafkaproto.TopicID, err error) {
+	writable := Ownership{Owner: BuiltIn}
+	if ownershipOf(s.o.Controller.Image()) != writable {
+		if err := s.o.SyncMetadata(ctx); err != nil {
+			return id, err
+		}
+	}
+	if ownershipOf(s.o.Controller.Image()) == (Ownership{Owner: NoTopic}) {
+		if err := s.createTopic(ctx); err != nil {
+			return id, err
+		}
+	}
+	image := s.o.Controller.Image()
+	topic, exists := image.Topic(topicconfig.Topic)
+	switch o := ownershipOf(image); {
+	case o.Mirror:
+		return id, errMirror
+	case !exists:
+		return id, fmt.Errorf("%s is being created", topicconfig.Topic)
+	case o != writable:
+		return id, errOwner
+	}
+	return topic.ID, nil
+}
+
+// ownedConfigs excludes unclean elections, which could lose a schema and then assign its id again.
+func ownedConfigs() map[string]*string {
+	return map[string]*string{topicconfig.OwnerKey: new(topicconfig.Owner), "cleanup.policy": new("compact"), "unclean.leader.election.enable": new("false")}
+}
+
+func (s *Store) createTopic(ctx context.Context) error {
+	topic := controller.CreateTopic{Name: topicconfig.Topic, NumPartitions: 1, ReplicationFactor: s.o.ReplicationFactor(), Configs: ownedConfigs()}
+	answer, err := s.o.Controller.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
+	if err != nil {
+		return err
+	}
+	switch err := answer.([]controller.CreateTopicAnswer)[0].Err; {
+	case err == nil:
+		s.o.Logger.Info("schema registry created its topic", "topic", topic.Name, "replicas", topic.ReplicationFactor)
+	case !errors.Is(err, kafkaproto.ErrTopicAlreadyExists):
+		return state.StoreFailed.With("Cannot create %s: %v", topic.Name, err)
+	}
+	return nil
+}
+
+// Adopt makes the built-in registry the topic's only writer. When it returns nil, the leader rejects all producers. Without force, it
+// refuses a topic that may lack schemas.
+func (s *Store) Adopt(ctx context.Context, force bool) error {
+	if _, err := s.Current(ctx); err != nil {
+		return err
+	}
+	if gap := s.describeGap(); gap != "" && !force {
+		return state.NotPermitted.With("%s, so schemas may be lost and their ids assigned again. To accept that, run `streambus schema adopt --force`.", gap)
+	}
+	if err := s.configure(ctx, ownedConfigs()); err != nil {
+		return err
+	}
+	return s.Update(ctx, func(m *state.Image) ([]state.Record, error) { return m.PinIDs(), nil })
+}
+
+// describeGap says why the image of another registry's topic may be incomplete, or returns "".
+func (s *Store) describeGap() string {
+	configs := s.o.Controller.Image().Config(controller.TopicConfig, topicconfig.Topic)
+	switch current := s.current.Load(); {
+	case topicconfig.Owned(configs):
+	case current.start > 0 && !topicconfig.Compacted(configs):
+		return fmt.Sprintf("The records of %s before offset %d were deleted", topicconfig.Topic, current.start)
+	case current.image.Skipped() > 0:
+		return fmt.Sprintf("%d records of %s were skipped (see the broker's log)", current.image.Skipped(), topicconfig.Topic)
+	}
+	return ""
+}
+
+// Release opens the topic to another registry, which the built-in one then follows.
+func (s *Store) Release(ctx context.Context) error {
+	return s.configure(ctx, map[string]*string{topicconfig.OwnerKey: nil})
+}
+
+// configure changes the topic's configs, if it exists.
+func (s *Store) configure(ctx context.Context, set map[string]*string) error {
+	switch o, err := s.Ownership(ctx); {
+	case o.Mirror:
+		return errMirror
+	case err != nil || o.Owner == NoTopic:
+		return err
+	}
+	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: topicconfig.Topic, Set: set}
+	answer, err := s.o.Controller.Submit(ctx, controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}})
+	if err == nil {
+		err = answer.([]controller.ChangeConfigsAnswer)[0].Err
+	}
+	if err != nil {
+		return state.StoreFailed.With("Cannot change the owner of %s: %v", topicconfig.Topic, err)
+	}
+	return nil
+}
