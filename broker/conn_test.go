@@ -17,6 +17,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -187,10 +188,20 @@ func TestRequestsInFlightOfAConnectionAreBounded(t *testing.T) {
 		frames = append(frames, frameOf(metadataRequest(), int32(i))...)
 	}
 	c.sendRaw(frames)
-	eventually(t, "the queue is full", func() bool { return len(held) >= maxQueuedRequests })
-	time.Sleep(10 * time.Millisecond)
+	testwait.Until(t, "the queue is full", func() bool { return len(held) >= maxQueuedRequests })
+	testwait.Until(t, "the reader blocks", func() bool {
+		b.server.mu.Lock()
+		defer b.server.mu.Unlock()
+		for sc := range b.server.conns {
+			sc.mu.Lock()
+			blocked := sc.current == nil // the reader clears it only before it blocks
+			sc.mu.Unlock()
+			return blocked
+		}
+		return false
+	})
 	if n := len(held); n != maxQueuedRequests {
-		t.Fatalf("%d requests are in flight", n)
+		t.Fatalf("%d requests are in flight, want %d", n, maxQueuedRequests)
 	}
 	for i := range 3 * maxQueuedRequests {
 		answerHeld(<-held)

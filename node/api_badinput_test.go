@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
@@ -112,7 +111,12 @@ func TestAReaderThatStopsTakesLittleMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(500 * time.Millisecond) // in which they would read all
+	// A reader that starts later reaches the end, so the stalled ones have had the time to fetch everything.
+	resp := u.open("GET /v1/topics/orders/records", http.NoBody)
+	defer resp.Body.Close()
+	if n, err := io.Copy(io.Discard, resp.Body); err != nil || n < int64(100*len(value)) {
+		t.Fatalf("the last reader got %d bytes, %v; want all 100 records", n, err)
+	}
 	if after := heap(); after > before+8*(8<<20) {
 		t.Errorf("eight readers that don't read hold %d MiB", (after-before)>>20)
 	}

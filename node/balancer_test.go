@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/node/internal/balancer"
 )
 
 // createOn makes a topic with partitions on the given brokers.
@@ -88,7 +87,12 @@ func TestTheBalancerEvensOutAndLeavesAloneWhatSomebodyMoved(t *testing.T) {
 	await(t, "three are moved by hand", nodes[1:], func(img *controller.Image) bool { return leads(img)[2] == 3 })
 	setBalancerMode(t, c, "leaders")
 	await(t, "broker 3 leads some of the others", nodes[1:], func(img *controller.Image) bool { return leads(img)[3] > 0 })
-	time.Sleep(2 * balancer.Interval)
+	// The balancer makes a new plan only after it has submitted all moves of the previous one.
+	createOn(t, c, "sentinel", 6, 1, 2, 3)
+	await(t, "a later plan moves a leader of the new topic", nodes[1:], func(img *controller.Image) bool {
+		sentinel, ok := img.Topic("sentinel")
+		return ok && slices.ContainsFunc(sentinel.Partitions, func(p *controller.Partition) bool { return p.Replicas[0] != 1 })
+	})
 	topicNow, _ := nodes[1].quorum.Image().Topic("led")
 	for _, p := range topicNow.Partitions[:3] {
 		if !slices.Equal(p.Replicas, []int32{2, 1, 3}) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -115,7 +114,8 @@ func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
 	_ = nodes[2].l.Close()
 	awaitLine(t, nodes[0].log, "no response from "+list[2], 1)
 	awaitLine(t, nodes[1].log, "controller.quorum.voters", 1)
-	time.Sleep(3 * probeInterval) // nothing that could be waited for may happen
+	nodes[2].l = listenAt(t, list[2])
+	dropProbes(t, nodes[2].l, 3, nodes[0].id, nodes[1].id)
 	for _, n := range nodes[:2] {
 		select {
 		case err := <-n.opened:
@@ -123,12 +123,29 @@ func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
 		default:
 		}
 	}
-	nodes[2].l = listenAt(t, list[2])
 	nodes[2].start(t.Context(), list...)
 	for _, n := range nodes {
 		n.up()
 	}
 	sameCluster(t, nodes...)
+}
+
+// dropProbes closes connections to l without a response, until each of the nodes has probed it in that many rounds.
+func dropProbes(t *testing.T, l net.Listener, rounds int, nodes ...int32) {
+	t.Helper()
+	stop := context.AfterFunc(testContext(t), func() { _ = l.Close() })
+	defer stop()
+	probes := map[int32]int{}
+	for slices.ContainsFunc(nodes, func(id int32) bool { return probes[id] < rounds }) {
+		c, err := l.Accept()
+		if err != nil {
+			t.Fatalf("probes by node: %v, want %d from each of %v: %v", probes, rounds, nodes, err)
+		}
+		if h, err := readHello(c); err == nil && h.Purpose == purposeProbe {
+			probes[h.NodeID]++
+		}
+		_ = c.Close()
+	}
 }
 
 func TestAFounderStopsWaitingWhenItIsToldTo(t *testing.T) {
