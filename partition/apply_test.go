@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -200,7 +201,7 @@ func TestAFullDiskPutsLogsThatNobodyKnowsAsideWhenThereIsRoom(t *testing.T) {
 		t.Fatal("it was put aside on a full disk")
 	}
 	n.faults.Set(env.FaultHooks{})
-	eventually(t, "the log is put aside", func() bool {
+	testwait.Until(t, "the log is put aside", func() bool {
 		n.clock.Advance(retryAfter)
 		return slices.Equal(n.engine.Logs(), []kafkaproto.TopicPartition{known.id})
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -347,19 +348,10 @@ func (c *testCluster) mustProduce(id kafkaproto.TopicPartition, values ...string
 // tick lets some time pass for others.
 func tick() { <-time.After(5 * time.Millisecond) }
 
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(15 * time.Second); !f(); tick() {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // inSync waits until the ISR has these members.
 func (c *testCluster) inSync(id kafkaproto.TopicPartition, members int) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("%d replicas of %v in sync", members, id.Partition), func() bool { return len(c.state(id).ISR) == members })
+	testwait.Until(c.t, fmt.Sprintf("%d replicas of %v in sync", members, id.Partition), func() bool { return len(c.state(id).ISR) == members })
 }
 
 // content is all that a node's log has up to an offset.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -21,7 +22,7 @@ func TestFollowerReportsStartThatRetentionMoved(t *testing.T) {
 	if _, err := c.on(1, id).DeleteRecords(2); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "low watermark", func() bool {
+	testwait.Until(t, "low watermark", func() bool {
 		low, err := c.on(1, id).LowWatermark()
 		return err == nil && low == 2
 	})
@@ -63,5 +64,5 @@ func TestFollowerKeepsLatestTieredEnd(t *testing.T) {
 		p.follows.tieredTo(end)
 	}
 	p.role.Unlock()
-	eventually(t, "tiered end", func() bool { return tieredEnd(p.log()) == 3 })
+	testwait.Until(t, "tiered end", func() bool { return tieredEnd(p.log()) == 3 })
 }

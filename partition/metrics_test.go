@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -73,7 +74,7 @@ func TestChangesOfTheISRAreCounted(t *testing.T) {
 	c.net.isolate(3, false)
 	c.inSync(id, 3)
 	leader := c.nodes[1].manager
-	eventually(t, "one shrink and one expansion", func() bool {
+	testwait.Until(t, "one shrink and one expansion", func() bool {
 		s := leader.Summary()
 		return s.ISRShrinks == 1 && s.ISRExpands == 1
 	})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -65,7 +66,7 @@ func (n *testNode) all(p *Partition) (out []string) {
 // inOne checks that one directory has the log, and nothing is left of a move.
 func (n *testNode) inOne(p *Partition, path string) {
 	n.t.Helper()
-	eventually(n.t, "the move to be over", func() bool { return p.moving() == nil && p.Dir().Path == path })
+	testwait.Until(n.t, "the move to be over", func() bool { return p.moving() == nil && p.Dir().Path == path })
 	n.manager.applying.Lock() // what is left behind is deleted under it
 	defer n.manager.applying.Unlock()
 	for _, d := range n.dirs {
@@ -129,13 +130,13 @@ func TestACopyFollowsTruncations(t *testing.T) {
 	}
 	n.manager.moving.set(1, n.clock.Now()) // room for one piece
 	n.move(p, "other")
-	eventually(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
+	testwait.Until(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 	p.role.RLock()
 	n.must(p.truncate(11)) // inside a batch
 	p.role.RUnlock()
 	n.send(p, 1, batch("b", "b")).waitOK()
 	n.manager.moving.set(math.MaxInt64, n.clock.Now())
-	eventually(t, "the copy to go on", func() bool {
+	testwait.Until(t, "the copy to go on", func() bool {
 		n.clock.Advance(2 * time.Second) // it may only now begin to wait
 		return p.moving() == nil
 	})
@@ -239,7 +240,7 @@ func TestWhereItIsNotKnownWhichLogCountsNothingIsTaken(t *testing.T) {
 		}
 	})
 	n.move(p, "other")
-	eventually(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
+	testwait.Until(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
 	n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
 	for unsynced, want := range map[int]string{0: "data", 100: "other"} {
 		left := crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(1, 1))}), 2}
@@ -268,7 +269,7 @@ func (n *testNode) afterCrash(c crashed, id kafkaproto.TopicPartition, i int) st
 		t.Errorf("crash %d: %d records of %d acknowledged in %s", i, len(got), c.acked, found)
 	}
 	m.send(p, -1, batch("after")).waitOK()
-	eventually(t, "the move to end", func() bool { return p.moving() == nil })
+	testwait.Until(t, "the move to end", func() bool { return p.moving() == nil })
 	m.inOne(p, p.Dir().Path)
 	if got := m.all(p); len(got) <= c.acked {
 		t.Errorf("crash %d: %d records of %d acknowledged in %s, at the end", i, len(got), c.acked, p.Dir().Path)

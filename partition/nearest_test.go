@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 )
@@ -41,7 +42,7 @@ func TestAFollowerServesWhatIsCommitted(t *testing.T) {
 	c.net.isolate(3, true)
 	c.produceTo(1, id, 1, batch("not committed"))
 	follower := c.on(2, id)
-	eventually(t, "the follower has both", func() bool { return follower.Status().Written == 2 })
+	testwait.Until(t, "the follower has both", func() bool { return follower.Status().Written == 2 })
 	if to := sentTo(c.on(1, id), 0); to != 2 {
 		t.Errorf("the leader names %d", to)
 	}
@@ -66,12 +67,12 @@ func TestAFollowerThatIsCutOffSendsConsumersBack(t *testing.T) {
 	id := part(c.topic("t", 1), 0)
 	c.mustProduce(id, "a")
 	serves := func() bool { return sentTo(c.on(1, id), 0) == 2 && sentTo(c.on(2, id), 0) == 0 }
-	eventually(t, "the follower serves", serves)
+	testwait.Until(t, "the follower serves", serves)
 	c.net.isolate(2, true) // so it does not learn that it leaves the ISR
 	c.mustProduce(id, "b")
-	eventually(t, "the leader serves", func() bool { return sentTo(c.on(1, id), 0) == 0 && sentTo(c.on(2, id), 0) == 1 })
+	testwait.Until(t, "the leader serves", func() bool { return sentTo(c.on(1, id), 0) == 0 && sentTo(c.on(2, id), 0) == 1 })
 	c.net.isolate(2, false)
-	eventually(t, "the follower serves again", serves)
+	testwait.Until(t, "the follower serves again", serves)
 }
 
 func TestNoConsumerIsSentToAFollowerWithoutTheSetting(t *testing.T) {
@@ -90,7 +91,7 @@ func TestTheLeaderServesWhatAFollowerHasLeftToTheStore(t *testing.T) {
 		c.mustProduce(id, strings.Repeat("x", 1000))
 	}
 	c.onlyStored(2, id)
-	eventually(t, "old records come from the leader, new ones from the follower", func() bool {
+	testwait.Until(t, "old records come from the leader, new ones from the follower", func() bool {
 		return sentTo(c.on(2, id), 0) == 1 && sentTo(c.on(1, id), 0) == 0 && sentTo(c.on(1, id), 100) == 2
 	})
 }

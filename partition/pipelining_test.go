@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -19,13 +20,13 @@ func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 	release := holdSyncs(t, c.nodes[3].faults)
 	for range 5 {
 		c.produceTo(1, id, replication.AcksLeader, batch("b"))
-		eventually(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
+		testwait.Until(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
 	}
 	if got := high(); got != committed {
 		t.Fatalf("high watermark %d before the follower's sync, want %d", got, committed)
 	}
 	release()
-	eventually(t, "the commit after the sync", func() bool { return high() == committed+5 })
+	testwait.Until(t, "the commit after the sync", func() bool { return high() == committed+5 })
 }
 
 func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
@@ -35,13 +36,13 @@ func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
 	p := c.on(3, id)
 	replicatesIn := func(number int) {
 		t.Helper()
-		eventually(t, "the change of lane", func() bool {
+		testwait.Until(t, "the change of lane", func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return p.follows.lane != nil && p.follows.lane.id.number == number
 		})
 		last := c.mustProduce(id, "a")
-		eventually(t, "replication", func() bool { return p.log().Ends().Flushed > last })
+		testwait.Until(t, "replication", func() bool { return p.log().Ends().Flushed > last })
 	}
 	for range 3 {
 		replicatesIn(0)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -23,7 +24,7 @@ func (c *testCluster) equal(id kafkaproto.TopicPartition) {
 	high := c.on(leader, id).Status().HighWatermark
 	want := c.content(leader, id, high)
 	for node := int32(1); node <= 3; node++ {
-		eventually(c.t, "catch-up", func() bool { return c.on(node, id).Status().HighWatermark >= high })
+		testwait.Until(c.t, "catch-up", func() bool { return c.on(node, id).Status().HighWatermark >= high })
 		if !bytes.Equal(c.content(node, id, high), want) {
 			c.t.Errorf("partition %v: node %d differs from node %d below %d", id.Partition, node, leader, high)
 		}
@@ -119,7 +120,7 @@ func TestAFollowerBehindTheLeadersStartBeginsThere(t *testing.T) {
 	c.inSync(id, 3)
 	c.mustProduce(id, "b")
 	for node := int32(2); node <= 3; node++ {
-		eventually(t, "log start", func() bool { return c.on(node, id).log().Ends().Start == 8 })
+		testwait.Until(t, "log start", func() bool { return c.on(node, id).log().Ends().Start == 8 })
 	}
 	c.equal(id)
 }
@@ -135,7 +136,7 @@ func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
 	}
 	c.nodes[3].start()
 	c.inSync(id, 3)
-	eventually(t, "log start", func() bool { return c.on(3, id).log().Ends().Start == 2 })
+	testwait.Until(t, "log start", func() bool { return c.on(3, id).log().Ends().Start == 2 })
 	c.equal(id)
 }
 
@@ -149,7 +150,7 @@ func TestTheLowWatermarkHasReachedWhatIsGoneFromAllReplicas(t *testing.T) {
 	if _, err := leader.DeleteRecords(4); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "low watermark", func() bool {
+	testwait.Until(t, "low watermark", func() bool {
 		low, err := leader.LowWatermark()
 		return err == nil && low == 4
 	})
@@ -174,7 +175,7 @@ func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
 	}
 	c.nodes[1].crash(true)
 	// Node 3 alone is left; then it goes, and node 1 is back as the only one, from further down.
-	eventually(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
 	if got := p.log().Ends().Start; got != 5 {
 		t.Fatalf("starts at %d", got)
 	}
@@ -255,9 +256,9 @@ func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
 		t.Error("it was copied in the lane of the other partition")
 	}
 	close(copied)
-	eventually(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
+	testwait.Until(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
 	leader := c.nodes[1].fetches
-	eventually(t, "one session at the leader, of the lane that is left", func() bool {
+	testwait.Until(t, "one session at the leader, of the lane that is left", func() bool {
 		leader.mu.Lock()
 		defer leader.mu.Unlock()
 		return len(leader.sessions) == 1
@@ -311,7 +312,7 @@ func TestNothingAcknowledgedIsLostWhenNodesCrash(t *testing.T) {
 				n.crash(policy == "always")
 				for i := range partitions {
 					goal := count(i) + 10
-					eventually(t, "acknowledgements while a node is down", func() bool { return count(i) >= goal })
+					testwait.Until(t, "acknowledgements while a node is down", func() bool { return count(i) >= goal })
 				}
 				n.start()
 				for i := range partitions {
@@ -366,7 +367,7 @@ func TestFailedFetchesAndISRUpdatesAreReported(t *testing.T) {
 	c.net.isolate(1, true)
 	c.produceTo(1, id, replication.AcksLeader, batch("b"))
 	for node, operation := range map[int]string{1: "isr_update", 2: "replica_fetch"} {
-		eventually(t, operation, func() bool {
+		testwait.Until(t, operation, func() bool {
 			_, ok := c.nodes[node].retried.Load(operation)
 			return ok
 		})

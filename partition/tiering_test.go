@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -83,7 +84,7 @@ func lastBatch(records []byte) (last kafkaproto.Batch) {
 // onlyStored waits until a replica has only the last segment of the log on its disk.
 func (c *testCluster) onlyStored(node int32, id kafkaproto.TopicPartition) {
 	c.t.Helper()
-	eventually(c.t, "old segments leave the disk", func() bool {
+	testwait.Until(c.t, "old segments leave the disk", func() bool {
 		if err := c.nodes[node].engine.Retain(); err != nil {
 			c.t.Fatal(err)
 		}
@@ -149,7 +150,7 @@ func TestANewReplicaBeginsWhereTheLeadersDiskDoes(t *testing.T) {
 	for _, node := range []int32{1, 2} {
 		c.nodes[node].crash(false)
 	}
-	eventually(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
 	if !bytes.Equal(c.consume(id), want) {
 		t.Error("from the new replica a consumer gets something else")
 	}
@@ -171,7 +172,7 @@ func TestAnUncleanLeaderGoesOnBehindTheStore(t *testing.T) {
 	}
 	c.nodes[3].start()
 	c.do(controller.ElectLeaders{Unclean: true, Topics: []controller.ElectLeadersTopic{{Name: "t", Partitions: []kafkaproto.PartitionID{0}}}})
-	eventually(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
 	if at := c.mustProduce(id, "next"); at != stored {
 		t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
 	}
@@ -241,7 +242,7 @@ func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 		c.mustProduce(id, strings.Repeat("x", 1000))
 	}
 	p := c.on(1, id)
-	eventually(t, "objects are in the store", func() bool { return tieredEnd(p.log()) > 30 })
+	testwait.Until(t, "objects are in the store", func() bool { return tieredEnd(p.log()) > 30 })
 	old := c.bucket.Names("cluster/log/")
 	on := p.topic.Load()
 	off := *on
@@ -252,7 +253,7 @@ func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 	p.configure(&off)
 	p.configure(on)
 	p.manager.applying.Unlock()
-	eventually(t, "the old objects are deleted", func() bool {
+	testwait.Until(t, "the old objects are deleted", func() bool {
 		return !slices.ContainsFunc(c.bucket.Names("cluster/log/"), func(name string) bool {
 			return slices.Contains(old, name) && !strings.HasSuffix(name, "/"+tier.ManifestName)
 		})
@@ -291,7 +292,7 @@ func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 	}
 	end := c.mustProduce(id, "b")
 	var res ReadResult
-	eventually(t, "records from the disk", func() bool {
+	testwait.Until(t, "records from the disk", func() bool {
 		readCold(p, &ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
 		return len(bytesOf(t, res)) > 0
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -62,7 +63,7 @@ func TestCommitWakesReadersOfCommitted(t *testing.T) {
 func TestOneTimerServesAllDeadlines(t *testing.T) {
 	n := startNode(t, "always")
 	p, q := n.one("p"), n.one("q")
-	eventually(t, "the engine's maintenance and compaction timers", func() bool { return n.clock.Pending() >= 2 })
+	testwait.Until(t, "the engine's maintenance and compaction timers", func() bool { return n.clock.Pending() >= 2 })
 	others := n.clock.Pending()
 	release := n.holdSyncs()
 	send := func(p *Partition, acks int16, d time.Duration) *reply {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // Everything at once: writers, readers, transactions, timers, messages that get lost, panics, a disk that is full now and then,
@@ -154,7 +155,7 @@ func (c *chaos) check(t *testing.T) {
 	}
 	for p := range int32(2) {
 		s := c.n.host.view.Load().shards[p]
-		eventually(t, "all are answered", func() bool { return s.unanswered.Load() == 0 })
+		testwait.Until(t, "all are answered", func() bool { return s.unanswered.Load() == 0 })
 	}
 }
 

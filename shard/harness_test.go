@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -244,7 +245,7 @@ func (n *node) submit(p int32, input any) *reply {
 func (n *node) parked(p int32, answers int) {
 	n.t.Helper()
 	s := n.host.view.Load().shards[p]
-	eventually(n.t, fmt.Sprintf("%d answers are parked", answers), func() bool {
+	testwait.Until(n.t, fmt.Sprintf("%d answers are parked", answers), func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return !s.running && len(s.waitingAnswers) == answers
@@ -313,16 +314,6 @@ func (n *node) holdSyncs() (release func()) {
 	}
 	n.t.Cleanup(release)
 	return release
-}
-
-// eventually waits until a condition that another goroutine brings about holds.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(100 * time.Microsecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("it never came about that %s", what)
-		}
-	}
 }
 
 type testLog struct{ t testing.TB }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -71,7 +72,7 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 		t.Errorf("sent %v, want %v", d.send, want)
 	}
 	d.done("thanks", nil)
-	eventually(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+	testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
 }
 
 // neighbours is a post to places that the coordinator's records precede.
@@ -108,7 +109,7 @@ func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
 	n.submit(0, wait("bell"))
 	n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the place is taken
 	d.done("thanks", nil)
-	eventually(t, "the machine knows", func() bool {
+	testwait.Until(t, "the machine knows", func() bool {
 		a := n.submit(0, get("letter a")).wait()
 		return a.err == nil && a.value == "thanks"
 	})
@@ -130,8 +131,8 @@ func TestAnOutcomeIsOnlyForTheMachineThatSent(t *testing.T) {
 		t.Errorf("the letter is %q", got)
 	}
 	third.done("thanks", nil)
-	eventually(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
-	eventually(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
+	testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+	testwait.Until(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
 }
 
 func TestAMachineThatSendsWithoutACourierFails(t *testing.T) {
@@ -181,7 +182,7 @@ func (*lossyPost) Precedes(*partition.Partition, machine.Place) bool { return fa
 func (p *lossyPost) check(t *testing.T, n *node) {
 	letters := map[string]bool{}
 	for i := range int32(2) {
-		eventually(t, fmt.Sprintf("all letters of partition %d are answered", i), func() bool {
+		testwait.Until(t, fmt.Sprintf("all letters of partition %d are answered", i), func() bool {
 			a := n.submit(i, unanswered{}).wait()
 			return a.err == nil && a.value == 0
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -28,7 +29,7 @@ func TestAnAnswerWaitsUntilItsRecordsAreCommitted(t *testing.T) {
 	write := n.submit(0, set{"a", "2"})
 	read := n.submit(0, get("a")) // has seen what is not committed
 	p := n.part(0)
-	eventually(t, "the record is written", func() bool { return p.Status().Written == 2 })
+	testwait.Until(t, "the record is written", func() bool { return p.Status().Written == 2 })
 	write.silent()
 	read.silent()
 	release()
@@ -277,10 +278,10 @@ func TestTimersFireOnTheClock(t *testing.T) {
 			n.submit(0, get("fired")).ok("")
 			continue
 		}
-		eventually(t, "the machine has seen "+step.want, func() bool { return n.ask(0, get("fired")) == step.want })
+		testwait.Until(t, "the machine has seen "+step.want, func() bool { return n.ask(0, get("fired")) == step.want })
 	}
 	s := n.host.view.Load().shards[0]
-	eventually(t, "no timer is left", func() bool {
+	testwait.Until(t, "no timer is left", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return !s.running && s.alarm.at.IsZero() && len(s.timers.heap) == 0 && len(s.timers.byKey) == 0
@@ -352,7 +353,7 @@ func TestALoadThatFailsIsTriedAgainLater(t *testing.T) {
 	}
 	n.faults.Change(func(h *env.FaultHooks) { h.ReadAt = func(string, int64) error { return errNoSpace } })
 	n.lead(1)
-	eventually(t, "the load has failed twice", func() bool {
+	testwait.Until(t, "the load has failed twice", func() bool {
 		n.clock.Advance(time.Second)
 		return len(n.failed()) >= 3
 	})
@@ -361,7 +362,7 @@ func TestALoadThatFailsIsTriedAgainLater(t *testing.T) {
 		t.Errorf("answered %v, %v while the load fails", a.value, a.err)
 	}
 	n.faults.Change(func(h *env.FaultHooks) { h.ReadAt = nil })
-	eventually(t, "the shard is loaded", func() bool {
+	testwait.Until(t, "the shard is loaded", func() bool {
 		n.clock.Advance(time.Second)
 		a := n.submit(0, get("1")).wait()
 		return a.err == nil && a.value == "x"
@@ -467,9 +468,7 @@ func TestNothingAcknowledgedIsLostWhenLeadershipMoves(t *testing.T) {
 		defer mu.Unlock()
 		return len(acked[0])+len(acked[1]) > 0
 	}
-	for end := time.Now().Add(time.Minute); !anyAcked() && time.Now().Before(end); {
-		time.Sleep(time.Millisecond)
-	}
+	testwait.Until(t, "a write is acknowledged", anyAcked)
 	for i := range 30 {
 		time.Sleep(2 * time.Millisecond)
 		n.lead(int32(1 + i%3/2)) // 1, 1, 2
@@ -571,7 +570,7 @@ func TestAPanicOfWhoAskedStaysHis(t *testing.T) {
 	n := startNode(t, nil)
 	n.topic(1)
 	n.host.Submit(0, set{"a", "1"}, func(any, error) { panic("a bug of a handler") }) // answered by the engine's goroutine
-	eventually(t, "the record is committed", func() bool { return n.part(0).Status().HighWatermark == 1 })
+	testwait.Until(t, "the record is committed", func() bool { return n.part(0).Status().HighWatermark == 1 })
 	n.host.Submit(0, get("a"), func(any, error) { panic("another") })
 	n.submit(0, get("a")).ok("1")
 	if len(n.failed()) > 0 {
@@ -633,7 +632,7 @@ func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
 	release := n.holdSyncs()
 	parked := n.submit(0, set{"a", "1"})
 	n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-	eventually(t, "the machine is loaded anew", func() bool {
+	testwait.Until(t, "the machine is loaded anew", func() bool {
 		n.clock.Advance(unwrittenPause) // the load may have to wait for the log's writer
 		return n.loaded() == "0:0 0:2"
 	})
@@ -652,7 +651,7 @@ func TestAFullDiskRefusesWritesAndKeepsTheMachine(t *testing.T) {
 	n.topic(1)
 	n.submit(0, set{"a", "1"}).ok(int64(0))
 	n.mem.SetUsage(0, 1<<30)
-	eventually(t, "the disk is full", func() bool { n.clock.Advance(time.Second); return n.engine.Full() })
+	testwait.Until(t, "the disk is full", func() bool { n.clock.Advance(time.Second); return n.engine.Full() })
 	for range 3 {
 		n.submit(0, set{"a", "2"}).fails(kafkaproto.ErrNotCoordinator)
 		n.submit(0, get("a")).ok("1")
@@ -661,6 +660,6 @@ func TestAFullDiskRefusesWritesAndKeepsTheMachine(t *testing.T) {
 		t.Errorf("the machine was dropped: %v", failed)
 	}
 	n.mem.SetUsage(1<<30, 1<<30)
-	eventually(t, "there is room", func() bool { n.clock.Advance(time.Second); return !n.engine.Full() })
+	testwait.Until(t, "there is room", func() bool { n.clock.Advance(time.Second); return !n.engine.Full() })
 	n.submit(0, set{"a", "3"}).ok(int64(1))
 }

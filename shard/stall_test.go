@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -52,7 +53,7 @@ func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
 	s.mu.Unlock()
 	beat := n.submit(0, timed{"session", n.clock.Now().Add(3 * time.Second)})
 	n.clock.Advance(2 * time.Second)
-	eventually(t, "the alarm rings", func() bool {
+	testwait.Until(t, "the alarm rings", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.alarmFired
@@ -61,5 +62,5 @@ func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
 	beat.ok("set")
 	n.submit(0, get("fired")).ok("")
 	n.clock.Advance(2 * time.Second)
-	eventually(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.ask(0, get("fired"))) == "session " })
+	testwait.Until(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.ask(0, get("fired"))) == "session " })
 }

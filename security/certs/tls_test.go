@@ -27,6 +27,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // side is a listener under test, with its log and its clock.
@@ -247,11 +248,7 @@ func TestAChangedStoreIsUsedWithoutARestart(t *testing.T) {
 	write(t, path, names("A ", "a.example", "b.example"))
 	l.clock.Advance(lookInterval)
 	// The timer's goroutine writes to the log until it re-arms the timer.
-	for deadline := time.Now().Add(10 * time.Second); l.Server() == first || l.clock.Pending() == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the new store is not used")
-		}
-	}
+	testwait.Until(t, "the new store is used", func() bool { return l.Server() != first && l.clock.Pending() > 0 })
 	if _, _, err := connect(t, l.Server(), l.Client("b.example")); err != nil {
 		t.Error(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -24,6 +25,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security"
 )
 
@@ -245,11 +247,7 @@ func TestKeysAreFetchedAgainWhenTheyAreOldAndAfterFailures(t *testing.T) {
 	i := open(t, is.url, strict)
 	fetched := func(n int) {
 		t.Helper()
-		for end := time.Now().Add(10 * time.Second); is.count() < n; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%d fetches, want %d", is.count(), n)
-			}
-		}
+		testwait.Until(t, fmt.Sprintf("the key set is fetched %d times", n), func() bool { return is.count() >= n })
 		i.mu.Lock() // until the answer has been looked at
 		defer i.mu.Unlock()
 	}

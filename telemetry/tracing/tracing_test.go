@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // collector is an endpoint on 127.0.0.1 that keeps what it gets.
@@ -132,13 +134,12 @@ func TestSpansArriveAsOTLP(t *testing.T) {
 			t.Errorf("%v: %x, want %s", want.path, got, want.hex)
 		}
 	}
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-		if sent, dropped := e.Counts(); sent == 2 && dropped == 0 {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("%d sent, %d dropped", sent, dropped)
+	testwait.NoError(t, func() error {
+		if sent, dropped := e.Counts(); sent != 2 || dropped != 0 {
+			return fmt.Errorf("%d spans sent and %d dropped, want 2 and 0", sent, dropped)
 		}
-	}
+		return nil
+	})
 }
 
 func TestSpansThatNobodyTakesAreDroppedAndCounted(t *testing.T) {

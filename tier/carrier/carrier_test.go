@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -134,11 +135,7 @@ func TestALeaderThatLacksRecordsGoesOnBehindThem(t *testing.T) {
 
 func TestTheLeaderOfAnEmptyLogMayAppendAtOnce(t *testing.T) {
 	w := newWorld(t)
-	for deadline := time.Now().Add(20 * time.Second); !w.lead.Ready(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) { // the clock stands still
-			t.Fatal("it has to wait for something else")
-		}
-	}
+	testwait.Until(t, "the leader is ready while the clock stands still", func() bool { return w.lead.Ready() })
 }
 
 func TestRecordsAreFoundByTimeInTheStore(t *testing.T) {
@@ -395,11 +392,7 @@ func TestALogThatIsFarBehindCatchesUpWithoutPauses(t *testing.T) {
 		t.Fatalf("there are %d segments", segments)
 	}
 	w.eventually("the first object is in the store", func() bool { return len(w.bucket.Names("")) > 0 })
-	for deadline := time.Now().Add(waitTimeout); len(w.bucket.Names("")) < segments; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("while no time passes, %d objects come of %d", len(w.bucket.Names("")), segments)
-		}
-	}
+	testwait.Until(t, "all segments are uploaded while the clock stands still", func() bool { return len(w.bucket.Names("")) >= segments })
 }
 
 // Two replicas may disagree about the epochs of the same records. The store must keep what the new leader's disk has given up.

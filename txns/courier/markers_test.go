@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/txns"
 )
@@ -137,11 +138,7 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 	<-n.asked
 	timers := clock.Pending()
 	clock.Advance(watchTime)
-	for deadline := time.Now().Add(time.Minute); clock.Pending() < timers && len(failed) == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the timer was not re-armed")
-		}
-	}
+	testwait.Until(t, "the timer is re-armed", func() bool { return clock.Pending() >= timers || len(failed) > 0 })
 	select {
 	case err := <-failed:
 		t.Fatalf("given up while it leads: %v", err)
