@@ -47,7 +47,8 @@ for path in entrypoint.sh opt/bitnami/scripts/kafka/entrypoint.sh __cacert_entry
 
 # Kafka's tools by all the names and paths by which images have them.
 for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage \
-  cluster get-offsets reassign-partitions leader-election delete-records log-dirs metadata-quorum; do
+  cluster get-offsets reassign-partitions leader-election delete-records log-dirs metadata-quorum \
+  features transactions groups share-groups streams-application-reset; do
   ln -s /usr/local/bin/streambus "$root/opt/kafka/bin/kafka-$tool.sh"
   ln -s /usr/local/bin/streambus "$root/usr/bin/kafka-$tool"
 done

@@ -46,7 +46,8 @@ type tool struct {
 func tools() []*tool {
 	return []*tool{
 		topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool(),
-		clusterTool(), getOffsetsTool(), reassignTool(), electionTool(), deleteRecordsTool(), logDirsTool(), quorumTool(), cubTool(),
+		clusterTool(), getOffsetsTool(), reassignTool(), electionTool(), deleteRecordsTool(), logDirsTool(), quorumTool(),
+		featuresTool(), transactionsTool(), allGroupsTool(), shareGroupsTool(), streamsResetTool(), cubTool(),
 	}
 }
 

@@ -40,13 +40,18 @@ contents:
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-console-producer.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-consumer-groups.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-delete-records.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-features.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-get-offsets.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-groups.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-leader-election.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-log-dirs.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-metadata-quorum.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-reassign-partitions.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-share-groups.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-storage.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-streams-application-reset.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-topics.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-transactions.sh}
 
   - packager: deb
     src: server.properties
