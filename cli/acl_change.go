@@ -88,6 +88,9 @@ type RemoveACLsOptions struct {
 // RemoveACLs removes the ACLs that a selection matches (DeleteAcls, key 31). It removes those that it has shown to Confirm, even if the
 // selection matches more by then. If some fail, it returns the others and an error that joins the reasons.
 func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges, error) {
+	if err := o.Selection.checkHosts(); err != nil {
+		return nil, err
+	}
 	selection, err := o.Selection.combinations()
 	if err != nil {
 		return nil, err

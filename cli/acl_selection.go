@@ -19,6 +19,16 @@ type ACLSelection struct {
 	Producer, Consumer, Idempotent  bool     // the operations that such a client needs, in place of Operations
 }
 
+// checkHosts rejects an empty host, which a change would take for every host.
+func (s *ACLSelection) checkHosts() error {
+	for _, host := range slices.Concat(s.AllowHosts, s.DenyHosts) {
+		if strings.TrimSpace(host) == "" {
+			return usagef("a host is empty: specify an IP address, or * for the ACLs that apply to all hosts")
+		}
+	}
+	return nil
+}
+
 // combinations returns an ACL for each combination of a resource with a principal, a host and an operation. Fields that the selection
 // leaves open are empty.
 func (s *ACLSelection) combinations() ([]ACL, error) {
@@ -179,6 +189,9 @@ func (s *ACLSelection) Complete() ([]ACL, error) {
 		return nil, usagef("specify a principal to allow or deny")
 	case len(s.AllowHosts) > 0 && len(s.AllowPrincipals) == 0 || len(s.DenyHosts) > 0 && len(s.DenyPrincipals) == 0:
 		return nil, usagef("a host needs a principal")
+	}
+	if err := s.checkHosts(); err != nil {
+		return nil, err
 	}
 	list, err := s.combinations()
 	if err != nil {

@@ -109,6 +109,7 @@ func (t Target) changeNode(ctx context.Context, what string, change func(context
 }
 
 // RemoveNode removes a node that has ended and has no replicas: its vote, its registration as a broker, and what the quorum knows of it.
+// If only its vote was removed, it returns that change together with the error.
 func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) {
 	d, err := DescribeCluster(ctx, t, DescribeClusterOptions{})
 	if err == nil && d.Quorum == nil {
@@ -128,7 +129,8 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 		return nil, fmt.Errorf("remove node: node %d still has replicas (%d): move them to other nodes first", node, n.Replicas)
 	}
 	broker := slices.Contains(d.Nodes[i].Roles, "broker")
-	return t.changeNode(ctx, "remove node", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
+	var demoted *NodeChange
+	removed, err := t.changeNode(ctx, "remove node", func(ctx context.Context, client *kgo.Client, q *QuorumDescription) (*NodeChange, error) {
 		change := &NodeChange{Node: node, Result: nodeRemoved}
 		if m := q.member(node); m != nil {
 			change.Directory = m.Directory
@@ -136,10 +138,15 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 				if err := removeVoter(ctx, client, m); err != nil {
 					return nil, err
 				}
+				demoted = &NodeChange{node, m.Directory, nodeFollows}
 			}
 		}
 		return change, unregister(ctx, client, node, broker)
 	})
+	if err != nil {
+		return demoted, err
+	}
+	return removed, nil
 }
 
 // unregister has the cluster forget a broker (UnregisterBroker, key 64) or a node that was only a controller (UnregisterController, key 94).

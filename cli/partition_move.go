@@ -88,9 +88,13 @@ func cancelMoves(ctx context.Context, admin *kadm.Client, list MoveList) (MoveLi
 	var errs []error
 	for i := range list {
 		list[i].Result = "cancelled"
-		if a := answers[list[i].Topic][list[i].Partition]; a.Err != nil {
-			list[i].Result = oneLine(a.Err.Error() + ": " + a.ErrMessage)
-			errs = append(errs, fmt.Errorf("cancel the move of %s:%d: %s", a.Topic, a.Partition, list[i].Result))
+		a, ok := answers[list[i].Topic][list[i].Partition]
+		if !ok {
+			a.Err = orMissing(nil)
+		}
+		if err := withMessage(a.Err, a.ErrMessage); err != nil {
+			list[i].Result = oneLine(err.Error())
+			errs = append(errs, fmt.Errorf("cancel the move of %s:%d: %w", list[i].Topic, list[i].Partition, err))
 		}
 	}
 	return list, errors.Join(errs...)

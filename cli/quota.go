@@ -211,7 +211,10 @@ func AlterQuotas(ctx context.Context, t Target, o AlterQuotasOptions) (*AlteredQ
 	if err := a.compare(existing, o.All); err != nil {
 		return nil, err
 	}
-	return a, alterQuotas(ctx, admin, a)
+	if err := alterQuotas(ctx, admin, a); err != nil {
+		return nil, err
+	}
+	return a, nil
 }
 
 func (o *AlterQuotasOptions) changes() ([]QuotaChange, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -80,20 +81,22 @@ func (a *AlteredTopicAndReplicas) WriteTable(w io.Writer) error {
 	return a.Moves.WriteTable(w)
 }
 
-// AlterTopic adds partitions and changes properties. It copies no replicas, so it returns quickly.
+// AlterTopic adds partitions and changes properties. It copies no replicas, so it returns quickly. If only the partitions were added, it
+// returns that change together with the error.
 func AlterTopic(ctx context.Context, t Target, o AlterTopicOptions) (*AlteredTopic, error) {
 	if o.empty() {
 		return nil, usagef("nothing to change: specify --partitions, --config or --delete-config")
 	}
 	a, err := AlterTopicAndReplicas(ctx, t, AlterTopicAndReplicasOptions{AlterTopicOptions: o})
-	if err != nil {
+	if a == nil {
 		return nil, err
 	}
-	return &a.AlteredTopic, nil
+	return &a.AlteredTopic, err
 }
 
 // AlterTopicAndReplicas changes the replication factor (AlterPartitionReassignments, key 45) and waits for the new replicas, then adds partitions
 // (CreatePartitions, key 37) and changes properties (IncrementalAlterConfigs, key 44). It validates all three before it changes anything.
+// If a step fails after the topic has changed, it returns the changes made so far together with the error.
 func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplicasOptions) (*AlteredTopicAndReplicas, error) {
 	changes, err := o.changes()
 	if err != nil {
@@ -121,22 +124,54 @@ func AlterTopicAndReplicas(ctx context.Context, t Target, o AlterTopicAndReplica
 			return nil, err
 		}
 	}
-	err = o.apply(ctx, client, t, r, changes, true)
+	err = o.validate(short, client, t, changes)
 	if err == nil && o.ReplicationFactor > 0 {
 		a.ReplicationFactor = o.ReplicationFactor
 		a.ReplicationFactorBefore = len(details[o.Name].Partitions[0].Replicas)
 		a.Moves, err = planReplicationFactor(short, client, o.Name, o.ReplicationFactor)
 	}
-	if err == nil && !o.DryRun {
-		run := mover{o: o.Moves, admin: kadm.NewClient(client), client: client, timeout: t.timeout(), list: a.Moves}
-		if err = run.run(ctx); err == nil {
-			err = o.apply(ctx, client, t, r, changes, false)
-		}
-	}
 	if err != nil {
 		return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
 	}
-	return a, nil
+	if o.DryRun {
+		return a, nil
+	}
+	return o.execute(ctx, client, t, a)
+}
+
+// execute makes the planned changes. The result has only those that were made; it is nil if a failure left the topic as it was.
+func (o *AlterTopicAndReplicasOptions) execute(ctx context.Context, client *kgo.Client, t Target, plan *AlteredTopicAndReplicas) (*AlteredTopicAndReplicas, error) {
+	done := &AlteredTopicAndReplicas{AlteredTopic: AlteredTopic{Name: plan.Name, Before: plan.Before}, Moves: plan.Moves}
+	failed := func(err error) (*AlteredTopicAndReplicas, error) {
+		moved := slices.ContainsFunc(done.Moves, func(m PartitionMove) bool { return m.Result == moveStarted || m.Result == moveDone })
+		switch {
+		case done.Partitions > 0:
+			return done, fmt.Errorf("alter topic %s: it now has %d partitions, but changing its configs failed: %w", o.Name, done.Partitions, err)
+		case moved:
+			return done, fmt.Errorf("alter topic %s: %w", o.Name, err)
+		}
+		return nil, fmt.Errorf("alter topic %s: %w", o.Name, err)
+	}
+	run := mover{o: o.Moves, admin: kadm.NewClient(client), client: client, timeout: t.timeout(), list: done.Moves}
+	if err := run.run(ctx); err != nil {
+		return failed(err)
+	}
+	done.ReplicationFactor = plan.ReplicationFactor
+	done.ReplicationFactorBefore = plan.ReplicationFactorBefore
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	if o.Partitions > 0 {
+		if err := o.addPartitions(ctx, client, t, false); err != nil {
+			return failed(err)
+		}
+		done.Partitions = o.Partitions
+	}
+	if len(plan.Configs) > 0 {
+		if err := alterConfigs(ctx, client, ConfigResource{"topic", o.Name}, plan.Configs, false); err != nil {
+			return failed(err)
+		}
+	}
+	return plan, nil
 }
 
 func (o *AlterTopicAndReplicasOptions) changes() ([]ConfigChange, error) {
@@ -168,18 +203,17 @@ func (o *AlterTopicAndReplicasOptions) changes() ([]ConfigChange, error) {
 	return changes, nil
 }
 
-func (o *AlterTopicOptions) apply(ctx context.Context, client *kgo.Client, t Target, r ConfigResource, changes []ConfigChange, dryRun bool) error {
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
+// validate has the broker check the new partition count and configs.
+func (o *AlterTopicOptions) validate(ctx context.Context, client *kgo.Client, t Target, changes []ConfigChange) error {
 	if o.Partitions > 0 {
-		if err := o.addPartitions(ctx, client, t, dryRun); err != nil {
+		if err := o.addPartitions(ctx, client, t, true); err != nil {
 			return err
 		}
 	}
 	if len(changes) == 0 {
 		return nil
 	}
-	return alterConfigs(ctx, client, r, changes, dryRun)
+	return alterConfigs(ctx, client, ConfigResource{"topic", o.Name}, changes, true)
 }
 
 func (o *AlterTopicOptions) addPartitions(ctx context.Context, client *kgo.Client, t Target, dryRun bool) error {

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
@@ -13,6 +15,9 @@ type brokerService struct{}
 func (brokerService) DrainBroker(ctx context.Context, req *v1.DrainBrokerRequest) (*v1.DrainBrokerResponse, error) {
 	o := cli.DrainOptions{Node: req.Node, ForRestart: req.ForRestart, NoWait: true, MoveOptions: cli.MoveOptions{DryRun: req.DryRun}}
 	drained, err := cli.Drain(ctx, target(ctx), o)
+	if drained != nil && err != nil {
+		return nil, errors.Join(err, fmt.Errorf("node %d stays marked as drained, and the other reassignments continue", req.Node))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -83,6 +83,7 @@ run it again to resume.`,
 			return nil, err
 		}
 		if err != nil {
+			a.say(fmt.Sprintf("node %d stays marked as drained: run the command again, or streambus cluster undrain %[1]d", o.Node))
 			return drained.Moves, err
 		}
 		return drained, nil

@@ -40,10 +40,10 @@ If the command is interrupted, run it again. Property and partition count change
 			return nil, usage(c, errors.New("--replication-factor must be at least 1"))
 		}
 		altered, err := cli.AlterTopicAndReplicas(ctx, a.target(), o)
-		if err != nil {
+		if altered == nil {
 			return nil, err
 		}
-		return altered, nil
+		return altered, err
 	})
 }
 
