@@ -117,6 +117,7 @@ To set up shell completion, see "streambus completion bash --help" (or zsh, fish
 	root.SetCompletionCommandGroupID("cli")
 	group(root)
 	addVersionFlag(a, root)
+	rejectEmptyValues(root)
 	return root
 }
 

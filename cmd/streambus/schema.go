@@ -55,7 +55,7 @@ func (action registryAction) connected(c *cobra.Command, cluster func() cli.Targ
 		c.ValidArgsFunction = cobra.NoFileCompletions
 	}
 	return func(ctx context.Context, args []string) (cli.Printable, error) {
-		if slices.Contains(args, "") { // an unset shell variable must not select the global setting
+		if slices.Contains(args, "") { // also in read-only commands, which would show another subject
 			return nil, usage(c, errors.New("an argument is empty"))
 		}
 		registry, err := flags.connect(c, cluster())

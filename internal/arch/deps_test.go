@@ -27,6 +27,7 @@ var modules = map[string]struct {
 	"github.com/pierrec/lz4":                  {[]string{"kafkaproto"}, "lz4"},
 	"github.com/pavlo-v-chernykh/keystore-go": {[]string{"security/certs"}, "Java's old key stores"},
 	"github.com/spf13/cobra":                  {[]string{"cmd/streambus"}, "the command line; cli has no flags"},
+	"github.com/spf13/pflag":                  {[]string{"cmd/streambus"}, "cobra's flags"},
 	"github.com/prometheus/client_golang":     {[]string{"telemetry"}, "metrics; lower layers fire events"},
 	"github.com/zeebo/xxh3":                   {[]string{"groups/topics"}, "the hash that Kafka has in the records of groups"},
 	"github.com/google/pprof":                 {[]string{"admin/internal/profiles"}, "subtracting profiles"},
