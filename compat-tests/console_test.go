@@ -210,7 +210,8 @@ func TestTheConsoleWorksByKeyboardAlone(t *testing.T) {
 	step("from the overview to a topic", chromedp.Navigate("http://"+b.admin), palette("payments"), shows("k1"))
 	step("to a record's value", chromedp.WaitVisible("[data-jump]"), chromedp.KeyEvent("j"), chromedp.KeyEvent(kb.Enter), shows("in full"), chromedp.WaitVisible(".opened .record"))
 	step("to the group", palette("billing"), shows("Reset offsets"))
-	step("to the plan of a reset", chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
+	step("to the plan of a reset", chromedp.Focus(`input[name=all]`), chromedp.KeyEvent(" "),
+		chromedp.Focus(`input[name=to]`), chromedp.KeyEvent("earliest"), chromedp.KeyEvent(kb.Enter), shows("rewind 1"))
 	step("through the reset", chromedp.Focus(`button.danger`), chromedp.KeyEvent(kb.Enter), shows("Total lag\n1\n"))
 }
 

@@ -24,7 +24,7 @@ func TestTheConsoleShowsAndChangesGroups(t *testing.T) {
 	u.expect("GET /v1/groups/billing", "", 200, `"totalLag":0`)
 	status, answer = u.post("/group:reset", "name", "billing", "topics", "orders:0", "to", "earliest", "sure", "yes")
 	u.expectPage(status, answer, 200, `Total lag</dt><dd class="number">1<`)
-	status, answer = u.post("/group:reset", "name", "billing", "to", "soon")
+	status, answer = u.post("/group:reset", "name", "billing", "all", "true", "to", "soon")
 	u.expectPage(status, answer, 400, "soon", `name="to" value="soon"`)
 	status, answer = u.post("/group:delete", "name", "billing")
 	u.expectPage(status, answer, 200, "will be deleted")
@@ -52,7 +52,7 @@ func TestTheConsoleShowsNodesAndConfigs(t *testing.T) {
 	u.expect("GET /configs?kind=thing&name=x", "", 400, "unknown resource type")
 	u.must("POST /v1/topics", `{"topic":"payments"}`)
 	u.expect("GET /configs?kind=topic&name=orders&other=payments", "", 200, "retention.ms")
-	status, answer = u.post("/configs", "kind", "broker", "key", "log.retention.ms", "value", "7000000")
+	status, answer = u.post("/configs", "kind", "broker", "default", "true", "key", "log.retention.ms", "value", "7000000")
 	u.expectPage(status, answer, 200, "streambus config set broker log.retention.ms=7000000 --default")
 }
 
@@ -92,9 +92,9 @@ func TestTheConsoleShowsAndChangesAccess(t *testing.T) {
 		"cluster.scram.users=SCRAM-SHA-512=[name=admin,password=admin-secret]")
 	u.user, u.password = "admin", "admin-secret"
 	fill(u)
-	status, answer := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed")
+	status, answer := u.post("/access", "principal", "alice", "permission", "ALLOW", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
 	u.expectPage(status, answer, 200, "User:alice", "prefixed")
-	u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed")
+	u.post("/access", "principal", "bob", "permission", "DENY", "operation", "READ", "resource", "topic", "name", "ord", "pattern", "prefixed", "host", "*")
 	u.expect("GET /access?topic=orders", "", 200, "User:alice")
 	u.expect("GET /access?topic=payments", "", 200, "No ACLs found")
 	_, rest, _ := strings.Cut(u.must("GET /access?principal=alice", ""), `<a href="/access/remove?`)

@@ -73,6 +73,8 @@ func TestTheConsoleRedrivesRecordsToTheTopicsThatTheirHeadersName(t *testing.T) 
 	if got := u.must("GET /v1/topics/payments/records?from=-2", ""); !strings.Contains(got, `"v3"`) || !strings.Contains(got, `"v900"`) {
 		t.Errorf("the ticked records are %s", got)
 	}
+	u.expect("GET /topics/dead", "", 200, `name="selected"`)
+	u.expect("GET /topics/dead/replay?selected=true", "", 400, "no records selected")
 	u.expect("GET /topics/dead/replay?record=x", "", 400, "is not PARTITION:OFFSET")
 	u.expect("GET /topics/dead/replay?record=0:1&into=nope", "", 200, "topic not found")
 }

@@ -379,7 +379,7 @@ func (c *consumer) commit(r *http.Request) (any, error) {
 		return nil, illegal("Consumer is not subscribed to any topics or assigned any partitions")
 	}
 	commit := c.next
-	if len(body.Offsets) > 0 {
+	if body.Offsets != nil { // an empty list commits nothing
 		commit = offsets{}
 		for _, o := range body.Offsets {
 			commit.set(o.topicPartition, o.Offset+1)

@@ -1,9 +1,11 @@
 package rest
 
 import (
+	"bytes"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect/v2"
@@ -63,7 +65,7 @@ func (c *call) Receive(msg any) error {
 	c.read = true
 	m := msg.(proto.Message)
 	var body []byte
-	if c.h.body != noBody {
+	if c.h.method != http.MethodGet {
 		var err error
 		if body, err = io.ReadAll(io.LimitReader(c.r.Body, MostBytes+1)); err != nil {
 			return invalid("reading the body: %v", err)
@@ -75,12 +77,22 @@ func (c *call) Receive(msg any) error {
 	if produce, ok := m.(*v1.ProduceRequest); ok && c.h.body == valueBody {
 		return c.h.record(produce, c.r, c.query, body)
 	}
+	if c.h.body == noBody {
+		// Ignoring a body would drop its filters, or its dryRun.
+		if !slices.Contains([]string{"", "{}", "null"}, string(bytes.TrimSpace(body))) {
+			return invalid("%s %s takes no body: pass the fields in the query string", c.h.method, c.h.path)
+		}
+		body = nil
+	}
 	if len(body) > 0 {
 		if err := decode(c.r, body, m); err != nil {
 			return err
 		}
 	}
-	return c.h.fields(m, c.r, c.query)
+	if err := c.h.fields(m, c.r, c.query); err != nil {
+		return err
+	}
+	return checkEmptySelectors(m, c.query, body)
 }
 
 // decode reads JSON into a message, if the request's budget has room for the result.

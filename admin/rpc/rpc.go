@@ -195,6 +195,9 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 			defer receiving.end(ctx)
 			stream = receiving
 		}
+		if checksBlanks(spec) {
+			stream = blankChecker{stream}
+		}
 		t, release, err := s.clients.target(user.Client)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -82,7 +83,7 @@ func (v *visit) aclForm() *form {
 		{Name: "resource", Label: "Resource type", Kind: "choice", Value: given("resource"), Choices: aclResources},
 		{Name: "name", Label: "Resource name (* for all)", Value: given("name")},
 		{Name: "pattern", Label: "Pattern type", Kind: "choice", Value: given("pattern"), Choices: []string{"literal", "prefixed"}},
-		{Name: "host", Label: "Host", Value: given("host"), Hint: "all"},
+		{Name: "host", Label: "Host (* for all)", Value: cmp.Or(given("host"), "*"), Required: true},
 	}}
 }
 
@@ -106,10 +107,7 @@ func (v *visit) aclGiven() (*v1.AddACLsRequest, error) {
 	default:
 		return nil, invalid("unknown resource type %.40q", resource)
 	}
-	var hosts []string
-	if host := v.get("host"); host != "" {
-		hosts = []string{host}
-	}
+	hosts := []string{v.get("host")}
 	switch strings.ToUpper(v.get("permission")) {
 	case "ALLOW":
 		request.AllowPrincipals, request.AllowHosts = []string{v.get("principal")}, hosts

@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
@@ -70,6 +71,7 @@ func (v *visit) mayConfigure(kind, name string) bool {
 func configForm(kind, name, key, value string) *form {
 	return &form{To: "/configs", Post: true, Button: "Change…", Fields: []field{
 		{Name: "kind", Kind: "hidden", Value: kind}, {Name: "name", Kind: "hidden", Value: name},
+		{Name: "default", Kind: "hidden", Value: strconv.FormatBool(name == "")},
 		{Name: "key", Label: "Name", Value: key, Required: true}, {Name: "value", Label: "Value", Value: value},
 		{Name: "unset", Label: "Reset to default", Kind: "check", Value: "true"},
 	}}
@@ -100,6 +102,9 @@ func sourceName(source string) string { return strings.ToLower(strings.ReplaceAl
 func alterConfig(v *visit) error {
 	kind, name, key, value := v.get("kind"), v.r.PostForm.Get("name"), v.get("key"), v.get("value")
 	v.Title = fmt.Sprintf("Change %s of %s %s", key, kind, name)
+	if name == "" && v.get("default") != "true" {
+		return invalid("the resource name is empty")
+	}
 	request := &v1.AlterConfigsRequest{Kind: kind, Name: name, DryRun: !v.sure()}
 	words := []string{"config", "set", kind, given(name), given(key + "=" + value)}
 	if v.get("unset") != "" {

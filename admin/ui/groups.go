@@ -122,7 +122,7 @@ func group(v *visit) error {
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
 		reset.say("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
-		reset.Form = resetForm(name, "", "")
+		reset.Form = v.resetForm(name)
 	}
 	if may.withGroup(name, "DELETE") {
 		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
@@ -145,11 +145,13 @@ func readBy(m *v1.GroupMember) string {
 	return strings.Join(parts, "; ")
 }
 
-func resetForm(name, topics, to string) *form {
+func (v *visit) resetForm(name string) *form {
+	given := v.r.PostForm.Get
 	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: []field{
 		{Name: "name", Kind: "hidden", Value: name},
-		{Name: "topics", Label: "Topics or partitions (orders:0,3-5)", Value: topics, Hint: "all"},
-		{Name: "to", Label: "Reset to", Value: to, Hint: "e.g. earliest", Required: true},
+		{Name: "topics", Label: "Topics or partitions (orders:0,3-5)", Value: given("topics")},
+		{Name: "all", Label: "All topics", Kind: "check", Value: "true", Checked: given("all") != ""},
+		{Name: "to", Label: "Reset to", Value: given("to"), Hint: "e.g. earliest", Required: true},
 	}}
 }
 
@@ -157,11 +159,14 @@ func resetForm(name, topics, to string) *form {
 func resetGroup(v *visit) error {
 	name, to := v.get("name"), v.get("to")
 	v.Title = "Reset offsets of group " + name
-	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), To: to, DryRun: !v.sure()}
-	request.AllTopics = len(request.Topics) == 0
+	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.sure()}
+	if request.AllTopics == (len(request.Topics) > 0) {
+		v.add("").Form = v.resetForm(name)
+		return invalid("either enter topics or select All topics")
+	}
 	answer, err := ask[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
 	if err != nil {
-		v.add("").Form = resetForm(name, v.get("topics"), to)
+		v.add("").Form = v.resetForm(name)
 		return err
 	}
 	v.errors(answer.Errors)

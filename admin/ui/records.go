@@ -58,7 +58,9 @@ func records(v *visit) error {
 		found.say("faint", link{remark(problem), ""})
 	}
 	if s.ticks {
-		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay selected records…", Below: true}
+		found.Form = &form{To: topicPage(name, "/replay"), Button: "Replay selected records…", Below: true, Fields: []field{
+			{Name: "selected", Kind: "hidden", Value: "true"},
+		}}
 	}
 	older, newer := s.neighbours(t)
 	found.Table.Older, found.Table.Newer = v.at(older, true), v.at(newer, false)

@@ -42,6 +42,9 @@ func (v *visit) replayOf(t *v1.TopicDescription) (*replay, error) {
 	}
 	list := v.r.Form["record"]
 	if len(list) == 0 {
+		if v.r.Form.Has("selected") { // a browser sends nothing for unticked boxes
+			return nil, invalid("no records selected")
+		}
 		return r, nil
 	}
 	r.ticked = map[string]bool{}
