@@ -112,10 +112,24 @@ func (c *call) route() (*route, error) {
 	for i := range routes {
 		if r := &routes[i]; r.matches(segments) {
 			if r.method == method {
+				if err := c.checkGlobalChange(r); err != nil {
+					return nil, err
+				}
 				return r, c.parsePath(r.segments, segments)
 			}
 			code = state.MethodNotAllowed
 		}
 	}
 	return nil, code.With("HTTP %d %s", code, http.StatusText(code.Status()))
+}
+
+// checkGlobalChange rejects a change of the global config or mode whose path has an empty subject or context, as /config/$SUBJECT has if
+// the variable is unset.
+func (c *call) checkGlobalChange(r *route) error {
+	path := "/" + strings.TrimLeft(c.request.URL.EscapedPath(), "/")
+	global := r.method != http.MethodGet && len(r.segments) == 1
+	if global && (strings.HasSuffix(path, "/") || strings.Contains(path, "//")) {
+		return state.InvalidSubject.With("the subject or context in the path is empty: to change the global setting, use /%s", r.segments[0])
+	}
+	return nil
 }
