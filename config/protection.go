@@ -114,14 +114,19 @@ func (c *Config) checkProtection() error {
 // withoutEffect explains the settings without effect whose absence an operator may notice.
 var withoutEffect = map[string]string{"early.start.listeners": "all listeners open at the same time"}
 
-// authorizers are the classes of Kafka that decide by ACLs. The second one, which kept them in ZooKeeper, is treated like the first.
-var authorizers = []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"}
+// authorizers are the ACL authorizers of all Kafka releases, newest first. The older ones kept their ACLs in ZooKeeper, and are treated like
+// the first.
+var authorizers = []string{
+	"org.apache.kafka.metadata.authorizer.StandardAuthorizer", // since 3.2
+	"kafka.security.authorizer.AclAuthorizer",                 // 2.4 to 3.9
+	"kafka.security.auth.SimpleAclAuthorizer",                 // 0.9 to 2.8
+}
 
 // withoutAuthorizer warns about settings of an authorizer where there is none, and about one that Kafka no longer has.
 func withoutAuthorizer(c *Config) []Warning {
 	class := c.String("authorizer.class.name")
-	if class == authorizers[1] {
-		return []Warning{{Key: "authorizer.class.name", Text: "it was removed in Kafka 4; use " + authorizers[0] + " and recreate the ACLs that were in ZooKeeper"}}
+	if slices.Contains(authorizers[1:], class) {
+		return []Warning{{Key: "authorizer.class.name", Text: "Kafka 4 no longer has this class; use " + authorizers[0] + " and recreate the ACLs that were in ZooKeeper"}}
 	}
 	var warnings []Warning
 	for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found"} {
