@@ -157,6 +157,9 @@ func (p *Policy) CheckCluster(otherVoters bool) error {
 	case !p.secured || p.hasCredential():
 	case p.listener.SASL():
 		return fmt.Errorf("listener %s is %s, and its JAAS configuration has no username and password for nodes: %s", p.listener.Name, p.listener.Protocol, addSecret)
+	case p.o.Controller && !p.servesAnonymous(otherVoters) && p.forwardsOverBrokerTLS():
+		return fmt.Errorf("this node has no way to authenticate the other nodes, because the certificates of listener %s may also be clients': "+
+			"make listener %s SSL with ssl.client.auth=required and list the nodes in super.users, or %s", p.o.InterBroker.Name, p.listener.Name, addSecret)
 	case p.o.Controller && !p.servesAnonymous(otherVoters):
 		return errors.New("this node authenticates or authorizes clients, but has no way to authenticate the other nodes: " + addSecret)
 	case p.forwardsOverBrokerTLS():

@@ -218,7 +218,9 @@ func (b *Builder) tokens(v config.View, listener string) (security.TokenChecker,
 func (b *Builder) issuer(v config.View, listener string) (security.TokenChecker, error) {
 	const url, audience, issuer = "sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.expected.issuer"
 	if v.String(url) == "" {
-		return nil, &config.Error{Key: url, Text: fmt.Sprintf("OAUTHBEARER on listener %s cannot validate tokens: set %s to the issuer's JWKS URL", listener, url)}
+		return nil, &config.Error{Key: url, Text: fmt.Sprintf("OAUTHBEARER on listener %s cannot validate tokens: set %s to the issuer's JWKS URL. "+
+			"To accept unsigned tokens, which anyone can create, set listener.name.%s.oauthbearer.sasl.server.callback.handler.class=%s",
+			listener, url, strings.ToLower(listener), classesForTokens+tokensUnsigned)}
 	}
 	for _, needed := range [][2]string{{audience, "sasl.oauthbearer.allow.unverified.audience"}, {issuer, "sasl.oauthbearer.allow.unverified.issuer"}} {
 		if v.String(needed[0]) == "" && !v.Bool(needed[1]) {
