@@ -52,10 +52,10 @@ func TestGettingStartedGuide(t *testing.T) {
 	r.shell(bootstrapAt(b), steps[0])
 	r.shell(bootstrapAt(b), steps[1])
 	r.shell(bootstrapAt(b), steps[2], "first order\n", "second order\n")
-	r.shell(bootstrapAt(b), steps[3], "billing", "orders")
+	r.shell(bootstrapAt(b), steps[3], "billing", "purchases")
 
 	builtIn := r.steps(page, "Use Kafka's command-line tools", 2)[1]
-	r.shell(strings.NewReplacer("127.0.0.1:9092", b.addr), builtIn, "orders\n")
+	r.shell(strings.NewReplacer("127.0.0.1:9092", b.addr), builtIn, "purchases\n")
 }
 
 func TestDeploymentGuide(t *testing.T) {
