@@ -37,8 +37,17 @@ func (t *translation) locations() []location {
 	for _, dir := range t.layout.OtherDataDirs {
 		all = append(all, location{dir, dir})
 	}
-	return append(all, location{filepath.Dir(t.layout.DataDir), t.layout.DataDir})
+	// The image's anonymous volume at DataDir hides that part of a volume at its parent, so the data goes beside it.
+	parent := filepath.Dir(t.layout.DataDir)
+	standard, beside := location{parent, t.layout.DataDir}, location{parent, filepath.Join(parent, besideDataDir)}
+	if mountOf(t.mounts, beside.dir).persistent && !mountOf(t.mounts, standard.dir).persistent {
+		return append(all, beside, standard)
+	}
+	return append(all, standard, beside)
 }
+
+// besideDataDir is the data directory on a volume at the parent of Layout.DataDir.
+const besideDataDir = "streambus-data"
 
 // hasVolume reports whether a volume is mounted for a location.
 func (t *translation) hasVolume(l location) bool {

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"regexp"
@@ -31,7 +32,7 @@ func (t *translation) standalone() bool {
 // checkQuorum rejects a broker that relies on ZooKeeper to find other brokers, and warns about a KRaft node that lacks its voters. A
 // container sees only its own settings, so this is a heuristic; config.Load warns about every zookeeper.connect.
 func (t *translation) checkQuorum() error {
-	evidence := t.evidenceOfOtherBrokers()
+	evidence := cmp.Or(t.evidenceOfOtherBrokers(), t.evidenceOfFirstBroker())
 	if evidence == "" || !t.standalone() {
 		return nil
 	}
@@ -63,8 +64,37 @@ var laterHost = regexp.MustCompile(`(?i)://((?:kafka|broker)[a-z_-]*0?([2-9]))[.
 // numberedHost matches a listener on a host such as kafka2 or broker-1.example.com.
 var numberedHost = regexp.MustCompile(`://[A-Za-z][A-Za-z_-]*0?[1-9][.:]`)
 
+// firstHost matches a listener on a host such as kafka1 or broker-0, and captures the name.
+var firstHost = regexp.MustCompile(`(?i)://((?:kafka|broker)[a-z_-]*0?[01])[.:]`)
+
+const offsetsFactor = "offsets.topic.replication.factor"
+
+// evidenceOfFirstBroker recognizes the first broker of a ZooKeeper cluster, whose id and host would also suit a single broker. The
+// difference is the offsets topic: its replication factor defaults to 3 in Apache's and Confluent's images, so a single broker has to set
+// it. Bitnami's and wurstmeister's images default to 1. A broker that has data has been running alone, and keeps doing so.
+func (t *translation) evidenceOfFirstBroker() string {
+	dir, _, _ := strings.Cut(cmp.Or(t.get("log.dirs"), t.get("log.dir")), ",")
+	if t.get("zookeeper.connect") == "" || t.get(offsetsFactor) != "" || formatted(dir) {
+		return ""
+	}
+	for _, key := range []string{"transaction.state.log.replication.factor", "transaction.state.log.min.isr"} {
+		if n, _ := strconv.Atoi(t.get(key)); n > 1 {
+			return key + "=" + t.get(key)
+		}
+	}
+	if t.bitnami || t.variables["advertised.listeners"].Name != "KAFKA_ADVERTISED_LISTENERS" {
+		return ""
+	}
+	if m := firstHost.FindStringSubmatch(t.get("advertised.listeners")); m != nil {
+		return "the advertised host " + m[1] + " without " + offsetsFactor + "=1"
+	}
+	if strings.Contains(t.get("zookeeper.connect"), ",") {
+		return "a ZooKeeper ensemble without " + offsetsFactor + "=1"
+	}
+	return ""
+}
+
 func (t *translation) evidenceOfOtherBrokers() string {
-	const offsetsFactor = "offsets.topic.replication.factor"
 	for _, key := range []string{"default.replication.factor", offsetsFactor, "min.insync.replicas"} {
 		if n, _ := strconv.Atoi(t.get(key)); n > 1 {
 			return key + "=" + t.get(key)

@@ -134,6 +134,7 @@ func TestListeners(t *testing.T) {
 func TestQuorum(t *testing.T) {
 	const zk, advice = "KAFKA_ZOOKEEPER_CONNECT=z:2181 | ", "set KAFKA_CONTROLLER_QUORUM_VOTERS"
 	const unreplicated = zk + "KAFKA_BROKER_ID=2 | KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"
+	const first = zk + "KAFKA_BROKER_ID=1 | KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka1:9092"
 	const voters = zk + "KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:7,2@b:8 | "
 	run(t, map[string]scenario{
 		"single broker":           {env: zk + "KAFKA_BROKER_ID=1001", want: properties{"node.id": "1001"}},
@@ -145,6 +146,12 @@ func TestQuorum(t *testing.T) {
 		"broker 1 on kafka2":      {env: zk + "KAFKA_BROKER_ID=1 | KAFKA_ADVERTISED_HOST_NAME=kafka2", err: advice},
 		"generated id":            {env: zk + "KAFKA_ADVERTISED_HOST_NAME=broker-03", err: advice},
 		"single broker on kafka1": {env: zk + "KAFKA_ADVERTISED_HOST_NAME=kafka1"},
+		"first of several":        {env: first, err: advice},
+		"first on kafka-0":        {env: zk + "KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka-0:9092", err: advice},
+		"ZooKeeper ensemble":      {env: "KAFKA_ZOOKEEPER_CONNECT=a:2181,b:2181 | KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092", err: advice},
+		"only broker on kafka1":   {env: first + " | KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1"},
+		"kafka1 with data":        {env: first, files: properties{"/var/lib/kafka/data/meta.properties": ""}},
+		"replicated transactions": {env: zk + "KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=3", err: advice},
 		"second ZooKeeper":        {env: "KAFKA_ZOOKEEPER_CONNECT=z2:2181 | KAFKA_ADVERTISED_HOST_NAME=kafka2"},
 		"second chroot":           {env: "KAFKA_ZOOKEEPER_CONNECT=z:2181/c2 | KAFKA_ADVERTISED_HOST_NAME=kafka2"},
 		"KRaft without voters":    {env: "KAFKA_PROCESS_ROLES=broker,controller | KAFKA_NODE_ID=2", warning: "bootstraps its own cluster"},
@@ -169,6 +176,7 @@ func TestOneStartNamesAllChanges(t *testing.T) {
 
 func TestDataDirectory(t *testing.T) {
 	const standard, bitnami, meta = "/var/lib/kafka/data", "/bitnami/kafka/data", "/meta.properties"
+	const beside = "/var/lib/kafka/streambus-data"
 	in := func(dir string) properties { return properties{"log.dirs": "~" + dir} }
 	run(t, map[string]scenario{
 		"no volume":                  {env: "KAFKA_CFG_NODE_ID=1", want: in(standard)},
@@ -184,7 +192,11 @@ func TestDataDirectory(t *testing.T) {
 		"existing data decides":      {volumes: "/bitnami " + standard, files: properties{standard + meta: ""}, want: in(standard)},
 		"bypassed volume":            {env: "KAFKA_LOG_DIRS=~/x", volumes: standard, err: "set KAFKA_LOG_DIRS=~" + standard},
 		"metadata volume only":       {env: "KAFKA_METADATA_LOG_DIR=~/m", volumes: "/m", err: "set KAFKA_LOG_DIRS=~/m"},
-		"hidden volume":              {volumes: "/var/lib/kafka", err: "mount the volume at ~" + standard},
+		"parent volume":              {volumes: "/var/lib/kafka", want: in(beside)},
+		"parent and standard volume": {volumes: "/var/lib/kafka " + standard, want: in(standard)},
+		"standard volume added":      {volumes: "/var/lib/kafka " + standard, files: properties{beside + meta: ""}, want: in(beside)},
+		"hidden by anonymous volume": {env: "KAFKA_LOG_DIRS=~" + standard, volumes: "/var/lib/kafka", err: "set KAFKA_LOG_DIRS=~" + beside},
+		"data in anonymous volume":   {volumes: "/var/lib/kafka", files: properties{standard + meta: ""}, err: "move the existing data"},
 		"data outside the volume":    {volumes: "/bitnami", files: properties{standard + meta: ""}, err: "move the existing data"},
 		"data in two places":         {volumes: "/bitnami", files: properties{standard + meta: "", bitnami + meta: ""}, err: "each contain data"},
 		"not writable":               {env: "KAFKA_LOG_DIRS=~/file/x", files: properties{"/file": ""}, err: "is not writable"},
