@@ -449,6 +449,7 @@ func (r *crashRound) append(g *crashLog, rng *rand.Rand, inFlight *sync.WaitGrou
 func (g *crashLog) batch(r *crashRound, rng *rand.Rand, s *crashState) (kafkaproto.Batch, []crashRecord) {
 	if g.kind != crashByKey {
 		sp := spec{n: 1 + rng.IntN(5), size: rng.IntN(400), time: testTime.UnixMilli(), text: fmt.Sprint(rng.IntN(1e9))}
+		sp.key = "k" // it may follow a gap, which Verify accepts only if compaction can have made it
 		if rng.IntN(2) == 0 {
 			sp.pid = int64(1 + rng.IntN(3))
 			if last, ok := s.last[kafkaproto.ProducerID(sp.pid)]; ok { // perhaps in flight

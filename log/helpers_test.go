@@ -140,6 +140,7 @@ type spec struct {
 	txn      bool
 	codec    kafkaproto.Codec
 	text     string
+	key      string // empty: none
 	base     offset // of a follower's batch
 	leader   kafkaproto.LeaderEpoch
 	follower bool
@@ -156,7 +157,11 @@ func (s spec) batch(t testing.TB) kafkaproto.Batch {
 	for i := range max(s.n, 1) {
 		value := make([]byte, s.size)
 		copy(value, fmt.Sprintf("%s-%d", s.text, i))
-		b.Append(kafkaproto.Record{Timestamp: kafkaproto.Timestamp(s.time + int64(i)*s.step), Value: value})
+		r := kafkaproto.Record{Timestamp: kafkaproto.Timestamp(s.time + int64(i)*s.step), Value: value}
+		if s.key != "" {
+			r.Key = []byte(s.key)
+		}
+		b.Append(r)
 	}
 	batch, err := b.Batch()
 	if err != nil {

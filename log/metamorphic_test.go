@@ -350,6 +350,7 @@ func (s *simulation) append() {
 	}
 	if s.rng.IntN(4) == 0 {
 		sp.follower, sp.base = true, m.next+offset(s.rng.IntN(3))
+		sp.key = "k" // Verify accepts a gap only if compaction can have made it
 	}
 	if s.rng.IntN(2) == 0 {
 		sp.pid = int64(1 + s.rng.IntN(3))
@@ -555,6 +556,7 @@ func expireDeletions(e *Engine) {
 func (s *simulation) restart() {
 	s.note("restart")
 	s.stop()
+	inOrder(s.t, "stopped", s.w)
 	s.reopen()
 	if !s.e.Recovery().Clean {
 		s.t.Fatalf("not clean: %+v", s.e.Recovery())
@@ -579,6 +581,7 @@ func (s *simulation) crash() {
 	s.stop()
 	s.w = s.w.on(clone)
 	left := append(describeWAL(s.w), describeControls(s.w)...)
+	inOrder(s.t, "crashed", s.w)
 	s.reopen()
 	got := s.state()
 	for i := len(s.maybe) - 1; i >= 0; i-- {

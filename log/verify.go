@@ -24,7 +24,9 @@ type Report struct {
 	// Digests has a checksum for each log with entries in the index. After a clean stop these are all entries, and replicas with the
 	// same batches have the same digest.
 	Digests []Digest
-	// Problems lists all damage. An element is a *CorruptionError if the place is known.
+	// Gaps lists the logs with gaps in their offsets that the directory neither explains nor proves to be a loss.
+	Gaps []Gaps
+	// Problems lists all damage. An element is a *CorruptionError if the place is known, and a *GapError for lost records.
 	Problems []error
 }
 
@@ -36,8 +38,8 @@ type Digest struct {
 }
 
 // Verify checks a directory that no broker uses, and changes nothing. It reads every frame and every batch of every file, and compares
-// every entry of the index with its frame. Damage is in the report. The error is about what could not be read; for a directory in use
-// it wraps ErrLocked.
+// every entry of the index with its frame. It also looks for gaps in the offsets of each log (verify_gaps.go). Damage is in the report. The
+// error is about what could not be read; for a directory in use it wraps ErrLocked.
 func Verify(f env.FS, dir string) (Report, error) {
 	if _, err := f.List(dir); err != nil {
 		return Report{}, err
@@ -46,7 +48,7 @@ func Verify(f env.FS, dir string) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	v := &verifier{fs: f, dir: dir, frames: map[position]verified{}}
+	v := &verifier{fs: f, dir: dir, frames: map[position]verified{}, claims: map[tp]sortedClaims{}, gaps: map[tp]*gapFinder{}}
 	err = v.run()
 	return v.report, errors.Join(err, lock.Close())
 }
@@ -57,10 +59,14 @@ type verifier struct {
 	report Report
 	frames map[position]verified // data frames by where their payload begins
 	infos  map[uint32]fileInfo
+	claims map[tp]sortedClaims
 	state  engineState
 	linked linkedFiles
 	// directory is the directory's id, which is part of the frames' checksums.
 	directory [16]byte
+	// rebuilding says that the next start rebuilds the index. It may be incomplete, so gaps mean nothing.
+	rebuilding bool
+	gaps       map[tp]*gapFinder
 	// open is the file that was read last for the digests.
 	open     env.File
 	openFile uint32
@@ -69,8 +75,10 @@ type verifier struct {
 // verified describes an intact data frame.
 type verified struct {
 	log         tp
-	first, last offset
 	length      uint32
+	first, last offset
+	claim       offset // see claimOf
+	kind        fileKind
 }
 
 func (v *verifier) problem(err error) { v.report.Problems = append(v.report.Problems, err) }
@@ -112,6 +120,8 @@ func (v *verifier) run() error {
 		return nil
 	}
 	defer v.closeFile()
+	_, err = v.fs.Size(filepath.Join(v.dir, rebuildMarker))
+	v.rebuilding = err == nil
 	if err := v.entries(x); err != nil {
 		v.problem(fmt.Errorf("%w: %w", errIndexLost, err))
 	}
@@ -270,6 +280,9 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 	if s.firstErr != nil {
 		bad = append(bad, s.damage(0, s.firstErr))
 	}
+	line := 0 // of a sorted file's table
+	ends := map[extent]bool{}
+	defer v.noteTable(s, ends)
 	for off := int64(fileHeaderLen); off < limit; {
 		h, _, err := s.frame(off)
 		if err != nil {
@@ -290,7 +303,10 @@ func (v *verifier) file(s *scanner, limit int64, durable *position) (bad []*Corr
 		v.report.Frames++
 		v.report.Batches += int(h.batches)
 		if h.kind == frameData {
-			v.frames[at(s.id, off+frameHeaderLen)] = verified{h.log, h.first, h.last, h.length}
+			v.frames[at(s.id, off+frameHeaderLen)] = verified{h.log, h.length, h.first, h.last, claimOf(s, &h, &line), s.kind}
+			if s.kind == fileSorted {
+				ends[extent{h.log, h.last, h.last}] = true
+			}
 		}
 		off += h.span()
 	}
@@ -304,7 +320,7 @@ func (v *verifier) entries(x *index) error {
 		case keyEntry:
 			return true, v.entry(x, k, val)
 		case keyMeta:
-			return true, v.meta(k, val)
+			return true, v.meta(x, k, val)
 		case keyRun:
 			_, last, err := decodeOffsetKey(k)
 			if err == nil {
@@ -334,7 +350,12 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 		return err
 	}
 	v.report.Entries++
+	gaps, err := v.gapFinder(x, id)
+	if err != nil {
+		return err
+	}
 	if v.linked.has(e.file) {
+		gaps.skip(&e)
 		start, err := x.logStart(id)
 		if err != nil {
 			return err
@@ -350,9 +371,16 @@ func (v *verifier) entry(x *index, k, val []byte) error {
 			File: v.path(e.file), Position: int64(e.pos), Known: true, Log: id, First: e.base, Last: e.last,
 			Detail: "the frame does not match its index entry",
 		})
+		gaps.skip(&e)
 		return nil
 	}
-	return v.digest(id, e)
+	batches, err := v.read(&e)
+	if err != nil {
+		return err
+	}
+	v.addToDigest(id, e.base, e.last, batches)
+	gaps.add(&f, batches)
+	return nil
 }
 
 // linkedEntry checks what a log has in a linked file: against its first check, or as that would.
@@ -387,24 +415,21 @@ func (v *verifier) linkedEntry(id tp, e *entry, start offset) error {
 	})
 }
 
-// digest adds an entry's batches to the digest of its log. It is called in the order of logs and offsets.
-func (v *verifier) digest(id tp, e entry) error {
+// read returns the batches of an entry.
+func (v *verifier) read(e *entry) ([]byte, error) {
 	if v.open == nil || v.openFile != e.file {
 		v.closeFile()
 		f, err := v.fs.Open(v.path(e.file))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		v.open, v.openFile = f, e.file
 	}
 	batches := make([]byte, e.length)
-	if _, err := v.open.ReadAt(batches, int64(e.pos)); err != nil {
-		return err
-	}
-	v.addToDigest(id, e.base, e.last, batches)
-	return nil
+	return batches, readFull(v.open, batches, int64(e.pos))
 }
 
+// addToDigest is called in the order of logs and offsets.
 func (v *verifier) addToDigest(id tp, first, last offset, batches []byte) {
 	n := len(v.report.Digests)
 	if n == 0 || v.report.Digests[n-1].Log != id {
@@ -422,7 +447,7 @@ func (v *verifier) closeFile() {
 	}
 }
 
-func (v *verifier) meta(k, val []byte) error {
+func (v *verifier) meta(x *index, k, val []byte) error {
 	id, err := decodeLogKey(k)
 	if err != nil {
 		return err
@@ -435,5 +460,9 @@ func (v *verifier) meta(k, val []byte) error {
 	if m.quarantined != 0 {
 		v.report.Quarantined = append(v.report.Quarantined, id)
 	}
-	return nil
+	gaps, err := v.gapFinder(x, id) // the keys of all entries come before this one
+	if err == nil {
+		gaps.finish()
+	}
+	return err
 }

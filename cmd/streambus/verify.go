@@ -20,6 +20,9 @@ func newVerify(a *app) *cobra.Command {
 		Long: `Verifies the checksums, record order and index of a data directory, without modifying it. The exit code is 1 if there
 are problems. An incomplete write at the end of the log is not corruption; it is truncated at the next startup.
 
+A gap in the offsets of a partition is a problem if the directory shows that records were lost. Gaps that compaction on
+another node could explain are only counted; --gaps lists them.
+
 For an object store (remote.log.storage.url), checks that all tiered and backup objects exist and have the expected
 size. --deep also reads and verifies their contents. The cluster can keep running.`,
 		Example: `  streambus verify ./data
@@ -29,6 +32,7 @@ size. --deep also reads and verifies their contents. The cluster can keep runnin
 	}
 	format := a.read(c)
 	digests := c.Flags().Bool("digests", false, "print a checksum of each partition's records, to compare replicas after a clean shutdown")
+	gaps := c.Flags().Bool("gaps", false, "list the partitions with offset gaps that are normal only if the topic is or was compacted")
 	deep := c.Flags().Bool("deep", false, "object store only: read and verify all objects")
 	var keyFlags backupKey
 	keyFlags.add(c, "object store only: ")
@@ -54,6 +58,7 @@ size. --deep also reads and verifies their contents. The cluster can keep runnin
 			return fmt.Errorf("verify %s: %w", args[0], err)
 		}
 		v := newVerified(args[0], report)
+		v.listGaps = *gaps
 		if *digests {
 			v.addDigests(report.Digests)
 		}
@@ -69,17 +74,28 @@ size. --deep also reads and verifies their contents. The cluster can keep runnin
 }
 
 type verified struct {
-	Directory   string   `json:"directory"`
-	Files       int      `json:"files"`
-	Frames      int      `json:"frames"`
-	Batches     int      `json:"batches"`
-	Entries     int      `json:"indexEntries"`
-	Logs        int      `json:"logs"`
-	Bytes       int64    `json:"bytes"`
-	Torn        string   `json:"torn,omitempty"` // where the log ends, if a crash left something unfinished behind it
-	Quarantined []string `json:"quarantined,omitempty"`
-	Digests     []digest `json:"digests,omitempty"`
-	Problems    []string `json:"problems"`
+	Directory   string       `json:"directory"`
+	Files       int          `json:"files"`
+	Frames      int          `json:"frames"`
+	Batches     int          `json:"batches"`
+	Entries     int          `json:"indexEntries"`
+	Logs        int          `json:"logs"`
+	Bytes       int64        `json:"bytes"`
+	Torn        string       `json:"torn,omitempty"` // where the log ends, if a crash left something unfinished behind it
+	Quarantined []string     `json:"quarantined,omitempty"`
+	Digests     []digest     `json:"digests,omitempty"`
+	Gaps        []offsetGaps `json:"gaps,omitempty"`
+	Problems    []string     `json:"problems"`
+
+	listGaps bool // the table has a line for each element of Gaps
+}
+
+// offsetGaps describes the gaps of one partition that are neither explained nor proven to be a loss.
+type offsetGaps struct {
+	Partition string `json:"partition"`
+	First     int64  `json:"first"` // First and Last are those of the first gap
+	Last      int64  `json:"last"`
+	Offsets   int64  `json:"offsets"` // in all gaps
 }
 
 // digest is a checksum of all batches of one partition.
@@ -104,6 +120,9 @@ func newVerified(dir string, r log.Report) *verified {
 	for _, id := range r.Quarantined {
 		v.Quarantined = append(v.Quarantined, id.String())
 	}
+	for _, g := range r.Gaps {
+		v.Gaps = append(v.Gaps, offsetGaps{g.Log.String(), int64(g.First), int64(g.Last), g.Offsets})
+	}
 	for _, p := range r.Problems {
 		v.Problems = append(v.Problems, p.Error())
 	}
@@ -124,6 +143,7 @@ func (v *verified) WriteTable(w io.Writer) error {
 	for _, d := range v.Digests {
 		fmt.Fprintf(w, "%s: %d to %d, %s\n", d.Partition, d.First, d.Last, d.Sum)
 	}
+	v.writeGaps(w)
 	found := "no problems"
 	if n := len(v.Problems); n > 0 {
 		found = fmt.Sprintf("%d problems", n)
@@ -131,4 +151,19 @@ func (v *verified) WriteTable(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%s: %s in %d files, %d frames, %d batches (%s) of %d partitions, %d index entries\n",
 		v.Directory, found, v.Files, v.Frames, v.Batches, cli.FormatBytes(v.Bytes), v.Logs, v.Entries)
 	return err
+}
+
+func (v *verified) writeGaps(w io.Writer) {
+	if len(v.Gaps) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "%d partitions have offset gaps, which are lost records unless the topic (or its source) is or was compacted", len(v.Gaps))
+	if !v.listGaps {
+		fmt.Fprintln(w, "; list them with --gaps")
+		return
+	}
+	fmt.Fprintln(w, ":")
+	for _, g := range v.Gaps {
+		fmt.Fprintf(w, "  %s: %d offsets, first %d-%d\n", g.Partition, g.Offsets, g.First, g.Last)
+	}
 }

@@ -1,0 +1,208 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// How Verify judges offsets that belong to no batch.
+//
+// Compaction by key is the only legitimate cause of such a gap. But it may have run elsewhere: followers, mirrors and restores receive
+// the gaps of their source. A WAL frame records the gap that it was appended after; a sorted file does not, and a directory does not know
+// the configuration of its topics. So there are three results:
+//
+//   - Explained: the gap is in the part of the log that was compacted here, or next to an imported segment, or was appended as a gap, or
+//     a later batch was changed by compaction.
+//   - Lost, which is a problem: a sorted file was meant to have the batch at the gap's end and lacks it; or no frame and no sorted run
+//     claims the offsets (replay_holes.go); or the next batch has a record without a key, which compaction would have removed.
+//   - Unexplained: none of these. Only the topic's history can tell.
+
+// Gaps sums up the unexplained gaps in the offsets of a log. They are normal if the topic, or the topic that it was mirrored or restored
+// from, is or was compacted. Otherwise records were lost.
+type Gaps struct {
+	Log         kafkaproto.TopicPartition
+	First, Last kafkaproto.Offset // of the first gap
+	Offsets     int64             // in all gaps
+}
+
+// GapError reports offsets whose records were lost, although the files are intact. errors.Is(err, ErrCorrupt) is true.
+type GapError struct {
+	Log         kafkaproto.TopicPartition
+	First, Last kafkaproto.Offset
+	Evidence    string
+}
+
+func (e *GapError) Error() string {
+	return fmt.Sprintf("records are missing: log %s offsets %d-%d: %s", e.Log, e.First, e.Last, e.Evidence)
+}
+
+// Is makes errors.Is(err, ErrCorrupt) true.
+func (e *GapError) Is(target error) bool { return target == ErrCorrupt }
+
+// sortedClaims is what the tables of sorted files say about one log.
+type sortedClaims struct {
+	cleaned    bool
+	incomplete []sortedRun // runs that were copied unfiltered, but lack their last batch
+}
+
+// noteTable is called for each sorted file after its frames were read. ends has the last offset of each frame.
+func (v *verifier) noteTable(s *scanner, ends map[extent]bool) {
+	for _, r := range s.table {
+		c := v.claims[r.log]
+		if r.cleaned {
+			c.cleaned = true
+		} else if !ends[extent{r.log, r.last, r.last}] {
+			c.incomplete = append(c.incomplete, r)
+		}
+		v.claims[r.log] = c
+	}
+}
+
+// claimOf returns the lowest offset that a data frame, or its run in a sorted file, accounts for. line is the table line of the previous
+// frame.
+func claimOf(s *scanner, h *frameHeader, line *int) offset {
+	if s.kind == fileWAL {
+		if h.gap == math.MaxUint32 {
+			return 0 // the field was too small
+		}
+		return h.first - offset(h.gap)
+	}
+	for ; *line < len(s.table); *line++ {
+		if r := &s.table[*line]; r.log == h.log && r.last >= h.first {
+			return r.first
+		}
+	}
+	return 0
+}
+
+// gapFinder follows the batches of one log.
+type gapFinder struct {
+	v           *verifier
+	log         tp
+	meta        meta
+	holes       []hole
+	compacted   bool   // compaction by key has run on this replica
+	next        offset // end of what was seen or is explained
+	afterLinked bool
+	lost        int
+	unexplained Gaps
+}
+
+// gapFinder returns the finder of a log, and creates it at the first call.
+func (v *verifier) gapFinder(x *index, id tp) (*gapFinder, error) {
+	if g := v.gaps[id]; g != nil {
+		return g, nil
+	}
+	g := &gapFinder{v: v, log: id, compacted: v.claims[id].cleaned}
+	v.gaps[id] = g
+	value, err := x.get(logKey(nil, keyMeta, id))
+	if err == nil && value != nil {
+		err = g.meta.decode(value)
+	}
+	if err != nil {
+		return nil, err
+	}
+	g.next = g.meta.start
+	if v.rebuilding || g.meta.incarnation == 0 { // the latter is the rest of a deleted log (deleteUncreated)
+		g.next = math.MaxInt64
+	}
+	err = x.runs(id, 0, math.MaxInt64, func(r *run) (bool, error) {
+		if r.cleaned {
+			g.compacted = true
+			g.next = max(g.next, r.last+1)
+		}
+		return true, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return g, x.scan(logKey(nil, keyHole, id), afterLog(nil, keyHole, id), func(k, value []byte) (bool, error) {
+		var h hole
+		_, last, err := decodeOffsetKey(k)
+		err = errors.Join(err, h.decode(last, value))
+		g.holes = append(g.holes, h)
+		return true, err
+	})
+}
+
+// skip passes an entry whose batches are not examined: a linked file, or a frame that was reported as corrupt.
+func (g *gapFinder) skip(e *entry) {
+	g.next = max(g.next, e.last+1)
+	g.afterLinked = g.v.linked.has(e.file)
+}
+
+// add passes the batches of an entry.
+func (g *gapFinder) add(f *verified, batches []byte) {
+	for len(batches) > 0 {
+		b, rest, err := kafkaproto.NextBatch(batches)
+		if err != nil {
+			return // can't be: the frame was verified
+		}
+		if b.BaseOffset() > g.next {
+			g.judge(b.BaseOffset()-1, f, b)
+		}
+		if b.HasDeleteHorizon() || int64(b.NumRecords()) <= int64(b.LastOffsetDelta()) {
+			g.unexplained = Gaps{} // compaction has come this far
+		}
+		g.next = max(g.next, b.NextOffset())
+		g.afterLinked = false
+		batches = rest
+	}
+}
+
+// finish checks the end of the log.
+func (g *gapFinder) finish() {
+	if g.meta.next > g.next {
+		g.judge(g.meta.next-1, nil, nil)
+	}
+	if g.unexplained.Offsets > 0 {
+		g.v.report.Gaps = append(g.v.report.Gaps, g.unexplained)
+	}
+}
+
+// judge judges the gap from g.next to last. It is followed by the batch b in the frame f, which are nil at the end of the log.
+func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
+	first := g.next
+	if g.afterLinked || slices.ContainsFunc(g.holes, func(h hole) bool { return h.first <= last && h.last >= first }) {
+		return
+	}
+	claimed := f != nil && f.claim <= first
+	appended := claimed && f.kind == fileWAL
+	uncopied := func(r sortedRun) bool {
+		return r.incarnation == g.meta.incarnation && r.last >= first && r.last <= last
+	}
+	evidence := ""
+	switch {
+	case g.compacted: // a pass that ran out of memory can leave gaps above the cleaned runs
+	case b != nil && hasKeylessRecord(b):
+		evidence = "compaction has not removed them, because the next batch has a record without a key"
+	case !appended && slices.ContainsFunc(g.v.claims[g.log].incomplete, uncopied):
+		evidence = "a sorted file that should contain them does not"
+	case !claimed && g.meta.incarnation != importedIncarnation:
+		evidence = "no file accounts for them"
+	}
+	switch {
+	case evidence != "":
+		if g.lost++; g.lost <= maxDamage {
+			g.v.problem(&GapError{g.log, first, last, evidence})
+		}
+	case appended || g.compacted:
+	case g.unexplained.Offsets == 0:
+		g.unexplained = Gaps{g.log, first, last, int64(last-first) + 1}
+	default:
+		g.unexplained.Offsets += int64(last-first) + 1
+	}
+}
+
+func hasKeylessRecord(b kafkaproto.Batch) bool {
+	return errors.Is(kafkaproto.RecordsWithoutHeaders(b, func(r kafkaproto.Record) error {
+		if r.Key == nil {
+			return errStop
+		}
+		return nil
+	}), errStop)
+}
