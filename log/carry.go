@@ -21,7 +21,7 @@ func (c Carried) Epochs() []EpochStart {
 	l := c.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.load() != nil {
+	if !l.loadOrFail() {
 		return nil
 	}
 	var out []EpochStart

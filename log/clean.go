@@ -170,17 +170,28 @@ func (l *Log) rolled(now time.Time) int64 {
 	return 0
 }
 
-// late tells whether the first record that is not cleaned is older than max.compaction.lag.ms.
+// late tells whether the first batch that is not cleaned is older than max.compaction.lag.ms. The time of its index entry is only an
+// upper bound, which rises when sorting joins the batch with newer ones.
 func (d *dirtyPart) late(now time.Time) (late bool, err error) {
-	if d.cfg.MaxCompactionLag <= 0 || d.dirty == 0 {
+	limit := now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
+	if d.cfg.MaxCompactionLag <= 0 || d.dirty == 0 || limit <= 0 {
 		return false, nil
 	}
-	limit := now.Add(-d.cfg.MaxCompactionLag).UnixMilli()
-	err = d.l.e.index.entries(d.l.id, d.from, d.bound, func(e *entry) (bool, error) {
-		late = e.maxTime >= 0 && e.maxTime < limit
-		return false, nil
+	e, from := d.l.e, max(d.from, d.start)
+	err = e.index.entries(d.l.id, from, d.bound, func(first *entry) (bool, error) {
+		if first.maxTime < limit {
+			late = first.maxTime >= 0
+			return false, nil
+		}
+		return false, e.walk(first, func(b kafkaproto.Batch, _ int64) (bool, error) {
+			late = b.LastOffset() >= from && b.MaxTimestamp() >= 0 && int64(b.MaxTimestamp()) < limit
+			return b.LastOffset() < from, nil
+		})
 	})
-	return late, d.l.e.indexDamage(err)
+	if errors.Is(err, errUnlinked) {
+		return false, nil // the batch was moved or deleted; the next round looks again
+	}
+	return late, e.indexDamage(err)
 }
 
 // mapBytes is the size of the map for the keys of the dirty part.
@@ -217,9 +228,6 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
 	pass := newCleanPass(m, rules)
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
-		if b.LastOffset() < d.start {
-			return nil, nil
-		}
 		out, err := pass.batch(b)
 		if err == nil {
 			j.e.counts.cleaned.Add(int64(len(b)))
@@ -249,15 +257,12 @@ func (j *job) keys(d *dirtyPart, aborted []AbortedTxn) (m *cleanMap, end offset,
 		if err := m.begin(d.from, salt, aborted); err != nil {
 			return nil, 0, err
 		}
-		all := move{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, from: map[uint32]bool{}}
+		all := move{sortedRun: sortedRun{log: d.l.id, first: d.from, last: d.bound - 1}, skipBelow: d.start}
 		for i := range d.runs {
-			all.from[d.runs[i].file] = true
+			all.sources = append(all.sources, &source{run: d.runs[i]})
 		}
 		full := false
 		err := j.read([]move{all}, func(_ *move, b kafkaproto.Batch, _ *frameHeader) (err error) {
-			if b.LastOffset() < d.start {
-				return nil
-			}
 			if full, err = m.add(b); full {
 				end = b.BaseOffset()
 				return errStop
@@ -291,7 +296,7 @@ func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.
 		if n == 0 || moves[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
 			moves = append(moves, move{
 				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
-				from:      map[uint32]bool{}, class: d.cfg.class(), filter: filter,
+				class:     d.cfg.class(), filter: filter, skipBelow: d.start,
 			})
 			n++
 		}
@@ -302,6 +307,7 @@ func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.
 		if end <= r.last {
 			rest := *last
 			rest.first, rest.cleaned, rest.bytes, rest.sameFile = end, r.cleaned, 0, true
+			rest.sources = last.sources[len(last.sources)-1:]
 			last.last = end - 1
 			moves = append(moves, rest)
 			break

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -373,4 +374,45 @@ func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		mustEqual(t, fmt.Sprintf("all are there, index lost: %v", lost), contents(t, w.crashed(lost).open(options)), want)
 	}
+}
+
+func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
+	t.Parallel()
+	for _, sorted := range []bool{false, true} {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := logWith(t, e, 1, LogConfig{Compact: true, MinDirtyRatio: 1, MaxCompactionLag: time.Minute, SegmentBytes: 1 << 30})
+		busy := mustLog(t, e, topic(2, 0))
+		for range 3 {
+			write(t, l, w.clock.Now(), "key", "value")
+			mustAppend(t, busy, spec{size: 4000})
+			w.clock.Advance(25 * time.Second)
+		}
+		must(t, errors.Join(e.DeleteLogs(busy.id), e.sealActive()))
+		if sorted {
+			mustCompact(t, e)
+		}
+		mustClean(t, e)
+		wantRecords(t, 1)(fmt.Sprint("sorted: ", sorted), l)
+	}
+}
+
+func TestCompactionOfAHotKeyLeavesNoEmptyFiles(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	mustAppend(t, mustLog(t, e, topic(2, 0)), spec{size: 15_000}) // keeps the oldest file
+	must(t, e.sealActive())
+	l := logWith(t, e, 1, byKey)
+	for i := range 30 {
+		write(t, l, testTime, "key", fmt.Sprintf("%04000d", i))
+	}
+	must(t, e.sealActive())
+	mustClean(t, e)
+	if n := e.Stats().SortedFiles; n != 1 {
+		t.Errorf("%d sorted files", n)
+	}
+	wantRecords(t, 1)("after the pass", l)
+	rebuilt, _ := w.crashed(true).open(manual).Log(l.id)
+	wantRecords(t, 1)("after a rebuild", rebuilt)
 }

@@ -69,6 +69,9 @@ func (e *Engine) Clean() error {
 
 // round cleans the dirtiest logs that are due. more is false if there were none.
 func (c *cleaner) round(background bool) (more bool, err error) {
+	if err := c.e.seal.retryPending(); err != nil {
+		return false, err
+	}
 	due, waiting, skipped := c.due(c.e.all())
 	if waiting {
 		if err := c.e.sealActive(); err != nil {

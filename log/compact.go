@@ -16,9 +16,8 @@ import (
 // (copy_read.go), write and install sorted files (copy.go, sorted_commit.go), unlink the sources (unlink.go). Compaction by key has
 // workers of its own (cleaner.go), because a pass over a large log is long.
 //
-// Two jobs must never copy the same run: the second would find its source gone and install an empty copy, or bring back records that
-// the first has removed. So a cleaner claims the offsets of its pass, between two steps of the compactor, and later steps leave the
-// claimed runs alone.
+// If two jobs copy the same run, the second copy is discarded (copy_check.go). To avoid that waste, a cleaner claims the offsets of its
+// pass, between two steps of the compactor, and later steps leave the claimed runs alone.
 
 const (
 	// A file that a step could not empty is picked again after retryDelay, or after lowSpaceRetryDelay if the disk is nearly full.
@@ -137,6 +136,9 @@ func (c *compactor) pick() (s step, backlog int64) {
 func (c *compactor) step(background bool) (more bool, err error) {
 	c.planning.lock()
 	defer c.planning.unlock()
+	if err := c.e.seal.retryPending(); err != nil {
+		return false, err
+	}
 	s, backlog := c.pick()
 	if s.kind == jobNone {
 		return false, nil
@@ -148,7 +150,9 @@ func (c *compactor) step(background bool) (more bool, err error) {
 	}
 	j := newJob(c.e, s.kind, background)
 	j.backlog = backlog
-	if err := j.copy(moves); err != nil {
+	if err := j.copy(moves); errors.Is(err, errSourcesChanged) {
+		c.report("reclaim space or sort records", err) // a later step plans again
+	} else if err != nil {
 		return false, err
 	}
 	c.postponeUnchanged(s.files)

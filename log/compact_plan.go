@@ -11,12 +11,13 @@ import (
 
 // Planning turns the files of a step into the runs to write.
 
-// move is a run to write to a sorted file, and the files that it is copied from.
+// move is a run to write to a sorted file, and the runs that it is copied from.
 type move struct {
 	sortedRun
-	from  map[uint32]bool
-	bytes int64
-	class retentionClass
+	sources []*source // ordered by offset
+	bytes   int64     // of the sources
+	kept    int64     // bytes that were given to the writer
+	class   retentionClass
 	// filter returns what is copied of a batch. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
 	skipBelow offset // batches that end below it are not copied
@@ -26,7 +27,7 @@ type move struct {
 func (m *move) extend(r *run) {
 	m.last = r.last
 	m.runOrigin = r.runOrigin
-	m.from[r.file] = true
+	m.sources = append(m.sources, &source{run: *r})
 	m.bytes += r.bytes
 }
 
@@ -156,7 +157,7 @@ func joinRuns(runs []sourceRun, logs map[tp]sourceLog, maxBytes int64) (moves []
 			}
 		}
 		l := logs[r.log]
-		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, from: map[uint32]bool{}, class: l.cfg.class()}
+		m := move{sortedRun: sortedRun{log: r.log, incarnation: l.incarnation, first: r.after}, class: l.cfg.class()}
 		m.extend(&r.run)
 		moves = append(moves, m)
 	}

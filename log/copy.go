@@ -64,12 +64,16 @@ func (j *job) copy(moves []move) error {
 		if err != nil {
 			return errors.Join(err, j.install(files))
 		}
-		files = append(files, f)
-		written += f.bytes()
 		moves = moves[n:]
 		if j.kind == jobClean && len(moves) > 0 {
 			moves[0].claimRemoved(f)
+			if moves[0].absorb(f) {
+				j.e.compact.report("remove an empty sorted file", j.e.files.unlink(f.id))
+				continue
+			}
 		}
+		files = append(files, f)
+		written += f.bytes()
 	}
 	return j.install(files)
 }
@@ -86,7 +90,7 @@ func nextFile(moves []move, maxBytes int64) (n int, bytes int64) {
 // claimRemoved extends a run down over the offsets that cleaning has removed at the end of the previous file. That file's claim to them
 // ends when it is reclaimed, and a rebuild of the index could then find the removed records in an old WAL file.
 func (m *move) claimRemoved(previous *sortedFile) {
-	m.skipBelow = m.first
+	m.skipBelow = max(m.skipBelow, m.first)
 	for i := len(previous.table) - 1; i >= 0 && previous.table[i].log == m.log; i-- {
 		if entries := previous.entries[i]; len(entries) > 0 {
 			m.first = entries[len(entries)-1].last + 1
@@ -94,6 +98,20 @@ func (m *move) claimRemoved(previous *sortedFile) {
 		}
 		m.first = previous.table[i].first
 	}
+}
+
+// absorb takes over the sources of the previous file if cleaning has left nothing in it, and claimRemoved has claimed all its offsets.
+// That file is then not installed: it would have to stay for as long as any older file (sealer.removable).
+func (m *move) absorb(previous *sortedFile) bool {
+	if previous.bytes() > 0 || previous.table[0].log != m.log {
+		return false
+	}
+	var sources []*source
+	for i := range previous.moves {
+		sources = append(sources, previous.moves[i].sources...)
+	}
+	m.sources = append(sources, m.sources...)
+	return true
 }
 
 // write writes one sorted file of about the given size.
@@ -121,6 +139,7 @@ func (j *job) write(moves []move, bytes int64) (*sortedFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, w.remove())
 	}
+	f.moves = moves
 	j.e.counts.compacted.Add(f.bytes())
 	return f, nil
 }
@@ -140,6 +159,7 @@ func (j *job) fill(w *sortedWriter, moves []move) error {
 		if w.size() > maxSorted {
 			return fmt.Errorf("%s is too large", w.out.file.path)
 		}
+		m.kept += int64(len(b))
 		return w.add(b, from)
 	})
 	if err != nil {
@@ -168,7 +188,7 @@ func (j *job) install(files []*sortedFile) error {
 		return err
 	}
 	for _, f := range files {
-		err = errors.Join(err, ignoreMissing(j.e.files.unlink(f.id)))
+		err = errors.Join(err, j.e.files.unlink(f.id))
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package log
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -51,7 +52,7 @@ func (j *job) read(moves []move, each batchFunc) error {
 	w.reset()
 	for i := range moves {
 		m := &moves[i]
-		if j.kind != jobClean { // whose filter does this
+		if j.kind != jobClean { // the cleaner has set it
 			// By the index, not by the log: a crash may take back a start that is not sealed.
 			start, err := j.e.index.logStart(m.log)
 			if err != nil {
@@ -61,9 +62,7 @@ func (j *job) read(moves []move, each batchFunc) error {
 		}
 		var failed error
 		err := j.e.index.entries(m.log, max(m.first, m.skipBelow), m.last+1, func(e *entry) (bool, error) {
-			if m.from[e.file] {
-				failed = j.addEntry(m, e, each)
-			}
+			failed = j.addEntry(m, e, each)
 			return failed == nil, nil
 		})
 		if err != nil || failed != nil {
@@ -81,6 +80,9 @@ func (w *readWindow) reset() {
 
 func (j *job) addEntry(m *move, e *entry, each batchFunc) error {
 	w := &j.window
+	if m.sourceOf(e) == nil {
+		return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, m.log, e.base, e.last, e.file)
+	}
 	linked := j.e.linked.has(e.file)
 	if linked || int64(w.bytes+len(w.frames)*windowFrameBytes)+int64(e.length) > w.limit {
 		if err := j.flush(each); err != nil {
@@ -117,7 +119,7 @@ func (j *job) flush(each batchFunc) error {
 		f := &w.frames[i]
 		payload, err := j.verified(f, &h)
 		if errors.Is(err, errUnlinked) {
-			continue // the file was unlinked since the lookup: its records are dead
+			continue // the file was unlinked since the lookup; checkCopies confirms that its records are dead
 		}
 		if err != nil {
 			return j.e.compact.faults.noteUnreadable(f.move.log, f.file, err)
@@ -187,20 +189,27 @@ func (j *job) verified(f *windowFrame, h *frameHeader) (payload []byte, err erro
 	return payload, err
 }
 
-// eachBatch calls each with those batches of a verified payload that belong to the entry and to the move.
+// sourceOf returns the source that an entry belongs to, nil if the entry is not part of the plan.
+func (m *move) sourceOf(e *entry) *source { return findSource(m.sources, e.file, e.base, e.last) }
+
+// eachBatch calls each with those batches of a verified payload that belong to the entry and to the move, and counts them for checkCopies.
 func (m *move) eachBatch(of *entry, payload []byte, h *frameHeader, each batchFunc) error {
+	s := m.sourceOf(of)
 	for rest := payload; len(rest) > 0; {
 		b, tail, err := kafkaproto.NextBatch(rest)
 		if err != nil {
 			return err
 		}
 		rest = tail
-		if b.BaseOffset() < max(of.base, m.first) || b.LastOffset() > of.last || b.BaseOffset() > m.last || b.LastOffset() < m.skipBelow {
-			continue // truncated, part of another run, or deleted
+		if b.BaseOffset() < max(of.base, m.first) || b.LastOffset() > of.last || b.BaseOffset() > m.last {
+			continue // truncated, or part of another move
 		}
-		if err := each(m, b, h); err != nil {
+		if b.LastOffset() < m.skipBelow {
+			s.deletedBelow = b.NextOffset()
+		} else if err := each(m, b, h); err != nil {
 			return err
 		}
+		s.handled += int64(len(b))
 	}
 	return nil
 }

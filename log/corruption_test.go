@@ -116,3 +116,67 @@ func TestDamageOfWhichTheLogIsNotKnownMayBeAny(t *testing.T) {
 		t.Error("no place at all")
 	}
 }
+
+// A rebuild does not seal a file with a torn tail while it replays it.
+func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	l := mustLog(t, e, topic(1, 0))
+	mustAppend(t, l, spec{size: 10_000}) // keeps the first WAL file
+	must(t, e.sealActive())
+	fillForSorting(t, e, "", 1)
+	mustCompact(t, e)
+	want := contents(t, e)
+	flush(t, e)
+	end := position(e.write.at.Load())
+	w = w.crashed(true)
+	f, err := w.mem.OpenReadWrite(e.filePath(fileWAL, end.file()))
+	must(t, err)
+	_, err = f.WriteVAt([][]byte{[]byte("torn tail")}, end.off()+1000)
+	must(t, errors.Join(err, f.SyncData(), f.Close()))
+
+	var crashed *world
+	w.open(func(o *Options) {
+		manual(o)
+		o.Events.Recovered = func(Recovery) { crashed = w.crashed(false) }
+	})
+	mustEqual(t, "after the second crash", contents(t, crashed.open(manual)), want)
+}
+
+func TestTruncatedSealedFileIsCorruption(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []fileKind{fileWAL, fileSorted} {
+		w := newWorld(t)
+		e := w.open(manual)
+		fillForSorting(t, e, "", 1)
+		cut := topic(2, 0) // its frames are last in both kinds of file
+		if kind == fileSorted {
+			mustCompact(t, e)
+		}
+		want := contents(t, e)
+		last, _, err := e.index.before(cut, 20)
+		must(t, err)
+		closeEngine(t, e)
+		path := e.filePath(kind, last.file)
+		data, err := w.mem.ReadFile(path)
+		must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.pos+last.length-1])))
+
+		_, _, err = w.tryOpen(manual)
+		if logs, all := Damaged(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
+			t.Fatalf("start with a truncated %s file: %v", kind.suffix(), err)
+		}
+		closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))
+		e = w.open(manual)
+		l := mustLog(t, e, cut)
+		if hole, found := l.FirstHole(); !found || hole != last.base {
+			t.Fatalf("hole at %d (%v), want %d", hole, found, last.base)
+		}
+		must(t, l.Truncate(last.base)) // as a replica does that repairs itself
+		must(t, e.sealActive())
+		if want[cut] = want[cut][:last.base]; last.base == 0 {
+			delete(want, cut)
+		}
+		mustEqual(t, "after the repair", contents(t, e), want)
+	}
+}

@@ -56,9 +56,16 @@ func (r *replay) markIncomplete() error {
 	return r.e.fs.WriteFileAtomic(filepath.Join(r.e.dir, rebuildMarker), []byte("the last rebuild was interrupted\n"))
 }
 
+// unmarkIncomplete ends a rebuild. It first seals the last file, which the replay has left unsealed if it has a torn tail. Until then
+// the index has the runs of sorted files, but log end offsets that may lie below them, and a start from that index would hide those runs.
 func (r *replay) unmarkIncomplete() error {
 	if !r.marked {
 		return nil
+	}
+	for s := &r.e.seal; len(s.full) > 0; {
+		if err := s.trimAndSeal(s.full[0], nil); err != nil {
+			return err
+		}
 	}
 	if err := r.e.fs.Remove(filepath.Join(r.e.dir, rebuildMarker)); err != nil {
 		return err

@@ -135,9 +135,6 @@ func Open(o Options) (*Engine, error) {
 		}
 		return nil, fmt.Errorf("open the log directory %s: %w", e.dir, err)
 	}
-	if err := e.files.findSpares(); err != nil {
-		e.reportRetriable("find spare files", err)
-	}
 	e.disk.check()
 	e.start()
 	return e, nil

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -30,6 +31,7 @@ type index struct {
 	sizes     sizeCache
 	hasDeltas atomic.Bool     // see engineState
 	fatal     <-chan struct{} // closed after a fatal error of Pebble
+	fatalErr  func() error    // returns that error
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
@@ -67,6 +69,34 @@ type indexFatal struct {
 func (e indexFatal) Error() string { return e.text }
 func (e indexFatal) Unwrap() error { return e.cause }
 
+// indexFS makes a failed sync of a directory a fatal error. In some places Pebble would panic, which ends the whole process.
+type indexFS struct {
+	vfs.FS
+	fatal func(error) // does not return
+}
+
+func (f *indexFS) Unwrap() vfs.FS { return f.FS }
+
+func (f *indexFS) OpenDir(name string) (vfs.File, error) {
+	dir, err := f.FS.OpenDir(name)
+	if err != nil {
+		return nil, err
+	}
+	return indexDirFile{dir, f.fatal}, nil
+}
+
+type indexDirFile struct {
+	vfs.File
+	fatal func(error)
+}
+
+func (d indexDirFile) Sync() error {
+	if err := d.File.Sync(); err != nil {
+		d.fatal(err)
+	}
+	return nil
+}
+
 const (
 	indexCache    = 4 << 20
 	indexMemTable = 64 << 10
@@ -83,6 +113,7 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 		FormatMajorVersion:         indexFormat,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 1 },
 	}
+	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("sync the directory: %v", err) }}
 	o.Levels[0].BlockSize = 8 << 10
 	// By default Pebble calls Fatalf when a read finds damage. With this listener the read only returns an error.
 	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
@@ -148,12 +179,25 @@ func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 	return r.db, r.err
 }
 
-// isDisk tells whether an error comes from the disk or from permissions. Rebuilding the index would not help then.
+// isDisk tells whether an error comes from the disk, from permissions or from a lack of descriptors. Rebuilding the index would not
+// help then.
 func isDisk(err error) bool {
-	return isNoSpace(err) || isIO(err) || errors.Is(err, fs.ErrPermission)
+	return isNoSpace(err) || isIO(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-func (x *index) close() error { return x.db.Close() }
+func (x *index) close() error { return x.unlessFatal(x.db.Close) }
+
+// unlessFatal makes a call of Pebble that never returns after a fatal error (indexLogger), and returns that error instead of waiting.
+func (x *index) unlessFatal(call func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- call() }()
+	select {
+	case err := <-done:
+		return err
+	case <-x.fatal:
+		return x.fatalErr()
+	}
+}
 
 // get returns a copy of the value, nil if there is none.
 func (x *index) get(key []byte) ([]byte, error) {

@@ -44,7 +44,7 @@ func (x *index) ingest(w *indexWrite) error {
 	}
 	x.changes.Add(1)
 	defer x.changes.Add(1)
-	if err := x.db.Ingest(context.Background(), []string{x.table}); err != nil {
+	if err := x.unlessFatal(func() error { return x.db.Ingest(context.Background(), []string{x.table}) }); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
 	}
 	x.sizes.apply(w.growth)

@@ -146,8 +146,12 @@ func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
 			}
 			// By the index, not by the log: a crash may take back a start that is not sealed.
 			start, err := j.e.index.logStart(m.log)
-			if err != nil || p.last < max(start, p.base) {
+			if err != nil {
 				return err
+			}
+			if p.last < max(start, p.base) {
+				m.sourceOf(of).handled += int64(p.length) // it has no offsets that are still part of the log
+				return nil
 			}
 			return j.e.compact.faults.noteCorrupt(m.log, j.e.linked.damage(p))
 		})

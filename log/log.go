@@ -203,6 +203,16 @@ func (l *Log) load() error {
 	return nil
 }
 
+// loadOrFail is load for callers that have no error result. If the state cannot be read it makes the engine fail, because their answer
+// "no epoch" or "no producer" would be taken for the truth: a follower would skip its divergence check, for example.
+func (l *Log) loadOrFail() bool {
+	err := l.load()
+	if err != nil {
+		l.e.fail(err)
+	}
+	return err == nil
+}
+
 // highNotes lists the logs whose high watermark has moved since it was last written to the WAL.
 type highNotes struct {
 	mu   sync.Mutex

@@ -55,6 +55,9 @@ func (e *Engine) recover() error {
 	if err := r.unmarkIncomplete(); err != nil {
 		return err
 	}
+	if err := e.files.findSpares(); err != nil {
+		return err
+	}
 	e.recovery.Logs = len(e.logs)
 	e.recovery.Took = e.env.Clock.Now().Sub(began)
 	if e.opts.Events.Recovered != nil {
@@ -115,6 +118,7 @@ func (e *Engine) tryIndex(ids, sorted []uint32) (engineState, error) {
 		return engineState{}, err
 	}
 	x.fatal = fatal
+	x.fatalErr = e.Failed
 	e.index = x
 	state, err := e.loadIndex(ids, sorted)
 	if err != nil && !isDisk(err) && !errors.Is(err, ErrNewerFormat) {

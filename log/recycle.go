@@ -53,8 +53,8 @@ func (t *fileTable) retire(id uint32) error {
 	t.close(f)
 	t.mu.Unlock()
 	name := f.path + spareSuffix
-	if err := t.fs.Rename(f.path, name); err != nil {
-		return err
+	if t.fs.Rename(f.path, name) != nil {
+		return t.removePaths(f.path)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,7 +95,11 @@ func (t *fileTable) create(f *file) (env.File, error) {
 		t.spares.ready = t.spares.ready[:n-1]
 	}
 	t.mu.Unlock()
-	if spare == "" || t.fs.Rename(spare, f.path) != nil { // the spare was removed from outside
+	if spare == "" {
+		return t.fs.Create(f.path)
+	}
+	if t.fs.Rename(spare, f.path) != nil { // for example, the spare was removed from outside
+		_ = t.removePaths(spare) // removeLeftovers reports the error if it persists
 		return t.fs.Create(f.path)
 	}
 	h, err := t.fs.OpenReadWrite(f.path)
@@ -115,7 +119,6 @@ func (t *fileTable) findSpares() error {
 		return err
 	}
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	for _, name := range names {
 		if filepath.Ext(name) != spareSuffix {
 			continue
@@ -123,10 +126,12 @@ func (t *fileTable) findSpares() error {
 		path := filepath.Join(t.dir, name)
 		if len(t.spares.ready) < t.spares.max {
 			t.spares.ready = append(t.spares.ready, path)
-		} else if err := t.fs.Remove(path); err != nil {
-			return err
+		} else {
+			t.leftovers = append(t.leftovers, path)
 		}
 	}
+	t.mu.Unlock()
+	_ = t.removeLeftovers() // the unlinker retries, and reports the error
 	return nil
 }
 
@@ -140,10 +145,7 @@ func (t *fileTable) allowSpares(room bool) (removed int, err error) {
 		paths, t.spares.ready = t.spares.ready, nil
 	}
 	t.mu.Unlock()
-	for _, path := range paths {
-		err = errors.Join(err, ignoreMissing(t.fs.Remove(path)))
-	}
-	return len(paths), err
+	return len(paths), t.removePaths(paths...)
 }
 
 func (t *fileTable) spareCount() int {

@@ -619,29 +619,48 @@ func (r *replay) positionOf(d *CorruptionError) position {
 
 var errFileGone = errors.New("the file is missing")
 
-// checkNeededFiles finds missing files that the index needs: sealed files with live records, and the newest WAL file. The index names
-// the newest one because no other WAL file does yet. It must precede the first seal, which removes missing files from the index.
+// checkNeededFiles finds missing or truncated files that the index needs: sealed files with live records, and the newest WAL file. The
+// index names the newest one because no other WAL file does yet. It must precede the first seal, which removes missing files from the index.
 func (r *replay) checkNeededFiles(ids []uint32) error {
 	var errs []error
-	missing := func(info *fileInfo) {
-		c := &CorruptionError{File: r.e.filePath(info.kind, info.id), Detail: errFileGone.Error()}
+	report := func(c *CorruptionError) {
 		if r.e.opts.Events.Corruption != nil {
 			r.e.opts.Events.Corruption(c)
 		}
 		errs = append(errs, c)
 	}
-	lost := map[uint32]*fileInfo{}
+	sizes := map[uint32]int64{} // of the files that are too short
 	for _, info := range r.e.seal.catalog.infos {
-		if info.live > 0 && info.kind != fileLinked && !info.among(ids, r.sortedIDs) {
-			missing(info)
-			lost[info.id] = info
+		if info.live == 0 || info.kind == fileLinked {
+			continue
+		}
+		path := r.e.filePath(info.kind, info.id)
+		if !info.among(ids, r.sortedIDs) {
+			report(&CorruptionError{File: path, Detail: errFileGone.Error()})
+			sizes[info.id] = 0
+		} else if size, err := r.e.fs.Size(path); err != nil {
+			return err
+		} else if size < info.end {
+			sizes[info.id] = size
 		}
 	}
 	if newest := r.state.newest; newest > 0 && !slices.Contains(ids, newest) {
-		missing(&fileInfo{id: newest})
+		report(&CorruptionError{File: r.e.filePath(fileWAL, newest), Detail: errFileGone.Error()})
+	}
+	cut, err := r.findCutRuns(sizes)
+	if err != nil {
+		return err
+	}
+	for _, c := range cut {
+		if info := r.e.seal.catalog.infos[c.file]; info.among(ids, r.sortedIDs) && len(errs) < maxDamage {
+			report(&CorruptionError{
+				File: r.e.filePath(info.kind, info.id), Position: c.lost.pos, Known: true, Log: c.log, First: c.lost.first, Last: c.lost.last,
+				Detail: errFileShort.Error(),
+			})
+		}
 	}
 	if r.e.opts.AcceptCorruption {
-		return r.markLostFiles(lost)
+		return r.markCutRuns(cut)
 	}
 	return errors.Join(errs...)
 }

@@ -8,24 +8,60 @@ import (
 // How recovery turns accepted corruption of sealed files into holes. Without them consumers would skip the lost records, and a follower
 // would rejoin the ISR without fetching them again.
 //
-// An intact index knows what a missing file held. During a rebuild a gap proves nothing: the records may have been deleted, or may follow
+// An intact index knows what a missing or truncated file held. During a rebuild a gap proves nothing: the records may have been deleted, or may follow
 // in a sorted file. But at the end, every offset of a log must have an entry, or be claimed as unused by a frame or by a sorted run.
 
-// markLostFiles makes holes of the runs of missing files. It also removes their entries, so that nothing tries to read them.
-func (r *replay) markLostFiles(files map[uint32]*fileInfo) error {
+// cutRun is a run that reaches beyond the end of its file.
+type cutRun struct {
+	sourceRun
+	intact run // its entries that the file still has
+	lost   hole
+}
+
+// findCutRuns returns the runs that have lost entries, given the sizes of the files that are too short. A missing file has size 0.
+func (r *replay) findCutRuns(sizes map[uint32]int64) (cut []cutRun, err error) {
+	files := map[uint32]*fileInfo{}
+	for id := range sizes {
+		files[id] = r.e.seal.catalog.infos[id]
+	}
 	runs, err := r.e.index.runsIn(files)
-	if err != nil || len(runs) == 0 {
-		return err
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range runs {
+		size := sizes[x.file]
+		c := cutRun{sourceRun: x}
+		err := r.e.index.entries(x.log, x.base, x.last+1, func(e *entry) (bool, error) {
+			if int64(e.pos)+int64(e.length) <= size {
+				c.intact.add(e)
+				return true, nil
+			}
+			c.intact.runOrigin = x.runOrigin
+			c.lost = hole{first: e.base, last: x.last, file: x.file, pos: size, kind: files[x.file].kind}
+			cut = append(cut, c)
+			return false, nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return cut, nil
+}
+
+// markCutRuns makes holes of the lost parts of runs. It also removes their entries, so that nothing tries to read them.
+func (r *replay) markCutRuns(cut []cutRun) error {
+	if len(cut) == 0 {
+		return nil
 	}
 	change := r.e.seal.newChange()
-	for _, x := range runs {
-		h := hole{first: x.base, last: x.last, file: x.file, kind: files[x.file].kind}
-		change.set(offsetKey(nil, keyHole, x.log, h.last), h.encode())
-		change.set(offsetKey(nil, keyRun, x.log, x.last), nil)
-		change.del(offsetKey(nil, keyEntry, x.log, x.base), offsetKey(nil, keyEntry, x.log, x.last+1))
-		change.countRun(x.log, &x.run, -1)
-		if l := r.e.lookup(x.log); l != nil {
-			l.addHole(h)
+	for _, c := range cut {
+		change.set(offsetKey(nil, keyHole, c.log, c.last), c.lost.encode())
+		change.set(offsetKey(nil, keyRun, c.log, c.last), nil)
+		change.del(offsetKey(nil, keyEntry, c.log, c.lost.first), offsetKey(nil, keyEntry, c.log, c.last+1))
+		change.countRun(c.log, &c.run, -1)
+		change.addRun(c.log, &c.intact)
+		if l := r.e.lookup(c.log); l != nil {
+			l.addHole(c.lost)
 		}
 	}
 	change.setFiles()

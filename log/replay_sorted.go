@@ -199,7 +199,9 @@ func (r *replay) insertRuns(before uint32) error {
 		})
 		for _, i := range runs {
 			t := &p.file.table[i]
-			r.extendLog(p.file, t, before)
+			if err := r.extendLog(p.file, t, before); err != nil {
+				return err
+			}
 			r.noteClaim(extent{t.log, t.first, t.last})
 			if t.cleaned {
 				r.cleaned = append(r.cleaned, extent{t.log, t.first, t.last})
@@ -232,15 +234,15 @@ func (r *replay) forgetAborted() error {
 // extendLog moves the end of a log up to the end of one of its runs, if it is lower. The rest of the log's state, such as producers and
 // epochs, comes from the WAL files that the run was copied from. Such a file is unlinked only after a checkpoint with that state was
 // written.
-func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) {
+func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) error {
 	l := r.e.lookup(t.log)
 	if l == nil {
 		l = r.e.addLog(t.log)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state == nil && l.load() != nil {
-		return
+	if err := l.load(); err != nil {
+		return err
 	}
 	l.touch(before)
 	l.written = max(l.written, t.last+1)
@@ -251,4 +253,5 @@ func (r *replay) extendLog(f *sortedFile, t *sortedRun, before uint32) {
 			r.e.seal.noteHole(before, l.id, damaged.hole)
 		}
 	}
+	return nil
 }

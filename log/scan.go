@@ -138,7 +138,7 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 		s.buf, s.at = s.buf[:want], off
 		if err := readFull(s.handle, s.buf, off); err != nil {
 			s.buf = s.buf[:0]
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", errReadFailed, err)
 		}
 	}
 	return s.buf[off-s.at:][:n], nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // Sealing: how full WAL files get into the index.
@@ -46,7 +47,8 @@ type sealer struct {
 	jobs        []func()
 	waiting     int // callers of wait
 	// pending are sorted files that are valid and not in the index yet. Only the sealer's goroutine uses it.
-	pending []*sortedFile
+	pending    []*sortedFile
+	hasPending atomic.Bool // for other goroutines
 
 	catalog catalog
 }
@@ -209,10 +211,7 @@ func (s *sealer) run() {
 			err = s.commitPending()
 		}
 		if err == nil {
-			if err := s.e.files.trim(f); err != nil {
-				s.e.reportRetriable("trim "+f.path, err)
-			}
-			err = s.seal(f, s.throttle())
+			err = s.trimAndSeal(f, s.throttle())
 		}
 		if err == nil && f.last {
 			err = s.mergeDeltas()
@@ -284,6 +283,14 @@ func (s *sealer) wait(id uint32) error {
 		s.cond.Wait()
 	}
 	return nil
+}
+
+// trimAndSeal is seal for a file whose end is final, because the next file is durable or the engine is closed.
+func (s *sealer) trimAndSeal(f *file, pause func()) error {
+	if err := s.e.files.trim(f); err != nil {
+		s.e.reportRetriable("trim "+f.path, err)
+	}
+	return s.seal(f, pause)
 }
 
 // seal adds a file to the index and removes its entries from memory. The file is durable. pause may be nil; see indexWrite.

@@ -89,6 +89,7 @@ type sortedFile struct {
 	table   []sortedRun
 	entries [][]entry
 	file    *file
+	moves   []move    // that the table was made of; set from writing until checkCopies
 	holes   []logHole // what was lost by damage, if damage is accepted
 }
 
@@ -147,7 +148,7 @@ func createSorted(e *Engine, table []sortedRun, floor int64) (*sortedWriter, err
 
 // remove removes what was written of the file.
 func (w *sortedWriter) remove() error {
-	return errors.Join(w.handle.Close(), ignoreMissing(w.e.files.unlink(w.out.id)))
+	return errors.Join(w.handle.Close(), w.e.files.unlink(w.out.id))
 }
 
 // add adds a batch to the run. from is the header of the frame that it was read from. The bytes are copied.

@@ -10,7 +10,8 @@ import (
 //
 // Compaction writes a sorted file while the logs go on changing. The file is then installed:
 //
-//  1. A record in the WAL names it (install). When that record is durable, the file is valid.
+//  1. The sealer checks it against the index (copy_check.go), and writes a record to the WAL that names it (install). When that record is
+//     durable, the file is valid.
 //  2. One change of the index points the entries to the sorted file in place of the files that they were copied from (commit). The
 //     offsets and records of the logs stay the same, so readers find either place.
 //  3. The live bytes of the old files fall. Files without live bytes are unlinked (unlink.go).
@@ -27,6 +28,12 @@ import (
 // install makes sorted files valid that are written and durable. It runs on the sealer's goroutine. valid tells whether the files may
 // be valid now, which is possible even if there is an error: then they must not be removed.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
+	if err := s.commitPending(); err != nil {
+		return false, err
+	}
+	if err := s.checkCopies(files); err != nil {
+		return false, err
+	}
 	var body []byte
 	for _, f := range files {
 		body = appendSorted(body, fileEnd{f.id, uint32(f.end)})
@@ -35,6 +42,7 @@ func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
 		return false, err
 	}
 	s.pending = append(s.pending, files...)
+	s.hasPending.Store(true)
 	if err := s.e.sync.wait(position(s.e.write.at.Load())); err != nil {
 		return true, err
 	}
@@ -50,7 +58,16 @@ func (s *sealer) commitPending() error {
 		}
 		s.pending = s.pending[1:]
 	}
+	s.hasPending.Store(false)
 	return nil
+}
+
+// retryPending repeats a commit that has failed. Jobs call it before they plan: they would copy the same runs again, in vain.
+func (s *sealer) retryPending() error {
+	if !s.hasPending.Load() {
+		return nil
+	}
+	return s.runJob(s.commitPending)
 }
 
 // commit replaces the originals of a sorted file's runs in the index by the runs. only lists runs by their place in the table; nil

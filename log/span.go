@@ -59,6 +59,7 @@ type fileTable struct {
 	open      map[uint32]*file // those with a descriptor
 	tick      atomic.Uint64    // counts references, for file.lastUsed
 	spares    spares
+	leftovers []string // paths that are no longer in the table, and could not be removed
 
 	pinned atomic.Int32 // files that unreleased Reads keep open
 	lists  fileLists
@@ -213,10 +214,30 @@ func (t *fileTable) unlink(id uint32) error {
 		t.close(f)
 	}
 	t.mu.Unlock()
-	if f.kind == fileLinked {
-		return ignoreMissing(t.fs.Remove(f.path)) // a start registers missing ones, too
+	return t.removePaths(f.path)
+}
+
+// removePaths removes files that are not in the table, if they exist. Those that it cannot remove are kept for removeLeftovers: they
+// take space, and may contain deleted records.
+func (t *fileTable) removePaths(paths ...string) (err error) {
+	for _, path := range paths {
+		if failed := ignoreMissing(t.fs.Remove(path)); failed != nil {
+			err = failed
+			t.mu.Lock()
+			t.leftovers = append(t.leftovers, path)
+			t.mu.Unlock()
+		}
 	}
-	return t.fs.Remove(f.path)
+	return err
+}
+
+// removeLeftovers retries the removals that have failed.
+func (t *fileTable) removeLeftovers() error {
+	t.mu.Lock()
+	paths := t.leftovers
+	t.leftovers = nil
+	t.mu.Unlock()
+	return t.removePaths(paths...)
 }
 
 // forget removes a file from the table without unlinking it.

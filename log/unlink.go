@@ -78,7 +78,7 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 func (u *unlinker) run() error {
 	u.running.lock()
 	defer u.running.unlock()
-	return errors.Join(u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
+	return errors.Join(u.retryRemovals(), u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
 }
 
 // runThrottled is run for background work. It also enforces the deletion deadline for files that are not in the index.
@@ -86,11 +86,16 @@ func (u *unlinker) runThrottled() error {
 	u.running.lock()
 	defer u.running.unlock()
 	now := u.e.env.Clock.Now()
-	err := errors.Join(u.sealDeletions(), u.sweep(now))
+	err := errors.Join(u.retryRemovals(), u.sealDeletions(), u.sweep(now))
 	if now.Before(u.nextCheckpoint) && !u.e.disk.low.Load() {
 		return err
 	}
 	return errors.Join(err, u.unlinkDead())
+}
+
+// retryRemovals completes the removal or recycling of files after an error.
+func (u *unlinker) retryRemovals() error {
+	return errors.Join(u.e.files.removeLeftovers(), u.e.files.syncRetired())
 }
 
 func (u *unlinker) sweepInterval() time.Duration {

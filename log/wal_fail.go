@@ -10,8 +10,13 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
+// errReadFailed marks any failure to read bytes that a file has according to its size. Recovery must not take it for the torn tail of a
+// crash, and cut off the WAL there.
+var errReadFailed = errors.New("read failed")
+
+// isIO tells whether an error says nothing about the contents of a file.
 func isIO(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS)
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || errors.Is(err, errReadFailed)
 }
 
 // failed handles a write that failed, perhaps in the middle. If the disk is full, everything that was queued fails, its logs go back to what is

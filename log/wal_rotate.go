@@ -65,11 +65,11 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	f := w.e.files.add(id, fileWAL)
 	h, err := w.e.files.create(f)
 	if err != nil {
-		return nil, 0, errors.Join(err, ignoreMissing(w.e.files.unlink(id)))
+		return nil, 0, errors.Join(err, w.e.files.unlink(id))
 	}
 	pos, err := w.writeHeader(f, h, w.first)
 	if err != nil {
-		return nil, 0, errors.Join(err, h.Close(), ignoreMissing(w.e.files.unlink(id)))
+		return nil, 0, errors.Join(err, h.Close(), w.e.files.unlink(id))
 	}
 	w.e.files.mu.Lock()
 	f.begun = true

@@ -1,0 +1,139 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"sort"
+)
+
+// How a copy is checked before it replaces its sources.
+//
+// Installing a sorted file is destructive: the index forgets the runs that it replaces, and their files are unlinked. Jobs are scheduled
+// so that no two copy the same run (compact.go), but no record depends on that. Each job lists the runs that it plans to read, and counts
+// what becomes of their batches. checkCopies then compares this with the index:
+//
+//   - Compare-and-swap: every run that the copy would replace is one that the job has read. Since then a source may only have lost
+//     records at either end of its log, by a new log start offset, a truncation or the log's deletion. The commit leaves those out.
+//   - Completeness: every byte that the index still has of a source was written to the copy, removed by compaction by key, or is below
+//     the log start offset.
+//
+// The check must precede the WAL record that makes the file valid, because recovery trusts that record. It runs on the sealer's
+// goroutine, and nothing else changes the runs before the commit, even if that fails and is repeated (commitPending).
+
+var (
+	// errSourcesChanged aborts a job whose plan is outdated. That is normal if a log was truncated and written again meanwhile.
+	errSourcesChanged = errors.New("the copy was discarded because its source has changed")
+	// errIncompleteCopy means a bug, or an index that contradicts the files.
+	errIncompleteCopy = errors.New("the copy was discarded because it is incomplete")
+)
+
+// source is a run that a job reads, as the index had it at the time of planning.
+type source struct {
+	run
+	handled      int64  // bytes of its batches that were passed to the writer or the filter, or skipped as deleted
+	deletedBelow offset // end of the last batch that was skipped as deleted
+}
+
+// findSource returns the source that contains a range of offsets in a file, or nil. sources are ordered by offset.
+func findSource(sources []*source, file uint32, base, last offset) *source {
+	i := sort.Search(len(sources), func(i int) bool { return sources[i].last >= last })
+	if i == len(sources) || sources[i].file != file || sources[i].base > base {
+		return nil
+	}
+	return sources[i]
+}
+
+// logCopy is the part of one installation that belongs to one log.
+type logCopy struct {
+	log     tp
+	moves   []*move
+	sources []*source
+}
+
+// checkCopies returns an error unless the files may replace their sources.
+func (s *sealer) checkCopies(files []*sortedFile) error {
+	var copies []*logCopy
+	for _, f := range files {
+		for i := range f.moves {
+			m := &f.moves[i]
+			if written := payloadBytes(f.entries[i]); written != m.kept {
+				return fmt.Errorf("%w: %s has %d of %d bytes of log %s", errIncompleteCopy, f.file.path, written, m.kept, m.log)
+			}
+			if len(copies) == 0 || copies[len(copies)-1].log != m.log {
+				copies = append(copies, &logCopy{log: m.log})
+			}
+			copies[len(copies)-1].add(m)
+		}
+		f.moves = nil // frees the filters
+	}
+	for _, c := range copies {
+		if err := c.check(s.e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *logCopy) add(m *move) {
+	c.moves = append(c.moves, m)
+	for _, s := range m.sources {
+		if n := len(c.sources); n == 0 || c.sources[n-1] != s { // two moves share the run in which a pass of the cleaner ends
+			c.sources = append(c.sources, s)
+		}
+	}
+}
+
+func (c *logCopy) check(e *Engine) error {
+	start, err := e.index.logStart(c.log)
+	if err != nil {
+		return e.indexDamage(err)
+	}
+	current, err := c.currentRuns(e.index)
+	if err != nil {
+		return e.indexDamage(err)
+	}
+	truncated := false // an earlier source has lost its end, so nothing may be left of later ones
+	for _, s := range c.sources {
+		r, exists := current[s]
+		if !exists {
+			truncated = truncated || s.last >= start
+			continue
+		}
+		if truncated || r.base > s.base && start <= s.base {
+			return c.changed(&r)
+		}
+		truncated = r.last < s.last
+		if s.handled < r.bytes || s.deletedBelow > start {
+			err := fmt.Errorf("%w: it accounts for %d of %d bytes of log %s, offsets %d-%d, in file %d",
+				errIncompleteCopy, s.handled, r.bytes, c.log, r.base, r.last, r.file)
+			return e.compact.faults.noteUnreadable(c.log, r.file, err)
+		}
+	}
+	return nil
+}
+
+// currentRuns returns what the index has left of each source. It fails if the copy would replace any other run.
+func (c *logCopy) currentRuns(x *index) (map[*source]run, error) {
+	current := map[*source]run{}
+	for _, m := range c.moves {
+		err := x.runs(c.log, m.first, m.last+1, func(r *run) (bool, error) {
+			s := findSource(c.sources, r.file, r.base, r.last)
+			if s == nil && r.place > m.place {
+				return true, nil // written after a truncation; the commit keeps it
+			}
+			if other, seen := current[s]; s == nil || seen && other != *r {
+				return false, c.changed(r)
+			}
+			current[s] = *r
+			return true, nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return current, nil
+}
+
+func (c *logCopy) changed(r *run) error {
+	return fmt.Errorf("%w: log %s now has offsets %d-%d in file %d", errSourcesChanged, c.log, r.base, r.last, r.file)
+}

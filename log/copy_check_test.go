@@ -1,0 +1,124 @@
+package log
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// planStep plans the step that is due, as the compactor would.
+func planStep(t *testing.T, e *Engine) (*job, []move) {
+	t.Helper()
+	s, _ := e.compact.pick()
+	moves, err := e.compact.plan(s)
+	if err != nil || len(moves) == 0 {
+		t.Fatalf("%d moves, %v", len(moves), err)
+	}
+	return newJob(e, s.kind, false), moves
+}
+
+func writeCopy(t *testing.T, j *job, moves []move) []*sortedFile {
+	t.Helper()
+	f, err := j.write(moves, 0)
+	must(t, err)
+	return []*sortedFile{f}
+}
+
+// mustKeep checks the logs, also after a rebuild of the index, which would trust a bad copy that had become valid.
+func mustKeep(t *testing.T, w *world, e *Engine, want map[tp][]modelBatch) {
+	t.Helper()
+	must(t, e.unlink.run())
+	mustEqual(t, "running", contents(t, e), want)
+	flush(t, e)
+	mustEqual(t, "rebuilt", contents(t, w.crashed(true).open(manual)), want)
+}
+
+func TestSecondCopyOfARunIsDiscarded(t *testing.T) {
+	t.Parallel()
+	for _, overtaken := range []string{"before reading", "before installing"} {
+		t.Run(overtaken, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(manual)
+			want := scattered(t, w, e)
+			first, firstMoves := planStep(t, e)
+			second, moves := planStep(t, e)
+			var err error
+			if overtaken == "before reading" {
+				must(t, first.copy(firstMoves))
+				err = second.copy(moves)
+			} else {
+				files := writeCopy(t, second, moves)
+				must(t, first.copy(firstMoves))
+				err = second.install(files)
+			}
+			if !errors.Is(err, errSourcesChanged) || e.Stats().SortedFiles != 1 {
+				t.Errorf("%d sorted files; the second job returned %v", e.Stats().SortedFiles, err)
+			}
+			mustKeep(t, w, e, want)
+		})
+	}
+}
+
+func TestIncompleteCopyIsDiscarded(t *testing.T) {
+	t.Parallel()
+	for name, spoil := range map[string]func(t *testing.T, j *job, moves []move) []*sortedFile{
+		"a source is not read": func(t *testing.T, j *job, moves []move) []*sortedFile {
+			id := moves[0].sources[0].file
+			j.e.files.forget(id) // reading now reports it as unlinked, which the job takes for dead records
+			defer j.e.files.add(id, fileWAL)
+			return writeCopy(t, j, moves)
+		},
+		"live batches are skipped as deleted": func(t *testing.T, j *job, moves []move) []*sortedFile {
+			j.kind = jobClean
+			moves[0].skipBelow = moves[0].sources[0].base + 1
+			return writeCopy(t, j, moves)
+		},
+		"a frame is not written": func(t *testing.T, j *job, moves []move) []*sortedFile {
+			files := writeCopy(t, j, moves)
+			files[0].entries[0] = nil
+			return files
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			e := w.open(manual)
+			want := scattered(t, w, e)
+			j, moves := planStep(t, e)
+			if err := j.install(spoil(t, j, moves)); !errors.Is(err, errIncompleteCopy) {
+				t.Errorf("the job returned %v", err)
+			}
+			must(t, e.unlink.run())
+			mustEqual(t, "running", contents(t, e), want)
+		})
+	}
+}
+
+func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	want := scattered(t, w, e)
+	j, moves := planStep(t, e)
+	files := writeCopy(t, j, moves)
+	must(t, e.sealActive())
+	w.fault.Set(env.FaultHooks{Create: func(path string) error {
+		if strings.HasSuffix(path, "index.seal") {
+			return syscall.ENOSPC
+		}
+		return nil
+	}})
+	err := e.seal.runJob(func() error {
+		_, err := e.seal.install(files)
+		return err
+	})
+	copied := e.Stats().Compacted
+	if _, again := e.compact.step(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
+		t.Errorf("commit: %v; the next step copied %d bytes: %v", err, e.Stats().Compacted-copied, again)
+	}
+	w.fault.Set(env.FaultHooks{})
+	mustCompact(t, e)
+	mustKeep(t, w, e, want)
+}
