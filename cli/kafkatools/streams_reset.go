@@ -227,7 +227,11 @@ func (s *streamsReset) removeMembers() error {
 			return responseError(m.ErrorCode, nil)
 		}
 	}
-	return responseError(resp.ErrorCode, nil)
+	if err := responseError(resp.ErrorCode, nil); err != nil {
+		return err
+	}
+	s.force = false // a running instance joins again, and LeaveGroup does not apply to the streams protocol
+	return s.checkMembers()
 }
 
 func (s *streamsReset) printTopics() {

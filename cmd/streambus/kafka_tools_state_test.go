@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -122,6 +124,33 @@ func TestStreamsResetRemovesMembersOnlyWithForce(t *testing.T) {
 	expectTool(t, address, reset+" --force", 0, "Force deleting all active members in the group: app")
 	expectTool(t, address, "kafka-consumer-groups --describe --group app", 0, "app t 0 0 1 1 - - -")
 	expectTool(t, address, "kafka-topics --list --exclude-internal", 0, "^t$")
+}
+
+func TestStreamsResetKeepsAnApplicationOfTheStreamsProtocol(t *testing.T) {
+	address := broker(t, "")
+	must(t, "", "topic", "create", "app-store-changelog", "-b", address)
+	must(t, "a\n", "produce", "t", "-b", address)
+	must(t, "", "group", "reset-offsets", "other", "--topic", "t", "--to-latest", "--execute", "-b", address) // loads the coordinator
+	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	join.Group = "app"
+	join.MemberID = "AAAAAAAAAAAAAAAAAAAAAQ"
+	join.ProcessID = kmsg.StringPtr("p")
+	join.RebalanceTimeoutMillis = 600_000
+	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"t"}}},
+	}
+	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+	coordinator := toolClient(t, address, kgo.MaxVersions(nil)).SeedBrokers()[0]
+	testwait.NoError(t, func() error {
+		resp, err := join.RequestWith(t.Context(), coordinator)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	expectTool(t, address, "kafka-streams-application-reset --application-id app", 1, "'app' is still active")
+	expectTool(t, address, "kafka-streams-application-reset --application-id app --force", 1, "'app' is still active")
+	expectTool(t, address, "kafka-topics --list", 0, "app-store-changelog")
 }
 
 func TestShareGroupsToolKeepsAnActiveGroup(t *testing.T) {
