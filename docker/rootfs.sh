@@ -45,12 +45,19 @@ awk 1 "$packages"/usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/
 for path in run.sh opt/bitnami/scripts/kafka/run.sh usr/bin/start-kafka.sh; do ln -s /etc/kafka/docker/run "$root/$path"; done
 for path in entrypoint.sh opt/bitnami/scripts/kafka/entrypoint.sh __cacert_entrypoint.sh; do ln -s /etc/kafka/docker/entrypoint "$root/$path"; done
 
-# Kafka's tools by all the names and paths by which images have them.
+# Kafka's tools by all the names and paths by which images have them. Those from client-metrics on only name their replacement.
 for tool in topics configs acls consumer-groups console-producer console-consumer broker-api-versions storage \
   cluster get-offsets reassign-partitions leader-election delete-records log-dirs metadata-quorum \
-  features transactions groups share-groups streams-application-reset; do
+  features transactions groups share-groups streams-application-reset \
+  producer-perf-test consumer-perf-test server-start server-stop run-class \
+  client-metrics console-share-consumer delegation-tokens dump-log e2e-latency jmx metadata-shell replica-verification \
+  share-consumer-perf-test streams-groups verifiable-consumer verifiable-producer verifiable-share-consumer; do
   ln -s /usr/local/bin/streambus "$root/opt/kafka/bin/kafka-$tool.sh"
   ln -s /usr/local/bin/streambus "$root/usr/bin/kafka-$tool"
+done
+for tool in distributed standalone mirror-maker plugin-path; do
+  ln -s /usr/local/bin/streambus "$root/opt/kafka/bin/connect-$tool.sh"
+  ln -s /usr/local/bin/streambus "$root/usr/bin/connect-$tool"
 done
 ln -s streambus "$root/usr/local/bin/cub"
 ln -s /opt/kafka/bin "$root/opt/bitnami/kafka/bin"

@@ -35,7 +35,7 @@ func consumerTool() *tool {
 			{name: "max-messages", value: "n", text: "Exit after this many records."},
 			{name: "timeout-ms", value: "ms", text: "Exit if no record arrives for this long."},
 			{name: "isolation-level", value: "level", text: "read_committed omits uncommitted records; read_uncommitted is the default."},
-			{name: "formatter", value: "class", text: "Kafka's DefaultMessageFormatter or NoOpMessageFormatter."},
+			{name: "formatter", value: "class", text: "Kafka's DefaultMessageFormatter, NoOpMessageFormatter or OffsetsMessageFormatter."},
 			{name: "formatter-property", value: "key=value", text: "Formatter property: print.key, print.value, print.headers, print.timestamp, print.partition, print.offset=true, " +
 				"key.separator, line.separator, headers.separator, null.literal, and key.deserializer, value.deserializer with a " +
 				"built-in Kafka class. May be repeated."},

@@ -16,6 +16,7 @@ type recordFormat struct {
 	timestamp, partition, offset, headers, key, value bool
 	delivery, epoch                                   bool // the tool knows neither
 	columnEnd, lineEnd, headerEnd, null               string
+	commits                                           commitFormat // if not nil, it replaces all other fields
 	readKey, readValue, readHeader                    deserializer
 }
 
@@ -88,6 +89,9 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 		return nil, err
 	}
 	class = simpleName(class)
+	if format := commitFormats[class]; format != nil {
+		return &recordPrinter{c: c, format: recordFormat{commits: format}, skipWrong: c.has("skip-message-on-error")}, s.finish()
+	}
 	if !slices.Contains([]string{"DefaultMessageFormatter", "NoOpMessageFormatter"}, class) {
 		return nil, usagef("--formatter %s is not supported: Java classes can't be loaded", class)
 	}
@@ -110,6 +114,9 @@ func newRecordPrinter(c *call) (*recordPrinter, error) {
 func (f *recordFormat) append(dst []byte, r *kgo.Record) (_ []byte, err error) {
 	if f.nothing {
 		return dst, nil
+	}
+	if f.commits != nil {
+		return f.commits.append(dst, r)
 	}
 	columns := 0
 	column := func(wanted bool, text func()) {

@@ -16,19 +16,31 @@ import (
 
 // cubTool is the readiness check of Confluent's images.
 func cubTool() *tool {
+	kafka := []string{"kafka-ready"}
+	registry := []string{"sr-ready"}
 	return &tool{
-		name: "cub", class: "cub", short: "wait until enough brokers are available",
+		name: "cub", class: "cub", short: "wait for brokers, a schema registry or ZooKeeper",
 		example:  "kafka-ready -b 127.0.0.1:9092 1 30",
-		about:    "cub kafka-ready [OPTION]... EXPECTED_BROKERS TIMEOUT_SECONDS",
-		commands: []string{"kafka-ready"}, operands: 2,
+		about:    "cub kafka-ready [OPTION]... EXPECTED_BROKERS TIMEOUT_SECONDS | sr-ready [OPTION]... HOST PORT TIMEOUT_SECONDS | zk-ready SERVERS TIMEOUT_SECONDS",
+		commands: []string{"kafka-ready", "sr-ready", "zk-ready"}, operands: map[string]int{"kafka-ready": 2, "sr-ready": 3, "zk-ready": 2},
 		options: []option{
-			{name: "bootstrap_broker_list", aliases: []string{"b", "bootstrap-broker-list", "bootstrap-servers"}, value: "host:port,...", text: "The bootstrap servers."},
-			{name: "zookeeper_connect", aliases: []string{"z", "zookeeper-connect"}, value: "host:port", text: "There is no ZooKeeper: the brokers are taken " +
+			{name: "bootstrap_broker_list", aliases: []string{"b", "bootstrap-broker-list", "bootstrap-servers"}, with: kafka, value: "host:port,...", text: "The bootstrap servers."},
+			{name: "zookeeper_connect", aliases: []string{"z", "zookeeper-connect"}, with: kafka, value: "host:port", text: "There is no ZooKeeper: the brokers are taken " +
 				"from bootstrap.servers, KAFKA_BOOTSTRAP_SERVERS, KAFKA_ADVERTISED_LISTENERS or localhost:9092."},
-			{name: "config", aliases: []string{"c"}, value: "file", text: commandConfig.text},
-			{name: "security-protocol", aliases: []string{"s"}, value: "protocol", text: "The security protocol, unless --config sets it. Selects an advertised listener."},
+			{name: "config", aliases: []string{"c"}, with: kafka, value: "file", text: commandConfig.text},
+			{name: "security-protocol", aliases: []string{"s"}, with: kafka, value: "protocol", text: "The security protocol, unless --config sets it. Selects an advertised listener."},
+			{name: "secure", with: registry, text: "sr-ready: use HTTPS."},
+			{name: "ignore-cert", with: registry, text: "sr-ready: do not verify the server's certificate."},
+			{name: "username", with: registry, value: "name", text: "sr-ready: for basic authentication."},
+			{name: "password", with: registry, value: "password", text: "sr-ready: for basic authentication."},
 		},
-		run: runKafkaReady, fail: failTerse,
+		run: func(c *call) error {
+			if c.has("kafka-ready") {
+				return runKafkaReady(c)
+			}
+			return runJob(parseServiceReady)(c)
+		},
+		fail: failTerse,
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // job is a command line that has been parsed and validated. It has no access to the options, so every usage error is found before
 // the first request.
 type job struct {
-	request string // named if no broker responds; empty: the job needs no cluster
+	request string // named if no broker responds; empty: the session has no connection
 	run     func(*session) error
 }
 
@@ -28,17 +28,24 @@ type session struct {
 	target         cli.Target
 	out, err       io.Writer
 	warn           func(text string)
+	reach          func(cli.Target) error // waits for a broker; for jobs that create their own clients
 }
 
 // runJob makes the run function of a tool from its parser.
 func runJob(parse func(*optionReader) job) func(*call) error {
 	return func(c *call) error {
 		r := &optionReader{given: c.given}
+		r.clientSettings = func() *settings {
+			s, err := c.clientSettings([]string{"command-config"}, []string{"command-property"})
+			r.fail(err)
+			return s
+		}
 		j := parse(r)
 		if r.err != nil {
 			return r.err
 		}
 		s := &session{ctx: c.ctx, out: c.Out, err: c.Err, warn: func(text string) { c.warn(c.tool.class, text) }}
+		s.reach = func(t cli.Target) error { return c.reach(c.ctx, t, "metadata") }
 		if j.request == "" {
 			return j.run(s)
 		}
@@ -55,6 +62,8 @@ func runJob(parse func(*optionReader) job) func(*call) error {
 type optionReader struct {
 	given *given
 	err   error
+	// clientSettings reads --command-config and --command-property. It returns nil after an error.
+	clientSettings func() *settings
 }
 
 func (r *optionReader) fail(err error) {

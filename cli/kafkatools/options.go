@@ -197,8 +197,8 @@ func (c *call) takeCommand() error {
 		return usageError("too few arguments " + choices)
 	case !slices.Contains(c.tool.commands, c.operands[0]):
 		return usagef("argument command: invalid choice: '%s' %s", c.operands[0], choices)
-	case len(c.operands) != 1+c.tool.operands:
-		return usagef("%s takes %d arguments besides its options, but got %d", c.operands[0], c.tool.operands, len(c.operands)-1)
+	case len(c.operands) != 1+c.tool.operands[c.operands[0]]:
+		return usagef("%s takes %d arguments besides its options, but got %d", c.operands[0], c.tool.operands[c.operands[0]], len(c.operands)-1)
 	}
 	c.values[c.operands[0]] = nil
 	c.operands = c.operands[1:]

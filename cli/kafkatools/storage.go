@@ -23,12 +23,12 @@ func storageTool() *tool {
 	const checked = "format: checked against the configuration, which determines the initial voters."
 	format := []string{"format"}
 	return &tool{
-		name: "kafka-storage", class: "kafka.tools.StorageTool", short: "generate a cluster id and format log directories",
-		example: "random-uuid", about: "The Kafka storage tool: kafka-storage random-uuid, or kafka-storage format -t ID -c FILE.",
-		commands: []string{"format", "random-uuid"},
+		name: "kafka-storage", class: "kafka.tools.StorageTool", short: "generate a cluster id; format and inspect log directories",
+		example: "random-uuid", about: "The Kafka storage tool: kafka-storage random-uuid, kafka-storage format -t ID -c FILE, or kafka-storage info -c FILE.",
+		commands: []string{"format", "info", "random-uuid"},
 		options: []option{
 			{name: "cluster-id", aliases: []string{"t"}, with: format, value: "id", text: "format: the cluster ID."},
-			{name: "config", aliases: []string{"c"}, with: format, value: "file", text: "format: the server.properties that names the directories."},
+			{name: "config", aliases: []string{"c"}, with: []string{"format", "info"}, value: "file", text: "format, info: the server.properties that names the directories."},
 			{name: "ignore-formatted", aliases: []string{"g"}, with: format, text: "format: skip directories that are already formatted."},
 			{name: "add-scram", aliases: []string{"S"}, with: format, value: "user", text: "format: an initial user, SCRAM-SHA-512=[name=NAME,password=PASSWORD]. May be repeated."},
 			{name: "standalone", aliases: []string{"s"}, with: format, text: checked},
@@ -44,6 +44,17 @@ func storageTool() *tool {
 func runStorage(c *call) error {
 	if c.has("format") {
 		return c.format()
+	}
+	if c.has("info") {
+		file, err := c.required("config", "c")
+		if err != nil {
+			return err
+		}
+		cfg, err := loadServerConfig(file)
+		if err != nil {
+			return err
+		}
+		return printStorageInfo(c.Out, cfg.List("log.dirs"))
 	}
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // it never fails

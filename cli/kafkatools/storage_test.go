@@ -37,7 +37,7 @@ func TestFormatGivesDirectoriesTheClustersID(t *testing.T) {
 		{"format -t other -c " + file + " -g", 0, "keeps its cluster ID " + id},
 		{"format -t " + id + " -c " + file + " -g -I 7@127.0.0.1:1:x,8@127.0.0.1:2:y", 1, "a cluster of its own"},
 		{"random-uuid -t x", 1, "applies only to format"},
-		{"info", 1, "invalid choice: 'info'"},
+		{"version-mapping", 1, "invalid choice: 'version-mapping'"},
 	} {
 		if code, said := run(strings.Fields(step.args)...); code != step.code || !strings.Contains(said, step.says) {
 			t.Errorf("%s: %d %s", step.args, code, said)

@@ -35,8 +35,9 @@ type tool struct {
 	about    string // printed before the help
 	summary  string // the same for a call without options; empty: about
 	options  []option
-	commands []string // subcommands, of which one is required; nil if the tool has none
-	operands int      // number of arguments after the subcommand
+	commands []string                     // subcommands, of which one is required; nil if the tool has none
+	operands map[string]int               // number of arguments after each subcommand
+	rewrite  func(args []string) []string // adapts a syntax that parse lacks; may be nil
 	run      func(*call) error
 	// fail prints an error as the tool does and returns the exit code. It gets no usage errors.
 	fail func(*call, error) int
@@ -47,7 +48,7 @@ func tools() []*tool {
 	return []*tool{
 		topicsTool(), configsTool(), aclsTool(), apiVersionsTool(), groupsTool(), producerTool(), consumerTool(), storageTool(),
 		clusterTool(), getOffsetsTool(), reassignTool(), electionTool(), deleteRecordsTool(), logDirsTool(), quorumTool(),
-		featuresTool(), transactionsTool(), allGroupsTool(), shareGroupsTool(), streamsResetTool(), cubTool(),
+		featuresTool(), transactionsTool(), allGroupsTool(), shareGroupsTool(), streamsResetTool(), producerPerfTool(), consumerPerfTool(), cubTool(),
 	}
 }
 
@@ -102,6 +103,9 @@ func Run(ctx context.Context, c Command) int {
 	}
 	t.options = append(t.options, option{name: "help", aliases: []string{"h"}, text: "Print this help."},
 		option{name: "version", text: "Print the Kafka version that this tool is compatible with."})
+	if t.rewrite != nil {
+		c.Args = t.rewrite(c.Args)
+	}
 	work := &call{Command: &c, tool: t, ctx: ctx}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil {

@@ -56,6 +56,7 @@ func newEntrypoint(a *app) *cobra.Command {
 			return err
 		}
 		if !printOnly {
+			defer registerServer(cfg, a.stdio)()
 			return a.serve(cfg, warnings, startWithTopics(startNode, topics))
 		}
 		for _, w := range warnings {

@@ -12,7 +12,6 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/streambus/streambus/cli/kafkatools"
 	"github.com/streambus/streambus/internal/wakeful"
 )
 
@@ -21,8 +20,9 @@ import (
 func init() { runtime.LockOSThread() }
 
 func main() {
-	tool, isTool := kafkatools.Named(os.Args[0]) // a link with the name of one of Kafka's tools
-	if !isTool && runsLong(os.Args[1:]) {
+	tool, isTool := kafkaToolNamed(os.Args[0])        // a link with the name of one of Kafka's tools
+	resolved, _, _ := resolveClass(tool, os.Args[1:]) // runKafkaTool reports an error
+	if resolved == serverStartTool || !isTool && runsLong(os.Args[1:]) {
 		wakeful.Relaunch()
 	}
 	runtime.UnlockOSThread()
@@ -36,7 +36,7 @@ func main() {
 func runsLong(args []string) bool {
 	c, _, err := newRoot(&app{}).Find(args)
 	for ; err == nil && c != nil; c = c.Parent() {
-		if c.Name() == "serve" || c.Name() == "entrypoint" || c.Name() == "bench" {
+		if c.Name() == "serve" || c.Name() == "entrypoint" || c.Name() == "bench" || c.Name() == serverStartTool {
 			return true
 		}
 	}

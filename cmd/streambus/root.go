@@ -137,6 +137,7 @@ func usage(c *cobra.Command, err error) error {
 
 // group completes a command that only has subcommands. For an unknown subcommand, cobra would print the help and succeed.
 func group(c *cobra.Command) {
+	c.Flags().SetInterspersed(false) // the flags after an unknown subcommand are not this command's
 	c.Args = func(*cobra.Command, []string) error { return nil }
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {

@@ -39,6 +39,7 @@ contents:
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-console-consumer.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-console-producer.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-consumer-groups.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-consumer-perf-test.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-delete-records.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-features.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-get-offsets.sh}
@@ -46,7 +47,11 @@ contents:
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-leader-election.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-log-dirs.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-metadata-quorum.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-producer-perf-test.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-reassign-partitions.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-run-class.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-server-start.sh}
+  - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-server-stop.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-share-groups.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-storage.sh}
   - {type: symlink, src: ../../../bin/streambus, dst: /usr/lib/streambus/bin/kafka-streams-application-reset.sh}
