@@ -122,7 +122,7 @@ func group(v *visit) error {
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
 		reset.say("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
-		reset.Form = v.resetForm(name)
+		reset.Form = resetForm(v, name)
 	}
 	if may.withGroup(name, "DELETE") {
 		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
@@ -145,7 +145,7 @@ func readBy(m *v1.GroupMember) string {
 	return strings.Join(parts, "; ")
 }
 
-func (v *visit) resetForm(name string) *form {
+func resetForm(v *visit, name string) *form {
 	given := v.r.PostForm.Get
 	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: []field{
 		{Name: "name", Kind: "hidden", Value: name},
@@ -161,12 +161,12 @@ func resetGroup(v *visit) error {
 	v.Title = "Reset offsets of group " + name
 	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.sure()}
 	if request.AllTopics == (len(request.Topics) > 0) {
-		v.add("").Form = v.resetForm(name)
+		v.add("").Form = resetForm(v, name)
 		return invalid("either enter topics or select All topics")
 	}
 	answer, err := ask[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
 	if err != nil {
-		v.add("").Form = v.resetForm(name)
+		v.add("").Form = resetForm(v, name)
 		return err
 	}
 	v.errors(answer.Errors)
