@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // GroupView selects what describe shows of a group.
@@ -24,7 +25,7 @@ const (
 // DescribeGroupsOptions selects the groups to describe, and the view.
 type DescribeGroupsOptions struct {
 	Groups []string
-	All    bool // every classic, consumer and streams group; excludes Groups
+	All    bool // every group; excludes Groups
 	View   GroupView
 	Topic  string // with the view of offsets: only the groups that read this topic, and only its partitions
 	// CountOffsets takes the difference of offsets for the lag, as Kafka's tools do. Markers of transactions count then.
@@ -45,8 +46,12 @@ type GroupDescription struct {
 	Partitions   []GroupPartition `json:"partitions,omitzero"`
 	TotalLag     *int64           `json:"totalLag,omitempty"` // of the partitions whose lag is known
 
-	view GroupView
+	view            GroupView
+	assignmentEpoch *int32
 }
+
+// AssignmentEpoch is the epoch of the target assignment of a consumer group (KIP-848), and nil for other types.
+func (d *GroupDescription) AssignmentEpoch() *int32 { return d.assignmentEpoch }
 
 // GroupCoordinator is the broker that coordinates a group.
 type GroupCoordinator struct {
@@ -64,7 +69,19 @@ type GroupMember struct {
 	Subscribed []string           `json:"subscribed,omitempty"`
 	Assignment map[string][]int32 `json:"assignment"`
 	Tasks      *GroupTasks        `json:"tasks,omitempty"` // of a streams group
+
+	target *MemberTarget
 }
+
+// MemberTarget is the assignment that a member of a consumer group (KIP-848) converges to.
+type MemberTarget struct {
+	MemberEpoch int32
+	Assignment  map[string][]int32
+	Classic     bool // the member still uses the classic protocol
+}
+
+// Target is nil for the members of other types of groups.
+func (m *GroupMember) Target() *MemberTarget { return m.target }
 
 // GroupPartition is a partition that is assigned to a member or that the group has committed an offset of.
 type GroupPartition struct {
@@ -78,7 +95,12 @@ type GroupPartition struct {
 	Host      string `json:"host,omitempty"`
 	ClientID  string `json:"clientId,omitempty"`
 	Error     string `json:"error,omitempty"`
+
+	leaderEpoch *int32
 }
+
+// LeaderEpoch is the leader epoch that was committed with the offset, or nil.
+func (p *GroupPartition) LeaderEpoch() *int32 { return p.leaderEpoch }
 
 // GroupDescriptions are in the order of the request, or sorted by name.
 type GroupDescriptions []GroupDescription
@@ -98,9 +120,11 @@ func DescribeGroups(ctx context.Context, t Target, o DescribeGroupsOptions) (Gro
 	defer cancel()
 	names, listErr := o.Groups, error(nil)
 	if o.All {
-		if names, listErr = groupNames(ctx, client, GroupTypes...); len(names) == 0 {
+		var all GroupList
+		if all, listErr = listGroups(ctx, client, kmsg.NewPtrListGroupsRequest()); len(all) == 0 {
 			return GroupDescriptions{}, listErr
 		}
+		names = all.Names()
 	}
 	admin := kadm.NewClient(client)
 	list, err := describeGroups(ctx, client, names)
@@ -243,18 +267,24 @@ func classicGroup(g *kadm.DescribedGroup) GroupDescription {
 func consumerGroup(g *kadm.DescribedConsumerGroup) GroupDescription {
 	d := GroupDescription{
 		Group: g.Group, Type: "consumer", State: g.State, ProtocolType: "consumer", Assignor: g.AssignorName, Epoch: &g.Epoch,
-		Coordinator: coordinatorOf(g.Coordinator), MemberCount: len(g.Members), Members: []GroupMember{},
+		Coordinator: coordinatorOf(g.Coordinator), MemberCount: len(g.Members), Members: []GroupMember{}, assignmentEpoch: &g.AssignmentEpoch,
 	}
 	for _, m := range g.Members {
 		row := GroupMember{MemberID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Subscribed: slices.Sorted(slices.Values(m.SubscribedTopics))}
 		if m.InstanceID != nil {
 			row.InstanceID = *m.InstanceID
 		}
-		row.Assignment = map[string][]int32{}
-		for _, t := range m.Assignment.Sorted() {
-			row.Assignment[t.Topic] = t.Partitions
-		}
+		row.Assignment = partitionsByTopic(m.Assignment)
+		row.target = &MemberTarget{MemberEpoch: m.MemberEpoch, Assignment: partitionsByTopic(m.TargetAssignment), Classic: m.MemberType == 0}
 		d.Members = append(d.Members, row)
 	}
 	return d
+}
+
+func partitionsByTopic(set kadm.TopicsSet) map[string][]int32 {
+	partitions := map[string][]int32{}
+	for _, t := range set.Sorted() {
+		partitions[t.Topic] = t.Partitions
+	}
+	return partitions
 }

@@ -102,6 +102,9 @@ func (d *GroupDescription) addPartitions(owned map[topicPartition]*GroupMember, 
 			err = o.Err
 		} else if ok && o.At >= 0 {
 			row.Committed, row.Metadata = &o.At, o.Metadata
+			if o.LeaderEpoch >= 0 {
+				row.leaderEpoch = &o.LeaderEpoch
+			}
 		}
 		if err != nil {
 			row.Error = oneLine(err.Error())

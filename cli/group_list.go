@@ -106,16 +106,22 @@ func listGroups(ctx context.Context, client *kgo.Client, req *kmsg.ListGroupsReq
 	return list, errors.Join(errs...)
 }
 
-// groupNames returns the names of all groups of some types. Brokers older than Kafka 3.8 have no types.
-func groupNames(ctx context.Context, client *kgo.Client, types ...string) ([]string, error) {
-	list, err := listGroups(ctx, client, kmsg.NewPtrListGroupsRequest())
-	names := []string{}
-	for _, g := range list {
-		if g.Type == "" || slices.ContainsFunc(types, func(t string) bool { return strings.EqualFold(t, g.Type) }) {
-			names = append(names, g.Group)
-		}
+// Consuming returns the groups of some types that read topics. That excludes the classic groups of other protocols, such as Kafka
+// Connect's workers. Brokers older than Kafka 3.8 report no type: their groups are classic.
+func (l GroupList) Consuming(types ...string) GroupList {
+	return slices.DeleteFunc(slices.Clone(l), func(g GroupSummary) bool {
+		kind := strings.ToLower(cmp.Or(g.Type, "classic"))
+		return !slices.Contains(types, kind) || kind == "classic" && g.ProtocolType != "" && g.ProtocolType != "consumer"
+	})
+}
+
+// Names returns the IDs of the groups.
+func (l GroupList) Names() []string {
+	names := make([]string, len(l))
+	for i, g := range l {
+		names[i] = g.Group
 	}
-	return names, err
+	return names
 }
 
 // knownNames replaces each name by the known name that differs at most in upper and lower case.

@@ -12,12 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ResetOffsetsOptions says which offsets of which groups to change, and how.
 type ResetOffsetsOptions struct {
 	Groups    []string
-	AllGroups bool // every classic, consumer and streams group; excludes Groups
+	AllGroups bool     // every group of one of Types that consumes, so not those of Kafka Connect's workers; excludes Groups
+	Types     []string // with AllGroups: GroupTypes; empty: classic, consumer and streams
 	Topics    []PartitionSelection
 	AllTopics bool // all partitions that a group has committed offsets of; excludes Topics
 	To        ResetTo
@@ -63,9 +65,43 @@ func (r *OffsetReset) Warnings() []string {
 }
 
 // ResetOffsets plans new offsets of groups and, with Execute, commits them. As in kafka-consumer-groups, a group with members is
-// refused, and a group that does not exist is created. If some groups fail, it returns the others and an error that joins the
+// rejected, and a group that does not exist is created. If some groups fail, it returns the others and an error that joins the
 // reasons.
 func ResetOffsets(ctx context.Context, t Target, o ResetOffsetsOptions) (*OffsetReset, error) {
+	groups, err := ResetEachGroup(ctx, t, o)
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, g := range groups {
+		if g.Err != nil {
+			errs = append(errs, prefixed("reset offsets of group "+g.Group, g.Err))
+		}
+	}
+	r := NewOffsetReset(o, groups)
+	if err = errors.Join(errs...); err != nil && len(r.Offsets) == 0 {
+		return nil, err
+	}
+	return r, err
+}
+
+// GroupReset is the outcome of a reset for one group.
+type GroupReset struct {
+	Group       string
+	Description *GroupDescription // before the reset; nil if the group did not exist or could not be described
+	Offsets     []ResetOffset     // planned or, with Execute, committed
+	Err         error             // why some or all partitions are not in Offsets
+}
+
+// Reasons in GroupReset.Err.
+var (
+	ErrGroupActive    = errors.New("the group must be inactive")
+	ErrNothingToReset = errors.New("nothing to reset")
+	ErrNoOffset       = errors.New("no committed offset to shift")
+)
+
+// ResetEachGroup is ResetOffsets with an outcome for each group. It returns an error only if it has changed nothing.
+func ResetEachGroup(ctx context.Context, t Target, o ResetOffsetsOptions) ([]GroupReset, error) {
 	scenario, err := o.check(time.Now())
 	if err != nil {
 		return nil, err
@@ -75,29 +111,28 @@ func ResetOffsets(ctx context.Context, t Target, o ResetOffsetsOptions) (*Offset
 		return nil, err
 	}
 	defer done()
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
-	defer cancel()
-	groups, listErr := distinct(o.Groups), error(nil)
-	if o.AllGroups {
-		groups, listErr = groupNames(ctx, client, "classic", "consumer", "streams")
-	}
-	r := &OffsetReset{Executed: o.Execute, Offsets: []ResetOffset{}, oneGroup: len(groups) == 1 && !o.AllGroups}
-	errs := []error{listErr}
-	plan := &resetPlan{client: client, admin: kadm.NewClient(client), o: o, scenario: scenario}
-	for _, group := range groups {
-		rows, err := plan.reset(ctx, group)
-		if err != nil {
-			errs = append(errs, prefixed("reset offsets of group "+group, err))
-		}
-		r.Offsets = append(r.Offsets, rows...)
-	}
-	if err = errors.Join(errs...); err != nil && len(r.Offsets) == 0 {
+	plan := &resetPlan{client: client, admin: kadm.NewClient(client), o: o, scenario: scenario, timeout: t.timeout()}
+	names, err := plan.groups(ctx)
+	if err != nil {
 		return nil, err
+	}
+	groups := make([]GroupReset, len(names))
+	for i, name := range names {
+		groups[i] = plan.reset(ctx, name)
+	}
+	return groups, nil
+}
+
+// NewOffsetReset collects the offsets that ResetEachGroup returned for the options o.
+func NewOffsetReset(o ResetOffsetsOptions, groups []GroupReset) *OffsetReset {
+	r := &OffsetReset{Executed: o.Execute, Offsets: []ResetOffset{}, oneGroup: len(distinct(o.Groups)) == 1}
+	for _, g := range groups {
+		r.Offsets = append(r.Offsets, g.Offsets...)
 	}
 	slices.SortFunc(r.Offsets, func(a, b ResetOffset) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return r, err
+	return r
 }
 
 // prefixed adds what was attempted to each of the errors that are joined in err.
@@ -143,13 +178,46 @@ type resetPlan struct {
 	admin    *kadm.Client
 	o        ResetOffsetsOptions
 	scenario resetScenario
+	timeout  time.Duration // for each group
 }
 
-func (p *resetPlan) reset(ctx context.Context, group string) ([]ResetOffset, error) {
-	kind, err := p.inactive(ctx, group)
-	if err != nil {
-		return nil, err
+// groups returns the names of the groups to reset.
+func (p *resetPlan) groups(ctx context.Context) ([]string, error) {
+	if !p.o.AllGroups {
+		return distinct(p.o.Groups), nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	list, err := listGroups(ctx, p.client, kmsg.NewPtrListGroupsRequest())
+	types := p.o.Types
+	if len(types) == 0 {
+		types = []string{"classic", "consumer", "streams"}
+	}
+	return list.Consuming(types...).Names(), err
+}
+
+// reset rejects groups with members, because these would continue at their positions and overwrite the new offsets.
+func (p *resetPlan) reset(ctx context.Context, group string) GroupReset {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	r := GroupReset{Group: group}
+	switch list, err := describeGroups(ctx, p.client, []string{group}); {
+	case groupMissing(err):
+		r.Offsets, r.Err = p.resetInactive(ctx, group, "")
+	case err != nil:
+		r.Err = err
+	case list[0].State != "Empty" && list[0].State != "Dead":
+		r.Description = &list[0]
+		r.Err = fmt.Errorf("%w, but its state is %s with %d members", ErrGroupActive, list[0].State, list[0].MemberCount)
+	default:
+		r.Description = &list[0]
+		r.Offsets, r.Err = p.resetInactive(ctx, group, list[0].Type)
+	}
+	return r
+}
+
+// resetInactive resets a group of a type, which is empty if the group does not exist.
+func (p *resetPlan) resetInactive(ctx context.Context, group, kind string) ([]ResetOffset, error) {
 	fetched, err := p.committed(ctx, group, kind)
 	if err != nil && !groupMissing(err) {
 		return nil, err
@@ -179,7 +247,7 @@ func (p *resetPlan) reset(ctx context.Context, group string) ([]ResetOffset, err
 	if !p.o.Execute {
 		return rows, nil
 	}
-	return p.commit(ctx, group, kind, rows)
+	return commitReset(ctx, p.admin, group, kind, rows)
 }
 
 // committed returns where a group stands.
@@ -191,60 +259,58 @@ func (p *resetPlan) committed(ctx context.Context, group, kind string) (kadm.Off
 	return fetched.Fetched, fetched.Err
 }
 
-// inactive refuses groups with members, because these would continue at their positions and overwrite the new offsets. It returns the
-// group's type, empty if there is none.
-func (p *resetPlan) inactive(ctx context.Context, group string) (kind string, err error) {
-	list, err := describeGroups(ctx, p.client, []string{group})
-	switch {
-	case groupMissing(err):
-		return "", nil
-	case err != nil:
-		return "", err
-	case list[0].State != "Empty" && list[0].State != "Dead":
-		return "", fmt.Errorf("the group must be inactive, but its state is %s with %d members", list[0].State, list[0].MemberCount)
-	}
-	return list[0].Type, nil
-}
-
 // partitions returns the partitions to reset in one group.
 func (p *resetPlan) partitions(ctx context.Context, group string, committed map[topicPartition]kadm.OffsetResponse) ([]topicPartition, error) {
 	switch {
 	case p.o.AllTopics:
 		if len(committed) == 0 && !p.o.AllGroups {
-			return nil, errors.New("the group has no committed offsets: specify --topic")
+			return nil, fmt.Errorf("%w: the group has no committed offsets: specify --topic", ErrNothingToReset)
 		}
 		return sortedKeys(committed), nil
 	case p.scenario.kind == resetToFile:
 		rows := p.scenario.file[group]
 		if len(rows) == 0 {
-			return nil, errors.New("the file has no offsets for this group")
+			return nil, fmt.Errorf("%w: the file has no offsets for this group", ErrNothingToReset)
 		}
 		return sortedKeys(rows), nil
 	}
 	return partitionsOf(ctx, p.admin, p.o.Topics)
 }
 
-// commit commits the new offsets. It returns the rows that the broker accepted.
-func (p *resetPlan) commit(ctx context.Context, group, kind string, rows []ResetOffset) ([]ResetOffset, error) {
+// CommitReset commits offsets that were planned for a group, which is not a share group. It returns those that the broker accepted,
+// and an error that joins the reasons for the others.
+func CommitReset(ctx context.Context, t Target, group string, planned []ResetOffset) ([]ResetOffset, error) {
+	admin, done, err := t.admin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	defer cancel()
+	return commitReset(ctx, admin, group, "", planned)
+}
+
+// commitReset commits the new offsets of a group of a type. It returns the rows that the broker accepted.
+func commitReset(ctx context.Context, admin *kadm.Client, group, kind string, rows []ResetOffset) ([]ResetOffset, error) {
 	offsets := kadm.Offsets{}
 	for _, r := range rows {
 		offsets.Add(kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: r.Offset, LeaderEpoch: -1})
 	}
-	commit := p.admin.CommitOffsets
+	commit := admin.CommitOffsets
 	if kind == shareGroupType {
 		commit = func(ctx context.Context, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {
-			return alterShareOffsets(ctx, p.admin, group, offsets)
+			return alterShareOffsets(ctx, admin, group, offsets)
 		}
 	}
-	answers, err := commit(ctx, group, offsets)
+	responses, err := commit(ctx, group, offsets)
 	if err != nil {
 		return nil, err
 	}
 	var done []ResetOffset
 	var errs []error
 	for _, r := range rows {
-		a, ok := answers.Lookup(r.Topic, r.Partition)
-		err := a.Err
+		response, ok := responses.Lookup(r.Topic, r.Partition)
+		err := response.Err
 		if !ok {
 			err = orMissing(nil)
 		}

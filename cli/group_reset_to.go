@@ -204,7 +204,7 @@ func (s *resetScenario) offset(group string, p topicPartition, l limits, committ
 		return newOffset{offset: l.end}, nil
 	case resetByShift:
 		if committed == nil {
-			return newOffset{}, errors.New("no committed offset to shift")
+			return newOffset{}, ErrNoOffset
 		}
 		return l.clamp(*committed + s.number), nil
 	case resetToTime:
