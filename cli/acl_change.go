@@ -27,7 +27,7 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	existing, err := findACLs(ctx, client, wanted)
+	existing, err := findACLs(ctx, t.requestor(client), wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -42,14 +42,14 @@ func AddACLs(ctx context.Context, t Target, s ACLSelection) (ACLChanges, error) 
 	}
 	var errs []error
 	for some := range slices.Chunk(missing, maxACLs) {
-		added, err := createACLs(ctx, client, some)
+		added, err := createACLs(ctx, t.requestor(client), some)
 		changes, errs = append(changes, added...), append(errs, err)
 	}
 	slices.SortFunc(changes, func(a, b ACLChange) int { return compareACLs(a.ACL, b.ACL) })
 	return changes, errors.Join(errs...)
 }
 
-func createACLs(ctx context.Context, client *kgo.Client, list []ACL) (ACLChanges, error) {
+func createACLs(ctx context.Context, client requestor, list []ACL) (ACLChanges, error) {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, a := range list {
 		c := kmsg.NewCreateACLsRequestCreation()
@@ -106,7 +106,7 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	found, err := func() (ACLList, error) {
 		ctx, cancel := context.WithTimeout(ctx, t.timeout())
 		defer cancel()
-		return findACLs(ctx, client, selection)
+		return findACLs(ctx, t.requestor(client), selection)
 	}()
 	if err != nil {
 		return nil, err
@@ -127,13 +127,13 @@ func RemoveACLs(ctx context.Context, t Target, o RemoveACLsOptions) (ACLChanges,
 	defer cancel()
 	var errs []error
 	for some := range slices.Chunk(found, maxACLs) {
-		removed, err := deleteACLs(ctx, client, some)
+		removed, err := deleteACLs(ctx, t.requestor(client), some)
 		changes, errs = append(changes, removed...), append(errs, err)
 	}
 	return changes, errors.Join(errs...)
 }
 
-func deleteACLs(ctx context.Context, client *kgo.Client, list []ACL) (ACLChanges, error) {
+func deleteACLs(ctx context.Context, client requestor, list []ACL) (ACLChanges, error) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for _, a := range list {
 		f := kmsg.NewDeleteACLsRequestFilter()

@@ -22,11 +22,11 @@ func ListACLs(ctx context.Context, t Target, s ACLSelection) (ACLList, error) {
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	return findACLs(ctx, client, selection)
+	return findACLs(ctx, t.requestor(client), selection)
 }
 
 // findACLs asks once for each resource in the selection. The broker compares the resources, as only it knows what MATCH selects.
-func findACLs(ctx context.Context, client *kgo.Client, selection []ACL) (ACLList, error) {
+func findACLs(ctx context.Context, client requestor, selection []ACL) (ACLList, error) {
 	byResource := map[ACL][]ACL{}
 	for _, a := range selection {
 		byResource[a.resource()] = append(byResource[a.resource()], a)
@@ -47,7 +47,7 @@ func findACLs(ctx context.Context, client *kgo.Client, selection []ACL) (ACLList
 	return slices.Compact(found), nil
 }
 
-func describeACLs(ctx context.Context, client *kgo.Client, resource ACL) (ACLList, error) {
+func describeACLs(ctx context.Context, client requestor, resource ACL) (ACLList, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	if resource.ResourceType != "" {

@@ -11,6 +11,7 @@ type ACLSelection struct {
 	Topics, Groups, TransactionalIDs, DelegationTokens, Users []string
 	Cluster                                                   bool
 	Pattern                                                   string // one of ACLPatterns; empty: literal
+	ExactUsers                                                bool   // Users are resource names as they are; otherwise NAME stands for User:NAME
 
 	Principals                      []string // to select only: allowed or denied. User:NAME, or NAME
 	AllowPrincipals, DenyPrincipals []string
@@ -79,7 +80,7 @@ func (s *ACLSelection) resources() ([]ACL, error) {
 			if name = strings.TrimSpace(name); name == "" {
 				return nil, usagef("the resource name is empty")
 			}
-			if kind.name == "USER" && name != "*" {
+			if kind.name == "USER" && name != "*" && !s.ExactUsers {
 				var err error
 				if name, err = principalOf(name); err != nil {
 					return nil, err

@@ -30,8 +30,8 @@ type Target struct {
 
 	// Options are applied last to every client, so they override a command's defaults.
 	Options []kgo.Opt
-	// Controllers says that Bootstrap has controller listeners (KIP-919). They serve no Metadata requests, so only Connect works, and
-	// requests must be sent to the client's SeedBrokers.
+	// Controllers says that Bootstrap has controller listeners (KIP-919). They serve no Metadata requests, so only the functions for
+	// ACLs and for the configs of named resources work. Other requests must be sent to the SeedBrokers of the client from Connect.
 	Controllers bool
 
 	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. What produces or

@@ -107,11 +107,11 @@ func AlterConfigs(ctx context.Context, t Target, o AlterConfigsOptions) (*Altere
 	defer cancel()
 	a := &AlteredConfigs{Kind: o.Resource.Kind, Name: o.Resource.Name, DryRun: o.DryRun, Changes: withoutSensitiveValues(o)}
 	if !o.Blind {
-		if err := noteBefore(ctx, client, AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
+		if err := noteBefore(ctx, t.requestor(client), AlterConfigsOptions{Resource: o.Resource, Changes: a.Changes}); err != nil {
 			return nil, err
 		}
 	}
-	if err := alterConfigs(ctx, client, o.Resource, o.Changes, o.DryRun); err != nil {
+	if err := alterConfigs(ctx, t.requestor(client), o.Resource, o.Changes, o.DryRun); err != nil {
 		return nil, fmt.Errorf("alter configs of %v: %w", o.Resource, err)
 	}
 	return a, nil
@@ -132,7 +132,7 @@ func withoutSensitiveValues(o AlterConfigsOptions) []ConfigChange {
 }
 
 // noteBefore adds the values that the changes replace.
-func noteBefore(ctx context.Context, client *kgo.Client, o AlterConfigsOptions) error {
+func noteBefore(ctx context.Context, client requestor, o AlterConfigsOptions) error {
 	found, err := fetchConfigs(ctx, client, []ConfigResource{o.Resource}, false)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func noteBefore(ctx context.Context, client *kgo.Client, o AlterConfigsOptions) 
 	return nil
 }
 
-func alterConfigs(ctx context.Context, client *kgo.Client, r ConfigResource, changes []ConfigChange, dryRun bool) error {
+func alterConfigs(ctx context.Context, client requestor, r ConfigResource, changes []ConfigChange, dryRun bool) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = dryRun
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()

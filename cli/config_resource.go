@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -110,7 +109,7 @@ type configEntry = kmsg.DescribeConfigsResponseResourceConfig
 
 // fetchConfigs reads the configurations of resources (DescribeConfigs, key 32), each sorted by key. If some fail, it returns the others
 // and an error that joins the reasons.
-func fetchConfigs(ctx context.Context, client *kgo.Client, resources []ConfigResource, documented bool) (map[ConfigResource][]configEntry, error) {
+func fetchConfigs(ctx context.Context, client requestor, resources []ConfigResource, documented bool) (map[ConfigResource][]configEntry, error) {
 	if len(resources) == 0 {
 		return nil, nil
 	}
