@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +71,7 @@ func ReadAsMember(ctx context.Context, t Target, o ConsumeGroupOptions, to Recor
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = nil
 	}
-	return m.summary, errors.Join(err, m.to.Flush(), m.leave(ctx, t.timeout()))
+	return m.summary, errors.Join(cmp.Or(err, m.to.Flush()), m.leave(ctx, t.timeout()))
 }
 
 // membership is this process's part in a group.
@@ -250,9 +251,6 @@ func (m *membership) run(ctx context.Context) error {
 		if err := m.take(fetches); err != nil {
 			return err
 		}
-		if err := m.to.Flush(); err != nil {
-			return err
-		}
 		m.client.AllowRebalance()
 	}
 	return nil
@@ -278,7 +276,8 @@ func fatalInGroup(e kgo.FetchError) error {
 	return session.Err
 }
 
-func (m *membership) take(fetches kgo.Fetches) error {
+// take gives records to the sink and marks those that it has written for the next commit, also when a later record fails.
+func (m *membership) take(fetches kgo.Fetches) (err error) {
 	var printed []*kgo.Record
 	for it := fetches.RecordIter(); !it.Done(); {
 		r := it.Next()
@@ -291,8 +290,8 @@ func (m *membership) take(fetches kgo.Fetches) error {
 			if m.o.Count > 0 && m.summary.Records == m.o.Count {
 				break
 			}
-			if err := m.to.Record(r); err != nil {
-				return err
+			if err = m.to.Record(r); err != nil {
+				break
 			}
 			m.summary.Records++
 			m.summary.Bytes += int64(len(r.Key) + len(r.Value))
@@ -300,13 +299,13 @@ func (m *membership) take(fetches kgo.Fetches) error {
 		m.next[p] = r.Offset + 1
 		printed = append(printed, r)
 	}
-	if err := m.to.Flush(); err != nil {
-		return err
+	if flushErr := m.to.Flush(); flushErr != nil {
+		return cmp.Or(err, flushErr)
 	}
 	if !m.o.NoCommit {
 		m.client.MarkCommitRecords(printed...)
 	}
-	return nil
+	return err
 }
 
 // finished reports whether everything that was asked for has been printed.

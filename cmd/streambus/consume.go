@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -99,7 +100,11 @@ Placeholders for --format:
 				consume = cli.ConsumeShare
 			}
 			flags.member.ConsumeOptions, flags.member.Topics = o, args
-			_, err = consume(ctx, a.target(), flags.member, a.out)
+			ctx, out, done := asGroupMember(ctx, a.out)
+			defer done()
+			if _, err = consume(ctx, a.target(), flags.member, out); errors.Is(err, syscall.EPIPE) {
+				return errSilent
+			}
 			return err
 		}
 		_, err = cli.Consume(ctx, a.target(), o, a.out)

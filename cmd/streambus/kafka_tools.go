@@ -122,6 +122,11 @@ func resolveClass(name string, args []string) (string, []string, error) {
 func runClientTool(name string, args []string, io stdio) int {
 	ctx, stop := interruptible()
 	defer stop()
+	if name == "kafka-console-consumer" {
+		var done func()
+		ctx, io.out, done = asGroupMember(ctx, io.out)
+		defer done()
+	}
 	return kafkatools.Run(ctx, kafkatools.Command{
 		Tool: name, Args: args, In: io.in, Out: io.out, Err: io.err, Version: kafkaVersion, Env: os.Getenv,
 	})
