@@ -16,7 +16,7 @@ func aclsTool() *tool {
 		example: "--bootstrap-server 127.0.0.1:9092 --add --allow-principal User:alice --producer --topic orders",
 		about:   "This tool helps to manage acls on kafka.",
 		options: []option{
-			bootstrapOption, noController, commandConfig,
+			bootstrapOption, controllerOption, commandConfig,
 			{name: "add", text: "Add ACLs."},
 			{name: "remove", text: "Remove ACLs."},
 			{name: "list", text: "List ACLs."},
@@ -53,7 +53,10 @@ func failACLs(c *call, err error) int {
 }
 
 func checkACLs(c *call) error {
-	if !c.has("bootstrap-server") {
+	switch c.count("bootstrap-server", "bootstrap-controller") {
+	case 2:
+		return usageError("Only one of --bootstrap-server or --bootstrap-controller must be specified")
+	case 0:
 		return usageError("One of --bootstrap-server or --bootstrap-controller must be specified")
 	}
 	if c.count("add", "remove", "list") != 1 {
@@ -84,13 +87,9 @@ func checkACLs(c *call) error {
 func selectionOf(c *call) (cli.ACLSelection, error) {
 	s := cli.ACLSelection{
 		Topics: c.values["topic"], Groups: c.values["group"], TransactionalIDs: c.values["transactional-id"], DelegationTokens: c.values["delegation-token"],
-		Users: c.values["user-principal"], Cluster: c.has("cluster"),
+		Users: c.values["user-principal"], ExactUsers: true, Cluster: c.has("cluster"),
 		AllowPrincipals: c.values["allow-principal"], DenyPrincipals: c.values["deny-principal"], AllowHosts: c.values["allow-host"], DenyHosts: c.values["deny-host"],
 		Operations: c.values["operation"], Producer: c.has("producer"), Consumer: c.has("consumer"), Idempotent: c.has("idempotent"),
-	}
-	if s.Producer && !s.Consumer && len(s.Groups) > 0 {
-		c.warn(c.tool.class, "Option --group has no effect with --producer alone")
-		s.Groups = nil
 	}
 	pattern, err := c.one("resource-pattern-type", "literal")
 	if err != nil {
@@ -107,12 +106,41 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 			return s, illegalArgument("expected a string in format principalType:principalName but got %s", p)
 		}
 	}
+	dropIgnoredResources(c, &s, strings.ToLower(pattern))
 	if len(s.Topics)+len(s.Groups)+len(s.TransactionalIDs)+len(s.DelegationTokens)+len(s.Users) > 0 || s.Cluster {
 		s.Pattern = pattern
 	} else if !c.has("list") {
 		return s, usageError("You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token <Delegation Token ID>")
 	}
 	return s, nil
+}
+
+// dropIgnoredResources removes the resources that Kafka's tool ignores beside a shortcut or a pattern type.
+func dropIgnoredResources(c *call, s *cli.ACLSelection, pattern string) {
+	ignore := func(name, reason string) bool {
+		if c.has(name) {
+			c.warn(c.tool.class, "Option --"+name+" has no effect "+reason)
+		}
+		return c.has(name)
+	}
+	if s.Producer && !s.Consumer && ignore("group", "with --producer alone") {
+		s.Groups = nil
+	}
+	if s.Producer || s.Consumer {
+		const reason = "with --producer or --consumer"
+		if ignore("cluster", reason) {
+			s.Cluster = false
+		}
+		if ignore("delegation-token", reason) {
+			s.DelegationTokens = nil
+		}
+		if ignore("user-principal", reason) {
+			s.Users = nil
+		}
+	}
+	if s.Cluster && pattern != "literal" && ignore("cluster", "with --resource-pattern-type "+pattern) {
+		s.Cluster = false
+	}
 }
 
 func runACLs(c *call) error {
@@ -126,10 +154,6 @@ func runACLs(c *call) error {
 	if c.has("add") && len(s.AllowPrincipals)+len(s.DenyPrincipals) == 0 {
 		return usageError("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 	}
-	t, err := c.connect("describeAcls")
-	if err != nil {
-		return err
-	}
 	run := listACLs
 	switch {
 	case c.has("add"):
@@ -137,7 +161,7 @@ func runACLs(c *call) error {
 	case c.has("remove"):
 		run = removeACLs
 	}
-	err = run(c, t, s)
+	err = c.withAdmin("describeAcls", func(a *admin) error { return run(c, a.target, s) })
 	var usage *cli.UsageError
 	if errors.As(err, &usage) {
 		return usageError(usage.Error())
@@ -187,7 +211,17 @@ func addACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	_, err = cli.AddACLs(c.ctx, t, s)
+	changes, err := cli.AddACLs(c.ctx, t, s)
+	return reportPartialACLs(c, changes, err)
+}
+
+// reportPartialACLs says what a command changed although it failed.
+func reportPartialACLs(c *call, changes cli.ACLChanges, err error) error {
+	for _, a := range changes {
+		if err != nil && a.Change != "existed" {
+			fmt.Fprintf(c.Out, "Acl (pattern=%s, entry=%s) was %s.\n", resourceText(a.ACL), entryText(a.ACL), a.Change)
+		}
+	}
 	return err
 }
 
@@ -230,8 +264,8 @@ func removeACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	if !c.has("force") {
 		o.Confirm = func(list cli.ACLList) error { return confirmACLs(c, list) }
 	}
-	_, err := cli.RemoveACLs(c.ctx, t, o)
-	return err
+	changes, err := cli.RemoveACLs(c.ctx, t, o)
+	return reportPartialACLs(c, changes, err)
 }
 
 // confirmACLs asks once for all ACLs that were found. Kafka asks for each resource.
@@ -240,8 +274,11 @@ func confirmACLs(c *call, list cli.ACLList) error {
 		fmt.Fprintf(c.Out, "%s\n from resource `%s`\n", strings.Join(entries, "\n"), resource)
 	})
 	fmt.Fprintln(c.Out, "Are you sure you want to remove these ACLs? (y/n)")
-	answer, _ := bufio.NewReader(c.In).ReadString('\n') // the end of the input is a no
-	if !strings.EqualFold(strings.TrimSpace(answer), "y") {
+	reply, err := bufio.NewReader(c.In).ReadString('\n')
+	if reply == "" && err != nil {
+		return illegalArgument("No ACL was removed, because there is no input to confirm it. Use --force in scripts.")
+	}
+	if !strings.EqualFold(strings.TrimSpace(reply), "y") {
 		return exit(0)
 	}
 	return nil

@@ -21,10 +21,12 @@ func TestACLsStayUnlessTheQuestionIsAnsweredWithY(t *testing.T) {
 	for _, step := range []struct {
 		answer string
 		left   int
-	}{{"", 1}, {"n\n", 1}, {"Y\n", 0}} {
+		code   int
+		ending string
+	}{{"", 1, 1, "Use --force in scripts.\n\n"}, {"n\n", 1, 0, "(y/n)\n"}, {"Y\n", 0, 0, "(y/n)\n"}} {
 		var out, stderr bytes.Buffer
 		code := Run(t.Context(), Command{Tool: "kafka-acls", Args: []string{"--bootstrap-server", b, "--remove", "--topic", "orders"}, In: strings.NewReader(step.answer), Out: &out, Err: &stderr})
-		if code != 0 || !strings.Contains(out.String(), "principal=User:alice") || !strings.HasSuffix(out.String(), "(y/n)\n") {
+		if code != step.code || !strings.Contains(out.String(), "principal=User:alice") || !strings.HasSuffix(out.String(), step.ending) {
 			t.Errorf("%q: %d %s%s", step.answer, code, out.String(), stderr.String())
 		}
 		if _, list, _ := run(t, nil, "kafka-acls", "--bootstrap-server", b, "--list"); strings.Count(list, "User:alice") != step.left {

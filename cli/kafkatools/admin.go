@@ -23,12 +23,20 @@ type admin struct {
 
 // withAdmin connects and runs f. request is named if no broker responds.
 func (c *call) withAdmin(request string, f func(*admin) error) error {
+	return c.withAdminAt(request, activeController, f)
+}
+
+// activeController stands for the ID of the quorum's leader.
+const activeController = -1
+
+// withAdminAt is withAdmin for requests that must reach a certain controller if --bootstrap-controller is given.
+func (c *call) withAdminAt(request string, controller int32, f func(*admin) error) error {
 	t, err := c.connect(request)
 	if err != nil {
 		return err
 	}
 	if t.Controllers {
-		if t.Bootstrap, err = activeController(c.ctx, t); err != nil {
+		if t.Bootstrap, err = controllerAddress(c.ctx, t, controller); err != nil {
 			return err
 		}
 	}
@@ -42,8 +50,8 @@ func (c *call) withAdmin(request string, f func(*admin) error) error {
 // endpointControllers is the endpoint type of DescribeCluster that lists controllers (KIP-919).
 const endpointControllers = 2
 
-// activeController returns the address of the quorum's leader, as the first bootstrap controller that knows it reports it.
-func activeController(ctx context.Context, t cli.Target) ([]string, error) {
+// controllerAddress returns the address of a controller, as the first bootstrap controller that knows it reports it.
+func controllerAddress(ctx context.Context, t cli.Target, id int32) ([]string, error) {
 	client, err := t.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -55,9 +63,12 @@ func activeController(ctx context.Context, t cli.Target) ([]string, error) {
 			continue
 		}
 		for _, node := range cluster.Brokers {
-			if node.NodeID == cluster.ControllerID {
+			if node.NodeID == id || id == activeController && node.NodeID == cluster.ControllerID {
 				return []string{net.JoinHostPort(node.Host, fmt.Sprint(node.Port))}, nil
 			}
+		}
+		if id != activeController {
+			return nil, terse("Node %d is not a controller. Use --bootstrap-server.", id)
 		}
 		err = terse("The metadata quorum has no leader.")
 	}

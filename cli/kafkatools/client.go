@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"net"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
@@ -204,11 +207,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 const networkClient = "org.apache.kafka.clients.NetworkClient"
 
-// reach waits until a broker answers, as long as the client's timeout allows. Scripts start a tool while the broker starts.
+// reach waits until a broker responds, as long as the client's timeout allows. Scripts start a tool while the broker starts.
 func (c *call) reach(parent context.Context, t cli.Target, request string) error {
 	ctx, cancel := context.WithTimeout(parent, t.Timeout)
 	defer cancel()
-	for told := false; ; told = true {
+	for warned := false; ; warned = true {
 		once := t
 		once.Timeout = min(t.Timeout, attemptTimeout)
 		client, err := once.Connect(ctx)
@@ -216,22 +219,30 @@ func (c *call) reach(parent context.Context, t cli.Target, request string) error
 			client.Close()
 			return nil
 		}
-		if parent.Err() != nil || ctx.Err() == nil && !mayPass(err) {
+		if ctx.Err() == nil && !retriable(err) {
 			return err
 		}
-		if !told {
+		if !warned && parent.Err() == nil {
 			c.warn(networkClient, cli.Explain(err))
 		}
 		if !sleep(ctx, 200*time.Millisecond) {
-			return javaError{"org.apache.kafka.common.errors.TimeoutException", "Timed out waiting for a node assignment. Call: " + request}
+			return cmp.Or[error](parent.Err(), javaError{"org.apache.kafka.common.errors.TimeoutException", "Timed out waiting for a node assignment. Call: " + request})
 		}
 	}
 }
 
-// mayPass reports whether an error can be that of a broker that is still starting.
-func mayPass(err error) bool {
+// retriable reports whether a failure to connect can end by itself. Every failure of the network can, whatever a proxy or a starting
+// broker makes of it. A verdict can't: a host that does not exist, a rejected certificate or login, or unusable local settings.
+func retriable(err error) bool {
 	var dns *net.DNSError
-	var network net.Error
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) ||
-		!errors.As(err, &dns) && errors.As(err, &network) && network.Timeout()
+	var network *net.OpError
+	var closed *kgo.ErrFirstReadEOF
+	switch {
+	case errors.As(err, &dns):
+		return dns.IsTemporary || dns.IsTimeout
+	case errors.As(err, &network):
+		return network.Op != "remote error" && network.Op != "local error" // crypto/tls reports alerts in this way
+	}
+	return errors.As(err, &closed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded) ||
+		kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err)
 }

@@ -12,9 +12,6 @@ import (
 	"github.com/streambus/streambus/cli"
 )
 
-// noController refuses what Kafka's tools can ask of controllers.
-var noController = option{name: "bootstrap-controller", value: "host:port,...", refused: "use --bootstrap-server; brokers handle all requests of this tool"}
-
 // entityFlags are the options that name an entity, each with its type, in the order in which Kafka looks at them.
 var entityFlags = [][2]string{
 	{"topic", "topics"}, {"client", "clients"}, {"user", "users"}, {"broker", "brokers"}, {"broker-logger", "broker-loggers"}, {"ip", "ips"},
@@ -25,7 +22,7 @@ var defaultFlags = [][2]string{{"client-defaults", "clients"}, {"user-defaults",
 
 func configsTool() *tool {
 	options := []option{
-		bootstrapOption, noController, commandConfig,
+		bootstrapOption, controllerOption, commandConfig,
 		{name: "alter", text: "Change properties."},
 		{name: "describe", text: "Show properties."},
 		{name: "all", with: []string{"describe"}, text: "With --describe: include properties that are not set."},
@@ -110,7 +107,10 @@ func checkConfigs(c *call) (entities, error) {
 			return e, illegalArgument("Duplicate entity type(s) specified: %s", t)
 		}
 	}
-	if !c.has("bootstrap-server") {
+	switch c.count("bootstrap-server", "bootstrap-controller") {
+	case 2:
+		return e, illegalArgument("Only one of --bootstrap-server or --bootstrap-controller can be specified")
+	case 0:
 		return e, illegalArgument("Either --bootstrap-server or --bootstrap-controller must be specified.")
 	}
 	for _, t := range e.types {
@@ -145,7 +145,13 @@ func checkConfigs(c *call) (entities, error) {
 	return e, e.checkAlter(c)
 }
 
+// checkNames rejects an empty name, with which Kafka's tool would select the default of all users, clients, brokers or addresses.
 func (e entities) checkNames(c *call) error {
+	for _, option := range []string{"entity-name", "user", "client", "broker", "ip"} {
+		if slices.ContainsFunc(c.values[option], func(name string) bool { return strings.TrimSpace(name) == "" }) {
+			return illegalArgument("The value of --%s is empty. To select the default entity, use --entity-default.", option)
+		}
+	}
 	for _, name := range e.names {
 		if name == "" {
 			continue
@@ -197,14 +203,13 @@ func runConfigs(c *call) error {
 	if err != nil {
 		return err
 	}
-	t, err := c.connect("describeConfigs")
-	if err != nil {
-		return err
-	}
-	if c.has("describe") {
-		return describeConfigs(c, t, e)
-	}
-	if err := alterConfigs(c, t, e, set, remove); err != nil {
+	err = c.withAdminAt("describeConfigs", e.controller(c), func(a *admin) error {
+		if c.has("describe") {
+			return describeConfigs(a, e)
+		}
+		return alterConfigs(a, e, set, remove)
+	})
+	if err != nil || c.has("describe") {
 		return err
 	}
 	if e.names[0] == "" {
@@ -213,6 +218,24 @@ func runConfigs(c *call) error {
 		fmt.Fprintf(c.Out, "Completed updating config for %s %s.\n", e.types[0][:len(e.types[0])-1], e.names[0])
 	}
 	return nil
+}
+
+// controller returns the controller that serves the command. Only a node itself knows its loggers and its static configs.
+func (e entities) controller(c *call) int32 {
+	if len(e.names) > 0 && (e.has("broker-loggers") || e.has("brokers") && c.has("describe")) {
+		if id, err := strconv.ParseInt(e.names[0], 10, 32); err == nil {
+			return int32(id)
+		}
+	}
+	return activeController
+}
+
+// brokersOnly fails for a request that controllers do not serve.
+func (a *admin) brokersOnly(what string) error {
+	if !a.target.Controllers {
+		return nil
+	}
+	return javaError{"org.apache.kafka.common.errors.UnsupportedEndpointTypeException", "Controllers can't " + what + ". Use --bootstrap-server."}
 }
 
 var configKey = regexp.MustCompile(`^[$a-zA-Z0-9._-]*$`)
@@ -226,8 +249,8 @@ func configsToAlter(c *call) (set map[string]string, remove []string, err error)
 	if err != nil {
 		return nil, nil, err
 	}
-	if text != "" {
-		for _, pair := range splitOutside(text, ',') {
+	if c.has("add-config") {
+		for _, pair := range splitOutside(strings.TrimRight(text, ","), ',') {
 			parts := splitOutside(pair, '=')
 			if len(parts) != 2 {
 				return nil, nil, illegalArgument(`Invalid entity config: all configs to be added must be in the format "key=val" or  "key=[val1,val2]" to group values which contain commas.`)
@@ -267,10 +290,11 @@ func splitOutside(text string, at rune) []string {
 // kinds are the types whose properties are those of a resource, as package cli calls them.
 var kinds = map[string]string{"topics": "topic", "brokers": "broker", "broker-loggers": "broker-logger", "client-metrics": "client-metrics", "groups": "group"}
 
-func alterConfigs(c *call, t cli.Target, e entities, set map[string]string, remove []string) error {
+func alterConfigs(a *admin, e entities, set map[string]string, remove []string) error {
+	c, t := a.call, a.target
 	kind, ok := kinds[e.types[0]]
 	if !ok {
-		return alterUsers(c, t, e, set, remove)
+		return alterUsers(a, e, set, remove)
 	}
 	if kind == "broker-logger" {
 		if err := checkLoggers(c, t, e.names[0], append(slices.Sorted(maps.Keys(set)), remove...)); err != nil {
@@ -279,9 +303,7 @@ func alterConfigs(c *call, t cli.Target, e entities, set map[string]string, remo
 	}
 	o := cli.AlterConfigsOptions{Resource: cli.ConfigResource{Kind: kind, Name: e.names[0]}, Blind: true}
 	for _, key := range remove {
-		if _, ok := set[key]; !ok {
-			o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigUnset})
-		}
+		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigUnset})
 	}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		value := set[key]

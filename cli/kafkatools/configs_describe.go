@@ -2,6 +2,7 @@ package kafkatools
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,19 +14,28 @@ var dynamicSources = map[string]string{
 	"topic": "DYNAMIC_TOPIC_CONFIG", "broker": "DYNAMIC_BROKER_CONFIG", "client-metrics": "DYNAMIC_CLIENT_METRICS_CONFIG", "group": "DYNAMIC_GROUP_CONFIG",
 }
 
-func describeConfigs(c *call, t cli.Target, e entities) error {
+var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
+
+func describeConfigs(a *admin, e entities) (err error) {
+	c, t := a.call, a.target
 	kind, ok := kinds[e.types[0]]
 	if !ok {
-		return describeUsers(c, t, e)
-	}
-	names, err := resourcesOf(c, t, kind)
-	if err != nil {
-		return err
+		return describeUsers(a, e)
 	}
 	singular := e.types[0][:len(e.types[0])-1]
+	names := e.names
+	if len(names) == 0 || !c.has("all") {
+		if names, err = resourcesOf(a, kind); err != nil {
+			return err
+		}
+	}
 	if len(e.names) > 0 {
-		if name := e.names[0]; !c.has("all") && !slices.Contains(names, name) {
-			fmt.Fprintf(c.Out, "The %s '%s' doesn't exist and doesn't have dynamic config.\n", singular, name)
+		name := e.names[0]
+		if kind == "topic" && !topicName.MatchString(name) {
+			return javaError{"org.apache.kafka.common.errors.InvalidTopicException", "Topic name is invalid: '" + name + "'"}
+		}
+		if !slices.Contains(names, name) {
+			fmt.Fprintf(c.Out, "The %s '%s' doesn't exist and doesn't have dynamic config.\n", singular, cli.EscapeControl(name))
 			return nil
 		}
 		names = e.names
@@ -80,7 +90,14 @@ func printConfig(c *call, v cli.ConfigValue) {
 }
 
 // resourcesOf lists the names of all resources of a kind. For brokers the last one is the default.
-func resourcesOf(c *call, t cli.Target, kind string) ([]string, error) {
+func resourcesOf(a *admin, kind string) ([]string, error) {
+	c, t := a.call, a.target
+	if t.Controllers && strings.HasPrefix(kind, "broker") && c.count("entity-name", "entity-default", kind, "broker-defaults") > 0 {
+		return entitiesOf(c).names, nil // withAdminAt has found that controller
+	}
+	if err := a.brokersOnly("list " + kind + "s"); err != nil {
+		return nil, err
+	}
 	if kind == "topic" {
 		topics, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: true})
 		return namesOf(topics), err
@@ -91,9 +108,7 @@ func resourcesOf(c *call, t cli.Target, kind string) ([]string, error) {
 		return append(names, ""), err
 	case "group": // also those without properties; clusters before Kafka 4.1 can't list the others
 		groups, err := cli.ListGroups(c.ctx, t, cli.ListGroupsOptions{})
-		for _, g := range groups {
-			names = append(names, g.Group)
-		}
+		names = append(names, groups.Names()...)
 		slices.Sort(names)
 		return slices.Compact(names), err
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +16,7 @@ import (
 const addressQuota = "connection_creation_rate"
 
 // alterUsers changes quotas, or SCRAM passwords of a user.
-func alterUsers(c *call, t cli.Target, e entities, set map[string]string, remove []string) error {
+func alterUsers(a *admin, e entities, set map[string]string, remove []string) error {
 	added := slices.Sorted(maps.Keys(set))
 	isSCRAM := func(key string) bool { return slices.Contains(cli.SCRAMMechanisms, key) }
 	isQuota := func(key string) bool { return slices.Contains(cli.QuotaNames, key) && key != addressQuota }
@@ -25,7 +24,7 @@ func alterUsers(c *call, t cli.Target, e entities, set map[string]string, remove
 		if other := without(append(added, remove...), func(key string) bool { return key == addressQuota }); len(other) > 0 {
 			return illegalArgument("Only connection quota configs can be added for 'ips' using --bootstrap-server. Unexpected config names: %s", strings.Join(other, ","))
 		}
-		return setQuotas(c, t, e, set, remove)
+		return setQuotas(a, e, set, remove)
 	}
 	what, allowed, whose := "quota and SCRAM credential", func(key string) bool { return isSCRAM(key) || isQuota(key) }, "users"
 	if e.has("clients") {
@@ -38,8 +37,11 @@ func alterUsers(c *call, t cli.Target, e entities, set map[string]string, remove
 		return illegalArgument("Only %s configs can be deleted for '%s' using --bootstrap-server. Unexpected config names: %s", what, whose, strings.Join(other, ","))
 	}
 	changed := append(added, remove...)
+	if len(changed) == 0 {
+		return illegalArgument("No config to add or delete was specified.")
+	}
 	if !slices.ContainsFunc(changed, isSCRAM) {
-		return setQuotas(c, t, e, set, remove)
+		return setQuotas(a, e, set, remove)
 	}
 	if e.names[0] == "" {
 		return illegalArgument("The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials using --bootstrap-server.")
@@ -47,60 +49,22 @@ func alterUsers(c *call, t cli.Target, e entities, set map[string]string, remove
 	if slices.ContainsFunc(changed, isQuota) {
 		return illegalArgument("Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using --bootstrap-server.")
 	}
-	return setPasswords(c, t, e.names[0], set, remove)
+	return setPasswords(a, e.names[0], set, remove)
 }
 
 func without(keys []string, allowed func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(keys), allowed)
 }
 
-var credential = regexp.MustCompile(`^(?:iterations=(-?[0-9]*),)?password=(.*)$`)
-
-// setPasswords changes the credentials of a user. Unlike in Kafka, both mechanisms can be given at once.
-func setPasswords(c *call, t cli.Target, user string, set map[string]string, remove []string) error {
-	options := map[string]cli.PasswordOptions{}
-	for mechanism, text := range set {
-		m := credential.FindStringSubmatch(text)
-		if m == nil {
-			return illegalArgument("Invalid credential property %s=[hidden]", strings.ReplaceAll(mechanism, "-", "_"))
-		}
-		iterations := int64(4096)
-		if m[1] != "" && m[1] != "-1" {
-			var err error
-			if iterations, err = strconv.ParseInt(m[1], 10, 32); err != nil {
-				return illegalArgument("For input string: %q", m[1])
-			}
-		}
-		if iterations < 4096 {
-			return illegalArgument("Iterations %d is less than the minimum 4096 required for %s", iterations, mechanism)
-		}
-		options[mechanism] = cli.PasswordOptions{
-			User: user, Mechanisms: []string{mechanism}, Iterations: int32(iterations), Password: func() (string, error) { return m[2], nil },
-		}
-	}
-	for _, mechanism := range remove {
-		_, err := cli.RemoveUsers(c.ctx, t, []string{user}, []string{mechanism})
-		if kind, _ := cli.BrokerError(err); err != nil && (kind == nil || errors.Is(err, kerr.ResourceNotFound)) {
-			return javaError{"org.apache.kafka.common.errors.ResourceNotFoundException", "Attempt to delete a user credential that does not exist"}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for _, mechanism := range slices.Sorted(maps.Keys(options)) {
-		if _, err := cli.SetPassword(c.ctx, t, options[mechanism]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // quotaKinds are the types of entities that have quotas, as Kafka's protocol calls them, with their names in messages.
 var quotaKinds = map[string][2]string{"users": {"user", "user-principal"}, "clients": {"client-id", "client-id"}, "ips": {"ip", "ip"}}
 
 // quotasOf returns the quotas of entities that have just these types, and the names as far as they are given.
-func quotasOf(c *call, t cli.Target, e entities) (cli.QuotaList, error) {
-	all, err := cli.ListQuotas(c.ctx, t, cli.QuotaEntity{})
+func quotasOf(a *admin, e entities) (cli.QuotaList, error) {
+	if err := a.brokersOnly("describe quotas"); err != nil {
+		return nil, err
+	}
+	all, err := cli.ListQuotas(a.ctx, a.target, cli.QuotaEntity{})
 	return slices.DeleteFunc(all, func(q cli.Quotas) bool {
 		if len(q.Entity) != len(e.types) {
 			return true
@@ -122,8 +86,8 @@ func deref(s *string) string {
 	return *s
 }
 
-func setQuotas(c *call, t cli.Target, e entities, set map[string]string, remove []string) error {
-	existing, err := quotasOf(c, t, e)
+func setQuotas(a *admin, e entities, set map[string]string, remove []string) error {
+	existing, err := quotasOf(a, e)
 	if err != nil {
 		return err
 	}
@@ -137,7 +101,10 @@ func setQuotas(c *call, t cli.Target, e entities, set map[string]string, remove 
 	if len(missing) > 0 {
 		return javaError{"org.apache.kafka.common.errors.InvalidConfigurationException", "Invalid config(s): " + strings.Join(missing, ",")}
 	}
-	o := cli.AlterQuotasOptions{Remove: without(remove, func(key string) bool { _, ok := set[key]; return ok })}
+	if twice := repeated(slices.Concat(sortedKeys(set), remove)); len(twice) > 0 {
+		return responseError(kerr.InvalidRequest.Code, new("Duplicate quota key "+twice[0]))
+	}
+	o := cli.AlterQuotasOptions{Remove: remove}
 	for key, value := range set {
 		if _, err := strconv.ParseFloat(value, 64); err != nil {
 			return illegalArgument("Cannot parse quota configuration value for %s: %s", key, value)
@@ -155,13 +122,14 @@ func setQuotas(c *call, t cli.Target, e entities, set map[string]string, remove 
 			o.Entity.IP, o.Entity.DefaultIP = name, all
 		}
 	}
-	_, err = cli.AlterQuotas(c.ctx, t, o)
+	_, err = cli.AlterQuotas(a.ctx, a.target, o)
 	return err
 }
 
 // describeUsers prints quotas and, of users alone, their SCRAM credentials.
-func describeUsers(c *call, t cli.Target, e entities) error {
-	quotas, err := quotasOf(c, t, e)
+func describeUsers(a *admin, e entities) error {
+	c, t := a.call, a.target
+	quotas, err := quotasOf(a, e)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -118,45 +119,73 @@ func runConsumer(c *call) error {
 
 var errNoRecords = errors.New("timed out waiting for a record")
 
-// consume reads until the end that the options say, or until no record has come for a time, if that isn't negative.
+// consume reads until the end that the options say, or until it has waited idleTimeout for a record, if that isn't negative.
 func (c *call) consume(t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter, idleTimeout time.Duration) error {
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
+	var sink cli.RecordSink = to
 	if idleTimeout >= 0 {
-		idle := time.AfterFunc(idleTimeout, func() { stop(errNoRecords) })
-		defer idle.Stop()
-		to.printed = func() { idle.Reset(idleTimeout) }
+		idle := &idleSink{RecordSink: to, timeout: idleTimeout, timer: time.AfterFunc(idleTimeout, func() { stop(errNoRecords) })}
+		defer idle.timer.Stop()
+		sink = idle
 	}
-	err := c.read(ctx, t, o, to)
-	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool ends with 0, too
+	err := c.read(ctx, t, o, sink)
+	if errors.Is(context.Cause(ctx), errNoRecords) { // Kafka's tool exits with 0, too
 		c.logError(javaError{"org.apache.kafka.common.errors.TimeoutException", "Error processing message, terminating consumer process"})
-		return nil
 	}
-	if c.ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+		return nil
+	case errors.Is(err, syscall.EPIPE): // as in Kafka, the end of `| head` is no error
+		fmt.Fprintln(c.Err, "Unable to write to standard out, closing consumer.")
 		return nil
 	}
 	return err
 }
 
-// read waits for a topic that is not there yet, as Kafka's consumer does.
-func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter) error {
-	for told := false; ; told = true {
+// idleSink runs a timer only while the consumer waits for records, and not while it writes them to a reader that may be slow.
+type idleSink struct {
+	cli.RecordSink
+	timeout time.Duration
+	timer   *time.Timer
+	writing bool
+}
+
+func (s *idleSink) Record(r *kgo.Record) error {
+	if !s.writing {
+		s.writing = true
+		s.timer.Stop()
+	}
+	return s.RecordSink.Record(r)
+}
+
+// Flush follows every poll, also an empty one.
+func (s *idleSink) Flush() error {
+	err := s.RecordSink.Flush()
+	if s.writing && err == nil {
+		s.writing = false
+		s.timer.Reset(s.timeout)
+	}
+	return err
+}
+
+// read waits for a topic that does not exist yet, as Kafka's consumer does.
+func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) error {
+	for warned := false; ; warned = true {
 		err := c.readOnce(ctx, t, o, to)
-		if !is(err, kerr.UnknownTopicOrPartition) || ctx.Err() != nil {
+		if !is(err, kerr.UnknownTopicOrPartition) {
 			return err
 		}
-		if !told {
+		if !warned {
 			c.warn(networkClient, cli.Explain(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, 200*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }
 
-func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to *recordPrinter) error {
+func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) error {
 	if err := c.reach(ctx, t, "metadata"); err != nil {
 		return err
 	}
@@ -174,6 +203,9 @@ func (c *call) subscribePattern(t *cli.Target, o *cli.ConsumeGroupOptions, exclu
 	if err != nil {
 		return err
 	}
+	if strings.TrimSpace(text) == "" {
+		return usageError("Option --include has an empty value")
+	}
 	pattern, err := wholeMatch(text)
 	if err != nil {
 		return err
@@ -190,11 +222,10 @@ func (c *call) subscribePattern(t *cli.Target, o *cli.ConsumeGroupOptions, exclu
 
 // wholeMatch compiles a pattern that must match a whole name.
 func wholeMatch(text string) (*regexp.Regexp, error) {
-	pattern, err := regexp.Compile("^(?:" + text + ")$")
-	if err != nil {
+	if _, err := regexp.Compile(text); err != nil { // alone, because the anchors' parentheses would balance a)|(b
 		return nil, javaError{"java.util.regex.PatternSyntaxException", err.Error()}
 	}
-	return pattern, nil
+	return regexp.Compile("^(?:" + text + ")$")
 }
 
 // consumeOptions reads which records are wanted. Without a group's name the member is of a group that nobody else has, and commits nothing.
@@ -214,6 +245,9 @@ func consumeOptions(c *call, p *settings) (o cli.ConsumeGroupOptions, err error)
 	if other := p.text("group.id", ""); other != "" && other != o.Group {
 		return o, usagef("The group ids provided in different places (directly using '--group', via '--consumer-property', or via '--consumer.config') do not match. "+
 			"Detected group ids: '%s', '%s'", o.Group, other)
+	}
+	if c.has("group") && strings.TrimSpace(o.Group) == "" {
+		return o, configError("group.id", o.Group, "it must not be empty or blank")
 	}
 	if o.Group != "" && c.has("partition") {
 		return o, usagef("Options group and partition cannot be specified together.")
@@ -270,15 +304,13 @@ type recordPrinter struct {
 	format    recordFormat
 	line      []byte
 	count     int
-	printed   func()
+	pending   []byte // formatted records that are not written yet
+	writeErr  error  // after a failed write, nothing more counts as written
 	skipWrong bool
 }
 
 // Record implements cli.RecordSink.
 func (p *recordPrinter) Record(r *kgo.Record) error {
-	if p.printed != nil {
-		p.printed()
-	}
 	p.count++
 	var err error
 	if p.line, err = p.format.append(p.line[:0], r); err != nil {
@@ -288,9 +320,19 @@ func (p *recordPrinter) Record(r *kgo.Record) error {
 		}
 		return err
 	}
-	_, err = p.c.Out.Write(p.line)
-	return err
+	if p.pending = append(p.pending, p.line...); len(p.pending) < maxPendingBytes {
+		return nil
+	}
+	return p.Flush()
 }
 
+const maxPendingBytes = 64 << 10
+
 // Flush implements cli.RecordSink.
-func (p *recordPrinter) Flush() error { return nil }
+func (p *recordPrinter) Flush() error {
+	if p.writeErr == nil && len(p.pending) > 0 {
+		_, p.writeErr = p.c.Out.Write(p.pending)
+		p.pending = p.pending[:0]
+	}
+	return p.writeErr
+}

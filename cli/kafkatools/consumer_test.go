@@ -2,8 +2,11 @@ package kafkatools
 
 import (
 	"bytes"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -46,6 +49,7 @@ func TestRecordsArePrintedAsKafkasToolDoes(t *testing.T) {
 		{"--topic lines --timeout-ms 300", 0, "", "org.apache.kafka.common.errors.TimeoutException"},
 		{"--topic missing --timeout-ms 300", 0, "", "Processed a total of 0 messages"},
 		{"--topic lines --include x", 1, "", "Exactly one of the following arguments is required: [topic], [include]"},
+		{"--include=", 1, "", "Option --include has an empty value"},
 		{"--topic lines --offset 3", 1, "", "The partition is required when offset is specified."},
 		{"--topic lines --partition 0 --offset -3", 1, "", "The provided offset value '-3' is incorrect."},
 		{"--topic lines --partition 0 --group g", 1, "", "Options group and partition cannot be specified together."},
@@ -69,4 +73,46 @@ func TestNumbersArePrintedAsJavaDoes(t *testing.T) {
 			t.Errorf("%v is printed as %s, not %s", x, got, want)
 		}
 	}
+}
+
+// slowWriter sleeps in its first write.
+type slowWriter struct {
+	bytes.Buffer
+	pause time.Duration
+}
+
+func (w *slowWriter) Write(p []byte) (int, error) {
+	time.Sleep(w.pause)
+	w.pause = 0
+	return w.Buffer.Write(p)
+}
+
+func TestIdleTimeoutExcludesTimeSpentWriting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 8 * time.Second
+		var expired atomic.Bool
+		out := &slowWriter{pause: time.Minute}
+		sink := &idleSink{timeout: timeout, timer: time.AfterFunc(timeout, func() { expired.Store(true) })}
+		c := &call{Command: &Command{Out: out}, given: &given{}, tool: consumerTool()}
+		var err error
+		if sink.RecordSink, err = newRecordPrinter(c); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(sink.Record(&kgo.Record{Value: []byte("first")}), sink.Flush()); err != nil || out.String() != "first\n" {
+			t.Fatalf("wrote %q, %v; want the record", out.String(), err)
+		}
+		for range 7 { // empty polls don't restart the timer
+			time.Sleep(time.Second)
+			if err := sink.Flush(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if expired.Load() {
+			t.Fatal("the timeout expired after 7 s of waiting")
+		}
+		time.Sleep(2 * time.Second)
+		if !expired.Load() {
+			t.Fatal("the timeout did not expire after 9 s of waiting")
+		}
+	})
 }

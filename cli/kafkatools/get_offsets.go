@@ -103,7 +103,7 @@ func partitionRules(c *call) (rules []partitionRule, err error) {
 		return nil, err
 	}
 	partitions, err := c.idList("partitions")
-	if err != nil {
+	if err != nil || c.has("partitions") && len(partitions) == 0 {
 		return nil, terse("--partitions expects a comma separated list of numeric partition ids, but received: %s", join(c.values["partitions"], " "))
 	}
 	pattern, err := wholeMatch(topicPattern(topic))

@@ -3,11 +3,11 @@ package kafkatools
 import (
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/streambus/streambus/cli"
 )
@@ -18,7 +18,6 @@ var groupActions = []string{"list", "describe", "delete", "reset-offsets", "dele
 var resetScenarios = []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "shift-by", "from-file"}
 
 func groupsTool() *tool {
-	const inStreambus = "use streambus group describe -o json for full details"
 	describe := []string{"describe"}
 	reset := []string{"reset-offsets"}
 	return &tool{
@@ -31,18 +30,18 @@ func groupsTool() *tool {
 			{name: "describe", text: "Describe groups: their offsets, members or states."},
 			{name: "delete", text: "Delete groups without members."},
 			{name: "reset-offsets", text: "Reset the offsets of inactive groups. Takes effect only with --execute."},
-			{name: "delete-offsets", refused: "use streambus group delete-offsets"},
+			{name: "delete-offsets", text: "Delete the committed offsets of one group for the topics of --topic."},
 			{name: "validate-regex", value: "regex", text: "Check a regular expression."},
 			{name: "group", value: "name", text: "The group. May be repeated."},
 			{name: "all-groups", text: "All groups."},
-			{name: "topic", value: "name[:1,2]", text: "With --reset-offsets: a topic, or some of its partitions. May be repeated."},
+			{name: "topic", value: "name[:1,2]", text: "With --reset-offsets and --delete-offsets: a topic, or some of its partitions. May be repeated."},
 			{name: "all-topics", with: reset, text: "With --reset-offsets: all partitions with a committed offset."},
 			{name: "timeout", value: "ms", text: "Request timeout. Default: 30000."},
 			{name: "offsets", with: describe, text: "With --describe: offsets and lag, which is the default."},
 			{name: "members", with: describe, text: "With --describe: the members."},
 			{name: "state", with: []string{"list", "describe"}, value: "states", optional: true, text: "With --describe: show the state. With --list: show states, optionally filtered by this list."},
 			{name: "type", with: []string{"list"}, value: "types", optional: true, text: "With --list: show group types, optionally filtered by this list: classic, consumer."},
-			{name: "verbose", refused: inStreambus},
+			{name: "verbose", with: describe, text: "With --describe: also show epochs and assignments."},
 			{name: "dry-run", with: reset, text: "With --reset-offsets: only show the new offsets."},
 			{name: "execute", with: reset, text: "With --reset-offsets: commit the new offsets."},
 			{name: "export", with: reset, text: "With --reset-offsets: print the new offsets as CSV."},
@@ -55,249 +54,148 @@ func groupsTool() *tool {
 			{name: "shift-by", with: reset, value: "number", text: "Shift offsets by N; negative values move backward."},
 			{name: "from-file", with: reset, value: "file", text: "Reset to the offsets in a CSV file."},
 		},
-		run: runGroups,
-		// Kafka's tool fails with exit code 0. A rejected client property must not look like success.
-		fail: func(c *call, err error) int {
-			e := asJava(err)
-			text := e.message
-			if strings.HasSuffix(e.class, "GroupIdNotFoundException") {
-				text = e.class + ": " + text
-				e = javaError{"java.util.concurrent.ExecutionException", text}
-			}
-			fmt.Fprintf(c.Out, "\nError: Executing consumer group command failed due to %s\n", cli.EscapeControl(text))
-			fmt.Fprintf(c.Err, "%s: %s\n", e.class, cli.EscapeControl(e.message))
-			if e.class == configException {
-				return 1
-			}
-			return 0
-		},
+		run: runJob(parseGroups), fail: failGroups,
 	}
 }
 
-func checkGroups(c *call) error {
-	if !c.has("validate-regex") {
-		if err := c.require("bootstrap-server"); err != nil {
+// failGroups exits with 0, like Kafka's tool. A rejected client property must not look like success, however.
+func failGroups(c *call, err error) int {
+	e := asJava(err)
+	if strings.HasSuffix(e.class, "GroupIdNotFoundException") {
+		e = javaError{"java.util.concurrent.ExecutionException", e.class + ": " + e.message}
+	}
+	printGroupError(c.Out, "Executing consumer group command failed due to %s", e.message)
+	fmt.Fprintln(c.Err, e.qualified())
+	if e.class == configException {
+		return 1
+	}
+	return 0
+}
+
+// printGroupError reports a failure as Kafka's tools for groups do: on standard output, after an empty line.
+func printGroupError(w io.Writer, format string, args ...any) {
+	fmt.Fprintf(w, "\nError: %s\n", cli.EscapeControl(fmt.Sprintf(format, args...)))
+}
+
+func checkGroups(r *optionReader) error {
+	g := r.given
+	if !g.has("validate-regex") {
+		if err := g.require("bootstrap-server"); err != nil {
 			return err
 		}
 	}
-	noGroup := c.count("group", "all-groups") == 0
+	noGroup := g.count("group", "all-groups") == 0
 	for _, action := range []string{"describe", "delete", "reset-offsets"} {
-		if c.has(action) && noGroup {
+		if g.has(action) && noGroup {
 			return usagef("Option [%s] takes one of these options: [group], [all-groups]", action)
 		}
 	}
-	state, err := c.one("state", "")
 	switch {
-	case err != nil:
-		return err
-	case c.has("describe") && c.count("members", "offsets", "state") > 1:
+	case !g.has("describe") && g.count("members", "offsets", "verbose") > 0:
+		return usageError("Options [members], [offsets] and [verbose] are only available with [describe]")
+	case g.has("state") && g.count("describe", "list") == 0:
+		return usageError("Option [state] is only available with [describe] and [list]")
+	case g.has("type") && !g.has("list"):
+		return usageError("Option [type] is only available with [list]")
+	case g.has("delete-offsets") && g.count("group", "topic") < 2:
+		return usageError("Option [delete-offsets] takes the following options: [topic], [group]")
+	case g.has("describe") && g.count("members", "offsets", "state") > 1:
 		return usageError("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-	case c.has("describe") && state != "":
+	case g.has("describe") && len(g.values["state"]) > 0:
 		return usageError("Option [describe] does not take a value for [state]")
-	case c.has("delete") && c.has("dry-run"): // Kafka deletes the groups all the same
+	case g.count("delete", "delete-offsets") > 0 && g.has("dry-run"): // Kafka deletes all the same
 		return usageError("Option [dry-run] only applies to [reset-offsets]")
-	case c.has("delete") && c.has("topic"):
+	case g.has("delete") && g.has("topic"):
 		return usageError("The consumer does not support topic-specific offset deletion from a consumer group.")
-	case c.has("reset-offsets") && c.count("dry-run", "execute") == 2:
+	case g.has("reset-offsets") && g.count("dry-run", "execute") == 2:
 		return usageError("Option [reset-offsets] only accepts one of [execute] and [dry-run]")
 	}
-	if c.has("reset-offsets") {
+	if g.has("reset-offsets") {
 		for _, scenario := range resetScenarios {
-			if err := c.exclude(scenario, resetScenarios...); err != nil {
+			if err := g.exclude(scenario, resetScenarios...); err != nil {
 				return err
 			}
 		}
 	}
-	if err := c.exclude("group", "all-groups", "list"); err != nil {
+	if err := g.exclude("group", "all-groups", "list"); err != nil {
 		return err
 	}
-	if err := c.exclude("topic", "list", "describe"); err != nil {
+	if err := g.exclude("topic", "list", "describe"); err != nil {
 		return err
 	}
-	if c.count(groupActions...) != 1 {
+	if g.count(groupActions...) != 1 {
 		return usageError("Command must include exactly one action: --" + strings.Join(groupActions, ", --"))
 	}
 	return nil
 }
 
-func runGroups(c *call) error {
-	if err := checkGroups(c); err != nil {
-		return err
+// groupsCommand is a command line of kafka-consumer-groups.
+type groupsCommand struct {
+	*session
+	groups          []string // sorted
+	allGroups       bool
+	topics          []cli.PartitionSelection // of --delete-offsets
+	reset           cli.ResetOffsetsOptions
+	resetWarnings   []string
+	execute, export bool
+
+	members, state, showType, verbose bool
+	states, types                     []string // the filters of --list; empty: none
+}
+
+func parseGroups(r *optionReader) job {
+	g := r.given
+	r.fail(checkGroups(r))
+	if g.has("validate-regex") {
+		text := r.text("validate-regex", "")
+		return job{run: func(s *session) error { return validateRegex(s.out, text) }}
 	}
-	if c.has("validate-regex") {
-		text := c.values["validate-regex"][0]
-		if _, err := regexp.Compile(text); err != nil {
-			var problem *syntax.Error
-			errors.As(err, &problem)
-			fmt.Fprintf(c.Out, "The regular expression `%s` is invalid: %s.\n", cli.EscapeControl(text), problem.Code)
-			return nil
-		}
-		fmt.Fprintf(c.Out, "The regular expression `%s` is valid.\n", text)
-		return nil
+	c := &groupsCommand{
+		groups: slices.Compact(slices.Sorted(slices.Values(g.values["group"]))), allGroups: g.has("all-groups"), execute: g.has("execute"), export: g.has("export"),
+		members: g.has("members"), state: g.has("state"), showType: g.has("type"), verbose: g.has("verbose"),
 	}
-	timeout, err := c.number("timeout", 30_000)
-	if err != nil {
-		return err
-	}
-	t, err := c.connect("listGroups")
-	if err != nil {
-		return err
-	}
-	t.Timeout = time.Duration(timeout) * time.Millisecond
+	action := c.deleteGroups
 	switch {
-	case c.has("list"):
-		return listGroups(c, t)
-	case c.has("describe"):
-		return describeGroups(c, t)
-	case c.has("delete"):
-		return deleteGroups(c, t)
+	case g.has("list"):
+		action = c.listGroups
+		c.types = listFilter(r, "type", "types", "types", []string{"Consumer", "Classic"})
+		c.states = listFilter(r, "state", "state", "states", []string{"Stable", "CompletingRebalance", "Assigning", "Empty", "PreparingRebalance", "Reconciling", "Dead"})
+	case g.has("describe"):
+		action = c.describeGroups
+	case g.has("delete-offsets"):
+		action = c.deleteOffsets
+		r.text("group", "") // fails if it is repeated
+		c.topics = r.topicSelections()
+	case g.has("reset-offsets"):
+		action = c.resetOffsets
+		c.parseReset(r)
 	}
-	return resetOffsets(c, t)
+	timeout := r.millis("timeout", 30_000)
+	return job{"listGroups", func(s *session) error {
+		c.session = s
+		c.target.Timeout = timeout
+		return action()
+	}}
 }
 
-func listGroups(c *call, t cli.Target) error {
-	o := cli.ListGroupsOptions{Types: []string{"classic", "consumer"}}
-	states, err := c.one("state", "")
-	if err != nil {
-		return err
+func validateRegex(w io.Writer, text string) error {
+	verdict := "valid"
+	var problem *syntax.Error
+	if _, err := regexp.Compile(text); errors.As(err, &problem) {
+		verdict = "invalid: " + problem.Code.String()
 	}
-	types, err := c.one("type", "")
-	if err != nil {
-		return err
-	}
-	if types != "" {
-		o.Types = strings.Split(strings.ToLower(types), ",")
-		if slices.ContainsFunc(o.Types, func(k string) bool { return k != "classic" && k != "consumer" }) {
-			return usagef("Invalid types list '%s'. Valid types are: Consumer, Classic", types)
-		}
-	}
-	if states != "" {
-		valid := []string{"Stable", "CompletingRebalance", "Assigning", "Empty", "PreparingRebalance", "Reconciling", "Dead"}
-		o.States = strings.Split(states, ",")
-		if slices.ContainsFunc(o.States, func(s string) bool {
-			return !slices.ContainsFunc(valid, func(v string) bool { return strings.EqualFold(v, s) })
-		}) {
-			return usagef("Invalid state list '%s'. Valid states are: %s", states, strings.Join(valid, ", "))
-		}
-	}
-	list, err := cli.ListGroups(c.ctx, t, o)
-	if err != nil {
-		return err
-	}
-	rows, header := [][]string{}, []string{"GROUP"}
-	if c.has("type") {
-		header = append(header, "TYPE")
-	}
-	if c.has("state") {
-		header = append(header, "STATE")
-	}
-	width := 25
-	for _, g := range list {
-		row := []string{cli.EscapeControl(g.Group)}
-		if width = max(width, len(row[0])+10); c.has("type") {
-			row = append(row, strings.ToUpper(g.Type[:min(1, len(g.Type))])+g.Type[min(1, len(g.Type)):])
-		}
-		if c.has("state") {
-			row = append(row, g.State)
-		}
-		rows = append(rows, row)
-	}
-	if len(header) == 1 {
-		for _, row := range rows {
-			fmt.Fprintln(c.Out, row[0])
-		}
-		return nil
-	}
-	for _, row := range append([][]string{header}, rows...) {
-		fmt.Fprintf(c.Out, "%-*s", width, row[0])
-		for _, cell := range row[1:] {
-			fmt.Fprintf(c.Out, " %-20s", cell)
-		}
-		fmt.Fprintln(c.Out)
-	}
-	return nil
+	_, err := fmt.Fprintf(w, "The regular expression `%s` is %s.\n", cli.EscapeControl(text), verdict)
+	return err
 }
 
-func deleteGroups(c *call, t cli.Target) error {
-	groups := c.values["group"]
-	if c.has("all-groups") {
-		list, err := cli.ListGroups(c.ctx, t, cli.ListGroupsOptions{Types: []string{"classic", "consumer"}})
-		if err != nil {
-			return err
-		}
-		for _, g := range list {
-			groups = append(groups, g.Group)
-		}
-	}
-	var deleted, failed []string
-	for _, group := range groups {
-		if _, err := cli.DeleteGroups(c.ctx, t, cli.DeleteGroupsOptions{Groups: []string{group}}); err != nil {
-			e := asJava(err)
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s: %s", cli.EscapeControl(group), e.class, cli.EscapeControl(e.message)))
-			continue
-		}
-		deleted = append(deleted, "'"+cli.EscapeControl(group)+"'")
-	}
-	if len(failed) == 0 {
-		fmt.Fprintf(c.Out, "Deletion of requested consumer groups (%s) was successful.\n", strings.Join(deleted, ", "))
-		return nil
-	}
-	fmt.Fprintf(c.Out, "\nError: Deletion of some consumer groups failed:\n%s\n", strings.Join(failed, "\n"))
-	if len(deleted) > 0 {
-		fmt.Fprintf(c.Out, "\nThese consumer groups were deleted successfully: %s\n", strings.Join(deleted, ", "))
-	}
-	return nil
-}
+// consumerGroupTypes are the types of the groups that --list shows and --all-groups selects.
+var consumerGroupTypes = []string{"classic", "consumer"}
 
-func resetOffsets(c *call, t cli.Target) error {
-	if c.count("dry-run", "execute") == 0 {
-		fmt.Fprintln(c.Err, "WARN: No action will be performed as the --execute option is missing.")
+// selectGroups returns the names of --group, or those of all consumer groups.
+func (c *groupsCommand) selectGroups() ([]string, error) {
+	if !c.allGroups {
+		return c.groups, nil
 	}
-	if c.count("all-topics", "topic", "from-file") == 0 {
-		return usageError("One of the reset scopes should be defined: --all-topics, --topic.")
-	}
-	if c.count(resetScenarios...) == 0 {
-		return usageError("Option '[reset-offsets]' requires one of the following scenarios: [" + strings.Join(resetScenarios, "], [") + "]")
-	}
-	o := cli.ResetOffsetsOptions{Groups: c.values["group"], AllGroups: c.has("all-groups"), AllTopics: c.has("all-topics"), Execute: c.has("execute")}
-	o.To = cli.ResetTo{Earliest: c.has("to-earliest"), Latest: c.has("to-latest"), Current: c.has("to-current")}
-	for name, value := range map[string]*string{
-		"to-offset": &o.To.Offset, "shift-by": &o.To.ShiftBy, "to-datetime": &o.To.Datetime, "by-duration": &o.To.Duration, "from-file": &o.To.File,
-	} {
-		var err error
-		if *value, err = c.one(name, ""); err != nil {
-			return err
-		}
-	}
-	var err error
-	if o.Topics, err = cli.ParseSelections(c.values["topic"]); err != nil {
-		return usageError(err.Error())
-	}
-	r, err := cli.ResetOffsets(c.ctx, t, o)
-	if kind, _ := cli.BrokerError(err); err != nil && kind == nil && c.has("shift-by") {
-		return usageError(cli.Explain(err)) // a partition without an offset is a mistake in the command line
-	}
-	if err != nil {
-		return err
-	}
-	for _, warning := range r.Warnings() {
-		c.warn("org.apache.kafka.tools.GroupOffsetsResetter", warning)
-	}
-	if c.has("export") {
-		if err := r.CSV().WriteTable(c.Out); err != nil {
-			return err
-		}
-		fmt.Fprintln(c.Out)
-		return nil
-	}
-	group, topic := 15, 15
-	for _, p := range r.Offsets {
-		group, topic = max(group, len(p.Group)), max(topic, len(p.Topic))
-	}
-	fmt.Fprintf(c.Out, "\n%-*s %-*s %-10s %s", group, "GROUP", topic, "TOPIC", "PARTITION", "NEW-OFFSET")
-	for _, p := range r.Offsets {
-		fmt.Fprintf(c.Out, "\n%-*s %-*s %-10d %d", group, cli.EscapeControl(p.Group), topic, p.Topic, p.Partition, p.Offset)
-	}
-	fmt.Fprintln(c.Out)
-	return nil
+	list, err := cli.ListGroups(c.ctx, c.target, cli.ListGroupsOptions{})
+	return list.Consuming(consumerGroupTypes...).Names(), err
 }

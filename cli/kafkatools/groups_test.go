@@ -9,7 +9,7 @@ import (
 
 func TestMembersArePrintedInKafkasColumns(t *testing.T) {
 	var out bytes.Buffer
-	c := &call{Command: &Command{Out: &out}}
+	c := &groupsCommand{session: &session{out: &out}}
 	committed, end, lag := int64(4), int64(5), int64(1)
 	g := &cli.GroupDescription{
 		Group:   "billing",
@@ -18,8 +18,8 @@ func TestMembersArePrintedInKafkasColumns(t *testing.T) {
 			Topic: "orders", Partition: 1, Committed: &committed, LogEnd: &end, Lag: &lag, MemberID: "consumer-1-0123456789", Host: "/127.0.0.1", ClientID: "c",
 		}},
 	}
-	printGroupMembers(c, g)
-	printGroupOffsets(c, g)
+	c.printGroupMembers(g)
+	c.printGroupOffsets(g)
 	want := `
 GROUP           CONSUMER-ID           GROUP-INSTANCE-ID HOST            CLIENT-ID       #PARTITIONS     
 billing         consumer-1-0123456789 a                 /127.0.0.1      c               2               

@@ -2,7 +2,9 @@ package kafkatools
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -132,9 +134,23 @@ func (r *optionReader) resetTo() cli.ResetTo {
 	}
 	r.integer("to-offset", 0, 64)
 	r.integer("shift-by", 0, 64)
-	return cli.ResetTo{
+	to := cli.ResetTo{
 		Earliest: g.has("to-earliest"), Latest: g.has("to-latest"), Current: g.has("to-current"),
 		Offset: r.text("to-offset", ""), ShiftBy: r.text("shift-by", ""), Datetime: r.text("to-datetime", ""), Duration: r.text("by-duration", ""),
 		File: r.text("from-file", ""),
 	}
+	if g.has("to-datetime") && !kafkaDatetime.MatchString(to.Datetime) {
+		r.fail(javaError{"java.text.ParseException", fmt.Sprintf("Unparseable date: %q. Use YYYY-MM-DDThh:mm:ss.sss", to.Datetime)})
+	}
+	if g.has("by-duration") && !kafkaDuration.MatchString(to.Duration) {
+		r.fail(javaError{"java.time.format.DateTimeParseException", "Text cannot be parsed to a Duration. Use PnDTnHnMnS"})
+	}
+	to.Datetime = strings.TrimRight(to.Datetime, " ,") // Java ignores what follows a date
+	return to
 }
+
+// The forms that Kafka's tools accept. Package cli accepts more, and would read the date 20260131 as milliseconds.
+var (
+	kafkaDatetime = regexp.MustCompile(`^\d+-\d+-\d+T\d+:\d+:\d+\.\d+`)
+	kafkaDuration = regexp.MustCompile(`^-?[Pp]`)
+)

@@ -84,7 +84,7 @@ func parse(options []option, args []string) (*given, error) {
 			return nil, optionError{javaError{"joptsimple.OptionMissingRequiredArgumentException", "Option " + name + " requires an argument"}}
 		}
 		if o.list {
-			g.values[name] = append(g.values[name], strings.Split(value, ",")...)
+			g.values[name] = append(g.values[name], strings.FieldsFunc(value, func(r rune) bool { return r == ',' })...)
 		} else {
 			g.values[name] = append(g.values[name], value)
 		}

@@ -48,6 +48,41 @@ func join[T any](list []T, separator string) string {
 	return strings.Join(parts, separator)
 }
 
+// javaSplit splits as Java's String.split does: it drops trailing empty items, but returns one for an empty text.
+func javaSplit(text, separator string) []string {
+	items := strings.Split(text, separator)
+	for text != "" && len(items) > 0 && items[len(items)-1] == "" {
+		items = items[:len(items)-1]
+	}
+	return items
+}
+
+// topicSelections reads the values of --topic in the form TOPIC[:PARTITION,PARTITION].
+func (r *optionReader) topicSelections() (selections []cli.PartitionSelection) {
+	for _, text := range r.given.values["topic"] {
+		if !strings.Contains(text, ":") {
+			selections = append(selections, cli.PartitionSelection{Topic: text})
+			continue
+		}
+		parts := javaSplit(text, ":")
+		if len(parts) != 2 || strings.Trim(parts[1], ",") == "" {
+			r.fail(usagef("Invalid topic arg '%s', expected topic name and partitions", text))
+			return nil
+		}
+		selection := cli.PartitionSelection{Topic: parts[0]}
+		for _, item := range javaSplit(parts[1], ",") {
+			partition, err := strconv.ParseInt(item, 10, 32)
+			if err != nil {
+				r.fail(usagef("Invalid partition '%s' specified in topic arg '%s'", item, text))
+			}
+			selection.Partitions = append(selection.Partitions, int32(partition))
+		}
+		slices.Sort(selection.Partitions)
+		selections = append(selections, selection)
+	}
+	return selections
+}
+
 // idList reads an option with comma-separated IDs.
 func (g *given) idList(name string) ([]int32, error) {
 	text, err := g.one(name, "")

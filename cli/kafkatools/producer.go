@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -75,7 +76,9 @@ func runProducer(c *call) error {
 	}
 	if c.has("compression-codec") {
 		s.values["compression.type"] = "gzip"
-		s.override("compression.type", "compression-codec")
+		if !slices.Equal(c.values["compression-codec"], []string{""}) { // like no value, as in Kafka
+			s.override("compression.type", "compression-codec")
+		}
 	}
 	t := s.target()
 	t.ClientID = cmp.Or(t.ClientID, "console-producer")

@@ -33,8 +33,11 @@ type settings struct {
 // readProperties reads the file that an option names, if it is given.
 func (c *call) readProperties(option string) (map[string]string, error) {
 	name, err := c.one(option, "")
-	if err != nil || name == "" {
+	if err != nil || !c.has(option) {
 		return map[string]string{}, err
+	}
+	if name == "" {
+		return nil, usagef("Option --%s has an empty value", option)
 	}
 	text, err := readInput(name)
 	if err != nil {
@@ -84,6 +87,9 @@ func (s *settings) override(name, option string) {
 	if len(s.c.values[option]) > 0 {
 		value, err := s.c.one(option, "")
 		s.fail(err)
+		if strings.TrimSpace(value) == "" { // an empty property would mean the default
+			s.fail(javaError{configException, "Option --" + option + " has an empty value"})
+		}
 		s.values[name] = value
 		delete(s.unresolved, name)
 	}

@@ -69,7 +69,8 @@ func shareGroupsTool() *tool {
 type shareCommand struct {
 	groups          []string // sorted; exactly one for the actions on offsets
 	allGroups       bool
-	topics          []string // sorted
+	topics          []string                 // sorted
+	partitions      []cli.PartitionSelection // the same for a reset
 	allTopics       bool
 	view            string   // members, state, or empty
 	states          []string // the filter of --list; empty: none
@@ -134,6 +135,7 @@ func parseShareGroups(r *optionReader) job {
 		states: parseShareStates(r), verbose: g.has("verbose"), execute: g.has("execute"), export: g.has("export"),
 	}
 	if g.has("reset-offsets") {
+		o.partitions = r.topicSelections()
 		o.to = r.resetTo()
 	}
 	if g.count("reset-offsets", "delete-offsets") > 0 {

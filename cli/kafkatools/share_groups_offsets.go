@@ -49,11 +49,7 @@ func (o *shareCommand) resetOffsets(s *session) error {
 }
 
 func (o *shareCommand) plan(s *session) ([]cli.PlannedOffset, error) {
-	selected, err := cli.ParseSelections(o.topics)
-	if err != nil {
-		return nil, err
-	}
-	p := cli.PlanOffsetsOptions{Group: o.groups[0], Partitions: selected, To: o.to, Current: map[string]map[int32]int64{}}
+	p := cli.PlanOffsetsOptions{Group: o.groups[0], Partitions: o.partitions, To: o.to, Current: map[string]map[int32]int64{}}
 	if o.to.Current || o.allTopics {
 		offsets, err := shareOffsets(s, p.Group)
 		if err != nil {

@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -199,9 +200,10 @@ func assignmentOf(c *call) (string, error) {
 		return "", err
 	}
 	size := 0
-	for i, partition := range strings.Split(text, ",") {
+	var partitions []string
+	for i, partition := range javaSplit(text, ",") {
 		var brokers, twice []string
-		for _, broker := range strings.Split(partition, ":") {
+		for _, broker := range javaSplit(partition, ":") {
 			broker = strings.TrimSpace(broker)
 			if _, err := strconv.ParseInt(broker, 10, 32); err != nil {
 				return "", javaError{"java.lang.NumberFormatException", fmt.Sprintf("For input string: %q", broker)}
@@ -214,13 +216,14 @@ func assignmentOf(c *call) (string, error) {
 		if len(twice) > 0 {
 			return "", javaError{"org.apache.kafka.tools.AdminCommandFailedException", "Partition replica lists may not contain duplicate entries: " + strings.Join(twice, ",")}
 		}
+		partitions = append(partitions, strings.Join(brokers, ":"))
 		if i == 0 {
 			size = len(brokers)
 		} else if len(brokers) != size {
 			return "", javaError{"org.apache.kafka.tools.AdminOperationException", fmt.Sprintf("Partition %d has different replication factor: [%s]", i, strings.Join(brokers, ", "))}
 		}
 	}
-	return strings.ReplaceAll(text, " ", ""), nil
+	return strings.Join(partitions, ","), nil
 }
 
 // selectTopics returns the topics that --topic matches, or all topics if the option is absent. An empty pattern matches nothing. As in
@@ -274,16 +277,26 @@ func alterTopics(c *call, t cli.Target) error {
 	if err != nil {
 		return err
 	}
+	var altered []string
+	var errs []error
 	for _, topic := range topics {
 		o := cli.AlterTopicOptions{Name: topic.Name, Partitions: partitions}
-		if each := strings.Split(assignment, ","); assignment != "" && len(each) > topic.Partitions {
-			o.Assignment = strings.Join(each[topic.Partitions:], ",")
+		if assignment != "" {
+			each := strings.Split(assignment, ",")
+			if len(each) != int(partitions) && int(partitions) > topic.Partitions {
+				errs = append(errs, responseError(kerr.InvalidReplicaAssignment.Code, new(fmt.Sprintf(
+					"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", int(partitions)-topic.Partitions, max(0, len(each)-topic.Partitions)))))
+				continue
+			}
+			o.Assignment = strings.Join(each[min(len(each), topic.Partitions):], ",")
 		}
 		if _, err := cli.AlterTopic(c.ctx, t, o); err != nil {
-			return err
+			errs = append(errs, err)
+			continue
 		}
+		altered = append(altered, topic.Name)
 	}
-	return nil
+	return reportPartialTopics(c, "Added partitions to", altered, errors.Join(errs...))
 }
 
 func deleteTopics(c *call, t cli.Target) error {
@@ -291,9 +304,26 @@ func deleteTopics(c *call, t cli.Target) error {
 	if err != nil || len(topics) == 0 {
 		return err
 	}
-	_, err = cli.DeleteTopics(c.ctx, t, cli.DeleteTopicsOptions{Names: namesOf(topics)})
-	if is(err, kerr.UnknownTopicOrPartition) && c.has("if-exists") {
-		return nil // somebody else was faster
+	result, err := cli.DeleteTopics(c.ctx, t, cli.DeleteTopicsOptions{Names: namesOf(topics), IfExists: c.has("if-exists")})
+	if result == nil {
+		return err
+	}
+	return reportPartialTopics(c, "Deleted", result.Deleted, err)
+}
+
+// reportPartialTopics says what a command changed although it failed, and logs each failure. A success is silent, as in Kafka.
+func reportPartialTopics(c *call, verb string, changed []string, err error) error {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return err
+	}
+	for _, name := range changed {
+		fmt.Fprintf(c.Out, "%s topic %s.\n", verb, name)
+	}
+	if errs := joined.Unwrap(); len(errs)+len(changed) > 1 {
+		for _, err := range errs {
+			c.warn(topicCommand, cli.Explain(err))
+		}
 	}
 	return err
 }

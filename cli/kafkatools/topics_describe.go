@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strconv"
@@ -55,11 +56,18 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id == "" || strings.Trim(id, "A") == "" { // all bits zero
+	if !c.has("topic-id") {
 		return selectTopics(c, t)
+	}
+	bits, err := base64.RawURLEncoding.DecodeString(id)
+	if err != nil || len(bits) != 16 {
+		return nil, illegalArgument("Input string `%s` is not a base64 UUID", id)
 	}
 	if c.has("topic") {
 		fmt.Fprintln(c.Out, "Only topic id will be used when both --topic and --topic-id are specified and topicId is not Uuid.ZERO_UUID")
+	}
+	if [16]byte(bits) == [16]byte{} {
+		return selectTopics(c, t)
 	}
 	all, err := cli.ListTopics(c.ctx, t, cli.ListTopicsOptions{Internal: !c.has("exclude-internal")})
 	if err != nil {
