@@ -18,6 +18,7 @@ import (
 
 // TestALargeClusterIsSoonBack loses three disks with 10 GB in 10,000 partitions and 1,000 groups, and measures until each partition has answered a fetch.
 func TestALargeClusterIsSoonBack(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	topics, partitions, bytes, groups := 4, 50, int64(20<<20), 10
 	if full {

@@ -52,14 +52,19 @@ func TestABackupRestoresOneTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	awaitBackup := func() {
+		t.Helper()
+		written := float64(time.Now().UnixMilli()) / 1000
+		eventually(t, time.Minute, "a restore point has all records", func() bool { return metric(t, b, "streambus_backup_last_timestamp_seconds") > written })
+	}
 	send("wanted")
-	time.Sleep(6 * time.Second) // at least one round of the backup
+	awaitBackup()
 	then := time.Now()
 	first := metric(t, b, "streambus_backup_bytes_total")
 	b.kill9()
 	b.start()
 	send("later")
-	time.Sleep(6 * time.Second)
+	awaitBackup()
 	if bytes := metric(t, b, "streambus_backup_bytes_total"); bytes == 0 || bytes > first*5/4 {
 		t.Errorf("%v bytes were put before the restart, and %v since, for as many records: the first ones once more", first, bytes)
 	}

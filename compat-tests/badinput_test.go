@@ -205,6 +205,7 @@ func impossibleFrames() []badFrame {
 
 // TestBrokenBatches: what can be told by partition is answered by partition, and the connection goes on.
 func TestBrokenBatches(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "target", 1)
 	w := openWire(t, b.addr)
@@ -267,6 +268,7 @@ func TestBrokenBatches(t *testing.T) {
 
 // TestSlowReaderHoldsNobodyUp: a client that asks for much and reads nothing does not keep others from being served.
 func TestSlowReaderHoldsNobodyUp(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "witness", 1)
 	createTopic(t, b, "large", 1)
@@ -296,6 +298,7 @@ func TestSlowReaderHoldsNobodyUp(t *testing.T) {
 
 // TestConnectionThatSaysNothing: half a frame and silence hold nobody up either.
 func TestConnectionThatSaysNothing(t *testing.T) {
+	parallel(t)
 	b := startBroker(t)
 	createTopic(t, b, "witness", 1)
 	for range 100 {

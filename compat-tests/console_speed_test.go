@@ -171,6 +171,7 @@ var nextPage = regexp.MustCompile(`<a href="([^"]*)" rel="next">`)
 
 // Another console shows neither the topics nor this topic once 15,000 groups read it (tchiotludo/akhq#2452).
 func TestTheConsoleShowsATopicThatThousandsOfGroupsRead(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	groups := 1100 // more than the console looks at for one page
 	if full {

@@ -12,17 +12,17 @@ import (
 	"testing"
 )
 
-// TestRealInputGoesFromEveryClientToEveryOther has each client write real input with each compression it has, one
+// TestRealInputGoesFromEveryClientToEveryOther has each of matrixClients write real input with each compression it has, one
 // partition for each, and each client read what each has written: the same lines in the same order.
 func TestRealInputGoesFromEveryClientToEveryOther(t *testing.T) {
-	cross(t, startBroker(t, scenarioFlags...), len(allClients(t)), "cross-wise")
+	cross(t, startBroker(t, scenarioFlags...), len(matrixClients(t)), "cross-wise")
 }
 
 // TestRealInputGoesThroughThreeNodes has each client read on a cluster what some others have written, if full what all have.
 func TestRealInputGoesThroughThreeNodes(t *testing.T) {
 	writers := 4
 	if full {
-		writers = len(allClients(t))
+		writers = len(matrixClients(t))
 	}
 	cross(t, startThree(t, scenarioFlags...), writers, threeNodes)
 }
@@ -31,7 +31,7 @@ func TestRealInputGoesThroughThreeNodes(t *testing.T) {
 func cross(t *testing.T, sys system, writers int, step string) {
 	x := newCrossing(t, realInput(t), sys, step)
 	t.Run("write", func(t *testing.T) {
-		for _, c := range allClients(t) {
+		for _, c := range matrixClients(t) {
 			t.Run(c.Name, func(t *testing.T) {
 				t.Parallel()
 				x.write(t, c)
@@ -39,7 +39,7 @@ func cross(t *testing.T, sys system, writers int, step string) {
 		}
 	})
 	t.Run("read", func(t *testing.T) {
-		all := allClients(t)
+		all := matrixClients(t)
 		for i, c := range all {
 			var of []string
 			for n := range writers {

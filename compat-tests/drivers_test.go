@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -55,6 +56,21 @@ func allClients(t testing.TB) []client {
 		t.Fatal(err)
 	}
 	return all
+}
+
+// inEveryMatrix reports whether the client is franz-go, a Java client or based on librdkafka.
+func (c client) inEveryMatrix() bool {
+	return c.Name == "franz-go" || c.Language == "Java" || strings.Contains(c.Library, "librdkafka")
+}
+
+// matrixClients returns the clients of the crosswise, gateway and three-node tests. That is all of them at full size (make nightly)
+// and with -update. TestEveryClientDoesItsEverydayWork always runs all of them.
+func matrixClients(t testing.TB) []client {
+	t.Helper()
+	if full || *update {
+		return allClients(t)
+	}
+	return slices.DeleteFunc(slices.Clone(allClients(t)), func(c client) bool { return !c.inEveryMatrix() })
 }
 
 func clientNamed(t testing.TB, name string) client {

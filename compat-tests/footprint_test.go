@@ -12,6 +12,7 @@ import (
 
 // A broker on an empty directory acknowledges a record without any set-up: the topic is created on the way.
 func TestFirstRecordNeedsNoSetup(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := newBroker(t)
 	reportLatency(t, "exec to first acknowledgement", firstAcknowledgement(t, b), 200*time.Millisecond)

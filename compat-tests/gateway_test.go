@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// TestEveryClientPassesThroughOnePortWhileANodeDies has all clients of the table produce, consume and commit where nothing but the gateway
+// TestEveryClientPassesThroughOnePortWhileANodeDies has matrixClients produce, consume and commit where nothing but the gateway
 // listener can be reached. No client may see an error, and nothing may be lost, doubled or out of order. As in TestRollingKillNine, the
 // node dies under three of the clients in every run, and under all of them in full.
 func TestEveryClientPassesThroughOnePortWhileANodeDies(t *testing.T) {
@@ -26,7 +26,7 @@ func TestEveryClientPassesThroughOnePortWhileANodeDies(t *testing.T) {
 		t.Fatal("the ordinary listener can be reached")
 	}
 	var loads []*rollingLoad
-	for _, of := range allClients(t) {
+	for _, of := range matrixClients(t) {
 		loads = append(loads, newRollingLoad(t, c, of))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -70,7 +70,7 @@ func onlyInFull(t *testing.T) {
 func TestEveryClientWorksThroughAGateway(t *testing.T) {
 	onlyInFull(t)
 	steps := &runs{all: map[string]*clientRun{}}
-	everydayWork(t, startBehindGateway(t, nil, scenarioFlags...), steps.of)
+	everydayWork(t, startBehindGateway(t, nil, scenarioFlags...), allClients(t), steps.of)
 }
 
 func TestShareGroupsOutliveNodesBehindAGateway(t *testing.T) {

@@ -73,6 +73,7 @@ func awaitCoordinators(t testing.TB, b *broker) {
 
 // TestAThousandMembersJoinOneAfterTheOther: heartbeats of other groups with the same coordinator don't wait for the assignments that this makes.
 func TestAThousandMembersJoinOneAfterTheOther(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	members, partitions, bound := 50, 500, time.Duration(0)
 	if full {

@@ -17,7 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// rollingClients produce and consume while the nodes of a cluster go and come back.
+// rollingClients produce and consume while the nodes of a cluster go and come back: all at full size, otherwise those
+// that are in every matrix.
 var rollingClients = []string{
 	"franz-go", "sarama", "kafka-go", "kcat", "kafka-clients-4.4.0", "confluent-kafka", "kafka-python", "aiokafka", "kafkajs", "platformatic-kafka",
 }
@@ -34,7 +35,7 @@ func TestRollingKillNine(t *testing.T) {
 	roll(t, (*broker).kill9)
 }
 
-// roll ends and starts each node under a load of all clients. No client may see an error; what was acknowledged is there,
+// roll ends and starts each node under a load of rollingClients. No client may see an error; what was acknowledged is there,
 // once and in order; and no group gets back behind what it has committed.
 func roll(t *testing.T, end func(*broker)) {
 	c := startThree(t, scenarioFlags...)
@@ -44,7 +45,9 @@ func roll(t *testing.T, end func(*broker)) {
 	defer running.Wait()
 	defer cancel()
 	for _, name := range rollingClients {
-		loads = append(loads, newRollingLoad(t, c, clientNamed(t, name)))
+		if of := clientNamed(t, name); full || of.inEveryMatrix() {
+			loads = append(loads, newRollingLoad(t, c, of))
+		}
 	}
 	for _, l := range loads {
 		running.Go(func() { l.run(ctx) })

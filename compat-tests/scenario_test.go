@@ -20,24 +20,24 @@ var scenarioFlags = []string{"--set", "group.min.session.timeout.ms=1000", "--se
 
 // TestEveryClientDoesItsEverydayWork runs the same scenario with every client of the table.
 func TestEveryClientDoesItsEverydayWork(t *testing.T) {
-	everydayWork(t, startBroker(t, scenarioFlags...), results.of)
+	everydayWork(t, startBroker(t, scenarioFlags...), allClients(t), results.of)
 	results.keep(t)
 }
 
-// TestEveryClientWorksOnThreeNodes runs it on a cluster of three: three replicas of everything, two of which must be in sync.
+// TestEveryClientWorksOnThreeNodes runs it with matrixClients on three nodes: three replicas of everything, two of which must be in sync.
 func TestEveryClientWorksOnThreeNodes(t *testing.T) {
 	steps := &runs{all: map[string]*clientRun{}}
-	everydayWork(t, startThree(t, scenarioFlags...), steps.of)
+	everydayWork(t, startThree(t, scenarioFlags...), matrixClients(t), steps.of)
 	for name, run := range steps.all {
 		results.of(clientNamed(t, name)).sumUp(threeNodes, run)
 	}
 	results.keep(t)
 }
 
-// everydayWork runs the scenario with every client and notes its steps.
-func everydayWork(t *testing.T, sys system, run func(client) *clientRun) {
+// everydayWork runs the scenario with each client and notes its steps.
+func everydayWork(t *testing.T, sys system, clients []client, run func(client) *clientRun) {
 	t.Run("client", func(t *testing.T) { // so that the brokers outlive the parallel tests
-		for _, c := range allClients(t) {
+		for _, c := range clients {
 			t.Run(c.Name, func(t *testing.T) {
 				t.Parallel()
 				s := &scenario{t: t, sys: sys, client: c, admin: kadm.NewClient(openClient(t, sys)), run: run(c)}

@@ -29,6 +29,9 @@ func reportLatency(t testing.TB, what string, took, target time.Duration) {
 }
 
 // parallel runs the test beside others, except at full size, where a test needs the whole machine, and while files are updated.
+//
+// A parallel test must pass while other tests saturate the CPU. A test stays serial if it depends on a timeout of a few seconds, on leaders
+// that never change, or on a count that grows with time. So does one whose parallel subtests share a broker: they fill the machine already.
 func parallel(t *testing.T) {
 	if !full && !*update {
 		t.Parallel()

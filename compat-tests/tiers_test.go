@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestConsumersCannotTellWhatOnlyTheStoreHas has every client read a topic of which the brokers' disks have but the end.
+// TestConsumersCannotTellWhatOnlyTheStoreHas has each of matrixClients read a topic of which the brokers' disks have but the end.
 func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
 	notKafka(t)
 	sys := startThree(t, append([]string{
@@ -47,7 +47,7 @@ func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
 	for p := range ends {
 		ends[p] = int64(len(want[p]))
 	}
-	for _, c := range allClients(t) {
+	for _, c := range matrixClients(t) {
 		t.Run(c.Name, func(t *testing.T) {
 			d := startDriver(t, sys, c)
 			defer d.quit()
@@ -61,6 +61,7 @@ func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
 
 // TestAbortedRecordsStayHiddenInTheStore reads committed records only, from a store that has aborted ones too.
 func TestAbortedRecordsStayHiddenInTheStore(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	b := startBroker(t, append([]string{
 		"--set", "remote.log.storage.system.enable=true", "--set", "remote.log.storage.url=file://" + t.TempDir(), "--set", "log.retention.check.interval.ms=300",
@@ -171,6 +172,7 @@ func offsetAt(t testing.TB, sys system, topic string, partition int32, at int64)
 // TestTiersSurviveKillsAndAStoreThatIsAway kills the broker while it uploads, and takes the store away for a while. Nothing is lost, nothing is there
 // twice, no producer sees an error, and in the end all but the last segments are in the store.
 func TestTiersSurviveKillsAndAStoreThatIsAway(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	do := func(err error) {
 		t.Helper()

@@ -88,6 +88,7 @@ func endOffset(t *testing.T, b *broker, row string) int64 {
 
 // TestTransactionalIDsThatAreNeverUsedAgainAreForgotten: some clients take a new id for every run.
 func TestTransactionalIDsThatAreNeverUsedAgainAreForgotten(t *testing.T) {
+	parallel(t)
 	notKafka(t) // it takes minutes to give out the ids
 	const ids, clients = 100_000, 100
 	b, g := startTransactions(t, "--set", "log.flush.policy=never", "--set", "transactional.id.expiration.ms=15000", "--set", "transaction.remove.expired.transaction.cleanup.interval.ms=500")
@@ -135,6 +136,7 @@ func TestTransactionalIDsThatAreNeverUsedAgainAreForgotten(t *testing.T) {
 
 // TestADiskThatIsFullWithinATransaction has no room from the first record of one transaction on, and at the end of another.
 func TestADiskThatIsFullWithinATransaction(t *testing.T) {
+	parallel(t)
 	notKafka(t)
 	const size = 256 << 20
 	d := &fullDisk{t: t, disk: smallDisk(t, "tmpfs", size), size: size, filler: recordBatch(randomBytes(900_000))}

@@ -16,11 +16,13 @@ import (
 // one, which is open when the next node dies. What counts is the last of them, and when a consumer has seen all that was committed.
 
 const (
-	openTransactions    = 1000
-	txnFailoverTopic    = "txn-failover"
-	txnFailoverMedian   = 2 * time.Second
-	txnFailoverMost     = 10 * time.Second // of a single round, on a busy machine
-	txnFailoverAfterAll = 30 * time.Second // everything is read
+	openTransactions      = 1000
+	txnFailoverTopic      = "txn-failover"
+	txnFailoverPartitions = 6
+	txnFailoverSentinel   = "sentinel"
+	txnFailoverMedian     = 2 * time.Second
+	txnFailoverMost       = 10 * time.Second // of a single round, on a busy machine
+	txnFailoverAfterAll   = 30 * time.Second // everything is read
 )
 
 // txnFailover is one run.
@@ -29,8 +31,9 @@ type txnFailover struct {
 	c         *cluster
 	producers []*rawProducer
 
-	mu   sync.Mutex
-	seen map[string]int // how often a consumer of committed records was given each value
+	mu        sync.Mutex
+	seen      map[string]int // how often a consumer of committed records was given each value
+	sentinels int
 }
 
 func TestProducersGoOnAfterADeathWithAThousandOpenTransactions(t *testing.T) {
@@ -59,7 +62,7 @@ func startTxnFailover(t *testing.T) *txnFailover {
 	f.c.createTopic(txnFailoverTopic, 1, 2, 3, 1, 2, 3)
 	f.c.healthy(txnFailoverTopic)
 	for i := range openTransactions {
-		partitions := [2]int32{int32(i % 6), int32((i + 1) % 6)}
+		partitions := [2]int32{int32(i % txnFailoverPartitions), int32((i + 1) % txnFailoverPartitions)}
 		f.producers = append(f.producers, newRawProducer(t, f.c, fmt.Sprintf("producer-%d", i), txnFailoverTopic, partitions))
 	}
 	f.each(func(_ int, p *rawProducer) error {
@@ -82,7 +85,13 @@ func startTxnFailover(t *testing.T) *txnFailover {
 func (f *txnFailover) take(fetches kgo.Fetches) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	fetches.EachRecord(func(r *kgo.Record) { f.seen[string(r.Value)]++ })
+	fetches.EachRecord(func(r *kgo.Record) {
+		if string(r.Value) == txnFailoverSentinel {
+			f.sentinels++
+		} else {
+			f.seen[string(r.Value)]++
+		}
+	})
 }
 
 // each lets all producers work at the same time.
@@ -151,7 +160,7 @@ func (f *txnFailover) finish(round int) {
 	f.t.Helper()
 	f.each(func(i int, p *rawProducer) error { return p.end(commits(i, round)) })
 	eventually(f.t, txnFailoverAfterAll, "what was committed last is read", func() bool { return f.read(round) })
-	time.Sleep(200 * time.Millisecond) // nothing may follow
+	f.readToEnd()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var found findings
@@ -164,4 +173,19 @@ func (f *txnFailover) finish(round int) {
 	if !found.none() {
 		f.t.Errorf("%v", &found)
 	}
+}
+
+// readToEnd appends a sentinel record to each partition and waits until the consumer has received them, and thus everything before them.
+func (f *txnFailover) readToEnd() {
+	f.t.Helper()
+	producer := openClient(f.t, f.c, append([]kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, backSoon...)...)
+	for partition := range int32(txnFailoverPartitions) {
+		record := &kgo.Record{Topic: txnFailoverTopic, Partition: partition, Value: []byte(txnFailoverSentinel)}
+		noError(f.t, producer.ProduceSync(f.t.Context(), record).FirstErr())
+	}
+	eventually(f.t, txnFailoverAfterAll, "the sentinel of every partition is read", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return f.sentinels >= txnFailoverPartitions
+	})
 }
