@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -159,7 +160,7 @@ func TestProduceNamesWhatIsWrong(t *testing.T) {
 	if got := c.mustProduce("t", 0, "good"); got != 0 {
 		t.Errorf("something was written: the next offset is %d", got)
 	}
-	eventually(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 }
 
 func TestRecordErrorsNameTheRecordsFromVersion8On(t *testing.T) {
@@ -320,7 +321,7 @@ func TestPipelinedProduceKeepsItsOrderInTheLogAndInItsAnswers(t *testing.T) {
 			t.Errorf("partition %d: got %v", i, got)
 		}
 	}
-	eventually(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 }
 
 func TestTaggedFieldsStandInsideThePartitionLoop(t *testing.T) {
@@ -348,7 +349,7 @@ func TestAFullDiskRefusesProduceAndServesReads(t *testing.T) {
 	c := b.dial()
 	c.mustProduce("t", 0, "a")
 	b.fs.Set(env.FaultHooks{FreeBytes: func() uint64 { return 0 }})
-	eventually(t, "the engine is full", b.engine.Full)
+	testwait.Until(t, "the engine is full", b.engine.Full)
 	p := c.produce(produceRequest("t", 0, batchOf("b")))
 	wantCode(t, "full", p.ErrorCode, kafkaproto.ErrKafkaStorageError)
 	old := produceRequest("t", 0, batchOf("b"))
@@ -358,7 +359,7 @@ func TestAFullDiskRefusesProduceAndServesReads(t *testing.T) {
 		t.Errorf("read %v", got)
 	}
 	b.fs.Set(env.FaultHooks{})
-	eventually(t, "there is room again", func() bool { return !b.engine.Full() })
+	testwait.Until(t, "there is room again", func() bool { return !b.engine.Full() })
 	c.mustProduce("t", 0, "b")
 }
 
@@ -393,7 +394,7 @@ func TestFramesAreReturnedWhateverBecomesOfTheirPartitions(t *testing.T) {
 		}
 		ask[*kmsg.ProduceResponse](c, req)
 	}
-	eventually(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	testwait.Until(t, "all memory is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 }
 
 func TestFrameReferencesAreCounted(t *testing.T) {

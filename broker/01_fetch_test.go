@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -143,7 +144,7 @@ func waitingFetch(topic string, offset int64) *kmsg.FetchRequest {
 // waits blocks until at least n requests of this server wait.
 func (b *testBroker) waits(n int) {
 	b.t.Helper()
-	eventually(b.t, "the fetch waits", func() bool {
+	testwait.Until(b.t, "the fetch waits", func() bool {
 		waiting := 0
 		b.server.mu.Lock()
 		defer b.server.mu.Unlock()
@@ -187,7 +188,7 @@ func TestAWaitingFetchIsAnsweredWhenItsTimeIsOver(t *testing.T) {
 	req.MaxWaitMillis = 500
 	sent := c.send(req)
 	b.waits(1)
-	eventually(t, "the fetch has been answered", func() bool {
+	testwait.Until(t, "the fetch has been answered", func() bool {
 		clock.Advance(100 * time.Millisecond)
 		return b.server.Stats().BytesOut > 0
 	})
@@ -279,7 +280,7 @@ func TestAClientThatGoesTakesItsWaitingFetchAlong(t *testing.T) {
 	c.send(waitingFetch("t", 0))
 	b.waits(1)
 	c.nc.Close()
-	eventually(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
+	testwait.Until(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
 }
 
 func TestLeaderEpochsAreCheckedInSessionlessFetchesToo(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -251,12 +252,12 @@ func TestOffsetsOfEmptyGroupsExpireAndThoseOfLiveOnesDoNot(t *testing.T) {
 	own.RetentionTimeMillis = 30 * 60_000
 	mustBeCode(t, "commit", ask[*kmsg.OffsetCommitResponse](c, own).Topics[0].Partitions[0].ErrorCode, nil)
 	advance(t, clock, 45*time.Minute)
-	eventually(t, "the offset with its own retention is gone", func() bool { return b.committed(c, "asked", "t", 0) == -1 })
+	testwait.Until(t, "the offset with its own retention is gone", func() bool { return b.committed(c, "asked", "t", 0) == -1 })
 	if got := b.committed(c, "simple", "t", 0); got != 8 {
 		t.Errorf("simple: %d", got)
 	}
 	advance(t, clock, 45*time.Minute)
-	eventually(t, "the simple consumer's offset is gone", func() bool { return b.committed(c, "simple", "t", 0) == -1 })
+	testwait.Until(t, "the simple consumer's offset is gone", func() bool { return b.committed(c, "simple", "t", 0) == -1 })
 	if got := b.committed(c, "live", "t", 0); got != 7 {
 		t.Errorf("live: %d", got)
 	}

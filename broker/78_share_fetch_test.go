@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -50,7 +51,7 @@ func (b *testBroker) share(member string) *sharer {
 	find.CoordinatorKey = "g"
 	ask[*kmsg.FindCoordinatorResponse](s.client, find)
 	topic, _ := b.quorum.Image().Topic("t")
-	eventually(b.t, member+" has partitions", func() bool {
+	testwait.Until(b.t, member+" has partitions", func() bool {
 		resp := ask[*kmsg.ShareGroupHeartbeatResponse](s.client, req)
 		mustBeCode(b.t, "heartbeat", resp.ErrorCode, nil)
 		req.MemberEpoch = resp.MemberEpoch
@@ -315,7 +316,7 @@ func TestRejectedRecordsBecomeDeadLetters(t *testing.T) {
 	last.MaxWaitMillis = 0
 	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "2:")
 	var letters []string
-	eventually(t, "both letters are there", func() bool {
+	testwait.Until(t, "both letters are there", func() bool {
 		letters = letters[:0]
 		resp := ask[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0))
 		for bytes := resp.Topics[0].Partitions[0].RecordBatches; len(bytes) > 0; {
@@ -360,7 +361,7 @@ func TestDeadLettersHaveCopiesHoweverLargeTheLogIs(t *testing.T) {
 	last.MaxWaitMillis = 0
 	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
 	var letters []string
-	eventually(t, "both letters are there", func() bool {
+	testwait.Until(t, "both letters are there", func() bool {
 		letters = valuesIn(t, ask[*kmsg.FetchResponse](c, fetchRequest("dlq.g", 0, 0)).Topics[0].Partitions[0].RecordBatches)
 		return len(letters) == 2
 	})
@@ -384,7 +385,7 @@ func TestDeadLettersThatMayNotBeWrittenHoldNobodyUp(t *testing.T) {
 			last := anna.request("0:0-1:31")
 			last.MaxWaitMillis = 0
 			anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, last)), "0:")
-			eventually(t, "both records are done", func() bool {
+			testwait.Until(t, "both records are done", func() bool {
 				req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 				topics := ask[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
 				return len(topics) == 1 && topics[0].Partitions[0].StartOffset == 2
@@ -410,7 +411,7 @@ func TestANewGroupKeepsItsPlaceWhenLeadersChange(t *testing.T) {
 	first := anna.request()
 	first.MaxWaitMillis = 200
 	anna.wants(anna.show(ask[*kmsg.ShareFetchResponse](anna.client, first)), "")
-	eventually(t, "its place is stored", func() bool {
+	testwait.Until(t, "its place is stored", func() bool {
 		req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 		topics := ask[*kmsg.DescribeShareGroupOffsetsResponse](c, req).Groups[0].Topics
 		return len(topics) == 1 && topics[0].Partitions[0].StartOffset == 1 && topics[0].Partitions[0].Lag == 0

@@ -12,6 +12,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/streams"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -55,7 +56,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 			if len(joined.Status) != 1 || joined.Status[0].StatusCode != 3 || joined.Status[0].StatusDetail != "Internal topics are missing: g-counts-changelog, g-words-repartition" {
 				t.Errorf("%+v", joined.Status)
 			}
-			eventually(t, "the topics are there", func() bool {
+			testwait.Until(t, "the topics are there", func() bool {
 				_, ok := b.quorum.Image().Topic("g-counts-changelog")
 				return ok
 			})
@@ -67,7 +68,7 @@ func TestAStreamsGroupGetsItsTopicsAndThenItsTasks(t *testing.T) {
 		t.Errorf("%+v, %+v", changelog, repartition)
 	}
 	epoch := int32(2)
-	eventually(t, "the first member has its tasks", func() bool {
+	testwait.Until(t, "the first member has its tasks", func() bool {
 		resp := ask[*kmsg.StreamsGroupHeartbeatResponse](c, streamsBeat(1, "g", "m0", epoch))
 		mustBeCode(t, "heartbeat", resp.ErrorCode, nil)
 		epoch = resp.MemberEpoch
@@ -146,7 +147,7 @@ func TestStreamsGroupsAreToldWhyTheirTopicsAreMissing(t *testing.T) {
 		}
 	})
 	rec.during(func(right) bool { return false }, func() {})
-	eventually(t, "the status has the reason", func() bool {
+	testwait.Until(t, "the status has the reason", func() bool {
 		return strings.Contains(beat(), "; Creation failed: g-counts-changelog (")
 	})
 	if _, ok := b.quorum.Image().Topic("g-words-repartition"); !ok {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security"
 )
 
@@ -37,7 +38,7 @@ func TestRequestsThatStrangersBeginHoldNobodyUp(t *testing.T) {
 		c := b.dial()
 		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
 	}
-	eventually(t, "their memory is used up", func() bool { return b.server.unauthenticatedMemory.waiters.Load() > 0 })
+	testwait.Until(t, "their memory is used up", func() bool { return b.server.unauthenticatedMemory.waiters.Load() > 0 })
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	b.dial().logIn("bob")
 	if held := b.server.Stats().HeldBytes; held != 0 {

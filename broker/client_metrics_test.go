@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/broker/internal/clientmetrics"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -210,5 +211,5 @@ func TestMetricsClientIsForgottenWithItsConnection(t *testing.T) {
 	other := m.dial()
 	mustBeCode(t, "a known client", other.subscription(id).ErrorCode, kafkaproto.ErrThrottlingQuotaExceeded)
 	m.client.nc.Close()
-	eventually(t, "the client is forgotten", func() bool { return other.subscription(id).ErrorCode == 0 })
+	testwait.Until(t, "the client is forgotten", func() bool { return other.subscription(id).ErrorCode == 0 })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // advance moves the clock while the broker is idle, and waits for the timers that fire. The broker records times and re-arms timers after
@@ -26,7 +27,7 @@ var blockedGoroutine = regexp.MustCompile(`^goroutine [^[]*\[(chan |select|sync\
 // sees the whole process, so parallel tests must not use it.
 func awaitIdle(t testing.TB) {
 	t.Helper()
-	eventually(t, "the broker is idle", func() bool {
+	testwait.Until(t, "the broker is idle", func() bool {
 		return !slices.ContainsFunc(otherGoroutines(), func(stack string) bool {
 			return strings.Contains(stack, "streambus/") && !blockedGoroutine.MatchString(stack)
 		})

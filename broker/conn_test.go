@@ -218,7 +218,7 @@ func TestAPanicInAHandlerCostsItsConnectionOnly(t *testing.T) {
 	c.send(metadataRequest())
 	c.mustBeClosed()
 	ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(3))
-	eventually(t, "its frame is free", func() bool { return b.server.Stats().HeldBytes == 0 })
+	testwait.Until(t, "its frame is free", func() bool { return b.server.Stats().HeldBytes == 0 })
 	if lines := strings.Join(b.logged.lines(), "\n"); !strings.Contains(lines, "broken on purpose") || !strings.Contains(lines, "conn_test.go") {
 		t.Errorf("the log has no stack: %s", lines)
 	}
@@ -272,7 +272,7 @@ func TestAClientThatHangsUpIsNotWorthALogLine(t *testing.T) {
 	c := b.dial()
 	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 	c.nc.Close()
-	eventually(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
+	testwait.Until(t, "the connection is gone", func() bool { return b.server.Stats().Connections == 0 })
 	if lines := b.logged.lines(); len(lines) != 0 {
 		t.Errorf("logged %q", lines)
 	}
@@ -284,7 +284,7 @@ func TestAClaimedFramePinsOnlyWhatHasArrived(t *testing.T) {
 		c := b.dial()
 		c.sendRaw(append(frameHeader(0, 9, 100<<20), make([]byte, 1000)...))
 	}
-	eventually(t, "all frames have begun", func() bool { return b.server.Stats().HeldBytes >= 20*frameStep })
+	testwait.Until(t, "all frames have begun", func() bool { return b.server.Stats().HeldBytes >= 20*frameStep })
 	if held := b.server.Stats().HeldBytes; held != 20*frameStep {
 		t.Errorf("%d bytes are held for frames of which 1000 bytes each have come", held)
 	}
@@ -308,7 +308,7 @@ func TestALargeFrameArrivesWhole(t *testing.T) {
 			t.Fatal("the frame did not arrive as it was sent")
 		}
 	}
-	eventually(t, "the memory is free again", func() bool { return b.server.Stats().HeldBytes == 0 })
+	testwait.Until(t, "the memory is free again", func() bool { return b.server.Stats().HeldBytes == 0 })
 }
 
 func TestMemoryOfRequestsIsBoundedOverAllConnections(t *testing.T) {
@@ -345,7 +345,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 				t.Errorf("logged %q", lines)
 			}
 			first.nc.Close()
-			eventually(t, "there is room again", func() bool { return b.server.Stats().Connections == 1 })
+			testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 1 })
 			ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 		})
 	}
@@ -401,7 +401,7 @@ func TestIdleAndStalledConnectionsAreClosed(t *testing.T) {
 	sent := waiting.send(metadataRequest())
 	r := <-held
 	stalled.sendRaw(frameHeader(3, 1, 14))
-	eventually(t, "the frame has begun", func() bool {
+	testwait.Until(t, "the frame has begun", func() bool {
 		b.server.mu.Lock()
 		defer b.server.mu.Unlock()
 		for c := range b.server.conns {
@@ -457,7 +457,7 @@ func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 		r := <-held
 		drained := make(chan error, 1)
 		go func() { drained <- b.server.Drain(context.Background()) }()
-		eventually(t, "it drains", func() bool {
+		testwait.Until(t, "it drains", func() bool {
 			r.conn.mu.Lock()
 			defer r.conn.mu.Unlock()
 			return r.conn.draining
@@ -575,7 +575,7 @@ func TestAListenerHasALimitOfItsOwn(t *testing.T) {
 	ask[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
 	ask[*kmsg.ApiVersionsResponse](other.dial(), apiVersionsRequest(3))
 	first.nc.Close()
-	eventually(t, "there is room again", func() bool { return b.server.Stats().Connections == 2 })
+	testwait.Until(t, "there is room again", func() bool { return b.server.Stats().Connections == 2 })
 	ask[*kmsg.ApiVersionsResponse](b.dial(), apiVersionsRequest(3))
 }
 
@@ -588,7 +588,7 @@ func TestConnectionsBeyondTheRateWait(t *testing.T) {
 		}
 		late := b.dial()
 		sent := late.send(apiVersionsRequest(3))
-		eventually(t, "the next one waits", func() bool { return clock.Pending() == 2 }) // beside the sweeper
+		testwait.Until(t, "the next one waits", func() bool { return clock.Pending() == 2 }) // beside the sweeper
 		if b.server.Stats().Connections != 10 {
 			t.Errorf("%s: %d connections", setting, b.server.Stats().Connections)
 		}

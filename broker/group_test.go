@@ -13,6 +13,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/classic"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -32,7 +33,7 @@ func startGroups(t testing.TB, options ...brokerOption) *testBroker {
 func (b *testBroker) awaitGroups() {
 	b.t.Helper()
 	c := b.dial()
-	eventually(b.t, "the coordinators are loaded", func() bool {
+	testwait.Until(b.t, "the coordinators are loaded", func() bool {
 		return ask[*kmsg.ListGroupsResponse](c, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
 	})
 }
@@ -206,7 +207,7 @@ func (c *client) described(group string) kmsg.DescribeGroupsResponseGroup {
 func (c *client) awaitState(group, state string, members int) kmsg.DescribeGroupsResponseGroup {
 	c.t.Helper()
 	var d kmsg.DescribeGroupsResponseGroup
-	eventually(c.t, fmt.Sprintf("%s is %s with %d members", group, state, members), func() bool {
+	testwait.Until(c.t, fmt.Sprintf("%s is %s with %d members", group, state, members), func() bool {
 		d = c.described(group)
 		return d.State == state && len(d.Members) == members
 	})
@@ -392,7 +393,7 @@ func TestAParkedJoinOutlivesItsConnection(t *testing.T) {
 	done := <-later
 	c.nc.Close()
 	done(classic.JoinGroupAnswer{MemberID: "m"}, nil)
-	eventually(t, "the connection is forgotten", func() bool { return b.server.Stats().Connections == 0 })
+	testwait.Until(t, "the connection is forgotten", func() bool { return b.server.Stats().Connections == 0 })
 	if held := b.server.Stats().HeldBytes; held != 0 {
 		t.Errorf("%d bytes of requests are held", held)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -39,7 +40,7 @@ func TestATaskDoesNotWaitForASlowReader(t *testing.T) {
 		frames = append(frames, frameOf(metadataRequest(), int32(i))...)
 	}
 	go slow.sendRaw(frames)
-	eventually(t, "the slow one has its bound of answers that it does not take", func() bool {
+	testwait.Until(t, "the slow one has its bound of answers that it does not take", func() bool {
 		ask[*kmsg.ApiVersionsResponse](other, apiVersionsRequest(0))
 		return len(held) == 0 && b.queued(slow) == maxQueuedRequests
 	})

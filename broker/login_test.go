@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security"
 )
 
@@ -172,7 +173,7 @@ func TestAFailedLoginIsAnsweredAfterAMoment(t *testing.T) {
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SASLAuthBytes = []byte("\x00nobody\x00nobody")
 	sent := c.send(req)
-	eventually(t, "the answer waits", func() bool { return clock.Pending() == 2 }) // beside the sweeper
+	testwait.Until(t, "the answer waits", func() bool { return clock.Pending() == 2 }) // beside the sweeper
 	clock.Advance(500 * time.Millisecond)
 	c.receive(sent, req)
 	c.mustBeClosed()

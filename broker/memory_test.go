@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // memoryConn is a connection for calls of acquire only.
@@ -20,7 +22,7 @@ func waitingFor(t *testing.T, m *memory, c *conn, n int64, growing bool) chan bo
 	got := make(chan bool, 1)
 	before := m.waiters.Load()
 	go func() { got <- m.acquire(c, n, growing) }()
-	eventually(t, "it waits", func() bool { return m.waiters.Load() > before })
+	testwait.Until(t, "it waits", func() bool { return m.waiters.Load() > before })
 	return got
 }
 

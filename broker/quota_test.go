@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
@@ -45,7 +46,7 @@ func TestAProducerAboveItsQuotaIsAnsweredAndThenHeldBack(t *testing.T) {
 		defer close(responded)
 		_, _ = c.in.Peek(1) // receive reports an error
 	}()
-	eventually(t, "the next request gets a response", func() bool {
+	testwait.Until(t, "the next request gets a response", func() bool {
 		select {
 		case <-responded:
 			return true

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -75,7 +76,7 @@ func TestExhaustedPoolStillServesEveryPartition(t *testing.T) {
 	if n := follower.responsePool().spanAllowance(); n != maxReplicaSpans {
 		t.Errorf("a follower gets %d spans", n)
 	}
-	eventually(t, "the responses are released", func() bool { return b.server.Stats().ResponseBytes == pool.limit })
+	testwait.Until(t, "the responses are released", func() bool { return b.server.Stats().ResponseBytes == pool.limit })
 }
 
 func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
@@ -89,7 +90,7 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	startConn(c)
 	_, err := client.Write(frameOf(req, 1))
 	must(t, err)
-	eventually(t, "the response is being sent", func() bool { return c.sending.Load() != 0 })
+	testwait.Until(t, "the response is being sent", func() bool { return c.sending.Load() != 0 })
 	c.sending.Add(-int64(stalledResponseTimeout + time.Second))
 	b.server.sweep()
 	if c.ctx.Err() != nil {
@@ -98,7 +99,7 @@ func TestStalledConsumerIsClosedOnlyUnderPressure(t *testing.T) {
 	pool := &b.server.memory.responses.clients
 	pool.charge(int(pool.limit))
 	b.server.sweep()
-	eventually(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == pool.limit })
+	testwait.Until(t, "the connection is closed", func() bool { return c.ctx.Err() != nil && b.server.Stats().ResponseBytes == pool.limit })
 }
 
 func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
@@ -107,7 +108,7 @@ func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
 	req := fillInterleaved(b, 1, 1)
 	b.server.memory.requests.used.Add(b.server.memory.requests.limit)
 	b.dial().send(produceRequest("t", 0, batchOf("waits")))
-	eventually(t, "the producer waits", func() bool { return b.server.memory.requests.waiters.Load() == 1 })
+	testwait.Until(t, "the producer waits", func() bool { return b.server.memory.requests.waiters.Load() == 1 })
 	if got := valuesIn(t, b.dial().fetch(req).RecordBatches); len(got) != 1 {
 		t.Errorf("got %q", got)
 	}

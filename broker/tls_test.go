@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security/certs"
 )
@@ -125,12 +126,12 @@ func TestFailedHandshakesSayWhoRefusesWhom(t *testing.T) {
 	} {
 		b.forgetUnauthenticated()
 		handshake(row.change)
-		eventually(t, row.want, func() bool { return strings.Contains(strings.Join(b.logged.lines(), "\n"), row.want) })
-		eventually(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
+		testwait.Until(t, row.want, func() bool { return strings.Contains(strings.Join(b.logged.lines(), "\n"), row.want) })
+		testwait.Until(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
 	}
 	before := len(b.logged.lines())
 	b.raw().nc.Close() // a probe of the port
-	eventually(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
+	testwait.Until(t, "it is closed", func() bool { return b.server.Stats().Connections == 0 })
 	if lines := b.logged.lines(); len(lines) != before {
 		t.Errorf("logged %q", lines[before:])
 	}
@@ -154,7 +155,7 @@ func TestAHandshakeThatTakesTooLongIsGivenUp(t *testing.T) {
 	ready, slow := b.dial(), b.raw()
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	slow.sendRaw([]byte{0x16})
-	eventually(t, "both are accepted", func() bool { return b.server.Stats().Connections == 2 })
+	testwait.Until(t, "both are accepted", func() bool { return b.server.Stats().Connections == 2 })
 	advance(t, clock, loginTime-time.Second)
 	if b.server.Stats().Connections != 2 {
 		t.Error("a connection was given up too early")
@@ -172,7 +173,7 @@ func TestClosingDoesNotWaitForClientsThatDoNotRead(t *testing.T) {
 	c.send(metadataRequest())
 	r := <-held
 	r.replyChunks([]kafkaproto.Chunk{{Bytes: make([]byte, 64<<20)}}, 64<<20, nil)
-	eventually(t, "the socket is full", func() bool { return r.conn.sending.Load() != 0 })
+	testwait.Until(t, "the socket is full", func() bool { return r.conn.sending.Load() != 0 })
 	time.Sleep(50 * time.Millisecond)
 	r.conn.close(errIdle) // returns before the client reads
 	if n, _ := io.Copy(io.Discard, c.in); n >= 64<<20 {

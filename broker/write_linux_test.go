@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -42,7 +43,7 @@ func TestWhatIsAroundAPieceOfAFileTravelsWithIt(t *testing.T) {
 	if fewest > 3 {
 		t.Errorf("an answer took %d packets at best", fewest)
 	}
-	eventually(t, "the socket is uncorked, so the end of a response does not wait in it", func() bool {
+	testwait.Until(t, "the socket is uncorked, so the end of a response does not wait in it", func() bool {
 		var corked int
 		must(t, served.Load().raw.Control(func(socket uintptr) {
 			corked, err = unix.GetsockoptInt(int(socket), unix.IPPROTO_TCP, unix.TCP_CORK)
@@ -88,7 +89,7 @@ func TestBulkResponseLendsFilesOfSmallSpans(t *testing.T) {
 		c.mustProduce("t", 0, strings.Repeat("x", 900<<10))
 	}
 	b.deleteTopic("t")
-	eventually(t, "the removal of the first file", func() bool {
+	testwait.Until(t, "the removal of the first file", func() bool {
 		must(t, b.engine.Retain())
 		return b.engine.Stats().Unlinks > 0
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -62,17 +63,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(timeout)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-}
-
 func equal[T comparable](got, want T) error {
 	if got != want {
 		return fmt.Errorf("got %v, want %v", got, want)
@@ -111,7 +101,7 @@ func (c *cluster) produce(client *kgo.Client, words string) {
 func (c *cluster) beginTransaction(words string) *kgo.Client {
 	c.t.Helper()
 	client := c.client(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		_, _, err := client.ProducerID(c.context())
 		return err
 	})
@@ -168,17 +158,17 @@ func (c *cluster) has(name string, committed bool, want string) error {
 
 func (c *cluster) awaitCommitted(want string) {
 	c.t.Helper()
-	eventually(c.t, func() error { return c.has(topic, true, want) })
+	testwait.NoError(c.t, func() error { return c.has(topic, true, want) })
 }
 
 func (c *cluster) awaitLog(want string) {
 	c.t.Helper()
-	eventually(c.t, func() error { return c.has(topic, false, want) })
+	testwait.NoError(c.t, func() error { return c.has(topic, false, want) })
 }
 
 func (c *cluster) compactTo(want string) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		c.produce(c.local, filler)
 		return c.has(topic, false, want)
 	})
@@ -208,7 +198,7 @@ func (c *cluster) pairWith(source *cluster) {
 // switchHere retries, because a switch gives up when the machine is overloaded.
 func (c *cluster) switchHere() {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		_, err := c.command(cli.LinkRequest{Op: "switch"})
 		if err != nil && c.describes("State:leading") == nil {
 			return nil
@@ -227,7 +217,7 @@ func (c *cluster) describes(text string) error {
 
 func (c *cluster) awaitDescribed(text string) {
 	c.t.Helper()
-	eventually(c.t, func() error { return c.describes(text) })
+	testwait.NoError(c.t, func() error { return c.describes(text) })
 }
 
 // whileDown runs do while the cluster's only node is stopped.
@@ -245,12 +235,12 @@ func offsetAt(at int64) (offsets kadm.Offsets) {
 
 func (c *cluster) commit(group string, at int64) {
 	c.t.Helper()
-	eventually(c.t, func() error { return c.admin.CommitAllOffsets(c.context(), group, offsetAt(at)) })
+	testwait.NoError(c.t, func() error { return c.admin.CommitAllOffsets(c.context(), group, offsetAt(at)) })
 }
 
 func (c *cluster) awaitOffset(group string, want int64) {
 	c.t.Helper()
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		offsets, err := c.admin.FetchOffsets(c.context(), group)
 		return errors.Join(err, equal(offsets[topic][0].At, want))
 	})
@@ -276,7 +266,7 @@ func (c *cluster) awaitGroupConfigs(group, want string) {
 	c.t.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		resp, err := req.RequestWith(c.context(), c.local)
 		if err != nil {
 			return err

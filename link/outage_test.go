@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -102,7 +103,7 @@ func TestSlowFirstCopyStopsOnEveryLeader(t *testing.T) {
 	mirror.linkTo(source, cli.LinkSettings{Readable: true})
 	mirror.awaitDescribed("Stopped:1")
 	var leader *embedded.Node
-	eventually(t, func() error {
+	testwait.NoError(t, func() error {
 		leader = mirror.Leader(topic, 0)
 		return equal(leader != nil, true)
 	})
@@ -115,12 +116,12 @@ func TestCompactedMirrorDeletionNeedsAllReplicas(t *testing.T) {
 	mirror := startCluster(t, 3)
 	mirror.linkTo(startCompactedSource(t, "100"), cli.LinkSettings{Readable: true, Replicas: 3})
 	must(t, mirror.Node(3).Stop(mirror.context()))
-	eventually(t, func() error { // a deletion that precedes the fencing succeeds, and the link creates the topic again
+	testwait.NoError(t, func() error { // a deletion that precedes the fencing succeeds, and the link creates the topic again
 		_, err := mirror.admin.DeleteTopic(mirror.context(), topic)
 		return equal(errors.Is(err, kerr.PolicyViolation), true)
 	})
 	must(t, mirror.Restart(mirror.context()))
-	eventually(t, func() error {
+	testwait.NoError(t, func() error {
 		_, err := mirror.admin.DeleteTopic(mirror.context(), topic)
 		return err
 	})
@@ -134,7 +135,7 @@ func TestPairCopiesOffsetsTopicAgain(t *testing.T) {
 	east.commit("readers", 1)
 	west.pairWith(east)
 	west.awaitLog("a=1")
-	eventually(t, func() error {
+	testwait.NoError(t, func() error {
 		_, err := west.admin.DeleteTopic(west.context(), kafkaproto.OffsetsTopic)
 		return err
 	})
@@ -168,7 +169,7 @@ func TestMirrorDoesNotCompactUnderStaleConfig(t *testing.T) {
 	source.produce(source.local, "a=1")
 	mirror.awaitLog("a=1")
 	source.produce(source.local, "a=2")
-	eventually(t, func() error {
+	testwait.NoError(t, func() error {
 		source.produce(source.local, filler)
 		return mirror.has(topic, false, "a=2")
 	})
@@ -199,7 +200,7 @@ func (c *cluster) watchCleaner() (await func()) {
 	return func() {
 		produce("k=old")
 		produce("k=new")
-		eventually(c.t, func() error {
+		testwait.NoError(c.t, func() error {
 			produce(filler)
 			return c.has(name, false, "k=new")
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func TestPairedSwitchesKeepEveryWriteOnce(t *testing.T) {
@@ -90,7 +91,7 @@ func TestPromotionAbortsTransactionsAndKeepsLostRecords(t *testing.T) {
 	must(t, east.Restart(east.context()))
 	west.awaitCommitted("c=west")
 	east.awaitCommitted("c=west")
-	eventually(t, func() error { return east.has(topic+".lost", true, "b=east") })
+	testwait.NoError(t, func() error { return east.has(topic+".lost", true, "b=east") })
 }
 
 func (c *cluster) setShareOffset(group string, start int64) {
@@ -98,7 +99,7 @@ func (c *cluster) setShareOffset(group string, start int64) {
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
 	req.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: start}}}}
-	eventually(c.t, func() error {
+	testwait.NoError(c.t, func() error {
 		resp, err := req.RequestWith(c.context(), c.local)
 		if err != nil {
 			return err
@@ -118,7 +119,7 @@ func TestSwitchKeepsShareGroupBacklog(t *testing.T) {
 	source.produce(source.local, "a=done b=done c=waiting")
 	source.setShareOffset("workers", 1)
 	mirror.linkTo(source, cli.LinkSettings{Rename: "eu."})
-	eventually(t, func() error {
+	testwait.NoError(t, func() error {
 		groups, err := mirror.admin.ListGroups(t.Context())
 		return errors.Join(err, equal(groups["workers"].ProtocolType, "share"))
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -61,7 +62,7 @@ func BenchmarkLargeRegistry(b *testing.B) {
 	check(b, f.Node(1).Stop(b.Context()))
 	load := cpuTime(b, func() {
 		check(b, f.Restart(b.Context()))
-		eventually(b, "the registry is loaded", func() bool {
+		testwait.Until(b, "the registry is loaded", func() bool {
 			status, _ := f.call(fmt.Sprint("GET /schemas/ids/", schemas))
 			return status == 200
 		})

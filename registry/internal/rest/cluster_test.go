@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 type registration struct {
@@ -90,7 +91,7 @@ func TestConcurrentRegistrationsSurviveLeaderCrashes(t *testing.T) {
 	awaitProgress := func() {
 		before := h.counts()
 		for node := 1; node <= 3; node++ {
-			eventually(t, "every running node registers", func() bool { return !f.Node(node).Running() || h.counts()[node] >= before[node]+5 })
+			testwait.Until(t, "every running node registers", func() bool { return !f.Node(node).Running() || h.counts()[node] >= before[node]+5 })
 		}
 	}
 	crashes := 8
@@ -108,7 +109,7 @@ func TestConcurrentRegistrationsSurviveLeaderCrashes(t *testing.T) {
 	stop()
 	writers.Wait()
 	for i, r := range h.all { // each schema is unique, so an id or version that was assigned twice fails here
-		eventually(t, "the node responds", func() bool { return f.on(1 + i%3).verify(r) })
+		testwait.Until(t, "the node responds", func() bool { return f.on(1 + i%3).verify(r) })
 	}
 	t.Logf("%d registrations, %d crashes", len(h.all), crashes)
 }
@@ -141,7 +142,7 @@ func TestIDsSurviveCompaction(t *testing.T) {
 		POST /subjects/gone/versions {$long} => 200 "id":2,
 		DELETE /subjects/gone => 200
 		DELETE /subjects/gone?permanent=true => 200`)
-	eventually(t, "the schema and its tombstone are compacted", func() bool {
+	testwait.Until(t, "the schema and its tombstone are compacted", func() bool {
 		f.run(`PUT /config {"compatibility":"FULL"} => 200`)
 		return !slices.ContainsFunc(f.records(), func(r *kgo.Record) bool { return strings.Contains(string(r.Key), `"gone","version"`) })
 	})
@@ -164,7 +165,7 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 	})
 	check(t, err)
 	awaitID := func(f *fixture, id string) {
-		eventually(t, "the schema is mirrored", func() bool {
+		testwait.Until(t, "the schema is mirrored", func() bool {
 			status, _ := f.call("GET /schemas/ids/" + id)
 			return status == 200
 		})
@@ -175,7 +176,7 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 		POST /subjects/gone/versions {$long} => 200 "id":2,
 		DELETE /subjects/gone => 200
 		DELETE /subjects/gone?permanent=true => 200`)
-	eventually(t, "the link switches", func() bool {
+	testwait.Until(t, "the link switches", func() bool {
 		_, _ = link(cli.LinkRequest{Op: "switch", MaxLag: 1000, HoldMillis: 10_000}) // a failed attempt is repeated
 		status, err := link(cli.LinkRequest{Op: "describe"})
 		return err == nil && status.Links[0].State == "leading"
@@ -194,7 +195,7 @@ func TestTopicRestoreFillsProtectedTopics(t *testing.T) {
 		check(t, err)
 		check(t, filler.Write(t.Context(), record), filler.Close(t.Context()))
 	}
-	eventually(t, "validation applies again", func() bool {
+	testwait.Until(t, "validation applies again", func() bool {
 		return errors.Is(f.produce(&kgo.Record{Topic: "validated", Value: record.Value}), kerr.InvalidRecord)
 	})
 	f.run(`

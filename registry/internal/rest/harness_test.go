@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/registry/topicconfig"
 )
 
@@ -79,7 +80,7 @@ func (f *fixture) records() (all []*kgo.Record) {
 
 // awaitLeader returns the leader of _schemas once it has a number of in-sync replicas.
 func (f *fixture) awaitLeader(inSync int) (leader int) {
-	eventually(f.t, "replicas are in sync", func() bool {
+	testwait.Until(f.t, "replicas are in sync", func() bool {
 		topics, err := f.admin.ListTopics(f.t.Context(), schemasTopic)
 		p := topics[schemasTopic].Partitions[0]
 		leader = int(p.Leader)
@@ -93,15 +94,6 @@ func check(t testing.TB, errs ...error) {
 	for _, err := range errs {
 		if err != nil {
 			t.Fatal(err)
-		}
-	}
-}
-
-func eventually(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

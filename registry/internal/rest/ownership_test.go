@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/embedded"
 	"github.com/streambus/streambus/embedded/streambustest"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // write produces lines of the form "KEY VALUE" to _schemas, as another registry would.
@@ -86,7 +87,7 @@ func TestAdoptAndRelease(t *testing.T) {
 	expectError(t, "owning another topic", f.createTopic("other", "schema.registry.owner=streambus", "cleanup.policy=compact"), kerr.InvalidConfig)
 
 	f.run("DELETE /v1/owner => 200 external")
-	eventually(t, "producers are accepted", func() bool { return f.write(foreign) == nil })
+	testwait.Until(t, "producers are accepted", func() bool { return f.write(foreign) == nil })
 	f.run(`
 		GET /config => 200 FULL
 		DELETE /subjects/s => 42205`)
@@ -168,7 +169,7 @@ func TestAdoptingATruncatedTopicNeedsForce(t *testing.T) {
 }
 
 func (f *fixture) awaitFinding(text string) {
-	eventually(f.t, "doctor reports "+text, func() bool {
+	testwait.Until(f.t, "doctor reports "+text, func() bool {
 		report, err := doctor.Run(f.t.Context(), doctor.Options{Bootstrap: f.Addrs(), Timeout: time.Minute})
 		return err == nil && strings.Contains(fmt.Sprint(report.Findings), text)
 	})
