@@ -3,6 +3,7 @@ package ui
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,7 +123,7 @@ func group(v *visit) error {
 	if g.Type != "share" && may.withGroup(name, "READ") && may.withAnyTopic("READ") {
 		reset := v.add("Reset offsets")
 		reset.say("faint", link{"Stop the consumers first. Reset to earliest, latest, an offset, a shift (+10, -10), a timestamp (2026-01-31T12:00:00Z) or an age (15m).", ""})
-		reset.Form = resetForm(v, name)
+		reset.Form = resetForm(name, v.r.PostForm)
 	}
 	if may.withGroup(name, "DELETE") {
 		v.add("Delete group").Form = &form{To: "/group:delete", Post: true, Button: "Delete group…", Danger: true, Fields: []field{{Name: "name", Kind: "hidden", Value: name}}}
@@ -145,8 +146,8 @@ func readBy(m *v1.GroupMember) string {
 	return strings.Join(parts, "; ")
 }
 
-func resetForm(v *visit, name string) *form {
-	given := v.r.PostForm.Get
+func resetForm(name string, posted url.Values) *form {
+	given := posted.Get
 	return &form{To: "/group:reset", Post: true, Button: "Reset…", Fields: []field{
 		{Name: "name", Kind: "hidden", Value: name},
 		{Name: "topics", Label: "Topics or partitions (orders:0,3-5)", Value: given("topics")},
@@ -161,12 +162,12 @@ func resetGroup(v *visit) error {
 	v.Title = "Reset offsets of group " + name
 	request := &v1.ResetOffsetsRequest{Group: name, Topics: strings.Fields(v.get("topics")), AllTopics: v.get("all") != "", To: to, DryRun: !v.sure()}
 	if request.AllTopics == (len(request.Topics) > 0) {
-		v.add("").Form = resetForm(v, name)
+		v.add("").Form = resetForm(name, v.r.PostForm)
 		return invalid("either enter topics or select All topics")
 	}
 	answer, err := ask[*v1.ResetOffsetsResponse](v, v1.GroupServiceResetOffsetsProcedure, request)
 	if err != nil {
-		v.add("").Form = resetForm(v, name)
+		v.add("").Form = resetForm(name, v.r.PostForm)
 		return err
 	}
 	v.errors(answer.Errors)
