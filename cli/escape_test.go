@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // awkward are texts and bytes that terminals, tables, JSON or YAML could take for something else.

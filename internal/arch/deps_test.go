@@ -33,7 +33,6 @@ var modules = map[string]struct {
 	"github.com/google/pprof":                 {[]string{"admin/internal/profiles"}, "subtracting profiles"},
 	"github.com/twmb/avro":                    {[]string{"admin/schemas", "registry/internal/formats"}, "values of Avro; 1.3 MB of the binary"},
 	"google.golang.org/protobuf":              {[]string{"telemetry", "admin", "registry/internal/formats"}, "the wire format of what clients push, and of the admin API"},
-	"google.golang.org/genproto":              {[]string{"registry/internal/formats"}, "google/type/*.proto, which schemas import without registering"},
 	"github.com/santhosh-tekuri/jsonschema":   {[]string{"registry/internal/formats"}, "compiles JSON Schemas and validates values"},
 	"connectrpc.com/connect":                  {[]string{"admin", "examples", "bench"}, "gRPC, gRPC-Web and Connect for the admin API"},
 	"github.com/bufbuild/protocompile":        {[]string{"admin/api/generate", "registry/internal/formats"}, "reads .proto files without protoc; 2 MB of the binary"},
@@ -47,7 +46,7 @@ var modules = map[string]struct {
 	"github.com/Azure/azure-sdk-for-go/sdk":   {[]string{"objstore"}, "Azure's signatures and credentials"},
 	"golang.org/x/oauth2":                     {[]string{"objstore"}, "Google's credentials; its own client would add 42 MB to the binary"},
 	"gopkg.in/ini.v1":                         {[]string{"objstore"}, "AWS profiles; minio-go links it already"},
-	"gopkg.in/yaml.v3":                        {[]string{"cli", "cmd/streambus"}, "-o yaml"},
+	"go.yaml.in/yaml/v3":                      {[]string{"cli", "cmd/streambus"}, "-o yaml"},
 }
 
 func TestThirdPartyModulesStayWhereTheyBelong(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
-	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/streambus/streambus/registry/internal/formats/limit"
 )
@@ -116,22 +116,25 @@ func TestProtobufPrintingKeepsTheDescriptor(t *testing.T) {
 }
 
 func TestProtobufAcceptsDescriptorsFromProtoc(t *testing.T) {
-	count := 0
-	for file := range protoregistry.GlobalFiles.RangeFiles {
-		if !strings.HasPrefix(file.Path(), "google/type/") && file.Messages().ByName("Struct") == nil {
-			continue
-		}
-		count++
-		want, got := protodesc.ToFileDescriptorProto(file), &descriptorpb.FileDescriptorProto{}
+	var set descriptorpb.FileDescriptorSet
+	data, err := os.ReadFile("protobuf/google_type.binpb")
+	if err := errors.Join(err, proto.Unmarshal(data, &set)); err != nil {
+		t.Fatal(err)
+	}
+	files := append(set.File, protodesc.ToFileDescriptorProto(structpb.File_google_protobuf_struct_proto))
+	for _, want := range files {
+		path := want.GetName()
+		mustParse(t, Protobuf, `syntax="proto3"; import "`+path+`"; message M {}`)
+		got := &descriptorpb.FileDescriptorProto{}
 		data, _ := proto.Marshal(want)
 		data, _ = base64.StdEncoding.DecodeString(mustParse(t, Protobuf, base64.StdEncoding.EncodeToString(data)).Serialized())
 		want.Name = new("default")
 		if err := proto.Unmarshal(data, got); err != nil || !proto.Equal(got, want) {
-			t.Errorf("%s: %v\n got %v\nwant %v", file.Path(), err, got, want)
+			t.Errorf("%s: %v\n got %v\nwant %v", path, err, got, want)
 		}
 	}
-	if count < 18 {
-		t.Errorf("only %d files", count)
+	if len(files) < 18 {
+		t.Errorf("only %d files", len(files))
 	}
 }
 

@@ -1,33 +1,48 @@
 package protobuf
 
 import (
+	_ "embed"
 	"strings"
+	"sync"
 
-	_ "github.com/bufbuild/protocompile" // registers google/protobuf/*; the next imports register google/type/*
-	_ "google.golang.org/genproto/googleapis/type/calendarperiod"
-	_ "google.golang.org/genproto/googleapis/type/color"
-	_ "google.golang.org/genproto/googleapis/type/date"
-	_ "google.golang.org/genproto/googleapis/type/datetime"
-	_ "google.golang.org/genproto/googleapis/type/dayofweek"
-	_ "google.golang.org/genproto/googleapis/type/decimal"
-	_ "google.golang.org/genproto/googleapis/type/expr"
-	_ "google.golang.org/genproto/googleapis/type/fraction"
-	_ "google.golang.org/genproto/googleapis/type/interval"
-	_ "google.golang.org/genproto/googleapis/type/latlng"
-	_ "google.golang.org/genproto/googleapis/type/localized_text"
-	_ "google.golang.org/genproto/googleapis/type/money"
-	_ "google.golang.org/genproto/googleapis/type/month"
-	_ "google.golang.org/genproto/googleapis/type/phone_number"
-	_ "google.golang.org/genproto/googleapis/type/postaladdress"
-	_ "google.golang.org/genproto/googleapis/type/quaternion"
-	_ "google.golang.org/genproto/googleapis/type/timeofday"
+	_ "github.com/bufbuild/protocompile" // registers google/protobuf/*
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
+
+// googleTypeSet is a FileDescriptorSet of google/type/*.proto from github.com/googleapis/googleapis (Copyright Google LLC, Apache License
+// 2.0), as compiled into google.golang.org/genproto of 2023-04-10. `protoc --descriptor_set_out` writes the same format. Embedding 5 KB
+// spares programs that embed StreamBus a dependency on all of Google's APIs.
+//
+//go:embed google_type.binpb
+var googleTypeSet []byte
+
+// googleTypes has those files by path. They stay out of the global registry, where a program may have its own copies.
+var googleTypes = sync.OnceValue(func() map[string]protoreflect.FileDescriptor {
+	var set descriptorpb.FileDescriptorSet
+	if err := proto.Unmarshal(googleTypeSet, &set); err != nil {
+		panic(err)
+	}
+	files := map[string]protoreflect.FileDescriptor{}
+	for _, described := range set.File {
+		file, err := protodesc.NewFile(described, protoregistry.GlobalFiles)
+		if err != nil {
+			panic(err)
+		}
+		files[file.Path()] = file
+	}
+	return files
+})
 
 // googleFile returns one of Google's files that serializers import without registering it, or nil.
 func googleFile(path string) protoreflect.FileDescriptor {
-	if strings.HasPrefix(path, "google/protobuf/") || strings.HasPrefix(path, "google/type/") {
+	if strings.HasPrefix(path, "google/type/") {
+		return googleTypes()[path]
+	}
+	if strings.HasPrefix(path, "google/protobuf/") {
 		if file, err := protoregistry.GlobalFiles.FindFileByPath(path); err == nil {
 			return file
 		}
