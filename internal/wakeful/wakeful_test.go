@@ -10,6 +10,14 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if mode := os.Getenv("WAKEFUL_IDLE"); mode != "" {
+		if mode == "relaunched" {
+			Relaunch()
+		}
+		fmt.Println("idle")
+		_, _ = os.Stdin.Read(make([]byte, 1))
+		os.Exit(0)
+	}
 	if os.Getenv("WAKEFUL_TEST") != "" {
 		Relaunch()
 		fmt.Println(os.Getpid(), os.Getenv("GODEBUG"), os.Args[1:])
