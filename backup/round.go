@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -292,7 +293,7 @@ func (r *round) put(last bool) error {
 		if err == nil {
 			break
 		}
-		if len(r.names) == 0 || errors.Is(err, errNameTaken) || !r.w.sleep(r.ctx, r.w.o.Interval) {
+		if len(r.names) == 0 || errors.Is(err, errNameTaken) || !env.Sleep(r.ctx, r.w.o.Env.Clock, r.w.o.Interval) {
 			return err
 		}
 		r.w.failed(err)

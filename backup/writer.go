@@ -88,25 +88,13 @@ func (w *Writer) Run(ctx context.Context) {
 	var took time.Duration
 	for {
 		next := w.next(w.o.Env.Clock.Now(), took)
-		if !w.sleep(ctx, next.Sub(w.o.Env.Clock.Now())) {
+		if !env.Sleep(ctx, w.o.Env.Clock, next.Sub(w.o.Env.Clock.Now())) {
 			return
 		}
 		if err := w.round(ctx, kafkaproto.Timestamp(next.UnixMilli())); err != nil && ctx.Err() == nil {
 			w.failed(err)
 		}
 		took = w.o.Env.Clock.Now().Sub(next)
-	}
-}
-
-// sleep returns false if ctx ends first.
-func (w *Writer) sleep(ctx context.Context, d time.Duration) bool {
-	t := w.o.Env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -187,7 +187,7 @@ func (l *consumeLane) ask() (*kmsg.FetchResponse, error) {
 		l.req, l.resp = kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	}
 	l.request()
-	return l.resp, l.conn.call(l.req, l.resp)
+	return l.resp, l.conn.RoundTrip(l.req, l.resp)
 }
 
 // eachFetched calls take with each partition of a response that has batches. It returns the first error of a partition.

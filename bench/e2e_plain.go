@@ -143,7 +143,7 @@ func plainValue(batch []byte, size int) []byte { return batch[len(batch)-1-size 
 // readAnswers calls the waiting functions in order, until the connection ends.
 func (p *plainProducer) readAnswers() {
 	for {
-		body, err := p.conn.readFrame()
+		body, err := p.conn.ReadFrame()
 		if err != nil {
 			p.fail(err)
 			return

@@ -80,7 +80,7 @@ func commit(ctx context.Context, c *conn, group, topic string, offset int64) err
 		return err
 	}
 	req.Version = version
-	if err := c.call(req, resp); err != nil {
+	if err := c.RoundTrip(req, resp); err != nil {
 		return fmt.Errorf("commit of %s: %w", group, err)
 	}
 	for _, t := range resp.Topics {

@@ -211,5 +211,5 @@ func (c *conn) callUpTo(ctx context.Context, within time.Duration, limit int16, 
 		return err
 	}
 	req.SetVersion(newest)
-	return c.call(req, resp)
+	return c.RoundTrip(req, resp)
 }

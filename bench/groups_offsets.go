@@ -255,7 +255,7 @@ func (l *offsetsLoad) fetch(ctx context.Context, c *conn, groups []int) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.nc.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if err := c.call(req, resp); err != nil {
+	if err := c.RoundTrip(req, resp); err != nil {
 		return err
 	}
 	return l.compare(resp, want)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/rawconn"
 )
 
 // produceVersion is the newest version the driver speaks: the last that names topics by name.
@@ -60,7 +62,7 @@ func produceErrorAt(version int16, topic string) int {
 func produceError(version int16, body []byte) error {
 	resp := kmsg.NewPtrProduceResponse()
 	resp.SetVersion(version)
-	if err := decode(resp, body[4:]); err != nil {
+	if err := rawconn.Decode(resp, body[4:]); err != nil {
 		return fmt.Errorf("response to Produce: %w", err)
 	}
 	for _, t := range resp.Topics {

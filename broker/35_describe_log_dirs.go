@@ -11,7 +11,7 @@ package broker
 //   - A directory that has failed or could not be opened has an error and no topics.
 //   - Two tagged fields of StreamBus's own tell how far a replica is written and flushed, from version 2 on, the first with tagged fields.
 //     A third one has the size of a whole directory, and a fourth its imported segments, on request.
-//   - Another one carries the queries of `streambus import back`. Their responses name topics, ACLs and users, so they need ALTER_CONFIGS.
+//   - Another one carries the queries of `streambus import back`. See extensions.go.
 //   - Version 5 says whether cordoned.log.dirs names a directory (KIP-1066).
 
 import (
@@ -24,7 +24,6 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/security"
 )
 
 func handleDescribeLogDirs(s *Server, r *request) {
@@ -51,11 +50,7 @@ func handleDescribeLogDirs(s *Server, r *request) {
 		}
 		resp.Dirs = append(resp.Dirs, dir)
 	}
-	req.UnknownTags.Each(func(tag uint32, question []byte) {
-		if tag == kafkaproto.TagImportBack && s.node.importBack != nil {
-			answerImportBack(s, r, question, resp)
-		}
-	})
+	servePrivateCall(s, r, resp)
 	r.reply(resp)
 }
 
@@ -67,16 +62,6 @@ func tagImported(tags *kmsg.Tags, e *log.Engine) {
 	}
 	if s.Files > 0 || held {
 		tags.Set(kafkaproto.TagDirImported, kafkaproto.AppendInt64s(nil, int64(s.Files), int64(s.UncheckedFiles), s.UncheckedBytes, int64(s.DamagedFiles), unfinished))
-	}
-}
-
-func answerImportBack(s *Server, r *request, question []byte, resp *kmsg.DescribeLogDirsResponse) {
-	if err := r.authorize(alterBrokerConfigs, security.TheCluster); err != nil {
-		resp.ErrorCode = kafkaproto.Code(err)
-	} else if answer, err := s.node.importBack(question); err != nil {
-		resp.UnknownTags.Set(kafkaproto.TagImportBackRefused, []byte(err.Error()))
-	} else {
-		resp.UnknownTags.Set(kafkaproto.TagImportBack, answer)
 	}
 }
 

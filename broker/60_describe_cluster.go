@@ -7,12 +7,11 @@ package broker
 // Behaviour:
 //   - Endpoint type 1 is brokers. Type 2 is controllers, which a client's listener can't reach: MISMATCHED_ENDPOINT_TYPE. Any other is
 //     UNSUPPORTED_ENDPOINT_TYPE. On the controllers' listener it is the other way round (controller_server.go).
-//   - With a private tagged field it is a request about links (links.go) or health (health.go).
+//   - With a private tagged field it is a request about links or health (extensions.go).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -27,12 +26,8 @@ func handleDescribeCluster(s *Server, r *request) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.ControllerID = -1
 	resp.Brokers = []kmsg.DescribeClusterResponseBroker{}
-	if body, ok := kafkaproto.Tagged(&req.UnknownTags, kafkaproto.TagLink); ok && s.links != nil {
-		serveLinks(s, r, body, resp)
-		return
-	}
-	if body, ok := kafkaproto.Tagged(&req.UnknownTags, wire.Tag); ok && s.node.health != nil {
-		serveHealth(s, r, body, resp)
+	if servePrivateCall(s, r, resp) {
+		r.reply(resp)
 		return
 	}
 	if req.Version >= 1 {

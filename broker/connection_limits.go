@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 	"time"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // Limits on the number of connections, which may change while the broker runs:
@@ -86,7 +88,7 @@ func (s *Server) awaitRate(listener string, own *connectionRate) bool {
 		}
 		s.mu.Unlock()
 	}
-	return wait == 0 || s.pause(wait)
+	return wait == 0 || env.Sleep(s.ctx, s.env.Clock, wait)
 }
 
 // onlyBetweenBrokers says whether a listener is the one between brokers, and clients have another one.

@@ -1,7 +1,5 @@
 package broker
 
-// Health requests arrive in a tagged field of DescribeCluster (health/wire).
-
 import (
 	"context"
 	"encoding/json"
@@ -9,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/health/wire"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -20,31 +18,27 @@ type healthMonitor interface {
 	LocalStatus(context.Context) health.NodeStatus
 }
 
-const maxHealthRequestBytes = 4096
-
-func serveHealth(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterResponse) {
-	result, err := runHealthRequest(s, r, body)
-	if err == nil {
-		body, err = json.Marshal(result)
-		resp.UnknownTags.Set(wire.Tag, body)
-	}
-	resp.ErrorCode = kafkaproto.Code(err)
-	resp.ErrorMessage = kafkaproto.Message(err)
-	r.reply(resp)
-}
-
-func runHealthRequest(s *Server, r *request, body []byte) (any, error) {
+// serveHealth is the callHandler of extension.Health.
+func serveHealth(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
 	var req health.Request
-	if len(body) > maxHealthRequestBytes || json.Unmarshal(body, &req) != nil {
-		return nil, kafkaproto.ErrInvalidRequest.With("a health request must be a JSON object of at most %d bytes", maxHealthRequestBytes)
+	if json.Unmarshal(body, &req) != nil {
+		return nil, kafkaproto.ErrInvalidRequest.With("a health request must be a JSON object of at most %d bytes", extension.Health.MaxRequestBytes)
 	}
-	need := describeCluster
+	need := kmsg.ACLOperationDescribe
 	if req.Local {
-		need = clusterAction // a node's status is not filtered by ACLs
+		need = kmsg.ACLOperationClusterAction
 	}
-	if err := r.authorize(need, theCluster); err != nil {
+	if err := authorize(need); err != nil {
 		return nil, err
 	}
+	result, err := runHealthRequest(s, r, req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(result)
+}
+
+func runHealthRequest(s *Server, r *request, req health.Request) (any, error) {
 	o := health.Options{Ignore: req.Ignore, MayDescribe: func(kind health.Kind, name string) bool {
 		if kind == health.KindGroup {
 			return r.may(describeGroup, name)

@@ -1,7 +1,5 @@
 package broker
 
-// Requests about links travel in a tagged field of DescribeCluster, so that they need no other port, login or API key.
-
 import (
 	"context"
 
@@ -23,21 +21,23 @@ type Links interface {
 	Relay(ctx context.Context, link string, req kmsg.Request) (kmsg.Response, error)
 }
 
-func serveLinks(s *Server, r *request, body []byte, resp *kmsg.DescribeClusterResponse) {
+// serveLinks is the callHandler of extension.Link.
+func serveLinks(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
 	changed := ""
-	answer, err := s.links.Serve(s.ctx, body, func(need kmsg.ACLOperation, what string) error {
-		err := r.authorize(right{need, kmsg.ACLResourceTypeCluster}, theCluster)
+	result, err := s.links.Serve(s.ctx, body, func(need kmsg.ACLOperation, what string) error {
+		err := authorize(need)
 		if err == nil && need == kmsg.ACLOperationAlter {
 			changed = what
 		}
 		return err
 	}, r.mayAlterCredentialsOf)
-	resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(err), kafkaproto.Message(err)
-	resp.UnknownTags.Set(kafkaproto.TagLink, answer)
 	if changed != "" && s.audit != nil {
-		noteChanges(r, "Link", changes.DescribeLink(changed, body, resp.ErrorCode))
+		noteChanges(r, "Link", changes.DescribeLink(changed, body, kafkaproto.Code(err)))
 	}
-	r.reply(resp)
+	if err != nil {
+		return []byte{}, err // this call's error responses have the tag, without a value
+	}
+	return result, nil
 }
 
 // CreateOffsetsTopic creates the topic of the group coordinators if it is missing.

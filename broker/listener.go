@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security/certs"
 )
 
@@ -49,24 +50,13 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 		if failures == 1 {
 			s.log.Error("cannot accept a connection", "listener", listenerName, "err", err)
 		}
-		if !s.pause(min(time.Duration(failures)*10*time.Millisecond, time.Second)) {
+		if !env.Sleep(s.ctx, s.env.Clock, min(time.Duration(failures)*10*time.Millisecond, time.Second)) {
 			break
 		}
 	}
 	s.mu.Lock()
 	delete(s.listeners, l)
 	s.mu.Unlock()
-}
-
-func (s *Server) pause(d time.Duration) bool {
-	t := s.env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return true
-	case <-s.ctx.Done():
-		return false
-	}
 }
 
 // accept starts to serve a connection, unless a limit of connections forbids it.

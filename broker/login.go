@@ -22,6 +22,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 )
@@ -182,7 +183,7 @@ func (c *conn) failLogin(err error) (text string) {
 	text = security.LoginErrorText(err, name, c.login.mechanism != nil)
 	c.login.running = nil
 	c.login.failed = unauthenticatedError{fmt.Errorf("SASL authentication failed: %w", err)}
-	c.s.pause(c.s.config.Duration("connection.failed.authentication.delay.ms"))
+	env.Sleep(c.s.ctx, c.s.env.Clock, c.s.config.Duration("connection.failed.authentication.delay.ms"))
 	return text
 }
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/clientconfig"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -54,9 +54,6 @@ func (t Target) timeout() time.Duration {
 	return t.Timeout
 }
 
-// dialTimeout limits one attempt to connect.
-const dialTimeout = 5 * time.Second
-
 // How long kgo waits for an answer, in addition to the timeout that the request itself has. At most kgo's default.
 const (
 	minOverhead = 100 * time.Millisecond
@@ -82,7 +79,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 	base := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.ClientID(id),
-		kgo.DialTimeout(dialTimeout),
+		kgo.DialTimeout(clientconfig.DialTimeout),
 		// The limit for a broker that accepts the connection and never answers: kgo does not use the context for that.
 		kgo.RequestTimeoutOverhead(max(minOverhead, min(maxOverhead, t.timeout()))),
 	}
@@ -147,20 +144,9 @@ func (t Target) adminClient(ctx context.Context) (*kadm.Client, *kgo.Client, fun
 
 // Addresses are the bootstrap addresses, each with its port. The error, if there is none, is a UsageError.
 func (t Target) Addresses() ([]string, error) {
-	var seeds []string
-	for _, s := range t.Bootstrap {
-		for _, part := range strings.Split(s, ",") {
-			if part = strings.TrimSpace(part); part == "" {
-				continue
-			}
-			if _, _, err := net.SplitHostPort(part); err != nil {
-				part = net.JoinHostPort(strings.Trim(part, "[]"), "9092")
-			}
-			seeds = append(seeds, part)
-		}
-	}
-	if len(seeds) == 0 {
-		return nil, usagef("no bootstrap address given")
+	seeds, err := clientconfig.Addresses(t.Bootstrap)
+	if err != nil {
+		return nil, &UsageError{err}
 	}
 	return seeds, nil
 }

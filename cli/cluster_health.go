@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/health/wire"
+	"github.com/streambus/streambus/internal/extension"
 )
 
 // HealthReport is the result of all health checks; see docs/health.md.
@@ -80,7 +77,7 @@ func requestHealth[T any](ctx context.Context, t Target, req health.Request, eva
 		if o.err == nil {
 			return o.result, nil
 		}
-		if errors.Is(o.err, wire.ErrUnsupported) {
+		if errors.Is(o.err, extension.Health.ErrUnsupported) {
 			unsupported = &targets[o.index]
 		}
 		errs[o.index] = o.err
@@ -130,16 +127,7 @@ func requestHealthFrom(ctx context.Context, t Target, req health.Request, result
 		return err
 	}
 	defer done()
-	return callHealth(ctx, client.SeedBrokers()[0], req, result)
-}
-
-func callHealth(ctx context.Context, broker *kgo.Broker, req health.Request, result any) error {
-	raw, err := broker.Request(ctx, wire.Encode(req))
-	if err != nil {
-		return err
-	}
-	resp := raw.(*kmsg.DescribeClusterResponse)
-	return cmp.Or(kafkaError(resp.ErrorCode, resp.ErrorMessage), wire.Decode(resp, result))
+	return extension.Health.Do(ctx, client.SeedBrokers()[0], req, result)
 }
 
 // WriteTable prints the status, the findings and the nodes.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/streambus/streambus/internal/extension"
 )
 
 // UsageError is a mistake in the command line, such as a flag out of range or two flags that exclude each other. The process
@@ -60,8 +62,5 @@ func BrokerError(err error) (kind *kerr.Error, text string) {
 	if errors.As(err, &own) {
 		return own.kind, own.message
 	}
-	if errors.As(err, &kind) {
-		return kind, kind.Description
-	}
-	return nil, ""
+	return extension.BrokerError(err)
 }

@@ -114,7 +114,7 @@ func (g *goingBack) plan(ctx context.Context) error {
 		return err
 	}
 	g.Brokers, g.Bytes, g.NewPartitions = brokers.NodeIDs(), 0, []string{}
-	plans, err := askBrokers[BackPlan](ctx, g, AskPlan)
+	plans, err := queryBrokers[BackPlan](ctx, g, AskPlan)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (g *goingBack) doStep(ctx context.Context, step string) error {
 		return err
 	}
 	for last, since := "", time.Now(); ; time.Sleep(backPoll) {
-		states, err := askBrokers[BackState](ctx, g, askState)
+		states, err := queryBrokers[BackState](ctx, g, askState)
 		if ctx.Err() != nil {
 			return errors.New("interrupted")
 		} else if err != nil {

@@ -2,14 +2,12 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -21,7 +19,7 @@ const (
 	BackStop  = "stop"  // all nodes end
 )
 
-// Questions in kafkaproto.TagImportBack. The answers are JSON.
+// The requests of extension.ImportBack.
 const (
 	AskPlan  = "plan"
 	askState = "state"
@@ -51,36 +49,27 @@ type LogEnd struct {
 	Epoch  kafkaproto.LeaderEpoch `json:"epoch"`
 }
 
-// askBrokers puts a question to all brokers. The error names the first one that gives no answer.
-func askBrokers[T any](ctx context.Context, g *goingBack, question string) (map[int32]T, error) {
+// queryBrokers sends a query to all brokers. The error names the first one that fails.
+func queryBrokers[T any](ctx context.Context, g *goingBack, query string) (map[int32]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	answers, failed := askEach(g.Brokers, func(id int32) (answer T, err error) {
-		req := kmsg.NewPtrDescribeLogDirsRequest()
-		req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
-		req.UnknownTags.Set(kafkaproto.TagImportBack, []byte(question))
-		resp, err := req.RequestWith(ctx, g.client.Broker(int(id)))
+	results, failed := askEach(g.Brokers, func(id int32) (result T, err error) {
+		req, err := extension.ImportBack.Encode(extension.Raw(query))
 		if err != nil {
-			return answer, fmt.Errorf("%w (%v)", errNodeDown, err)
+			return result, err
 		}
-		if err = kafkaError(resp.ErrorCode, nil); err == nil {
-			err = errors.New("not a StreamBus node that supports import back")
+		resp, err := g.client.Broker(int(id)).Request(ctx, req)
+		if err != nil {
+			return result, fmt.Errorf("%w (%v)", errNodeDown, err)
 		}
-		resp.UnknownTags.Each(func(tag uint32, value []byte) {
-			switch tag {
-			case kafkaproto.TagImportBack:
-				err = json.Unmarshal(value, &answer)
-			case kafkaproto.TagImportBackRefused:
-				err = errors.New(string(value))
-			}
-		})
-		return answer, err
+		err = extension.ImportBack.Decode(resp, &result)
+		return result, err
 	})
 	if len(failed) > 0 {
 		first := slices.Min(slices.Collect(maps.Keys(failed)))
 		return nil, fmt.Errorf("node %d: %w", first, failed[first])
 	}
-	return answers, nil
+	return results, nil
 }
 
 var errNodeDown = errors.New("it is down, and Kafka may elect any replica: start it first")

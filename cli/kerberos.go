@@ -21,13 +21,6 @@ type Kerberos struct {
 	TicketCache string `yaml:"ticket-cache,omitempty" json:"ticketCache,omitempty"` // empty: KRB5CCNAME, else the system's default
 }
 
-// LinkKerberos is Kerberos with the contents of its files.
-type LinkKerberos struct {
-	Keytab  []byte `json:"keytab,omitempty"`
-	Service string `json:"service"`
-	Config  string `json:"config"`
-}
-
 // UsesKerberos reports whether the mechanism is GSSAPI.
 func (s SASL) UsesKerberos() bool { return strings.EqualFold(s.Mechanism, kerberos.Mechanism) }
 
@@ -70,8 +63,8 @@ func ticketCacheFile(name string) (string, error) {
 
 var errLinkTicketCache = usagef("a link needs a Kerberos keytab or password, because tickets from kinit expire: set --sasl-keytab in its profile")
 
-// readCredentials stores the secrets of a link.
-func (a *LinkAccess) readCredentials(s SASL) (err error) {
+// readLinkCredentials stores the secrets of a link.
+func readLinkCredentials(a *LinkAccess, s SASL) (err error) {
 	if !s.UsesKerberos() {
 		a.Password, err = s.ReadPassword()
 		return err
@@ -83,17 +76,4 @@ func (a *LinkAccess) readCredentials(s SASL) (err error) {
 	a.Password = o.Password
 	a.Kerberos = &LinkKerberos{Keytab: o.Keytab, Service: o.Service, Config: o.Config}
 	return err
-}
-
-// login returns a link's mechanism, or nil. It never falls back to the broker's own krb5.conf or ticket cache.
-func (a *LinkAccess) login() (sasl.Mechanism, error) {
-	s := SASL{Mechanism: a.Mechanism, User: a.User, Token: a.Token, Password: a.Password}
-	if !s.UsesKerberos() {
-		return s.Login()
-	}
-	k := a.Kerberos
-	if k == nil || k.Keytab == nil && a.Password == "" {
-		return nil, errLinkTicketCache
-	}
-	return kerberos.NewClient(kerberos.ClientOptions{Config: k.Config, Service: k.Service, Principal: a.User, Keytab: k.Keytab, Password: a.Password})
 }

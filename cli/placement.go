@@ -157,34 +157,7 @@ func logDirs(ctx context.Context, client *kgo.Client, brokers []balance.Broker) 
 	return answers
 }
 
-// AddSizes adds to a cluster what its brokers, by id, have told: how full their disks are, and the size of a replica of each partition, which is the
-// largest that a broker tells of.
-func AddSizes(c *balance.Cluster, told map[int32]*kmsg.DescribeLogDirsResponse) {
-	sizes := map[topicPartition]int64{}
-	for i := range c.Brokers {
-		b := &c.Brokers[i]
-		resp := told[b.ID]
-		if resp == nil {
-			continue
-		}
-		if len(resp.Dirs) > 0 && !slices.ContainsFunc(resp.Dirs, func(d kmsg.DescribeLogDirsResponseDir) bool { return !d.IsCordoned }) {
-			b.Cordoned = true
-		}
-		for _, d := range resp.Dirs {
-			if d.TotalBytes > 0 && d.UsableBytes >= 0 { // else an old broker, which does not tell
-				b.Size += d.TotalBytes
-				b.Used += d.TotalBytes - d.UsableBytes
-			}
-			for _, t := range d.Topics {
-				for _, p := range t.Partitions {
-					id := topicPartition{t.Topic, p.Partition}
-					sizes[id] = max(sizes[id], p.Size)
-				}
-			}
-		}
-	}
-	for i := range c.Partitions {
-		p := &c.Partitions[i]
-		p.Bytes = sizes[topicPartition{p.Topic, p.Number}]
-	}
+// AddSizes is balance.AddSizes.
+func AddSizes(c *balance.Cluster, responses map[int32]*kmsg.DescribeLogDirsResponse) {
+	balance.AddSizes(c, responses)
 }

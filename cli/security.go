@@ -11,9 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
-	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/streambus/streambus/internal/clientconfig"
 )
 
 // Mechanisms are the values of SASL.Mechanism.
@@ -42,7 +41,7 @@ func (f TLSForHost) dial(ctx context.Context, network, address string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: f(host)}
+	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: clientconfig.DialTimeout}, Config: f(host)}
 	return d.DialContext(ctx, network, address)
 }
 
@@ -120,12 +119,9 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 	if s == (SASL{}) {
 		return nil, nil
 	}
-	mechanism := strings.ToUpper(s.Mechanism)
-	if s.User == "" && mechanism != "OAUTHBEARER" && !s.UsesKerberos() {
-		return nil, usagef("SASL needs a user")
-	}
-	if s.Token && !strings.HasPrefix(mechanism, "SCRAM-") {
-		return nil, usagef("a delegation token needs the mechanism SCRAM-SHA-256 or SCRAM-SHA-512")
+	settings := clientconfig.SASL{Mechanism: s.Mechanism, User: s.User, Token: s.Token}
+	if err := settings.Validate(); err != nil {
+		return nil, &UsageError{err}
 	}
 	if s.UsesKerberos() {
 		return s.kerberosLogin()
@@ -137,15 +133,8 @@ func (s SASL) Login() (sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch mechanism {
-	case "", "PLAIN":
-		return saslplain.Auth{User: s.User, Pass: password}.AsMechanism(), nil
-	case "SCRAM-SHA-256":
-		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha256Mechanism(), nil
-	case "SCRAM-SHA-512":
-		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha512Mechanism(), nil
-	case "OAUTHBEARER":
-		return oauth.Auth{Token: password}.AsMechanism(), nil
+	if mechanism, known := settings.WithPassword(password); known {
+		return mechanism, nil
 	}
 	return nil, unknownName("SASL mechanism", s.Mechanism, Mechanisms)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -14,7 +15,7 @@ var compactionConfigs = []string{"cleanup.policy", "delete.retention.ms", "min.c
 
 // runCompactionGrants runs on every broker, because followers compact by themselves.
 func (s *source) runCompactionGrants(ctx context.Context) {
-	for s.sleep(ctx, metadataInterval) {
+	for env.Sleep(ctx, s.Env.Clock, metadataInterval) {
 		if err := s.grantCompaction(ctx); err != nil && ctx.Err() == nil && s.Retrying != nil {
 			s.Retrying("link_sync_metadata", err, "link", s.opened.Name)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -263,7 +264,7 @@ func (c *copier) failed(m *mirror, err error) {
 	}
 	m.completeAt = m.complete()
 	m.fetcher, m.err, m.caughtUp = nil, err, false
-	m.retryAt = c.now().Add(min(minBackoff<<min(m.failures, 10), maxBackoff))
+	m.retryAt = c.now().Add(backoff.Delay(minBackoff, maxBackoff, m.failures))
 	m.failures++
 	signal(c.wake)
 }

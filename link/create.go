@@ -9,9 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/link/wire"
 )
 
 // connectTimeout limits the first contact with another cluster. It is below the time for which a link waits for a response, so that a source can say
@@ -98,7 +99,7 @@ func (s *Service) reach(ctx context.Context, r *request, old *controller.Link) (
 }
 
 func (s *source) checkMode(old *controller.Link) error {
-	var before cli.LinkSettings
+	var before wire.LinkSettings
 	switch l := &s.opened; {
 	case l.Paired && (!l.Standby || !s.copies("groups")):
 		return errors.New("paired clusters copy all topics and groups, and only one serves clients: --back cannot be combined with a filter, --rename, --readable or --skip groups")
@@ -146,8 +147,8 @@ func (s *source) requestPairing(ctx context.Context, r *request, first bool) err
 	var epoch int32
 	settings := s.LinkSettings
 	settings.Replicas = 0
-	err := s.callPeer(ctx, opPair, request{LinkRequest: cli.LinkRequest{Settings: settings, Source: r.Back, DryRun: r.DryRun, Force: !first}}, &epoch)
-	if errors.Is(err, cli.ErrNoLinks) {
+	err := s.callPeer(ctx, opPair, request{LinkRequest: wire.LinkRequest{Settings: settings, Source: r.Back, DryRun: r.DryRun, Force: !first}}, &epoch)
+	if errors.Is(err, extension.Link.ErrUnsupported) {
 		return errors.New("--back needs a source that supports cluster links, but this one is Apache Kafka or an older release of StreamBus")
 	}
 	if first {

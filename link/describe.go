@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -21,7 +21,7 @@ type report struct {
 }
 
 type partitionReport struct {
-	cli.LinkPartition
+	wire.LinkPartition
 	Next      int64             `json:"next"` // the log end offset; -1: no leader has told
 	LastEpoch int32             `json:"last_epoch"`
 	LogStart  *int64            `json:"log_start,omitempty"` // nil from earlier releases
@@ -43,7 +43,7 @@ func (r *report) byPlace() map[place]*partitionReport {
 	return all
 }
 
-func (r *report) lag() (lag cli.LinkLag) {
+func (r *report) lag() (lag wire.LinkLag) {
 	for i := range r.Partitions {
 		lag.Add(&r.Partitions[i].LinkPartition)
 	}
@@ -53,7 +53,7 @@ func (r *report) lag() (lag cli.LinkLag) {
 // stoppedNotes names the partitions that need an operator, with the reasons.
 func (r *report) stoppedNotes() (notes []string) {
 	for _, p := range r.Partitions {
-		if p.State == cli.LinkStopped {
+		if p.State == wire.LinkStopped {
 			notes = append(notes, fmt.Sprintf("mirror %s is stopped: %s", p.place(), p.Error))
 		}
 	}
@@ -69,8 +69,8 @@ func reported(image *controller.Image, link string) []*controller.Topic {
 }
 
 func unknownPartition(at place, why string) partitionReport {
-	return partitionReport{Next: -1, LinkPartition: cli.LinkPartition{
-		Topic: at.Topic, Partition: at.Partition, End: -1, SourceEnd: -1, SecondsBehind: -1, State: cli.LinkWaiting, Error: why,
+	return partitionReport{Next: -1, LinkPartition: wire.LinkPartition{
+		Topic: at.Topic, Partition: at.Partition, End: -1, SourceEnd: -1, SecondsBehind: -1, State: wire.LinkWaiting, Error: why,
 	}}
 }
 
@@ -109,7 +109,7 @@ func (r *running) ownReport(l *controller.Link) report {
 	return out
 }
 
-func (c *copier) addProgress(led partition.Mirror, p *cli.LinkPartition) {
+func (c *copier) addProgress(led partition.Mirror, p *wire.LinkPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.mirrors[led.P.ID()]
@@ -121,9 +121,9 @@ func (c *copier) addProgress(led partition.Mirror, p *cli.LinkPartition) {
 		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
 	}
 	if m.err == nil {
-		p.State, p.Error = cli.LinkCopying, ""
+		p.State, p.Error = wire.LinkCopying, ""
 	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stopped{}) {
-		p.State = cli.LinkStopped
+		p.State = wire.LinkStopped
 	}
 }
 
@@ -174,7 +174,7 @@ func (s *Service) describe(ctx context.Context, r *request) (any, error) {
 	if len(names) == 0 {
 		return done(r, "this cluster has no link"), nil
 	}
-	answer := &cli.LinkAnswer{}
+	answer := &wire.LinkAnswer{}
 	for _, name := range names {
 		l, run, err := s.find(ctx, name)
 		if err != nil {
@@ -185,17 +185,17 @@ func (s *Service) describe(ctx context.Context, r *request) (any, error) {
 	return answer, nil
 }
 
-func (s *source) status(ctx context.Context, l *controller.Link, everyPartition bool) cli.LinkStatus {
+func (s *source) status(ctx context.Context, l *controller.Link, everyPartition bool) wire.LinkStatus {
 	all := s.gather(ctx)
 	sorted := func(lines []string) []string {
 		return append([]string{}, slices.Compact(slices.Sorted(slices.Values(lines)))...)
 	}
-	out := cli.LinkStatus{
+	out := wire.LinkStatus{
 		Name: l.Name, State: string(l.State), Mode: modeOf(l), Epoch: l.Epoch, Peer: l.Peer, Settings: s.LinkSettings, LinkLag: all.lag(),
-		Details: []cli.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.silent)...)), Events: sorted(all.Events),
+		Details: []wire.LinkPartition{}, Problems: sorted(append(all.Problems, lines(all.silent)...)), Events: sorted(all.Events),
 	}
 	for _, p := range all.Partitions {
-		if everyPartition || p.State != cli.LinkCopying && len(out.Details) < maxLines {
+		if everyPartition || p.State != wire.LinkCopying && len(out.Details) < maxLines {
 			out.Details = append(out.Details, p.LinkPartition)
 		}
 	}
@@ -213,7 +213,7 @@ func modeOf(l *controller.Link) string {
 }
 
 // Figures tells metrics of each link: of the partitions that this node leads, the bytes that it has fetched, and the problems that it knows.
-func (s *Service) Figures(tell func(link string, lag cli.LinkLag, bytes int64, problems int)) {
+func (s *Service) Figures(tell func(link string, lag wire.LinkLag, bytes int64, problems int)) {
 	for _, l := range s.Quorum.Image().Links() {
 		if r := s.runningFor(l); r != nil {
 			own := r.ownReport(l)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -162,7 +163,7 @@ func (l *fetcher) fetch(ctx context.Context) error {
 		l.mu.Unlock()
 	}
 	if pause := l.pace(bytes, sentAt); pause > 0 {
-		l.sleep(ctx, pause)
+		env.Sleep(ctx, l.Env.Clock, pause)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/link/internal/gapcheck"
 	"github.com/streambus/streambus/log"
@@ -203,11 +204,11 @@ func (c *copier) fetchAt(ctx context.Context, m *mirror, leader kmsg.Requestor, 
 			return nil, kafkaproto.ErrorForCode(resp.ErrorCode)
 		case len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1:
 			got := &resp.Topics[0].Partitions[0]
-			c.sleep(ctx, c.pace(len(got.RecordBatches), sentAt))
+			env.Sleep(ctx, c.Env.Clock, c.pace(len(got.RecordBatches), sentAt))
 			return got, nil
 		case resp.ThrottleMillis == 0:
 			return nil, errors.New("the source's fetch response lacks the partition")
 		}
-		c.sleep(ctx, time.Duration(resp.ThrottleMillis)*time.Millisecond)
+		env.Sleep(ctx, c.Env.Clock, time.Duration(resp.ThrottleMillis)*time.Millisecond)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -47,7 +47,7 @@ func (gr groupReader) listGroups(ctx context.Context) (consumers, shares []strin
 
 // coordinatorError names the missing ACL if the source rejected FindCoordinator.
 func (gr groupReader) coordinatorError(err error) error {
-	if kind, _ := cli.BrokerError(err); kind != nil {
+	if kind, _ := extension.BrokerError(err); kind != nil {
 		return gr.sourceError(kind.Code, "Describe", "--group '*'")
 	}
 	return err

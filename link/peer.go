@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
 )
 
 // peerState is what StreamBus tells a link beyond Kafka's protocol. Of Apache Kafka it is empty.
@@ -29,8 +30,8 @@ type peerState struct {
 
 func (s *source) readPeerState(ctx context.Context, details bool) (*peerState, error) {
 	other := &peerState{}
-	switch err := s.callPeer(ctx, opPeer, request{LinkRequest: cli.LinkRequest{Partitions: details}}, other); {
-	case errors.Is(err, cli.ErrNoLinks):
+	switch err := s.callPeer(ctx, opPeer, request{LinkRequest: wire.LinkRequest{Partitions: details}}, other); {
+	case errors.Is(err, extension.Link.ErrUnsupported):
 		return other, nil
 	case err != nil:
 		return nil, err

@@ -8,16 +8,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/groups"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/peer"
 )
 
 // request is what the command line, the other cluster, or another node of this one asks. It is JSON, which neighbouring releases must understand:
 // fields may be added, and none is renamed.
 type request struct {
-	cli.LinkRequest
+	wire.LinkRequest
 
 	Caller    string                 `json:"caller,omitempty"`  // the id of the other cluster
 	Version   int64                  `json:"version,omitempty"` // of the link that holds
@@ -158,17 +159,6 @@ func withCode(err error) error {
 	return kafkaproto.ErrInvalidRequest.With("%s", summary(lines(err)))
 }
 
-// node sends requests to a broker of this cluster.
-type node struct {
-	peers *peer.Pool
-	id    int32
-}
-
-// Request implements kmsg.Requestor.
-func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return n.peers.Do(ctx, n.id, peer.LinksLane, req)
-}
-
 // callNode sends a request about this link to a broker of this cluster, which may be this one.
 func callNode[A any](ctx context.Context, s *source, id int32, op string, r request) (answer A, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
@@ -179,7 +169,7 @@ func callNode[A any](ctx context.Context, s *source, id int32, op string, r requ
 		value, err = operations()[op].answer(s.Service, ctx, &r)
 		answer, _ = value.(A)
 	} else {
-		err = cli.CallLink(ctx, node{s.Peers, id}, r, &answer)
+		err = extension.Link.Do(ctx, s.Peers.Requestor(id, peer.LinksLane), r, &answer)
 	}
 	if err != nil {
 		err = fmt.Errorf("broker %d: %w", id, err)
@@ -188,9 +178,9 @@ func callNode[A any](ctx context.Context, s *source, id int32, op string, r requ
 }
 
 // done is the response to a command that changes something: what was done, or in a dry run would be.
-func done(r *request, notes ...string) *cli.LinkAnswer {
+func done(r *request, notes ...string) *wire.LinkAnswer {
 	if r.DryRun {
 		notes = append([]string{"dry run: nothing was changed. Without --dry-run:"}, notes...)
 	}
-	return &cli.LinkAnswer{Notes: notes}
+	return &wire.LinkAnswer{Notes: notes}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -142,7 +143,7 @@ func (s *Service) find(ctx context.Context, name string) (*controller.Link, *run
 		if s.ended.Load() {
 			return nil, nil, errors.New("the broker is shutting down")
 		}
-		if !s.sleep(ctx, time.Millisecond) {
+		if !env.Sleep(ctx, s.Env.Clock, time.Millisecond) {
 			return nil, nil, ctx.Err()
 		}
 	}
@@ -161,15 +162,12 @@ func (s *Service) runningFor(l *controller.Link) *running {
 // awaitIndex returns when this node has applied the metadata up to an index.
 func (s *Service) awaitIndex(ctx context.Context, index uint64) error {
 	for s.Quorum.Image().LastIndex() < index {
-		if !s.sleep(ctx, time.Millisecond) {
+		if !env.Sleep(ctx, s.Env.Clock, time.Millisecond) {
 			return ctx.Err()
 		}
 	}
 	return nil
 }
-
-// sleep returns false if ctx has ended.
-func (s *Service) sleep(ctx context.Context, d time.Duration) bool { return s.wait(ctx, d, nil) }
 
 // wait is a sleep that a signal ends early.
 func (s *Service) wait(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
@@ -186,8 +184,9 @@ func (s *Service) wait(ctx context.Context, d time.Duration, wake <-chan struct{
 // retry calls try until it succeeds or the time is over, and returns its last error.
 func (s *Service) retry(ctx context.Context, within time.Duration, try func() error) error {
 	deadline := s.now().Add(within)
-	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
-		if err := try(); err == nil || s.now().After(deadline) || !s.sleep(ctx, pause) {
+	for retries := 0; ; retries++ {
+		delay := backoff.Delay(2*time.Millisecond, 50*time.Millisecond, retries)
+		if err := try(); err == nil || s.now().After(deadline) || !env.Sleep(ctx, s.Env.Clock, delay) {
 			return err
 		}
 	}

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/link/wire"
 )
 
-// settings are cli.LinkSettings that were checked.
+// settings are wire.LinkSettings that were checked.
 type settings struct {
-	cli.LinkSettings
+	wire.LinkSettings
 	topics, groups filter
 	user           string // at the source, for error messages
 }
@@ -28,7 +28,7 @@ func (f filter) selects(name string) bool {
 // minBandwidth keeps the pause after a batch of 1 MB below two minutes.
 const minBandwidth = 10_000
 
-func newSettings(given cli.LinkSettings) (settings, error) {
+func newSettings(given wire.LinkSettings) (settings, error) {
 	var errs []error
 	compile := func(text string) *regexp.Regexp {
 		if _, err := regexp.Compile(text); err != nil || text == "" {
@@ -45,8 +45,8 @@ func newSettings(given cli.LinkSettings) (settings, error) {
 		groups:       filter{compile(given.Groups), compile(given.ExcludeGroups)},
 	}
 	for _, part := range s.Skip {
-		if !slices.Contains(cli.LinkParts, part) {
-			errs = append(errs, fmt.Errorf("--skip takes %s, not %q", strings.Join(cli.LinkParts, ", "), part))
+		if !slices.Contains(wire.LinkParts, part) {
+			errs = append(errs, fmt.Errorf("--skip takes %s, not %q", strings.Join(wire.LinkParts, ", "), part))
 		}
 	}
 	if controller.ValidateTopicName(s.Rename+"x") != nil {

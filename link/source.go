@@ -12,9 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
 )
 
 // source is the connection to the other cluster of a link, whichever of the two takes the writes.
@@ -40,7 +42,7 @@ func (s *source) open() (err error) {
 	if s.settings, err = newSettings(s.LinkSettings); err != nil {
 		return err
 	}
-	var access cli.LinkAccess
+	var access wire.LinkAccess
 	if json.Unmarshal([]byte(s.opened.Secret.Reveal()), &access) != nil {
 		return errors.New("the link has no credentials, as after a restore from a backup without a key: give them with `link create --replace`")
 	}
@@ -166,8 +168,8 @@ func (s *settings) sourceError(code int16, operation, resource string) error {
 // callPeer sends a request about this link to the other cluster.
 func (s *source) callPeer(ctx context.Context, op string, r request, answer any) error {
 	r.Op, r.Name, r.Caller = op, s.opened.Name, s.Quorum.Image().ClusterID()
-	err := cli.CallLink(ctx, s, r, answer)
-	switch kind, text := cli.BrokerError(err); {
+	err := extension.Link.Do(ctx, s, r, answer)
+	switch kind, text := extension.BrokerError(err); {
 	case kind == nil:
 		return err
 	case kind.Code != kafkaproto.ErrClusterAuthorizationFailed.Num:
@@ -198,7 +200,7 @@ func (s *Service) AskSource(ctx context.Context, name string, req kmsg.Request) 
 		if _, standby := kafkaproto.Tagged(&m.UnknownTags, kafkaproto.TagStandby); !standby {
 			return m, r.checkCluster(textOf(m.ClusterID))
 		}
-		if s.Quorum.Image().Standby() == nil || !s.sleep(ctx, 10*time.Millisecond) { // in a switch both are standbys for a moment
+		if s.Quorum.Image().Standby() == nil || !env.Sleep(ctx, s.Env.Clock, 10*time.Millisecond) { // in a switch both are standbys for a moment
 			err = errBothStandby
 		}
 	}

@@ -19,8 +19,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/security"
 )
 
@@ -85,14 +85,14 @@ func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int6
 	if err := s.syncMetadata(ctx, l); err != nil {
 		return err
 	}
-	var lag cli.LinkLag
+	var lag wire.LinkLag
 	err := s.retry(ctx, settleTimeout, func() error {
 		all := s.gather(ctx)
 		lag = all.lag()
 		if stops := all.stoppedNotes(); len(stops) > 0 {
 			return errors.New(summary(stops))
 		}
-		if i := slices.IndexFunc(all.Partitions, func(p partitionReport) bool { return p.State != cli.LinkCopying }); i >= 0 {
+		if i := slices.IndexFunc(all.Partitions, func(p partitionReport) bool { return p.State != wire.LinkCopying }); i >= 0 {
 			return fmt.Errorf("%d partitions are not being copied, such as %s: %s", lag.Stalled, all.Partitions[i].place(), all.Partitions[i].Error)
 		}
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -22,7 +23,7 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 	if err != nil {
 		return nil, err
 	}
-	s.sleep(ctx, idleTime)
+	env.Sleep(ctx, s.Env.Clock, idleTime)
 	if err := s.checkIdle(ctx, ends); err != nil {
 		return nil, err
 	}

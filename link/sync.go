@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // The pauses between two looks at the other cluster.
@@ -22,7 +23,7 @@ const (
 
 // repeat does work again and again while this broker is the active one with the lowest id, and keeps its last error for describe.
 func (r *running) repeat(ctx context.Context, what string, pause time.Duration, work func(context.Context, *controller.Link) error) {
-	for active := true; active; active = r.sleep(ctx, pause) {
+	for active := true; active; active = env.Sleep(ctx, r.Env.Clock, pause) {
 		var err error
 		image := r.Quorum.Image()
 		if l, active := image.Link(r.opened.Name), activeBrokers(image); l != nil && len(active) > 0 && active[0] == r.NodeID {

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/wire"
 )
 
 // offsetSync commits here what groups have committed at the source. Paired clusters don't need it: they copy __consumer_offsets.
@@ -70,7 +70,7 @@ func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[str
 func withinCopy(offsets []offset, ends map[place]*partitionReport) (within []offset) {
 	for _, at := range offsets {
 		end := ends[at.place]
-		if end == nil || end.State != cli.LinkCopying {
+		if end == nil || end.State != wire.LinkCopying {
 			continue
 		}
 		if at.Offset > end.End {

@@ -4,15 +4,14 @@ import (
 	"context"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/security"
 )
 
@@ -89,43 +88,9 @@ func (n adminDialer) activeBrokers() (ids []int32) {
 	return ids
 }
 
-// otherNode stands in the place of a client where a node calls the admin API of another one. No principal is called so.
-const otherNode = "node"
-
 // dialNode is rpc.Options.DialNode.
 func (n adminDialer) dialNode(id int32) (net.Conn, error) {
-	return n.quorum.CallBroker(id, otherNode, callTimeout)
-}
-
-// serve is quorum.Options.ServeClient: it takes the other end of what another node has dialled.
-func (n adminDialer) serve(c net.Conn, client string) {
-	if client == monitor.StatusClient {
-		monitor.WriteStatus(c, n.monitor.Local.Status(n.ending))
-		return
-	}
-	listener := broker.AdminListener
-	user, forwarded := strings.CutPrefix(client, ofGateway)
-	if forwarded {
-		listener = broker.ForwardedListener
-	}
-	who, err := security.ParseClient(user)
-	select {
-	case <-n.ready:
-		if client == registryClient && n.http.registry.service != nil {
-			n.http.registry.service.ServeBroker(n.ending, c)
-			return
-		}
-		if client == otherNode && n.http.server != nil {
-			n.http.server.ServeNode(c)
-			return
-		}
-		if err == nil && who.Principal.Type == security.UserType && n.server != nil {
-			n.server.ServeKnown(c, listener, who)
-			return
-		}
-	default:
-	}
-	_ = c.Close()
+	return n.quorum.CallBroker(id, extension.AdminAPI.Name, callTimeout)
 }
 
 // address is rpc.Options.Address: that of a broker's first listener for clients.

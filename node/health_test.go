@@ -26,9 +26,8 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/cli/doctor"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/health/wire"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/internal/extension"
 )
 
 func (c *healthCluster) reassign(topic string, replicas ...int32) {
@@ -214,9 +213,7 @@ func TestHealthRespectsACLs(t *testing.T) {
 	bob.await("a finding without names", func(r *health.Report) bool {
 		return len(r.Findings) == 1 && r.Findings[0].Check == "group_inactive" && r.Findings[0].Count == 1 && len(r.Findings[0].Objects) == 0
 	})
-	resp, err := wire.Encode(health.Request{Local: true}).RequestWith(t.Context(), bobClient)
-	o.check(err)
-	if err := wire.Decode(resp, &health.NodeStatus{}); !errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed) {
+	if err := extension.Health.Do(t.Context(), bobClient, health.Request{Local: true}, &health.NodeStatus{}); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		t.Errorf("the unfiltered status without CLUSTER_ACTION: %v", err)
 	}
 	admin.must("POST /v1/acls", `{"groups":["billing"],"allowPrincipals":["bob"],"operations":["describe"]}`)

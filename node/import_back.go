@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/takeover"
@@ -82,7 +83,7 @@ func (w *wayBack) do(ctx context.Context, step, before *backStep) (err error) {
 	switch {
 	case step.name == cli.BackStop && (follows(cli.BackPlace) || before != nil && !n.settings.broker):
 		n.log.Info("import back complete, shutting down: Kafka can be started")
-		if sleep(ctx, n.o.Env.Clock, stopDelay) {
+		if env.Sleep(ctx, n.o.Env.Clock, stopDelay) {
 			n.end(errStopped)
 		}
 	case !n.settings.broker:

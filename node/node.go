@@ -146,7 +146,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		Advertise: cmp.Or(n.settings.ownServer, advertised(n.settings.cluster, l)), Voters: n.settings.voters, Join: n.settings.join, Servers: n.settings.servers,
 		Observer: !n.settings.controller, MayFollow: n.settings.broker, Defaults: n.settings.defaults, ClusterID: cmp.Or(n.settings.clusterID, n.dirs[0].dir.ClusterID()),
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
-		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: adminDialer{n}.serve, Policy: n.secret.policy,
+		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: clusterServer{n}.serve, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
 		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})

@@ -1,13 +1,12 @@
 package node
 
 import (
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/security"
 )
 
@@ -34,13 +33,6 @@ func askItself(n *Node) error {
 	defer conn.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version, req.Topics = 1, []kmsg.MetadataRequestTopic{}
-	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("watchdog")).AppendRequest(nil, req, 1)); err != nil {
-		return err
-	}
-	var size [4]byte
-	if _, err := io.ReadFull(conn, size[:]); err != nil {
-		return err
-	}
-	_, err = io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint32(size[:])))
-	return err
+	raw := rawconn.New(conn, conn, rawconn.Options{ClientID: "watchdog", MaxResponseBytes: 64 << 20})
+	return raw.RoundTrip(req, req.ResponseKind())
 }

@@ -7,13 +7,11 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/registry"
 	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 )
-
-// registryClient is the name under which a broker connects to the leader of _schemas. It is not a valid principal.
-const registryClient = "schema registry"
 
 // registryParts are a broker's parts of the built-in schema registry.
 type registryParts struct {
@@ -27,7 +25,9 @@ func (r *registryParts) start(n *Node) topicconfig.Validator {
 	r.service = registry.New(n.ending, registry.Options{
 		Enabled: r.listener != nil, NodeID: n.settings.nodeID, Partitions: n.manager, Controller: n.quorum, Lease: n.quorum.Lease,
 		Clock: n.o.Env.Clock, Logger: n.log, Retrying: n.metrics.Retrying,
-		Dial: func(id int32) (net.Conn, error) { return n.quorum.CallBroker(id, registryClient, callTimeout) },
+		Dial: func(id int32) (net.Conn, error) {
+			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, callTimeout)
+		},
 		SyncMetadata: func(ctx context.Context) error {
 			if err := context.Cause(n.ending); err != nil {
 				return err // a heartbeat would contradict the controlled shutdown

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/tier/timeline"
 )
 
@@ -24,7 +26,7 @@ func bindStore(ctx context.Context, n *Node) *storeBinding {
 		return b
 	}
 	n.running.Go(func() {
-		for pause := 100 * time.Millisecond; sleep(n.ending, n.o.Env.Clock, pause); pause = min(2*pause, storeProbePause) {
+		for retries := 0; env.Sleep(n.ending, n.o.Env.Clock, backoff.Delay(100*time.Millisecond, storeProbePause, retries)); retries++ {
 			err := b.bind(n.ending, storeProbePause)
 			if err == nil {
 				return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -102,7 +103,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 // probeAgain looks at the store until it answers. If it then turns out that the store must not be used, the node ends: nothing else would keep two
 // leaders from overwriting each other's work.
 func probeAgain(n *Node, store *objstore.Store) {
-	for sleep(n.ending, n.o.Env.Clock, storeProbePause) {
+	for env.Sleep(n.ending, n.o.Env.Clock, storeProbePause) {
 		err := store.Probe(n.ending)
 		if errors.Is(err, objstore.ErrUnsupported) {
 			n.fail(fmt.Errorf("remote.log.storage.url: %w", err))

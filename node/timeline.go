@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
@@ -21,7 +22,7 @@ const (
 
 // whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
 func whileActiveController(n *Node, name string, delay, interval time.Duration, task func() error) {
-	for sleep(n.ending, n.o.Env.Clock, delay) {
+	for env.Sleep(n.ending, n.o.Env.Clock, delay) {
 		delay = time.Second
 		if !isActiveController(n) {
 			continue

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -311,16 +312,9 @@ func (s *Store) attempt(ctx context.Context, call string, kind int, bytes int64,
 
 // pause waits before attempt+1.
 func (s *Store) pause(ctx context.Context, attempt int) error {
-	d := min(maxBackoff, minBackoff<<min(attempt-1, 10))
-	d = d/2 + time.Duration(s.o.Env.Rand.Uint64()%uint64(d/2+1))
-	t := s.o.Env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	delay := backoff.Jitter(backoff.Delay(minBackoff, maxBackoff, attempt-1), s.o.Env.Rand.Uint64())
+	env.Sleep(ctx, s.o.Env.Clock, delay)
+	return context.Cause(ctx)
 }
 
 // maxNameLength is S3's and GCS's limit, and Azure's.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -305,10 +306,8 @@ func (r *round) endSession() {
 func (r *round) failed(err error) {
 	r.m.retrying("replica_fetch", err, "leader", r.id.node)
 	r.endSession()
-	most := r.m.replica.backoff
-	pause := min(minBackoff<<min(r.failures, 10), most)
+	r.retryAt = r.m.now().Add(backoff.Delay(minBackoff, r.m.replica.backoff, r.failures))
 	r.failures++
-	r.retryAt = r.m.now().Add(pause)
 }
 
 // send sends the next request, if there is anything to fetch and not too many requests are in flight.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -74,7 +75,7 @@ func (q *movers) run(d *Dir) {
 		if errors.Is(err, log.ErrCorrupt) || errors.Is(err, kafkaproto.ErrCorruptMessage) {
 			q.m.suspects.add(v.p, v.log.Ends().Next)
 		}
-		q.m.pause(retryAfter)
+		env.Sleep(q.m.ctx, q.m.env.Clock, retryAfter)
 		q.add(v)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 )
@@ -79,7 +80,7 @@ func (v *move) copy() (near bool, err error) {
 		return false, v.ctx.Err()
 	}
 	if d := m.moving.wait(m.now()); d > 0 {
-		m.pause(d)
+		env.Sleep(m.ctx, m.env.Clock, d)
 		return false, nil
 	}
 	n, err := v.copyOnce()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -77,7 +78,7 @@ func (q *proposals) run() {
 			}
 		}
 		if len(rows) > 0 && !q.send(rows) {
-			q.m.pause(proposalPause)
+			env.Sleep(q.m.ctx, q.m.env.Clock, proposalPause)
 		}
 	}
 }
@@ -123,16 +124,6 @@ func (q *proposals) close() {
 	q.closed = true
 	q.mu.Unlock()
 	q.ended.Wait()
-}
-
-// pause waits for d, or until the manager is closed.
-func (m *Manager) pause(d time.Duration) {
-	t := m.env.Clock.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C():
-	case <-m.ctx.Done():
-	}
 }
 
 // broker returns a broker of the metadata, and false if there is none with that id.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/replication"
@@ -249,7 +250,7 @@ func (f *following) writeTieredEnd() {
 		err := f.change(func() error { return log.Carry(f.p.log()).SetEnd(kafkaproto.Offset(end)) })
 		f.report(err)
 		if errors.Is(err, log.ErrFull) && m.ctx.Err() == nil {
-			m.pause(retryAfter)
+			env.Sleep(m.ctx, m.env.Clock, retryAfter)
 			continue
 		}
 		f.noting.Store(false)

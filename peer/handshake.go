@@ -1,11 +1,12 @@
 package peer
 
 import (
-	"encoding/binary"
+	"errors"
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -17,11 +18,16 @@ const (
 	maxHandshakeBytes = 64 << 10 // of its answer
 )
 
+// newHandshakeConn does not buffer, because the pool's reader continues where the handshake and the login end.
+func newHandshakeConn(nc net.Conn, clientID string) *rawconn.Conn {
+	return rawconn.New(nc, nc, rawconn.Options{ClientID: clientID, MaxResponseBytes: maxHandshakeBytes})
+}
+
 // handshake asks a node which versions of each API it serves. A node that does not know handshakeVersion answers with version 0 and
 // UNSUPPORTED_VERSION (KIP-511), and is asked again with version 0.
-func (p *Pool) handshake(nc net.Conn) (map[int16]versionRange, error) {
+func handshake(raw *rawconn.Conn) (map[int16]versionRange, error) {
 	for version := int16(handshakeVersion); ; version = 0 {
-		res, err := p.askVersions(nc, version)
+		res, err := requestVersions(raw, version)
 		if err != nil {
 			return nil, err
 		}
@@ -43,31 +49,21 @@ func rangesOf(res *kmsg.ApiVersionsResponse) map[int16]versionRange {
 	return out
 }
 
-func (p *Pool) askVersions(nc net.Conn, version int16) (*kmsg.ApiVersionsResponse, error) {
+func requestVersions(raw *rawconn.Conn, version int16) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(version)
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "streambus", "peer"
-	if _, err := nc.Write(p.formatter.AppendRequest(nil, req, int32(version))); err != nil {
-		return nil, err
-	}
-	frame, err := readFrame(nc, maxHandshakeBytes)
-	if err != nil {
-		return nil, err
-	}
-	defer frame.Release()
-	if frame.correlationID() != int32(version) || !frame.parseHeader(false) {
-		return nil, ErrProtocol
-	}
 	res := kmsg.NewPtrApiVersionsResponse()
-	body := frame.Body()
-	if len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) != 0 { // an error is read as version 0, in which UNSUPPORTED_VERSION comes
-		version = 0
+	return res, roundTrip(raw, req, res)
+}
+
+// roundTrip sends a request on a connection that is not in the pool yet.
+func roundTrip(raw *rawconn.Conn, req kmsg.Request, res kmsg.Response) error {
+	err := raw.RoundTrip(req, res)
+	if _, malformed := errors.AsType[*rawconn.ProtocolError](err); malformed {
+		return withCause(ErrProtocol, err)
 	}
-	res.SetVersion(version)
-	if err := res.ReadFrom(body); err != nil {
-		return nil, withCause(ErrProtocol, err)
-	}
-	return res, nil
+	return err
 }
 
 // chooseVersion sets a request's version to the newest that both sides know. A raw request keeps its version. It returns false if the

@@ -1,5 +1,11 @@
 package peer
 
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
 // Each kind of inter-broker request has its own lane (connection), because a response that waits for replication delays every response
 // behind it. Follower lanes carry nothing else: a request that waited there for replication would block the very fetch that it waits for.
 const (
@@ -16,3 +22,17 @@ const (
 
 // HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.
 const HealthLane = LagLane - 1
+
+// Requestor returns a kmsg.Requestor that calls Do with a node and a lane.
+func (p *Pool) Requestor(node int32, lane int) kmsg.Requestor { return requestor{p, node, lane} }
+
+type requestor struct {
+	pool *Pool
+	node int32
+	lane int
+}
+
+// Request implements kmsg.Requestor.
+func (r requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return r.pool.Do(ctx, r.node, r.lane, req)
+}

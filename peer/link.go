@@ -6,6 +6,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/streambus/streambus/internal/backoff"
 )
 
 // linkID identifies a link: each node has one connection for each lane.
@@ -35,8 +37,8 @@ type attempt struct {
 	err     error
 }
 
-// backoff is what a pool remembers of a node that it could not connect to. Requests fail at once until it ends.
-type backoff struct {
+// backoffState is what a pool remembers of a node that it could not connect to. Requests fail at once until it ends.
+type backoffState struct {
 	failures int
 	until    time.Time
 	lastErr  error
@@ -174,9 +176,10 @@ func (l *link) dial() (*conn, error) {
 		return nil, closeErr
 	}
 	timer := p.o.Clock.AfterFunc(p.o.DialTimeout, func() { nc.Close() })
-	versions, err := p.handshake(nc)
+	raw := newHandshakeConn(nc, p.o.ClientID)
+	versions, err := handshake(raw)
 	if err == nil {
-		err = p.login(nc, versions)
+		err = p.login(raw, versions)
 	}
 	if !timer.Stop() && err == nil {
 		err = ErrTimeout
@@ -230,19 +233,15 @@ func (p *Pool) noteFailureLocked(node int32, err error) {
 	now := p.o.Clock.Now()
 	b := p.backoff[node]
 	if b == nil {
-		b = &backoff{}
+		b = &backoffState{}
 		p.backoff[node] = b
 	}
 	b.lastErr = err
 	if now.Before(b.until) {
 		return
 	}
-	pause := p.o.BackoffMin << min(b.failures, 16)
-	if pause <= 0 || pause > p.o.BackoffMax {
-		pause = p.o.BackoffMax
-	}
+	b.until = now.Add(backoff.Delay(p.o.BackoffMin, p.o.BackoffMax, b.failures))
 	b.failures++
-	b.until = now.Add(pause)
 }
 
 // endBackoff ends a node's back-off, because the node has answered.

@@ -59,21 +59,24 @@ func TestAConnectionLogsInBeforeItsFirstRequest(t *testing.T) {
 	}
 }
 
-// The proof in a login response is checked after the response's buffer has returned to the pool.
+// The proof in a login response is checked after later responses have been read.
 func TestLoginResponsesOutliveTheirBuffers(t *testing.T) {
-	pool := newRig(t, nil).Pool
 	responses := make([]kmsg.SASLAuthenticateResponse, 10)
-	for i := range responses {
-		sent := kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte{byte(i)}}
-		frame := sent.AppendTo([]byte{0, 0, 0, 0, 0, 0, 0, 1})
-		frame[3] = byte(len(frame) - 4)
-		client, server := net.Pipe()
-		go func() {
-			defer server.Close()
+	client, server := net.Pipe()
+	defer client.Close()
+	go func() {
+		defer server.Close()
+		for i := range responses {
+			sent := kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte{byte(i)}}
+			frame := sent.AppendTo([]byte{0, 0, 0, 0, 0, 0, 0, byte(i + 1)})
+			frame[3] = byte(len(frame) - 4)
 			_, _ = server.Read(make([]byte, 1024))
 			_, _ = server.Write(frame)
-		}()
-		if err := pool.ask(client, kmsg.NewPtrSASLAuthenticateRequest(), &responses[i]); err != nil {
+		}
+	}()
+	raw := newHandshakeConn(client, "test")
+	for i := range responses {
+		if err := roundTrip(raw, kmsg.NewPtrSASLAuthenticateRequest(), &responses[i]); err != nil {
 			t.Fatal(err)
 		}
 	}

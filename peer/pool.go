@@ -80,7 +80,7 @@ type Pool struct {
 
 	mu      sync.Mutex // lock order: conn.mu before Pool.mu. Not held during network calls, Address or Events
 	links   map[linkID]*link
-	backoff map[int32]*backoff
+	backoff map[int32]*backoffState
 	closed  bool
 	running sync.WaitGroup
 }
@@ -98,7 +98,7 @@ func NewPool(o Options) *Pool {
 	}
 	return &Pool{
 		o: o, formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(o.ClientID)), done: make(chan struct{}),
-		links: map[linkID]*link{}, backoff: map[int32]*backoff{},
+		links: map[linkID]*link{}, backoff: map[int32]*backoffState{},
 	}
 }
 

@@ -1,9 +1,11 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -174,12 +176,8 @@ func (f *Follower) handleError(now time.Time, err error) Action {
 // Failed records that a fetch or an action has failed. Next returns nothing until RetryAt. After that it fetches from the end that the log
 // then has (Restored).
 func (f *Follower) Failed(now time.Time) {
-	pause := f.backoff.Min << min(f.failures, 16)
-	if pause <= 0 || pause > f.backoff.Max {
-		pause = f.backoff.Max
-	}
+	f.retryAt = now.Add(backoff.Delay(cmp.Or(f.backoff.Min, f.backoff.Max), f.backoff.Max, f.failures))
 	f.failures++
-	f.retryAt = now.Add(pause)
 	if f.doing != DoStop {
 		f.doing = DoNothing
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -35,7 +36,7 @@ func (r *retry) after(now time.Time, most time.Duration) time.Duration {
 	if r.count == 1 {
 		return 0
 	}
-	return min(retryFirst<<min(r.count-2, 20), most)
+	return backoff.Delay(retryFirst, most, r.count-2)
 }
 
 // dropMachine drops the machine and has another one loaded. The caller runs the loop, and must leave it when this returns.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -143,7 +144,7 @@ func (l *process) submit(cmd controller.Command, done func(any, error)) { l.try(
 
 func (l *process) try(cmd controller.Command, tries int, done func(any, error)) {
 	again := func() {
-		wait := min(5*time.Millisecond<<min(tries, 5), 80*time.Millisecond)
+		wait := backoff.Delay(5*time.Millisecond, 80*time.Millisecond, tries)
 		l.s.after(wait, &event{owner: l.n, process: l, what: "submit again", do: func() { l.try(cmd, tries+1, done) }})
 	}
 	if l.leader == 0 {

@@ -3,11 +3,11 @@ package telemetry
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/link/wire"
 )
 
 // LinkFigures calls tell for each link, with the figures of this node.
-type LinkFigures func(tell func(link string, lag cli.LinkLag, bytes int64, problems int))
+type LinkFigures func(tell func(link string, lag wire.LinkLag, bytes int64, problems int))
 
 // WatchLinks has each scrape tell of the links.
 func (m *Metrics) WatchLinks(figures LinkFigures) { m.registry.MustRegister(figures) }
@@ -34,7 +34,7 @@ func (LinkFigures) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (figures LinkFigures) Collect(ch chan<- prometheus.Metric) {
-	figures(func(link string, lag cli.LinkLag, bytes int64, problems int) {
+	figures(func(link string, lag wire.LinkLag, bytes int64, problems int) {
 		ch <- prometheus.MustNewConstMetric(linkRecordsDesc, prometheus.GaugeValue, float64(lag.RecordsBehind), link)
 		ch <- prometheus.MustNewConstMetric(linkSecondsDesc, prometheus.GaugeValue, lag.SecondsBehind, link)
 		ch <- prometheus.MustNewConstMetric(linkStalledDesc, prometheus.GaugeValue, float64(lag.Stalled), link)

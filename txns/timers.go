@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -74,7 +75,7 @@ func (m *Machine) armRepeat(t *transaction) {
 		return
 	}
 	t.repeating = true
-	m.timer(repeatKind+t.id, m.now.Add(min(minBackoff<<min(t.repeats, 10), maxBackoff)))
+	m.timer(repeatKind+t.id, m.now.Add(backoff.Delay(minBackoff, maxBackoff, t.repeats)))
 	t.repeats++
 }
 

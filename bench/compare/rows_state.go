@@ -75,12 +75,8 @@ func manyRound(ctx context.Context, u *suite, side string) (values, error) {
 }
 
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	env.Sleep(ctx, env.System().Clock, d)
+	return ctx.Err()
 }
 
 var idleRow = row{

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/rawconn"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -206,21 +207,22 @@ func lost(req kmsg.Request, set map[string]bool) []string {
 func (c *conn) exchange(ctx context.Context, req kmsg.Request, a *Answer) error {
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })()
 	start := time.Now()
-	if err := c.send(req); err != nil {
+	if err := c.raw.Send(req); err != nil {
 		return err
 	}
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
 		a.json, a.Warnings = json.RawMessage("null"), append(a.Warnings, "acks is 0: no response is expected")
 		return nil
 	}
-	body, err := c.receive()
+	body, err := c.raw.Receive()
 	a.Took = time.Since(start)
 	if err != nil {
 		return err
 	}
 	resp := req.ResponseKind()
-	if err := decodeAnswer(req, resp, body); err != nil {
-		return err
+	resp.SetVersion(req.GetVersion())
+	if err := rawconn.Decode(resp, body); err != nil {
+		return fmt.Errorf("%w; its %d bytes: %x", err, len(body), body[:min(len(body), 512)])
 	}
 	a.json = encode(resp, fieldsOf(kmsg.RequestForKey(req.Key()).ResponseKind()))
 	return nil
@@ -232,7 +234,7 @@ func (c *conn) explain(a *Answer, err error) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = context.DeadlineExceeded
-	case errors.Is(err, net.ErrClosed), !errors.Is(err, errClosed):
+	case errors.Is(err, net.ErrClosed), !errors.Is(err, rawconn.ErrClosed):
 	case !ok:
 		err = fmt.Errorf("%w (the broker does not advertise this API)", err)
 	case a.Version < served.MinVersion || a.Version > served.MaxVersion:

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/health/wire"
-	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/internal/extension"
 )
 
 // healthTimeout exceeds the time that a broker waits for frozen nodes.
@@ -23,20 +23,23 @@ type healthResult struct {
 
 // requestHealth returns nil if the broker does not support the request.
 func (c *conn) requestHealth(a *Answer) *healthResult {
-	req := wire.Encode(health.Request{})
+	req, err := extension.Health.Encode(health.Request{})
+	if err != nil {
+		return &healthResult{err: err}
+	}
 	version, ok := a.Versions.best(req.Key(), req.MaxVersion())
 	if !ok {
 		return nil
 	}
-	req.Version = version
+	req.SetVersion(version)
 	defer func(timeout time.Duration) { c.timeout = timeout }(c.timeout)
 	c.timeout = max(c.timeout, healthTimeout)
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	result := &healthResult{err: c.ask(req, resp)}
 	if result.err == nil {
-		result.err = wire.Decode(resp, &result.report)
+		result.err = extension.Health.Decode(resp, &result.report)
 	}
-	if errors.Is(result.err, wire.ErrUnsupported) {
+	if errors.Is(result.err, extension.Health.ErrUnsupported) {
 		return nil
 	}
 	return result
@@ -51,7 +54,7 @@ func healthFindings(starts []*Endpoint) (list []Finding) {
 		switch err := e.Answer.health.err; {
 		case err == nil:
 			return reportFindings(&e.Answer.health.report)
-		case errors.Is(err, kafkaproto.ErrClusterAuthorizationFailed): // normal for an application's user
+		case errors.Is(err, kerr.ClusterAuthorizationFailed): // normal for an application's user
 			list = []Finding{{Subject: healthSubject, Severity: OK, What: "not checked: this needs DESCRIBE on the cluster"}}
 		default:
 			list = []Finding{{Subject: healthSubject, Severity: Warning, What: "not checked: " + err.Error(),

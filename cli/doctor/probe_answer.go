@@ -3,13 +3,14 @@ package doctor
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net/netip"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/rawconn"
 )
 
 // place is an address under the name that was asked for.
@@ -50,9 +51,9 @@ func (s *session) open() (*conn, error) {
 			raw.Close()
 			return nil, err
 		}
-		return &conn{Conn: secured, timeout: s.timeout}, nil
+		return newConn(secured, s.timeout), nil
 	}
-	return &conn{Conn: raw, timeout: s.timeout}, nil
+	return newConn(raw, s.timeout), nil
 }
 
 // answer finds out who is there, and if it is a broker, what it says of itself, its cluster and, if who is not nil, of
@@ -213,10 +214,7 @@ func (c *conn) apiVersions(version int16, who *expected) (*kmsg.ApiVersionsRespo
 	}
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = version
-	if len(body) >= 2 && int16(binary.BigEndian.Uint16(body)) == codeUnsupportedVersion {
-		resp.Version = 0 // a version that isn't served is refused in the oldest form
-	}
-	if err := resp.ReadFrom(body); err != nil {
+	if rawconn.Decode(resp, body) != nil {
 		return nil, errNotKafka
 	}
 	return resp, nil

@@ -1,8 +1,6 @@
 package doctor
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,8 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/rawconn"
 )
 
 // maxFrameBytes limits an answer. Metadata of a large cluster has some megabytes. Text or a TLS record, read as a length, gives more than this
@@ -27,61 +26,54 @@ var (
 // conn is one connection with one request at a time.
 type conn struct {
 	net.Conn
-	timeout     time.Duration // of one request
-	correlation int32
-	first       []byte // the bytes that came instead of an answer
+	raw     *rawconn.Conn
+	timeout time.Duration // of one request
+	first   []byte        // the bytes that came instead of a response
 }
 
-// ask sends req and decodes what comes back into resp, which gets the request's version.
+func newConn(c net.Conn, timeout time.Duration) *conn {
+	raw := rawconn.New(c, c, rawconn.Options{ClientID: "streambus-doctor", MaxResponseBytes: maxFrameBytes})
+	return &conn{Conn: c, raw: raw, timeout: timeout}
+}
+
+// ask sends req and decodes the response into resp, which gets the request's version.
 func (c *conn) ask(req kmsg.Request, resp kmsg.Response) error {
 	resp.SetVersion(req.GetVersion())
 	body, err := c.roundTrip(req)
 	if err != nil {
 		return err
 	}
-	if resp.IsFlexible() {
-		r := kbin.Reader{Src: body}
-		kmsg.SkipTags(&r)
-		body = r.Src
-	}
-	if err := resp.ReadFrom(body); err != nil {
-		return fmt.Errorf("%w: %s version %d: %w", errNotKafka, kmsg.NameForKey(req.Key()), req.GetVersion(), err)
+	if err := rawconn.Decode(resp, body); err != nil {
+		return fmt.Errorf("%w: %w", errNotKafka, err)
 	}
 	return nil
 }
 
-// roundTrip returns the answer after its correlation id.
+// roundTrip returns the response after its correlation id.
 func (c *conn) roundTrip(req kmsg.Request) ([]byte, error) {
-	c.correlation++
+	const sizeBytes = 4
 	if err := c.SetDeadline(time.Now().Add(c.timeout)); err != nil {
 		return nil, errClosed
 	}
-	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("streambus-doctor")).AppendRequest(nil, req, c.correlation)
-	if _, err := c.Write(frame); err != nil {
+	if err := c.raw.Send(req); err != nil {
 		return nil, wireError(err)
 	}
-	var head [8]byte
-	if n, err := io.ReadFull(c, head[:4]); err != nil {
-		c.first = bytes.Clone(head[:n])
-		return nil, wireError(err)
+	body, err := c.raw.Receive()
+	if err == nil {
+		return body, nil
 	}
-	size := int32(binary.BigEndian.Uint32(head[:4]))
-	if size < 4 || size > maxFrameBytes {
-		c.first = append(bytes.Clone(head[:4]), c.more()...)
+	received := c.raw.Received()
+	if _, foreign := errors.AsType[*rawconn.ProtocolError](err); foreign {
+		c.first = received
+		if len(received) == sizeBytes {
+			c.first = append(received, c.more()...)
+		}
 		return nil, errNotKafka
 	}
-	if _, err := io.ReadFull(c, head[4:]); err != nil {
-		return nil, wireError(err)
+	if len(received) < sizeBytes {
+		c.first = received
 	}
-	if int32(binary.BigEndian.Uint32(head[4:])) != c.correlation {
-		c.first = bytes.Clone(head[:])
-		return nil, errNotKafka
-	}
-	var body bytes.Buffer // grows with the bytes that arrive, not with the size that the answer claims
-	if _, err := io.CopyN(&body, c, int64(size-4)); err != nil {
-		return nil, wireError(err)
-	}
-	return body.Bytes(), nil
+	return nil, wireError(err)
 }
 
 // more reads some more bytes of an answer that is not Kafka's protocol.
@@ -95,6 +87,9 @@ func (c *conn) more() []byte {
 func wireError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errTimeout
+	}
+	if errors.Is(err, rawconn.ErrClosed) {
+		return errClosed
 	}
 	return fmt.Errorf("%w (%w)", errClosed, err)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -115,7 +116,7 @@ func millisLeft(ctx context.Context) uint32 {
 
 // backOff waits before the next try, or until the leader changes.
 func (q *Quorum) backOff(ctx context.Context, leader leadership, try int) error {
-	wait := min(firstRetry<<min(try, 10), lastRetry)
+	wait := backoff.Delay(firstRetry, lastRetry, try)
 	t := q.options.Env.Clock.NewTimer(wait)
 	defer t.Stop()
 	q.mu.Lock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/groups/assign"
 	"github.com/streambus/streambus/groups/topics"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -196,7 +197,7 @@ func (x states) withReady(id kafkaproto.TopicID, partitions []int32) states {
 // retryLater asks again those who have refused.
 func (g *Group) retryLater(s *machine.Step, outcomes []changed) {
 	g.settled = false
-	pause := max(min(firstRetry<<min(g.retries, 20), g.cluster.InitializeRetry), firstRetry)
+	pause := max(backoff.Delay(firstRetry, g.cluster.InitializeRetry, g.retries), firstRetry)
 	if g.retries++; pause >= time.Second {
 		i := slices.IndexFunc(outcomes, func(o changed) bool { return o.err != nil })
 		s.Note("cannot initialize share group partitions, retrying", "group", g.id, "reason", outcomes[i].err.Error(), "backoff", pause)

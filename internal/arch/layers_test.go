@@ -54,8 +54,8 @@ var lines = map[string]int{
 	"registry/internal/formats": 1,
 	"registry/topicconfig":      2,
 
-	"health/wire": 2,
-	"health":      0,
+	"link/wire": 2,
+	"health":    0,
 
 	"registry/client": 2,
 }
@@ -78,11 +78,17 @@ var forbidden = []struct{ from, to, reason string }{
 	{"cli", "partition", "the admin commands speak only the Kafka protocol"},
 	{"cli", "log", "the admin commands speak only the Kafka protocol"},
 	{"cli", "controller", "the admin commands speak only the Kafka protocol"},
+	{"link", "cli", "messages that both need belong in link/wire"},
+	{"telemetry", "cli", "servers do not depend on the command line"},
+	{"node/internal", "cli", "servers do not depend on the command line"},
 	{"bench", "broker", "the load driver is a client of any broker"},
 	{"bench", "partition", "the load driver is a client of any broker"},
 	{"bench", "log", "the load driver is a client of any broker"},
 	{"bench", "controller", "the load driver is a client of any broker"},
 }
+
+// within reports whether pkg is parent or one of its subpackages.
+func within(pkg, parent string) bool { return pkg == parent || strings.HasPrefix(pkg, parent+"/") }
 
 // lineOf finds a package's line by its nearest named parent.
 func lineOf(pkg string) (string, int, bool) {
@@ -137,7 +143,7 @@ func checkEdge(t *testing.T, s source, from string, fromLine int, to string) {
 		t.Errorf("%s: %s (line %d) imports %s (line %d): a package imports only lower lines", s.path, from, fromLine, to, toLine)
 	}
 	for _, f := range forbidden {
-		if f.from == from && (f.to == toFamily || strings.HasPrefix(toFamily, f.to+"/")) {
+		if within(s.pkg, f.from) && within(to, f.to) {
 			t.Errorf("%s: %s imports %s: %s", s.path, from, to, f.reason)
 		}
 	}

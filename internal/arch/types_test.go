@@ -82,11 +82,11 @@ var (
 		"groups/consumer.Group":    94,
 		"groups/share.Group":       68,
 		"groups/streams.Group":     71,
-		"link.Service":             98,
+		"link.Service":             97,
 		"link.source":              95,
 		"log.Engine":               71,
 		"log.Log":                  97,
-		"node.Node":                108,
+		"node.Node":                107,
 		"partition.Partition":      106,
 	}
 )

@@ -1,6 +1,7 @@
 package env
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -18,4 +19,15 @@ func WaitAtMost(clock Clock, c *sync.Cond, d time.Duration, done func() bool) {
 	for !over && !done() {
 		c.Wait()
 	}
+}
+
+// Sleep waits for d or until ctx ends. It reports whether ctx is still active.
+func Sleep(ctx context.Context, clock Clock, d time.Duration) bool {
+	timer := clock.NewTimer(max(d, 0))
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

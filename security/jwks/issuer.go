@@ -17,6 +17,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -97,7 +98,7 @@ func (i *Issuer) fetch() {
 	keys, err := i.read()
 	wait := i.o.Refresh
 	if err != nil {
-		wait = min(i.o.RetryMin<<min(i.failures, 20), i.o.RetryMax)
+		wait = backoff.Delay(i.o.RetryMin, i.o.RetryMax, i.failures)
 		if i.failures++; i.failures == 1 {
 			i.o.Logger.Error("cannot fetch the JWKS, retrying", "url", i.url.Redacted(), "error", err)
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
@@ -24,8 +26,8 @@ var errNotAllowed = errors.New("the topic cannot be used as a dead-letter queue"
 
 // write tries to write a bundle until that works, or was tried often enough.
 func (s *Sender) write(b *bundle) (err error) {
-	for n, pause := 0, firstPause; n < tries; n, pause = n+1, min(2*pause, lastPause) {
-		if n > 0 && !s.sleep(pause) {
+	for n := range tries {
+		if n > 0 && !env.Sleep(s.Ending, s.Clock, backoff.Delay(firstPause, lastPause, n)) {
 			return err
 		}
 		if err = s.writeOnce(b); err == nil || errors.Is(err, errNotAllowed) {
@@ -33,18 +35,6 @@ func (s *Sender) write(b *bundle) (err error) {
 		}
 	}
 	return err
-}
-
-// sleep returns false if the node ends.
-func (s *Sender) sleep(d time.Duration) bool {
-	timer := s.Clock.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-s.Ending.Done():
-		return false
-	}
 }
 
 func (s *Sender) writeOnce(b *bundle) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -64,7 +65,7 @@ func (p *Persister) coordinatorOf(k shares.Key) (node, shard int32, err error) {
 // Ask has a share coordinator answer an input of package shares. While there is no coordinator, or it does not answer, the question is repeated for some time.
 // That does no harm, as all inputs can be repeated. done is called once, from any goroutine, perhaps before Ask returns. It must neither block nor ask anything.
 func (p *Persister) Ask(k shares.Key, input any, done func(value any, err error)) {
-	q := &question{p: p, key: k, input: input, done: done, until: p.Clock.Now().Add(timeout), backoff: firstBackoff}
+	q := &question{p: p, key: k, input: input, done: done, until: p.Clock.Now().Add(timeout)}
 	q.ask()
 }
 
@@ -74,7 +75,7 @@ type question struct {
 	input   any
 	done    func(any, error)
 	until   time.Time
-	backoff time.Duration
+	retries int
 }
 
 func (q *question) ask() {
@@ -97,8 +98,8 @@ func (q *question) answered(value any, err error) {
 	if report := q.p.Retrying; report != nil {
 		report("share_state", err, "key", q.key.String())
 	}
-	wait := q.backoff
-	q.backoff = min(2*wait, lastBackoff)
+	wait := backoff.Delay(firstBackoff, lastBackoff, q.retries)
+	q.retries++
 	q.p.Clock.AfterFunc(wait, q.ask) // q belongs to the timer from here on
 }
 

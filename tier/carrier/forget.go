@@ -3,8 +3,8 @@ package carrier
 import (
 	"bytes"
 	"strings"
-	"time"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -20,11 +20,11 @@ func (c *Carrier) Forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 	}
 	c.mu.Unlock()
 	if !busy {
-		c.forget(id, since, c.o.RetryPause)
+		c.forget(id, since, 0)
 	}
 }
 
-func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch, pause time.Duration) {
+func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch, retries int) {
 	c.metadataWorkers.run(func() {
 		err := c.deleteLog(id, since)
 		if c.ctx.Err() != nil {
@@ -34,7 +34,7 @@ func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 			if f := c.o.Events.Failed; f != nil {
 				f(id, "delete the log", err)
 			}
-			c.o.Env.Clock.AfterFunc(pause, func() { c.forget(id, since, min(2*pause, c.o.LongestPause)) })
+			c.o.Env.Clock.AfterFunc(backoff.Delay(c.o.RetryPause, c.o.LongestPause, retries), func() { c.forget(id, since, retries+1) })
 			return
 		}
 		c.mu.Lock()

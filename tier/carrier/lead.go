@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -239,10 +240,10 @@ func (l *Lead) carry(m *tier.Machine, p *pool, what string, do func() (tier.Inpu
 		}
 		failed = fails
 		return in, err
-	}, l.c.o.RetryPause)
+	}, 0)
 }
 
-func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), pause time.Duration) {
+func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input, error), retries int) {
 	p.run(func() {
 		if l.ctx.Err() != nil {
 			return
@@ -261,7 +262,7 @@ func (l *Lead) try(m *tier.Machine, p *pool, what string, do func() (tier.Input,
 			if f := l.c.o.Events.Failed; f != nil {
 				f(l.src.Log().ID(), what, err)
 			}
-			l.c.o.Env.Clock.AfterFunc(pause, func() { l.try(m, p, what, do, min(2*pause, l.c.o.LongestPause)) })
+			l.c.o.Env.Clock.AfterFunc(backoff.Delay(l.c.o.RetryPause, l.c.o.LongestPause, retries), func() { l.try(m, p, what, do, retries+1) })
 		}
 	})
 }
@@ -274,7 +275,7 @@ func (l *Lead) noteTiered(m *tier.Machine, end kafkaproto.Offset) {
 	l.noting = true
 	l.mu.Unlock()
 	if begin {
-		l.try(m, &l.c.metadataWorkers, "record the tiered end offset", l.tellTiered, l.c.o.RetryPause)
+		l.try(m, &l.c.metadataWorkers, "record the tiered end offset", l.tellTiered, 0)
 	}
 }
 

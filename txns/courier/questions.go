@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -26,7 +27,7 @@ type question struct {
 	txn     transaction
 	asked   []askedPartition
 	until   time.Time // no repetition begins later
-	backoff time.Duration
+	retries int
 }
 
 // transaction is what a question is about, beside the partitions.
@@ -66,7 +67,7 @@ func (c *Courier) Verify(r partition.VerifyRequest, done func(error)) {
 	}
 	asked := askedPartition{at: machine.Place{Topic: topic.Name, Partition: int32(r.Partition.Partition)}, done: done}
 	txn := transaction{id: r.TransactionalID, producer: machine.Producer{ID: int64(r.ProducerID), Epoch: int16(r.ProducerEpoch)}, add: r.Add}
-	q := &question{c: c, txn: txn, asked: []askedPartition{asked}, until: c.Clock.Now().Add(settings.RetryTime), backoff: firstBackoff}
+	q := &question{c: c, txn: txn, asked: []askedPartition{asked}, until: c.Clock.Now().Add(settings.RetryTime)}
 	if !r.Gather {
 		q.ask()
 		return
@@ -230,7 +231,7 @@ func (q *question) entry() kmsg.AddPartitionsToTxnRequestTransaction {
 // answered ends the question for partitions that have their answer, and has it repeated for the others.
 func (q *question) answered(each []error, err error) {
 	repeated := q.asked[:0:0]
-	isLast := q.c.Clock.Now().Add(q.backoff).After(q.until)
+	isLast := q.c.Clock.Now().Add(q.delay()).After(q.until)
 	for i, p := range q.asked {
 		why := err
 		if why == nil && i < len(each) {
@@ -246,8 +247,8 @@ func (q *question) answered(each []error, err error) {
 		return
 	}
 	q.asked = repeated
-	wait := q.backoff
-	q.backoff = min(2*q.backoff, max(q.c.Settings().RetryBackoff, firstBackoff))
+	wait := q.delay()
+	q.retries++
 	q.c.Clock.AfterFunc(wait, q.ask)
 }
 
@@ -270,4 +271,9 @@ func CoordinatorOf(image *controller.Image, transactionalID string) (node, shard
 		return 0, 0, kafkaproto.ErrCoordinatorNotAvailable
 	}
 	return node, shard, nil
+}
+
+// delay returns the backoff before the next retry.
+func (q *question) delay() time.Duration {
+	return backoff.Delay(firstBackoff, max(q.c.Settings().RetryBackoff, firstBackoff), q.retries)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 func TestContentionIsSampledOnRequest(t *testing.T) {
@@ -18,7 +20,7 @@ func TestContentionIsSampledOnRequest(t *testing.T) {
 		contenders.Go(func() {
 			for t.Context().Err() == nil {
 				mu.Lock()
-				sleep(t.Context(), time.Millisecond)
+				env.Sleep(t.Context(), env.System().Clock, time.Millisecond)
 				mu.Unlock()
 			}
 		})

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // Prefix is the path under which Serve expects requests.
@@ -43,12 +45,12 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 		serveSymbols(w, r.URL.RawQuery)
 	case "profile":
 		if err = pprof.StartCPUProfile(w); err == nil {
-			sleep(r.Context(), cmp.Or(duration, 30*time.Second))
+			env.Sleep(r.Context(), env.System().Clock, cmp.Or(duration, 30*time.Second))
 			pprof.StopCPUProfile()
 		}
 	case "trace":
 		if err = trace.Start(w); err == nil {
-			sleep(r.Context(), cmp.Or(duration, time.Second))
+			env.Sleep(r.Context(), env.System().Clock, cmp.Or(duration, time.Second))
 			trace.Stop()
 		}
 	default:
@@ -111,7 +113,7 @@ func writeDelta(ctx context.Context, w io.Writer, p *pprof.Profile, duration tim
 	if err != nil {
 		return err
 	}
-	sleep(ctx, duration)
+	env.Sleep(ctx, env.System().Clock, duration)
 	after, err := snapshot(p)
 	if err != nil {
 		return err
@@ -131,11 +133,4 @@ func snapshot(p *pprof.Profile) (*profile.Profile, error) {
 		return nil, err
 	}
 	return profile.Parse(&data)
-}
-
-func sleep(ctx context.Context, duration time.Duration) {
-	select {
-	case <-time.After(duration):
-	case <-ctx.Done():
-	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// DescribeLink describes a request about a cluster link. body is a cli.LinkRequest, of which only fields without secrets are decoded.
+// DescribeLink describes a request about a cluster link. body is a wire.LinkRequest, of which only fields without secrets are decoded.
 func DescribeLink(resource string, body []byte, code int16) *List {
 	var req struct {
 		DryRun bool `json:"dry_run"`

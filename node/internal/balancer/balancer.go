@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/balance"
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
@@ -340,6 +339,6 @@ func (b *Balancer) disks(ctx context.Context, c *balance.Cluster) bool {
 		}
 		told[broker.ID] = resp
 	}
-	cli.AddSizes(c, told)
+	balance.AddSizes(c, told)
 	return known
 }

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/backup"
-	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/rounds"
+	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/telemetry"
@@ -70,7 +70,7 @@ func (l *Local) Attach(s Sources) { l.sources.Store(&s) }
 // Run samples the progress of a broker's replicas until the node ends, so that the first request already sees stalls. Call it after Attach.
 func (l *Local) Run() {
 	s := l.sources.Load()
-	for s.Partitions != nil && sleep(l.ctx, s.Env.Clock, sampleInterval) {
+	for s.Partitions != nil && env.Sleep(l.ctx, s.Env.Clock, sampleInterval) {
 		l.progress.sample(s)
 	}
 }
@@ -133,7 +133,7 @@ func (l *Local) collect() {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		s.addTiering(&status)
 		status.SchemaRegistryIssue = s.schemaRegistryIssue()
-		s.Links(func(name string, lag cli.LinkLag, _ int64, problems int) {
+		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})

@@ -124,7 +124,7 @@ func (m *Monitor) snapshot(ctx context.Context, checks []*health.Check, o health
 // that it left when it restarted.
 func (m *Monitor) collect() {
 	if last := m.last.Load(); last != nil {
-		sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.Now)))
+		env.Sleep(m.ctx, m.o.Clock, min(minInterval, minInterval-m.o.Clock.Now().Sub(last.Now)))
 	}
 	if m.ctx.Err() != nil {
 		return
@@ -187,7 +187,7 @@ func (m *Monitor) awaitMetadata(index uint64) *controller.Image {
 	ctx, cancel := context.WithTimeout(m.ctx, metadataTimeout)
 	defer cancel()
 	for {
-		if image := m.o.Quorum.Image(); image.LastIndex() >= index || !sleep(ctx, m.o.Clock, metadataPoll) {
+		if image := m.o.Quorum.Image(); image.LastIndex() >= index || !env.Sleep(ctx, m.o.Clock, metadataPoll) {
 			return image
 		}
 	}
@@ -238,16 +238,4 @@ func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
 		c.Features = append(c.Features, health.Feature{Name: f.Name, Level: image.Features()[f.Name], Max: f.Max})
 	}
 	return c
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, clock env.Clock, d time.Duration) bool {
-	timer := clock.NewTimer(max(d, 0))
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -9,21 +9,15 @@ import (
 	"net"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/health"
-	"github.com/streambus/streambus/health/wire"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/peer"
 )
 
-// StatusClient takes the place of a client's name in quorum.CallBroker to ask a node for its status. The node responds with one JSON value
-// and closes the connection. Older releases close it at once.
-const StatusClient = "health"
-
 const maxStatusBytes = 32 << 20
 
-// WriteStatus responds to StatusClient.
+// WriteStatus serves extension.NodeStatus.
 func WriteStatus(c net.Conn, s health.NodeStatus) {
 	defer c.Close()
 	_ = c.SetWriteDeadline(time.Now().Add(statusTimeout))
@@ -56,7 +50,7 @@ func timedOut(after time.Duration) health.NodeStatus {
 }
 
 func (m *Monitor) requestStatus(ctx context.Context, id int32) health.NodeStatus {
-	c, err := m.o.Quorum.CallBroker(id, StatusClient, statusTimeout)
+	c, err := m.o.Quorum.CallBroker(id, extension.NodeStatus.Name, statusTimeout)
 	if quorum.IsRejection(err) {
 		return m.requestFromBroker(ctx, id, err)
 	}
@@ -85,12 +79,9 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 	if m.o.Peers == nil || !m.o.Quorum.Image().Active(id) {
 		return withoutStatus(health.NodeUnknown, rejection.Error())
 	}
-	resp, err := m.o.Peers.Do(ctx, id, peer.HealthLane, wire.Encode(health.Request{Local: true}))
-	if err == nil {
-		err = wire.Decode(resp.(*kmsg.DescribeClusterResponse), &s)
-	}
+	err := extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true}, &s)
 	switch {
-	case errors.Is(err, wire.ErrUnsupported):
+	case errors.Is(err, extension.Health.ErrUnsupported):
 		return withoutStatus(health.NodeUnknown, olderRelease)
 	case err != nil:
 		return withoutStatus(health.NodeUnknown, err.Error())

@@ -1,0 +1,82 @@
+package broker
+
+// The private calls of internal/extension arrive in tagged fields of Kafka's requests. This file applies the size limit and the ACL of each,
+// and encodes its result or error.
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// callHandler returns the encoded result of a private call. If the call has several ACLs, it must pass one to authorize before it acts.
+type callHandler func(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error)
+
+// handlerOf returns nil if this broker does not serve a call. It then ignores the tag, as Apache Kafka does.
+func handlerOf(s *Server, call *extension.Call) callHandler {
+	switch {
+	case call == extension.Link && s.links != nil:
+		return serveLinks
+	case call == extension.Health && s.node.health != nil:
+		return serveHealth
+	case call == extension.ImportBack && s.node.importBack != nil:
+		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.node.importBack(body)
+		}
+	}
+	return nil
+}
+
+// servePrivateCall adds the outcome of a request's private call to resp. It returns false if the request has none.
+func servePrivateCall(s *Server, r *request, resp kmsg.Response) bool {
+	for _, call := range extension.Calls {
+		body, found := call.Body(r.req)
+		handle := handlerOf(s, call)
+		if !found || handle == nil {
+			continue
+		}
+		result, err := runPrivateCall(call, body, func(operation kmsg.ACLOperation) error {
+			return r.authorize(right{operation, kmsg.ACLResourceTypeCluster}, theCluster)
+		}, func(authorize func(kmsg.ACLOperation) error) ([]byte, error) {
+			return handle(s, r, body, authorize)
+		})
+		if result != nil {
+			call.SetResult(resp, result)
+		}
+		if err != nil {
+			call.SetError(resp, err, kafkaproto.Code(err), kafkaproto.Message(err))
+		}
+		return true
+	}
+	return false
+}
+
+// runPrivateCall enforces the call's row of the table. It withholds the result of a handler that has not passed an ACL check.
+func runPrivateCall(call *extension.Call, body []byte, checkACL func(kmsg.ACLOperation) error,
+	handle func(authorize func(kmsg.ACLOperation) error) ([]byte, error)) ([]byte, error) {
+	if err := call.CheckSize(body); err != nil {
+		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
+	}
+	authorized := false
+	authorize := func(operation kmsg.ACLOperation) error {
+		if !slices.Contains(call.ACLs, operation) {
+			return kafkaproto.ErrClusterAuthorizationFailed.With("%v is not an ACL of the %s call", operation, call.Name)
+		}
+		err := checkACL(operation)
+		authorized = err == nil
+		return err
+	}
+	if len(call.ACLs) == 1 {
+		if err := authorize(call.ACLs[0]); err != nil {
+			return nil, err
+		}
+	}
+	result, err := handle(authorize)
+	if !authorized && (err == nil || len(result) > 0) {
+		return nil, kafkaproto.ErrClusterAuthorizationFailed.With("the %s call was not authorized", call.Name)
+	}
+	return result, err
+}

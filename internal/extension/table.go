@@ -1,0 +1,88 @@
+// Package extension lists the private calls that StreamBus adds to Kafka's protocol, and encodes them. It opens no connection and knows no
+// message type. There are two kinds:
+//
+//   - A Call is a tagged field of a Kafka request, so it needs no other port, credentials or API key. Any client can send it, and ACLs
+//     apply. broker/extensions.go serves all of them.
+//   - A Service is a connection through the cluster listener, which only authenticated nodes can open. node/cluster_server.go serves them.
+//
+// Tags and names never change, because nodes of two releases talk to each other during an upgrade. Read table.go first, then call.go.
+// docs/HACKING.md explains how to add a call.
+package extension
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Call is a row of Calls.
+type Call struct {
+	Name string
+	API  kmsg.Key // DescribeCluster or DescribeLogDirs
+	// Tag holds the request, and the result as JSON.
+	Tag uint32
+	// ErrorTag holds the text of an error if the response of API has no error message. Authorization errors use its error code.
+	ErrorTag uint32
+	// MaxRequestBytes is checked by the sender, and by the broker before the request is parsed.
+	MaxRequestBytes int
+	// ACLs are operations on the cluster. The broker checks a single one before the handler runs. Of several, the handler selects the one
+	// that the request needs. The ACL of API applies too (broker/apis.go).
+	ACLs []kmsg.ACLOperation
+	// ErrUnsupported is returned for a broker that ignores the tag: Apache Kafka, or an older release.
+	ErrUnsupported error
+}
+
+// Calls lists every call.
+var Calls = []*Call{Link, Health, ImportBack}
+
+var (
+	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
+	// hold record batches, so its limit is the default of socket.request.max.bytes.
+	Link = &Call{
+		Name: "link", API: kmsg.DescribeCluster, Tag: 10030, MaxRequestBytes: 100 << 20,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("this cluster does not support links: it is Apache Kafka, or an older release of StreamBus"),
+	}
+	// Health carries a health.Request. A node's own status is not filtered by ACLs, so it needs CLUSTER_ACTION.
+	Health = &Call{
+		Name: "health", API: kmsg.DescribeCluster, Tag: 10060, MaxRequestBytes: 4096,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("the broker reports no health status: it is Apache Kafka or an older release"),
+	}
+	// ImportBack carries one word (cli/import_back_wire.go). Its results name topics, ACLs and users.
+	ImportBack = &Call{
+		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},
+		ErrUnsupported: errors.New("not a StreamBus node that supports import back"),
+	}
+)
+
+// Service is a row of Services. A node that lacks a service, such as one of an older release, closes the connection without a response.
+type Service struct {
+	// Name is sent in the field of quorum.CallBroker that otherwise holds a client, so it must not be a valid one.
+	Name string
+	// BeforeReady is set if the service is available while the node starts.
+	BeforeReady bool
+}
+
+// Services lists every service.
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI}
+
+var (
+	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
+	NodeStatus = &Service{Name: "health", BeforeReady: true}
+	// SchemaRegistry carries reads and appends to the leader of _schemas (registry/internal/store/transport.go).
+	SchemaRegistry = &Service{Name: "schema registry"}
+	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
+	AdminAPI = &Service{Name: "node"}
+)
+
+// ServiceNamed returns the service with a name, or nil.
+func ServiceNamed(name string) *Service {
+	for _, s := range Services {
+		if s.Name == name {
+			return s
+		}
+	}
+	return nil
+}
