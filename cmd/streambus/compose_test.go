@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/streambus/streambus/cmd/streambus/internal/container"
 	"github.com/streambus/streambus/config"
