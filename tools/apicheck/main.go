@@ -9,8 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-
-	"golang.org/x/exp/apidiff"
 )
 
 func main() {
@@ -39,12 +37,7 @@ func check(baseline, dir string) error {
 	if err != nil {
 		return err
 	}
-	var breaks []string
-	for _, change := range apidiff.ModuleChanges(released, current).Changes {
-		if !change.Compatible {
-			breaks = append(breaks, change.Message)
-		}
-	}
+	breaks := incompatibilities(released, current)
 	if len(breaks) > 0 {
 		slices.Sort(breaks)
 		return fmt.Errorf("the Go API is incompatible with %s; keep the released names and mark them Deprecated:\n%s", baseline, strings.Join(breaks, "\n"))
