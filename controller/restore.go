@@ -63,6 +63,7 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 			events[i] = &ProducerIDsAllocated{BrokerID: -1, BrokerEpoch: -1, Next: max(o.ProducerID, e.Next+restoredProducerIDs)}
 		}
 	}
+	events = append(events, img.configEvents(ConfigResource{Kind: PendingRolesConfig}, nil)...) // they belong to the lost quorum
 	if o.ForkedAt != 0 {
 		events = append(events, forkEvents(img.Timeline(), o.ForkedAt)...)
 	}

@@ -1,6 +1,9 @@
 package controller
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestRestoredImageCannotReachOriginalBrokers(t *testing.T) {
 	t.Parallel()
@@ -19,5 +22,28 @@ func TestRestoredImageCannotReachOriginalBrokers(t *testing.T) {
 	listener.Port = 0 // the protocol stays, because the admin listener derives its authentication from it
 	if b, _ := after.Broker(9); b.Listeners[0] != listener {
 		t.Errorf("got %+v, want %+v", b.Listeners[0], listener)
+	}
+}
+
+// A recovered quorum makes observers of the voters that it keeps, so no promotion of the lost quorum may be finished.
+func TestRestoredImageHasNoPendingRoles(t *testing.T) {
+	t.Parallel()
+	first, _, err := NewImage().Replay(firstReleaseCluster())
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := NewMachine(first, Defaults{})
+	if err := m.Replay(m.Step(time.Time{}, Input{Command: SetPendingRole{ID: 2, Role: VoterRole}}).Records); err != nil {
+		t.Fatal(err)
+	}
+	if roles := ParsePendingRoles(m.Image().Config(PendingRolesConfig, "")); roles[2] != VoterRole {
+		t.Fatalf("at level 0 the stored roles are %v", roles)
+	}
+	restored, err := m.Image().Restored(RestoreOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if roles := restored.Config(PendingRolesConfig, ""); len(roles) > 0 {
+		t.Errorf("restored roles: %v", roles)
 	}
 }

@@ -87,6 +87,10 @@ var commandCodecs = []commandCodec{
 	codecOf[AlterLink, none](codeAlterLink, nil),
 	codecOf(codeMirrorTopics, codeMirrorTopicsAnswer),
 	codecOf[BindStore, none](func(*coder, *BindStore) {}, nil),
+	codecOf[SetPendingRole, none](func(c *coder, v *SetPendingRole) {
+		c.int32(&v.ID)
+		c.str((*string)(&v.Role))
+	}, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -148,6 +152,8 @@ func commandKind(c Command) uint64 {
 		return 27
 	case BindStore:
 		return 28
+	case SetPendingRole:
+		return 29
 	}
 	return 0
 }

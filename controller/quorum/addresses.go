@@ -116,18 +116,24 @@ func (m membership) storeOwnAddress() error {
 	return m.q.addMember(ctx, m.q.id, raft.ServerAddress(m.q.options.Advertise), true, false)
 }
 
+// storeAddress sets the address of a member, and adds it as a non-voter if it is none.
+func (c *memberChange) storeAddress(id raft.ServerID, address raft.ServerAddress) error {
+	if err := c.releaseAddress(id, address); err != nil {
+		return err
+	}
+	return c.configure(raft.AddNonvoter, raft.Server{ID: id, Address: address})
+}
+
 // releaseAddress frees an address for member id if it is stored for another member that has moved. Raft rejects duplicate addresses, so
 // members that have swapped theirs would wait for each other. The other member has a placeholder until its own request is handled.
-func (m membership) releaseAddress(id raft.ServerID, address raft.ServerAddress) error {
-	servers := m.servers()
-	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Address == address && !sameNode(s.ID, id) })
+func (c *memberChange) releaseAddress(id raft.ServerID, address raft.ServerAddress) error {
+	i := slices.IndexFunc(c.members, func(s raft.Server) bool { return s.Address == address && !sameNode(s.ID, id) })
 	if i < 0 {
 		return nil
 	}
-	holder := servers[i].ID
-	if now := m.q.stream.addresses.lookup(string(holder)); now == "" || now == string(address) {
+	holder := c.members[i].ID
+	if now := c.q.stream.addresses.lookup(string(holder)); now == "" || now == string(address) {
 		return nil
 	}
-	// For an existing member AddNonvoter changes only the address.
-	return notController(m.q.raft.Load().AddNonvoter(holder, raft.ServerAddress("moved-"+holder), 0, joinTimeout).Error())
+	return c.configure(raft.AddNonvoter, raft.Server{ID: holder, Address: raft.ServerAddress("moved-" + holder)})
 }

@@ -6,6 +6,6 @@
 // A single node is a quorum of one and uses the same code as a quorum of five.
 //
 // node opens it, brokers Submit commands and Watch the image. Read quorum.go first, then driver.go (how a leader decides in
-// batches), fsm.go (how a committed batch becomes an image) and store.go (what is on disk). tree.go says how brokers of a
-// large cluster get the metadata without being members.
+// batches), fsm.go (how a committed batch becomes an image) and store.go (what is on disk). roles.go says how members get and
+// lose their vote, and tree.go how brokers of a large cluster get the metadata without being members.
 package quorum

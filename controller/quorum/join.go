@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -25,47 +24,26 @@ const (
 	catchUpPause = 10 * time.Millisecond
 )
 
-// join asks the members of a cluster, one after the other, to add this node, until the quorum's configuration has it with its current
-// address and ServerID, or it is told to follow. It returns false if the cluster refuses that, or the quorum closes.
-// Besides the configured addresses it tries the stored ones, which may belong to other clusters by now.
-func (q *Quorum) join(configured []string) bool {
-	for try := 0; ; try++ {
-		if q.joined() {
-			return true
-		}
-		addresses := slices.Concat(configured, membership{q}.knownAddresses()) // the stored ones change as other members move
-		var address string
-		var err error
+// join asks the members of a cluster to add this node, until the quorum's configuration has it with its current address and ServerID, or
+// it is told to follow. It returns false if the cluster rejects it, or the quorum closes.
+func (q *Quorum) join() bool {
+	m := membership{q}
+	for !q.joined() {
 		if q.leads() {
-			err = membership{q}.storeOwnAddress()
-		} else if len(addresses) > 0 {
-			address = addresses[try%len(addresses)]
-			err = q.askToJoin(address)
+			q.stream.retrying("quorum_join", m.storeOwnAddress())
+		} else if err := m.askToJoin(m.knownAddresses()); err != nil && !q.joined() {
+			q.options.Logger.Error("cannot join the cluster: request rejected", "error", err)
+			q.refuseJoin(err)
+			return false
 		}
 		if q.follower.view.Load() != nil {
 			return true
 		}
-		if errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || errors.Is(err, errRefused) && slices.Contains(configured, address) {
-			q.options.Logger.Error("cannot join the cluster: request rejected", "member", address, "error", err)
-			q.refuseJoin(err)
+		if !q.stream.pause(joinPause) {
 			return false
 		}
-		q.stream.retrying("quorum_join", err, "member", address)
-		// An accepted request is not repeated while its result is replicated: the leader would take the repetition for an interrupted
-		// first join, and give back a vote that was removed.
-		wait := joinPause
-		if address != "" && err == nil {
-			wait = joinTimeout / 2
-		}
-		for ; wait > 0; wait -= joinPause {
-			if !q.stream.pause(joinPause) {
-				return false
-			}
-			if q.joined() {
-				return true
-			}
-		}
 	}
+	return true
 }
 
 // refuseJoin makes WaitReady return an error.
@@ -91,8 +69,29 @@ func (q *Quorum) joined() bool {
 	return false
 }
 
-// askToJoin sends the request to one member, which passes it on to the leader. Whether this node has joined, only joined says.
-func (q *Quorum) askToJoin(address string) error {
+// askToJoin sends a join request to one address after the other, until a member accepts it. The request is idempotent (roles.go), and only
+// joined says whether it has taken effect. askToJoin reports temporary failures itself, and returns a rejection if no member has accepted.
+func (m membership) askToJoin(addresses []string) (rejection error) {
+	q := m.q
+	for _, address := range addresses {
+		if q.stream.isClosing() {
+			return nil
+		}
+		switch err := q.sendJoin(address); {
+		case err == nil:
+			return nil
+		case errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration),
+			errors.Is(err, errRefused) && slices.Contains(m.configuredAddresses(), address): // a stored one may belong to another cluster by now
+			rejection = cmp.Or(rejection, err)
+		default:
+			q.stream.retrying("quorum_join", err, "member", address)
+		}
+	}
+	return rejection
+}
+
+// sendJoin sends the request to one member, which forwards it to the leader.
+func (q *Quorum) sendJoin(address string) error {
 	conn, _, err := q.stream.call(address, "", purposeAsk, dialTimeout)
 	if err != nil {
 		return err
@@ -162,6 +161,9 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 		if err == errNoRoom {
 			return answerFrame(f, q.fsm.image.Load().LastIndex(), view{leader, membership{q}.servers()}.bytes(), nil)
 		}
+		if err == errRetry {
+			break
+		}
 		if err != nil {
 			q.stream.retrying("quorum_add_member", err, "node", id, "address", address)
 			return answerFrame(f, 0, nil, err)
@@ -177,74 +179,49 @@ func (q *Quorum) serveJoin(ctx context.Context, f frame, caller hello) frame {
 	return frame{id: f.id, kind: answerNotHere}
 }
 
-// addMember makes a node a member. A member with the same node id and another directory is removed first: that directory
-// was lost. A node that was a member without a vote, and comes with another address or directory, gets none: it may have been taken from
-// it by request (voters.go). errNoRoom: the node has to follow.
-func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, vote, mayFollow bool) error {
-	select {
-	case q.joinSlot <- struct{}{}:
-		defer func() { <-q.joinSlot }()
-	case <-ctx.Done():
-		return errTimeout(ctx.Err())
+// addMember makes a node a member, or updates the address of a member. A member with the same node id and another directory is removed
+// first: that directory was lost. errNoRoom: the node has to follow. errRetry: this node does not lead.
+func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.ServerAddress, wantsVote, mayFollow bool) error {
+	c, err := membership{q}.beginChange(ctx)
+	if err != nil {
+		return err
 	}
-	r := q.raft.Load()
-	members := r.GetConfiguration()
-	if err := members.Error(); err != nil {
-		return kafkaproto.ErrNotController.With("%w", err)
+	defer c.end()
+	node, _ := nodeOf(id)
+	old, known := c.memberOf(node)
+	if known && old.ID == id {
+		if old.Address == address {
+			return nil
+		}
+		return c.storeAddress(id, address)
 	}
-	if mayFollow && mustFollow(q.fsm.image.Load(), members.Configuration().Servers, id, vote) {
+	role := c.roleOfNew(id, wantsVote)
+	if mayFollow && mustFollow(q.fsm.image.Load(), c.intended(), id, role == controller.VoterRole) {
 		return errNoRoom
 	}
-	if err := (membership{q}).releaseAddress(id, address); err != nil {
+	if known && !c.hasEnded(old) {
+		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", node, old.ID, old.Address)
+	}
+	if !known && role == controller.ObserverRole && c.pending[node] == controller.NoRole {
+		return c.storeAddress(id, address) // a single entry, which needs no record
+	}
+	defer q.changes.roleStored()
+	if err := c.setPending(node, role); err != nil {
 		return err
 	}
-	voters, votes := 0, false
-	for _, s := range members.Configuration().Servers {
-		if s.ID != id && sameNode(s.ID, id) {
-			if err := q.removeLostMember(s); err != nil {
-				return err
-			}
-			vote = vote && s.Suffrage == raft.Voter
-			continue
-		}
-		if s.ID == id && s.Address != address {
-			vote = vote && s.Suffrage == raft.Voter
-		}
-		if s.Suffrage == raft.Voter {
-			voters++
-			votes = votes || s.ID == id
+	if known {
+		q.options.Logger.Warn("removing quorum member that lost its data directory", "node", old.ID, "address", old.Address)
+		if err := c.configure(raft.RemoveServer, old); err != nil {
+			return err
 		}
 	}
-	switch {
-	case votes:
-		return notController(r.AddVoter(id, address, 0, joinTimeout).Error()) // it may have a new address
-	case !vote || voters >= maxVoters:
-		return notController(r.AddNonvoter(id, address, 0, joinTimeout).Error())
-	}
-	if err := r.AddNonvoter(id, address, 0, joinTimeout).Error(); err != nil {
-		return notController(err)
-	}
-	if err := q.awaitCaughtUp(ctx, id); err != nil {
-		return err
-	}
-	q.options.Logger.Info("voter added to the metadata quorum", "node", id, "address", address)
-	return notController(r.AddVoter(id, address, 0, joinTimeout).Error())
+	return c.storeAddress(id, address)
 }
 
 func sameNode(a, b raft.ServerID) bool {
 	x, ok := nodeOf(a)
 	y, also := nodeOf(b)
 	return ok && also && x == y
-}
-
-// removeLostMember removes a member whose node came back with another directory. The old process must have ended.
-func (q *Quorum) removeLostMember(old raft.Server) error {
-	if !(membership{q}).hasEnded(old) {
-		id, _ := nodeOf(old.ID)
-		return kafkaproto.ErrDuplicateBrokerRegistration.With("node id %d is taken by %s at %s, which may be alive", id, old.ID, old.Address)
-	}
-	q.options.Logger.Warn("removing quorum member that lost its data directory", "node", old.ID, "address", old.Address)
-	return notController(q.raft.Load().RemoveServer(old.ID, 0, joinTimeout).Error())
 }
 
 // isSilent returns true if a member has not answered this leader for silentAfter.
@@ -256,28 +233,4 @@ func (q *Quorum) isSilent(id raft.ServerID) bool {
 		last = p.answered
 	}
 	return q.options.Env.Clock.Now().Sub(last) > silentAfter
-}
-
-// awaitCaughtUp waits until a new member has everything that was committed before the call. Otherwise commits could have to wait for it
-// once it votes.
-func (q *Quorum) awaitCaughtUp(ctx context.Context, id raft.ServerID) error {
-	r := q.raft.Load()
-	need := r.CommitIndex()
-	for {
-		if p, ok := q.progress.of(id, r.CurrentTerm()); ok && p.match >= need {
-			return nil
-		}
-		if ctx.Err() != nil || !q.stream.pause(catchUpPause) {
-			return errTimeout(fmt.Errorf("%s has not caught up with the log", id))
-		}
-	}
-}
-
-// notController turns raft's errors for a change of members into NOT_CONTROLLER, after which the caller tries again with the leader of
-// then.
-func notController(err error) error {
-	if err == nil {
-		return nil
-	}
-	return kafkaproto.ErrNotController.With("%w", err)
 }

@@ -54,7 +54,7 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	q := &Quorum{
 		options: o, id: raft.ServerID(serverID(o.NodeID, o.DirectoryID)),
 		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
-		served: map[*served]bool{}, joinSlot: make(chan struct{}, 1),
+		served: map[*served]bool{}, changes: newChangeQueue(),
 	}
 	q.follower.q = q
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
@@ -165,6 +165,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	go q.driver.run()
 	q.spawn(membership{q}.stay)
 	q.spawn(membership{q}.discover)
+	q.spawn(membership{q}.finishRoleChanges)
 	members := r.GetConfiguration()
 	if members.Error() == nil && onlyVoter(members.Configuration(), q.id) {
 		q.transport.campaign(q.id)

@@ -103,7 +103,7 @@ type Quorum struct {
 	commandLinks   *links // connections to the active controller, for commands
 	heartbeatLinks *links // the same, for heartbeats
 	progress       progress
-	joinSlot       chan struct{} // holds a token while a node is added
+	changes        changeQueue
 	founding       founding
 	follower       follower
 
@@ -205,7 +205,7 @@ func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 	}
 	o := q.askMachine(ctx, c)
 	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
-		membership{q}.forgetBroker(u.ID)
+		membership{q}.forgetBroker(ctx, u.ID)
 	}
 	return o
 }

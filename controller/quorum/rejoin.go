@@ -13,7 +13,7 @@ const rejoinPause = 3 * time.Second
 // stay sees to it that this node becomes a member or follows, and is a member again if the cluster removes it.
 func (m membership) stay() {
 	q := m.q
-	if !q.join(append(q.others(), q.follower.remembered()...)) {
+	if !q.join() {
 		return
 	}
 	if q.follower.view.Load() != nil {
@@ -33,7 +33,7 @@ func (m membership) rejoin() {
 		}
 		if address := m.whoRemovedThis(); address != "" {
 			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
-			q.stream.retrying("quorum_join", q.askToJoin(address), "member", address)
+			q.stream.retrying("quorum_join", m.askToJoin([]string{address}), "member", address)
 		}
 	}
 }
@@ -55,10 +55,15 @@ func (m membership) whoRemovedThis() string {
 	return ""
 }
 
-// knownAddresses returns where other members are, by this node's options and by its log.
+// configuredAddresses returns the addresses in this node's options, and those of the members that it has followed.
+func (m membership) configuredAddresses() []string {
+	return append(m.q.others(), m.q.follower.remembered()...)
+}
+
+// knownAddresses returns the configured addresses, and those of the other members in this node's log.
 func (m membership) knownAddresses() []string {
 	q := m.q
-	addresses := q.others()
+	addresses := m.configuredAddresses()
 	if members := q.raft.Load().GetConfiguration(); members.Error() == nil {
 		for _, s := range members.Configuration().Servers {
 			if s.ID != q.id && !slices.Contains(addresses, string(s.Address)) {

@@ -113,14 +113,15 @@ func (m membership) servers() []raft.Server {
 	return nil
 }
 
-// admitFollower makes a member of a follower that runs and is to get a vote. It returns the members after that.
-func (m membership) admitFollower(servers []raft.Server, id raft.ServerID) ([]raft.Server, error) {
-	for _, b := range followersOf(m.q.fsm.image.Load(), servers) {
+// admitFollower makes a member of a running follower that is to get a vote.
+func (c *memberChange) admitFollower(id raft.ServerID) error {
+	for _, b := range followersOf(c.q.fsm.image.Load(), c.members) {
 		if s := serverOf(b); s.ID == id && !b.Fenced {
-			return append(slices.Clip(servers), s), notController(m.q.raft.Load().AddNonvoter(id, s.Address, 0, joinTimeout).Error())
+			c.members = append(slices.Clip(c.members), s)
+			return c.configure(raft.AddNonvoter, s)
 		}
 	}
-	return servers, nil
+	return nil
 }
 
 // describeFollowers returns the followers as observers, with what they have told this node, the leader, beside their heartbeats. end is the end

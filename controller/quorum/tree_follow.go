@@ -110,11 +110,7 @@ func (f *follower) run() {
 func (f *follower) askForMembers() {
 	q := f.q
 	q.stream.retrying("metadata_fetch", errors.New("cannot fetch metadata from any quorum member"), "members", f.remembered())
-	for _, address := range q.others() {
-		if q.stream.isClosing() || q.askToJoin(address) == nil {
-			break
-		}
-	}
+	q.stream.retrying("quorum_join", membership{q}.askToJoin(q.others()))
 	q.stream.pause(joinPause)
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // Adding and removing voters (KIP-853). A removed voter remains an observer, because its broker needs the metadata. The Raft configuration
-// records it as a non-voter: see addMember.
+// records it as a non-voter, which no join changes (roles.go).
 
 // controllersCanBeRemovedAt is the level of metadata.version that has Kafka's record for it.
 const controllersCanBeRemovedAt = 33
@@ -30,78 +30,67 @@ const voterChangeWait = 2 * time.Second
 // membership changes who is in the quorum.
 type membership struct{ q *Quorum }
 
-// alter carries out a change of the members, on the leader. One change, or one node that joins, goes on at a time. errRetry: this
-// node does not lead.
-func (m membership) alter(ctx context.Context, c controller.AlterQuorum) error {
-	q := m.q
-	r := q.raft.Load()
-	if !q.leads() || r.State() != raft.Leader {
-		return errRetry
-	}
+// alter executes an operator's membership change on the leader. errRetry: this node does not lead.
+func (m membership) alter(ctx context.Context, request controller.AlterQuorum) error {
 	waiting, cancel := context.WithTimeout(ctx, voterChangeWait)
 	defer cancel()
-	select {
-	case q.joinSlot <- struct{}{}:
-		defer func() { <-q.joinSlot }()
-	case <-waiting.Done():
-		return kafkaproto.ErrRequestTimedOut.With("Request timed out waiting for leader to handle previous voter change request")
+	c, err := m.beginChange(waiting)
+	if err != nil {
+		return err
 	}
-	members := r.GetConfiguration()
-	if err := members.Error(); err != nil {
-		return notController(err)
-	}
-	servers := members.Configuration().Servers
-	switch c.Change {
+	defer c.end()
+	id := raft.ServerID(serverID(request.ID, request.Directory))
+	switch request.Change {
 	case controller.AddVoter:
-		return m.addVoter(ctx, servers, c)
+		return c.addVoter(ctx, id)
 	case controller.RemoveVoter:
-		return m.removeVoter(servers, c)
+		return c.removeVoter(id)
 	case controller.RemoveController:
-		return m.removeController(servers, c.ID)
+		return c.removeController(request.ID)
 	}
-	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not support quorum change type %d", c.Change)
+	return kafkaproto.ErrUnsupportedVersion.With("the active controller does not support quorum change type %d", request.Change)
 }
 
 // addVoter gives a vote to a member, once it has caught up. The member keeps the address that it gave itself when it joined: the leader
-// reaches it there.
-func (m membership) addVoter(ctx context.Context, servers []raft.Server, c controller.AlterQuorum) error {
-	q := m.q
-	id := raft.ServerID(serverID(c.ID, c.Directory))
-	voters := votersOf(servers)
+// reaches it there. No role is stored: as in Kafka, the operator gets an error for a promotion that is aborted.
+func (c *memberChange) addVoter(ctx context.Context, id raft.ServerID) error {
+	voters := votersOf(c.members)
 	if slices.ContainsFunc(voters, func(s raft.Server) bool { return sameNode(s.ID, id) }) {
 		return kafkaproto.ErrDuplicateVoter.With("The voter id for %s is already part of the set of voters %s.", replicaKey(id), replicaKeys(voters))
 	}
-	servers, err := m.admitFollower(servers, id)
-	if err != nil {
+	if err := c.admitFollower(id); err != nil {
 		return err
 	}
 	lags := func(why string) error {
 		return kafkaproto.ErrRequestTimedOut.With("Aborted add voter operation for %s since it is lagging behind: %s", replicaKey(id), why)
 	}
-	for _, s := range servers {
-		if s.ID != id && sameNode(s.ID, id) {
-			return lags("the node has joined with another directory, " + replicaKey(s.ID))
+	node, _ := nodeOf(id)
+	s, isMember := c.memberOf(node)
+	switch {
+	case !isMember:
+		return lags("it has not joined the cluster. Start it first")
+	case s.ID != id:
+		return lags("the node has joined with another directory, " + replicaKey(s.ID))
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	for need := c.q.raft.Load().CommitIndex(); !c.canVote(id, need); {
+		if err := c.checkTerm(); err != nil {
+			return err
 		}
-		if s.ID != id {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-		defer cancel()
-		if q.awaitCaughtUp(ctx, id) != nil {
+		if ctx.Err() != nil || !c.q.stream.pause(catchUpPause) {
 			return lags("it has not replicated all committed metadata")
 		}
-		q.options.Logger.Info("adding voter to the metadata quorum on request", "node", id, "address", s.Address)
-		return notController(q.raft.Load().AddVoter(id, s.Address, 0, joinTimeout).Error())
 	}
-	return lags("it has not joined the cluster. Start it first")
+	c.q.options.Logger.Info("adding voter to the metadata quorum on request", "node", id, "address", s.Address)
+	return c.configure(raft.AddVoter, s)
 }
 
-// removeVoter takes a member's vote, unless the others could then decide nothing. A leader that takes its own steps down as soon as that is
+// removeVoter takes a member's vote, unless the others would have no majority. A leader that takes its own steps down as soon as that is
 // committed, so another one has to stand for election.
-func (m membership) removeVoter(servers []raft.Server, c controller.AlterQuorum) error {
-	q := m.q
-	id := raft.ServerID(serverID(c.ID, c.Directory))
-	voters := votersOf(servers)
+func (c *memberChange) removeVoter(id raft.ServerID) error {
+	q := c.q
+	voters := votersOf(c.members)
 	rest := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == id })
 	switch {
 	case len(rest) == len(voters):
@@ -109,16 +98,20 @@ func (m membership) removeVoter(servers []raft.Server, c controller.AlterQuorum)
 	case len(rest) == 0:
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: it is the only one.", replicaKey(id))
 	}
-	if living, silent := m.livingOf(rest); living <= len(rest)/2 {
+	if living, silent := c.livingOf(rest); living <= len(rest)/2 {
 		return kafkaproto.ErrInvalidRequest.With("Cannot remove voter %s: the others would have no majority, because only %d of %d are reachable. Unreachable: %s",
 			replicaKey(id), living, len(rest), replicaKeys(silent))
 	}
 	q.options.Logger.Info("removing voter from the metadata quorum on request", "node", id)
-	if err := q.raft.Load().DemoteVoter(id, 0, joinTimeout).Error(); err != nil {
-		return notController(err)
+	node, _ := nodeOf(id)
+	if err := c.setPending(node, controller.NoRole); err != nil { // the record of its promotion may still exist, and would repeat it
+		return err
+	}
+	if err := c.configure(raft.DemoteVoter, raft.Server{ID: id}); err != nil {
+		return err
 	}
 	if id == q.id {
-		q.spawn(func() { m.handOver(rest) })
+		q.spawn(func() { c.handOver(rest) })
 	}
 	return nil
 }
@@ -138,48 +131,49 @@ func (m membership) handOver(voters []raft.Server) {
 
 // removeController forgets a member that was a controller and has ended. A node that is registered as a broker stays a member as long as
 // it is.
-func (m membership) removeController(servers []raft.Server, id int32) error {
-	q := m.q
+func (c *memberChange) removeController(id int32) error {
+	q := c.q
 	image := q.fsm.image.Load()
-	i := slices.IndexFunc(servers, func(s raft.Server) bool { node, ok := nodeOf(s.ID); return ok && node == id })
+	s, isMember := c.memberOf(id)
 	switch _, broker := image.Broker(id); {
 	case id == q.options.NodeID:
 		return kafkaproto.ErrInvalidRequest.With("Controller cannot unregister itself while it is active.")
 	case image.Features()[controller.MetadataVersion] < controllersCanBeRemovedAt:
 		return kafkaproto.ErrUnsupportedVersion.With("The current MetadataVersion is too old to support controller unregistration.")
-	case i < 0:
+	case !isMember:
 		return kafkaproto.ErrControllerIDNotRegistered.With("Controller ID %d is not currently registered.", id)
-	case servers[i].Suffrage == raft.Voter:
-		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(servers[i].ID))
+	case s.Suffrage == raft.Voter:
+		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(s.ID))
 	case broker:
 		return nil
-	case !m.hasEnded(servers[i]):
-		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, servers[i].Address)
+	case !c.hasEnded(s):
+		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, s.Address)
 	}
-	return m.removeMember(servers[i])
+	return c.removeMember(s)
 }
 
 // forgetBroker removes a member whose broker was unregistered, if it neither votes nor runs: the leader would send it the log for ever.
-func (m membership) forgetBroker(id int32) {
-	q := m.q
-	members := q.raft.Load().GetConfiguration()
-	if members.Error() != nil {
-		return
+func (m membership) forgetBroker(ctx context.Context, id int32) {
+	c, err := m.beginChange(ctx)
+	if err == nil {
+		defer c.end()
+		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && c.hasEnded(s) {
+			err = c.removeMember(s)
+		}
 	}
-	for _, s := range members.Configuration().Servers {
-		if node, ok := nodeOf(s.ID); !ok || node != id || s.Suffrage == raft.Voter || !m.hasEnded(s) {
-			continue
-		}
-		if err := m.removeMember(s); err != nil {
-			q.options.Logger.Warn("an unregistered broker is still a member of the metadata quorum", "node", s.ID, "error", err)
-		}
+	if err != nil {
+		m.q.options.Logger.Warn("an unregistered broker may still be a member of the metadata quorum", "node", id, "error", err)
 	}
 }
 
-func (m membership) removeMember(s raft.Server) error {
-	q := m.q
-	q.options.Logger.Info("node removed from the metadata quorum", "node", s.ID, "address", s.Address)
-	return notController(q.raft.Load().RemoveServer(s.ID, 0, joinTimeout).Error())
+// removeMember forgets a member and its role. If the node joins again, it is a new one.
+func (c *memberChange) removeMember(s raft.Server) error {
+	node, _ := nodeOf(s.ID)
+	if err := c.setPending(node, controller.NoRole); err != nil {
+		return err
+	}
+	c.q.options.Logger.Info("node removed from the metadata quorum", "node", s.ID, "address", s.Address)
+	return c.configure(raft.RemoveServer, s)
 }
 
 // hasEnded returns true if a member's process has certainly ended: no process listens at its address, or another node does. If the address

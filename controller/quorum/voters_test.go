@@ -70,9 +70,9 @@ func TestVotersThatCantBeAddedOrRemoved(t *testing.T) {
 func TestOneChangeOfTheQuorumAtATime(t *testing.T) {
 	_, quorums := openThreeNodes(t)
 	leader, member := leaderOf(t, quorums), followerOf(t, quorums)
-	leader.joinSlot <- struct{}{}
+	leader.changes.slot <- struct{}{}
 	mustRefuse(t, member, alter(controller.RemoveVoter, member), kafkaproto.ErrRequestTimedOut, "previous voter change request")
-	<-leader.joinSlot
+	<-leader.changes.slot
 	mustAlter(t, member, alter(controller.RemoveVoter, member))
 }
 

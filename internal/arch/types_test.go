@@ -76,7 +76,7 @@ var (
 		"controller.Machine":       68,
 		"controller.coder":         77,
 		"controller.decision":      93,
-		"controller/quorum.Quorum": 66,
+		"controller/quorum.Quorum": 64,
 		"groups.Machine":           61,
 		"groups/classic.Group":     92,
 		"groups/consumer.Group":    94,
