@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -13,7 +14,11 @@ import (
 func addProbes(mux *http.ServeMux, o *Options) {
 	mux.HandleFunc("GET /healthz", probe(func(*http.Request) error { return o.Alive() }))
 	mux.HandleFunc("GET /readyz", probe(func(r *http.Request) error {
-		if err := o.Ready(); err != nil || o.CaughtUp == nil || !wantsCaughtUp(r) {
+		caughtUp, err := wantsCaughtUp(r)
+		if err != nil {
+			return err
+		}
+		if err := o.Ready(); err != nil || o.CaughtUp == nil || !caughtUp {
 			return err
 		}
 		return o.CaughtUp()
@@ -23,15 +28,21 @@ func addProbes(mux *http.ServeMux, o *Options) {
 	}
 }
 
-// wantsCaughtUp accepts the usual spellings of the parameter. Unknown parameters are ignored, so another spelling would silently weaken the probe.
-func wantsCaughtUp(r *http.Request) bool {
+// resemblesCaughtUp matches misspellings of the parameter, in lower case.
+var resemblesCaughtUp = regexp.MustCompile(`augh|ught|catch|^c.*up$`)
+
+// wantsCaughtUp accepts the usual spellings of the parameter, and rejects a misspelling, which would silently weaken the probe. Unrelated
+// parameters are ignored: load balancers that add a cache buster would otherwise take every node out of service.
+func wantsCaughtUp(r *http.Request) (wanted bool, err error) {
 	for name := range r.URL.Query() {
-		switch strings.ToLower(name) {
-		case "caught-up", "caught_up", "caughtup":
-			return true
+		switch lower := strings.ToLower(name); {
+		case lower == "caught-up", lower == "caught_up", lower == "caughtup":
+			wanted = true
+		case resemblesCaughtUp.MatchString(lower):
+			return false, kafkaproto.ErrInvalidRequest.With("unknown parameter %q: use /readyz?caught-up", name)
 		}
 	}
-	return false
+	return wanted, nil
 }
 
 // probe responds with ok, or with the error of the check.
