@@ -46,10 +46,11 @@ func (f *fetch) answerError(err error) {
 // answer builds the response from what was read. The reads belong to the response until it was sent. The session is not used any more: the
 // client's next fetch may use it from here on.
 func (f *fetch) answer(mayBlock bool) {
-	if f.throttled() {
+	bytes := f.bytesRead()
+	if f.throttled(bytes) {
 		return
 	}
-	f.r.bulk = f.bytesRead() >= bulkBytes
+	f.r.bulk = bytes >= bulkBytes
 	b := newFetchBuilder(f)
 	for p := f.session.first; p != nil; {
 		next := p.next
@@ -99,11 +100,11 @@ func (f *fetch) bytesRead() (bytes int) {
 }
 
 // throttled answers without records if the client is above a quota. Its session stays as it was.
-func (f *fetch) throttled() bool {
+func (f *fetch) throttled(bytes int) bool {
 	if f.session.follower || !f.s.limitsFetches() {
 		return false
 	}
-	millis := f.r.throttle(f.r.useUnlessAbove(security.ConsumerByteRate, float64(f.bytesRead())))
+	millis := f.r.throttle(f.r.useUnlessAbove(security.ConsumerByteRate, float64(bytes)))
 	if millis == 0 {
 		return false
 	}

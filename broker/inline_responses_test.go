@@ -142,7 +142,7 @@ func TestAnswersOfARebalanceAreNoLargerThanEstimated(t *testing.T) {
 		for version := range resp.MaxVersion() + 1 {
 			resp.SetVersion(version)
 			frame := resp.AppendTo(kafkaproto.AppendResponseHeader(make([]byte, 4), resp.Key(), version, 1))
-			if most := (&request{resp: resp}).maxSize(); len(frame) > most {
+			if most := maxEncodedSize(resp); len(frame) > most {
 				t.Errorf("%T in version %d has %d bytes, and the estimate is %d", resp, version, len(frame), most)
 			}
 		}
@@ -159,7 +159,7 @@ func TestProduceResponsesAreNoLargerThanEstimated(t *testing.T) {
 			for version := range new(kmsg.ProduceResponse).MaxVersion() + 1 {
 				resp := &kafkaproto.ProduceResponse{Version: version, Topics: []kafkaproto.ProduceResponseTopic{topic, topic, topic}}
 				size := len(resp.AppendTo(kafkaproto.AppendResponseHeader(make([]byte, 4), 0, version, 1)))
-				if r := (&request{resp: resp}); size > r.maxSize() || size > r.batchSize() {
+				if r := (&request{resp: resp, respLimit: maxEncodedSize(resp)}); size > r.maxSize() || size > r.batchSize() {
 					t.Errorf("v%d, %d partitions: %d bytes, estimated %d, counted %d", version, partitions, size, r.maxSize(), r.batchSize())
 				}
 			}

@@ -34,6 +34,7 @@ type request struct {
 	answered   time.Time
 	returned   time.Time // when the handler returned, if the answer was not ready; else zero
 	resp       appender
+	respLimit  int // maxEncodedSize of resp
 	chunks     []kafkaproto.Chunk
 	bulk       bool   // chunks have at least bulkBytes of records; set before files are lent
 	size       int    // bytes of chunks
@@ -61,6 +62,7 @@ func (r *request) reply(resp kmsg.Response) {
 // replyAppended is reply with a body that knows its version.
 func (r *request) replyAppended(resp appender) {
 	r.resp = resp
+	r.respLimit = maxEncodedSize(resp)
 	r.conn.complete(r)
 }
 

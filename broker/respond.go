@@ -72,13 +72,18 @@ func (c *conn) writesWithoutWaiting() bool {
 	return true
 }
 
-// maxSize is an upper limit of the size of an answer that may not be encoded yet.
+// maxSize is an upper limit of the size of a response that may not be encoded yet.
 func (r *request) maxSize() int {
 	if r.chunks != nil || r.resp == nil {
 		return r.size
 	}
-	// Only these answers are worth an estimate: they are the ones that other goroutines complete in great numbers.
-	switch p := r.resp.(type) {
+	return r.respLimit
+}
+
+// maxEncodedSize is an upper limit of a response's encoded size. It estimates only the responses that other goroutines complete in great
+// numbers, and returns math.MaxInt32 for the rest.
+func maxEncodedSize(resp appender) int {
+	switch p := resp.(type) {
 	case *kafkaproto.ProduceResponse:
 		return maxProduceSize(p)
 	case *kmsg.JoinGroupResponse:
@@ -91,7 +96,7 @@ func (r *request) maxSize() int {
 	return math.MaxInt32
 }
 
-// maxProduceSize is maxSize for Produce. Errors come with messages and leader addresses of any length.
+// maxProduceSize is maxEncodedSize for Produce. Errors come with messages and leader addresses of any length.
 func maxProduceSize(resp *kafkaproto.ProduceResponse) int {
 	const headerBytes, topicBytes, partitionBytes = 32, 32, 40
 	size := headerBytes
