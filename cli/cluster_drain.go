@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/balance"
 )
@@ -116,7 +117,7 @@ type drainer struct {
 func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	ctx, cancel := context.WithTimeout(Fresh(ctx), d.timeout)
 	defer cancel()
-	c, err := placement(ctx, d.admin, d.client)
+	c, err := assignments(ctx, d.admin, d.client)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,9 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 	if d.ForRestart {
 		return nil, nil
 	}
-	if err := d.checkTopicAccess(ctx, c, c.Brokers[i]); err != nil {
+	dirs := logDirs(ctx, d.client, c.Brokers)
+	AddSizes(&c, dirs)
+	if err := d.checkTopicAccess(ctx, c, dirs[d.Node]); err != nil {
 		return nil, err
 	}
 	c.Brokers[i].Drained = true
@@ -149,14 +152,15 @@ func (d *drainer) plan(ctx context.Context) ([]balance.Move, error) {
 }
 
 // checkTopicAccess fails if the broker has replicas of topics that ACLs hide from the user. Metadata omits those, so the broker would seem
-// empty after the drain. DescribeLogDirs lists them, if the broker is running.
-func (d *drainer) checkTopicAccess(ctx context.Context, c balance.Cluster, b balance.Broker) error {
+// empty after the drain. Its DescribeLogDirs response lists them, and is nil if the broker is not running.
+func (d *drainer) checkTopicAccess(ctx context.Context, c balance.Cluster, resp *kmsg.DescribeLogDirsResponse) error {
+	if resp == nil {
+		return nil
+	}
 	unlisted := map[string]bool{}
-	for _, resp := range logDirs(ctx, d.client, []balance.Broker{b}) {
-		for _, dir := range resp.Dirs {
-			for _, t := range dir.Topics {
-				unlisted[t.Topic] = true
-			}
+	for _, dir := range resp.Dirs {
+		for _, t := range dir.Topics {
+			unlisted[t.Topic] = true
 		}
 	}
 	for _, p := range c.Partitions {

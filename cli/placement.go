@@ -37,7 +37,16 @@ func Placement(ctx context.Context, t Target) (balance.Cluster, error) {
 	return placement(Fresh(ctx), admin, client)
 }
 
-func placement(ctx context.Context, admin *kadm.Client, client *kgo.Client) (c balance.Cluster, err error) {
+func placement(ctx context.Context, admin *kadm.Client, client *kgo.Client) (balance.Cluster, error) {
+	c, err := assignments(ctx, admin, client)
+	if err == nil {
+		AddSizes(&c, logDirs(ctx, client, c.Brokers))
+	}
+	return c, err
+}
+
+// assignments is placement without the sizes.
+func assignments(ctx context.Context, admin *kadm.Client, client *kgo.Client) (c balance.Cluster, err error) {
 	topics, err := admin.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return c, fmt.Errorf("list topics: %w", err)
@@ -60,7 +69,6 @@ func placement(ctx context.Context, admin *kadm.Client, client *kgo.Client) (c b
 			c.Partitions = append(c.Partitions, item)
 		}
 	}
-	AddSizes(&c, logDirs(ctx, client, c.Brokers))
 	return c, nil
 }
 
