@@ -211,10 +211,3 @@ func TestATopicIsFoundOnANodeThatHasNotHeardOfItYet(t *testing.T) {
 		t.Errorf("told %v", kafkaproto.ErrorForCode(code))
 	}
 }
-
-// allowSlowCatchUp keeps a stall of the machine from ending a metadata catch-up. Parallel tests must not call it.
-func allowSlowCatchUp(t *testing.T) {
-	previous := catchUpTime
-	catchUpTime = 3 * time.Second
-	t.Cleanup(func() { catchUpTime = previous })
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,7 +45,20 @@ func tryNodeIn(t testing.TB, e env.Env, settings ...string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Start(t.Context(), Options{Config: cfg, Env: e, Logger: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	o := Options{Config: cfg, Env: e, Logger: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	if _, slow := slowCatchUps.Load(t); slow {
+		o.catchUpTimeout = 3 * time.Second
+	}
+	return Start(t.Context(), o)
+}
+
+// slowCatchUps is the set of the tests that have called allowSlowCatchUp.
+var slowCatchUps sync.Map
+
+// allowSlowCatchUp keeps a stall of the machine from ending a metadata catch-up of the nodes that the test starts.
+func allowSlowCatchUp(t testing.TB) {
+	slowCatchUps.Store(t, true)
+	t.Cleanup(func() { slowCatchUps.Delete(t) })
 }
 
 // testLog shows a node's warnings with the test that they belong to.

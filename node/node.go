@@ -44,6 +44,8 @@ type Options struct {
 	SetMemoryLimit bool
 	// Version is the release that the node logs and reports. Empty selects the version of this Go module.
 	Version string
+
+	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
 }
 
 // Node is one StreamBus process: a broker, a controller or both.
@@ -59,7 +61,7 @@ type Node struct {
 	objects            objects
 	peers              *peer.Pool
 	liveness           *liveness.Monitor
-	catchUps           rounds.Group // of sendCatchUpHeartbeat
+	catchUps           rounds.Group // of syncMetadata
 	groups             groupParts
 	txns               *shard.Host
 	secret             clusterSecret
@@ -97,6 +99,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.catchUpTimeout = cmp.Or(o.catchUpTimeout, defaultCatchUpTimeout)
 	o.Logger = slog.New(recent.NewHandler(o.Logger.Handler()))
 	o.Env.Net = set.budget.descriptors.Cluster.Dialer(o.Env.Net)
 	set.budget.report(o.Logger, o.Config)
@@ -104,7 +107,13 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		set.budget.limitRuntime()
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
-	n.catchUps = rounds.Group{Work: n.sendCatchUpHeartbeat, Go: n.running.Go}
+	n.catchUps = rounds.Group{Go: n.running.Go, Work: func() {
+		ctx, cancel := context.WithTimeout(n.ending, o.catchUpTimeout)
+		defer cancel()
+		if err := n.syncMetadata(ctx); err != nil && n.ending.Err() == nil {
+			n.log.Debug("timed out catching up with the controller's metadata", "error", err)
+		}
+	}}
 	n.ending, n.end = context.WithCancelCause(context.Background())
 	n.monitor = monitor.New(n.ending, o.version(), o.Env.Clock.Now())
 	n.log.Info("starting", "version", o.version(), "node", set.nodeID)

@@ -1,12 +1,10 @@
 package node
 
 import (
-	"context"
 	"net"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/registry"
 	"github.com/streambus/streambus/registry/topicconfig"
@@ -28,13 +26,7 @@ func (r *registryParts) start(n *Node) topicconfig.Validator {
 		Dial: func(id int32) (net.Conn, error) {
 			return n.quorum.CallBroker(id, extension.SchemaRegistry.Name, callTimeout)
 		},
-		SyncMetadata: func(ctx context.Context) error {
-			if err := context.Cause(n.ending); err != nil {
-				return err // a heartbeat would contradict the controlled shutdown
-			}
-			_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: n.epoch})
-			return err
-		},
+		SyncMetadata: n.syncMetadata,
 		ReplicationFactor: func() int16 {
 			const key = "offsets.topic.replication.factor"
 			if c.Origin(key) != config.OriginDefault {

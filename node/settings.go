@@ -19,7 +19,6 @@ import (
 // settings are the checked values that a node takes from its configuration.
 type settings struct {
 	nodeID             int32
-	catchUpTime        time.Duration
 	dirs               []string // the first holds the metadata too
 	cordoned           []string // cordoned.log.dirs without what is set while the broker runs
 	listeners          []config.Listener
@@ -46,7 +45,6 @@ type settings struct {
 func readSettings(c *config.Config) (settings, error) {
 	s := settings{
 		nodeID:             int32(c.Int("node.id")),
-		catchUpTime:        catchUpTime,
 		admin:              c.String("admin.listener"),
 		restProxy:          c.String("rest.listener"),
 		schemaRegistry:     c.String("schema.registry.listener"),
