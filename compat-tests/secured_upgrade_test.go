@@ -83,7 +83,7 @@ func startRoles(t *testing.T, nodes []*broker) {
 func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 	t.Parallel()
 	notKafka(t)
-	before := programOf(t, "8e9ee6e")
+	before := programOf(t, "0.2.0")
 	combined := []string{bothRoles, bothRoles, bothRoles}
 	dedicated := []string{"broker", "broker", "broker", "controller"}
 	optional := []string{"--set", "cluster.secret.optional=true"}
@@ -121,6 +121,27 @@ func TestSecuredClusterUpgradesUnderLoad(t *testing.T) {
 				slices.Reverse(nodes)
 			}
 			rollUnderLoad(t, c, nodes, row.rolls)
+		})
+	}
+}
+
+// TestAuthenticatedNodesUpgradeUnderLoad starts from 0.3.0, whose nodes already authenticate each other and need no change.
+func TestAuthenticatedNodesUpgradeUnderLoad(t *testing.T) {
+	t.Parallel()
+	notKafka(t)
+	before := programOf(t, "0.3.0")
+	for i, security := range []nodeSecurity{byCertificates, bySecret, bySASL} {
+		t.Run(security.name, func(t *testing.T) {
+			if i > 0 && !full {
+				t.Skip("make compat-full runs every setup")
+			}
+			nodes := prepareSecured(t, security, "PLAINTEXT", bothRoles, bothRoles, bothRoles)
+			for _, b := range nodes {
+				b.program = before
+			}
+			c := &cluster{t: t, nodes: nodes}
+			c.start()
+			rollUnderLoad(t, c, nodes, [][]string{nil})
 		})
 	}
 }

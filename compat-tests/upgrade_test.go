@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -13,19 +14,34 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// releases are the commits of earlier releases, the oldest first: their nodes work together with those of this one, and their data
-// directories open here, and the other way round until streambus.version is raised.
-var releases = []string{"f43de9e", "b2d3a3e"}
+// earlierRelease is a release whose nodes work together with those of this one. Its data directories open here, and the other way round until
+// streambus.version is raised above its level.
+type earlierRelease struct {
+	name, commit string
+	level        int    // its highest streambus.version
+	refusal      string // in its log when it exits at a higher level
+}
 
-// withEachRelease runs a test with the program of each of them.
-func withEachRelease(t *testing.T, test func(t *testing.T, before string)) {
+// releases has the oldest first. docs/upgrading.md has the same list.
+var releases = []earlierRelease{
+	{"0.1.0", "f43de9e", 0, "this program is too old for it"},
+	{"0.2.0", "8e9ee6e", 3, "does not support finalized version"},
+	{"0.3.0", "17cd9356", 4, "does not support finalized version"},
+}
+
+// newestLevel is this release's highest streambus.version.
+const newestLevel = 4
+
+// withEachRelease runs a test for each earlier release.
+func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
 	notKafka(t)
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) {
+	for _, r := range releases {
+		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			test(t, programOf(t, release))
+			test(t, r)
 		})
 	}
 }
@@ -33,16 +49,22 @@ func withEachRelease(t *testing.T, test func(t *testing.T, before string)) {
 var buildRelease sync.Mutex
 
 // programBefore builds the release before this one.
-func programBefore(t testing.TB) string { return programOf(t, releases[len(releases)-1]) }
+func programBefore(t testing.TB) string { return programOf(t, releases[len(releases)-1].name) }
 
-// programOf builds a release from the repository's history, once for each commit and machine.
-func programOf(t testing.TB, release string) string {
+// programOf builds a release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
+// already has every package that has not changed since.
+func programOf(t testing.TB, name string) string {
 	t.Helper()
+	i := slices.IndexFunc(releases, func(r earlierRelease) bool { return r.name == name })
+	if i < 0 {
+		t.Fatalf("unknown release %s", name)
+	}
+	release := releases[i].commit
 	buildRelease.Lock()
 	defer buildRelease.Unlock()
 	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", release+"^{commit}").Output()
 	if err != nil {
-		t.Fatalf("this clone lacks commit %s, the release before, which the test builds: fetch the whole history (git fetch --unshallow)", release)
+		t.Fatalf("this clone lacks commit %s, release %s, which the test builds: fetch the whole history (git fetch --unshallow)", release, name)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -61,13 +83,13 @@ func programOf(t testing.TB, release string) string {
 	defer os.Remove(built)
 	for _, command := range []string{
 		`git -C "$(git rev-parse --show-toplevel)" archive "` + release + `" | tar -x -C "$SOURCE"`,
-		`cd "$SOURCE" && go build -o "$BUILT" ./cmd/streambus`,
+		`cd "$SOURCE" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -gcflags=all=-dwarf=false -o "$BUILT" ./cmd/streambus`,
 		`mv "$BUILT" "$BINARY"`, // whole or not at all, whoever else builds it
 	} {
 		build := exec.Command("sh", "-c", command)
 		build.Env = append(os.Environ(), "SOURCE="+source, "BUILT="+built, "BINARY="+binary)
 		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building the release before: %s: %v\n%s", command, err, lastBytes(out, 4000))
+			t.Fatalf("building release %s: %s: %v\n%s", name, command, err, lastBytes(out, 4000))
 		}
 	}
 	return binary
@@ -80,11 +102,12 @@ func feature(t testing.TB, sys system, args ...string) (string, error) {
 	return string(out), err
 }
 
-// TestUpgradeAndBackUnderLoad takes a cluster of the release before to this one, back, and up again, node by node, under a producer
+// TestUpgradeAndBackUnderLoad takes a cluster of an earlier release to this one, back, and up again, node by node, under a producer
 // and a group. Then it raises the level of the cluster. No client sees an error, and no record is lost, doubled or out of order.
 func TestUpgradeAndBackUnderLoad(t *testing.T) { withEachRelease(t, upgradeAndBackUnderLoad) }
 
-func upgradeAndBackUnderLoad(t *testing.T, before string) {
+func upgradeAndBackUnderLoad(t *testing.T, r earlierRelease) {
+	before := programOf(t, r.name)
 	c := newCluster(t, nil, twoInSync...)
 	for _, b := range c.nodes {
 		b.program = before
@@ -108,8 +131,10 @@ func upgradeAndBackUnderLoad(t *testing.T, before string) {
 		group.waitProgress(fmt.Sprintf("with node %d of the release %s", b.id, name), 2)
 	}
 	for _, b := range c.nodes {
-		if out, err := feature(t, c, "upgrade", "streambus.version=3"); err == nil {
-			t.Errorf("a level was raised while nodes don't support it: %s", out)
+		if r.level < newestLevel {
+			if out, err := feature(t, c, "upgrade", fmt.Sprint("streambus.version=", r.level+1)); err == nil {
+				t.Errorf("a level was raised while nodes don't support it: %s", out)
+			}
 		}
 		replace(b, program, "after")
 	}
@@ -122,13 +147,15 @@ func upgradeAndBackUnderLoad(t *testing.T, before string) {
 	if out, err := feature(t, c, "upgrade", "streambus.version", "metadata.version"); err != nil {
 		t.Fatalf("raising the level: %v: %s", err, out)
 	}
-	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), `"name":"streambus.version","level":4`) {
+	if out, err := feature(t, c, "describe", "-o", "json"); err != nil || !strings.Contains(strings.Join(strings.Fields(out), ""), fmt.Sprint(`"name":"streambus.version","level":`, newestLevel)) {
 		t.Errorf("%v: %s", err, out)
 	}
 	replace(c.nodes[0], program, "after, at the new level")
-	c.nodes[1].stop()
-	refusesToStart(t, c.nodes[1], before)
-	c.whole()
+	if r.level < newestLevel {
+		c.nodes[1].stop()
+		refusesToStart(t, c.nodes[1], r)
+		c.whole()
+	}
 
 	producer.stop()
 	close(group.enough)
@@ -143,7 +170,8 @@ func TestDataDirectoriesOpenInBothReleases(t *testing.T) {
 	withEachRelease(t, dataDirectoriesOpenInBothReleases)
 }
 
-func dataDirectoriesOpenInBothReleases(t *testing.T, before string) {
+func dataDirectoriesOpenInBothReleases(t *testing.T, r earlierRelease) {
+	before := programOf(t, r.name)
 	b := newBroker(t)
 	programs := []struct{ name, path string }{{"before", before}, {"after", program}, {"before", before}, {"after", program}}
 	want := 0
@@ -203,32 +231,81 @@ func dataDirectoriesOpenInBothReleases(t *testing.T, before string) {
 	verifyDirectory(t, b.dir)
 }
 
-// TestTheReleaseBeforeDoesNotStartAtANewLevel: once the level is raised, an old program must say why it ends, and change nothing.
-func TestTheReleaseBeforeDoesNotStartAtANewLevel(t *testing.T) {
-	withEachRelease(t, theReleaseBeforeDoesNotStartAtANewLevel)
+// TestEarlierReleaseStartsOnlyAtALevelItSupports gives an old program a new cluster's directory. Above its level it must exit with the reason, and
+// leave the directory usable.
+func TestEarlierReleaseStartsOnlyAtALevelItSupports(t *testing.T) {
+	withEachRelease(t, func(t *testing.T, r earlierRelease) {
+		b := startBroker(t)
+		createTopic(t, b, "kept", 1)
+		b.stop()
+		if r.level < newestLevel {
+			refusesToStart(t, b, r)
+		} else {
+			b.program = programOf(t, r.name)
+			b.start()
+		}
+		if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
+			t.Errorf("%v", ends)
+		}
+	})
 }
 
-func theReleaseBeforeDoesNotStartAtANewLevel(t *testing.T, before string) {
-	b := startBroker(t)
-	createTopic(t, b, "kept", 1)
-	b.stop()
-	refusesToStart(t, b, before)
-	if ends := endOffsets(t, b, "kept", 1); len(ends) != 1 {
-		t.Errorf("%v", ends)
+// TestNodesJoinAMixedQuorum has an old node join a new leader, which stores its pending role in the log. Old nodes then replay that log and
+// lead it, and a new node joins them.
+func TestNodesJoinAMixedQuorum(t *testing.T) {
+	withEachRelease(t, func(t *testing.T, r earlierRelease) {
+		before := programOf(t, r.name)
+		first := newBroker(t)
+		run := func(b *broker, with string, voters int) {
+			b.program = with
+			b.start()
+			eventually(t, readyWithin, fmt.Sprintf("%d voters after the start of node %d", voters, b.id), func() bool { return countVoters(b) == voters })
+		}
+		joiner := func(id int) *broker {
+			return prepareBroker(t, id, "--node-id", fmt.Sprint(id), "--join", first.cluster)
+		}
+		run(first, before, 1)
+		first.stop()
+		run(first, program, 1)
+		run(joiner(2), before, 2)
+		first.kill9()
+		run(first, before, 2)
+		run(joiner(3), program, 3)
+	})
+}
+
+// countVoters returns 0 if the node cannot describe the metadata quorum.
+func countVoters(b *broker) int {
+	w, err := dialWire(b.addr)
+	if err != nil {
+		return 0
 	}
+	defer w.close()
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
+	resp, err := w.ask(req)
+	if err != nil {
+		return 0
+	}
+	for _, topic := range resp.(*kmsg.DescribeQuorumResponse).Topics {
+		for _, p := range topic.Partitions {
+			return len(p.CurrentVoters)
+		}
+	}
+	return 0
 }
 
 // refusesToStart tries an old program on a node that is stopped, and then starts this release.
-func refusesToStart(t *testing.T, b *broker, before string) {
+func refusesToStart(t *testing.T, b *broker, r earlierRelease) {
 	t.Helper()
-	b.program = before
+	b.program = programOf(t, r.name)
 	b.exec()
 	select {
 	case <-b.exited:
 	case <-time.After(readyWithin):
 		t.Fatal("a program that can't read the metadata goes on")
 	}
-	if text := b.logText(); !strings.Contains(text, "this program is too old for it") {
+	if text := b.logText(); !strings.Contains(text, r.refusal) {
 		t.Errorf("it ended without the reason:\n%s", lastBytes([]byte(text), 2000))
 	}
 	b.program = program

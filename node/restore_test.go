@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -205,6 +208,33 @@ func TestStoreOfPreviousReleaseRestores(t *testing.T) {
 	b.startRestored(backup.Selection{})
 	b.expectServed("tiered", "abcd.")
 	b.expectServed("plain", "abcd.")
+}
+
+// Release 0.3.0 wrote the fixture at level 4, on the timeline of a configured cluster id: the records a to d in a plain and a tiered topic, and
+// one schema.
+func TestStoreWithTimelineAndSchemasRestores(t *testing.T) {
+	b := newBackupTest(t)
+	b.check(os.CopyFS(b.dir, os.DirFS("testdata/store-17cd9356")))
+	b.expectVerified()
+	b.expectBackup("tiered", time.Time{}, "abcd")
+	disk, err := b.restore(backup.Selection{}, false)
+	b.check(err)
+	b.start(disk, "admin.listener=127.0.0.1:0", "schema.registry.listener=127.0.0.1:0")
+	b.expectServed("tiered", "abcd.")
+	b.expectServed("plain", "abcd.")
+	image := b.node.quorum.Image()
+	if got := image.Timeline().Ancestors; !slices.Equal(got, []string{"1dabed44dd935c1c"}) {
+		t.Errorf("the restored timeline has the ancestors %q", got)
+	}
+	if level := image.Features()[controller.StreambusVersion]; level != 4 {
+		t.Errorf("the restored cluster is at level %d", level)
+	}
+	resp, err := http.Get("http://" + b.node.http.registry.listener.Addr().String() + "/subjects/plain-value/versions/1/schema")
+	b.check(err)
+	defer resp.Body.Close()
+	if schema, err := io.ReadAll(resp.Body); err != nil || strings.TrimSpace(string(schema)) != `"string"` {
+		t.Errorf("the restored schema is %s (%v)", schema, err)
+	}
 }
 
 func TestVerifyFailsOrRestoreIsComplete(t *testing.T) {
