@@ -3,6 +3,13 @@ version: 2
 project_name: streambus
 dist: bin/dist
 
+# The binary takes its name from cmd/streambus/VERSION. So does a snapshot, and the hook fails for a tag that differs.
+snapshot:
+  version_template: '{{ mustReadFile "cmd/streambus/VERSION" }}'
+before:
+  hooks:
+    - grep -Fx {{ .Version }} cmd/streambus/VERSION
+
 builds:
   - &build
     id: darwin
@@ -11,7 +18,7 @@ builds:
     goos: [darwin]
     goarch: [amd64, arm64]
     flags: [-trimpath]
-    ldflags: ["-s -w -X main.version={{ .Version }}"]
+    ldflags: ["-s -w -X main.commit={{ .FullCommit }}"]
     mod_timestamp: "{{ .CommitTimestamp }}"
   - <<: *build
     id: linux

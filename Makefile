@@ -17,7 +17,11 @@ SEED     ?= 0
 N        ?= 50
 SIMARGS  ?=
 ARCH     ?= $(shell go env GOARCH)
-VERSION  ?= 0~$(shell git log -1 --date=format:%Y%m%d --format=%cd.%h 2>/dev/null || echo dev)
+# VERSION is the release as packages write it: the tilde sorts a pre-release before its release. A new commit only relinks the binary.
+VERSION  ?= $(subst -,~,$(shell cat cmd/streambus/VERSION))
+RELEASE   = $(subst ~,-,$(VERSION))
+COMMIT   ?= $(if $(wildcard .git),$(shell git rev-parse HEAD 2>/dev/null))
+STAMP     = -X main.version=$(RELEASE) -X main.commit=$(COMMIT)
 
 # Every target, and every `go` command that a test or script starts, compiles with these flags, so all share one build cache.
 # -trimpath makes that cache independent of the checkout's path. DEBUG=1 keeps DWARF and source paths for a debugger.
@@ -39,14 +43,14 @@ run: build ## Build (a few minutes the first time) and start a broker on 127.0.0
 
 .PHONY: image
 image: ## Build the image streambus/streambus, a drop-in replacement for Kafka's (needs Docker and a Debian host)
-	@docker/rootfs.sh
-	@docker build -t streambus/streambus -t "streambus/streambus:$$(sed -n 's/^appVersion: //p' deploy/helm/streambus/Chart.yaml)" docker
+	@STAMP='$(STAMP)' docker/rootfs.sh
+	@docker build -t streambus/streambus -t 'streambus/streambus:$(RELEASE)' docker
 
 .PHONY: deb rpm
 deb: ## Build bin/streambus_VERSION_ARCH.deb (VERSION=1.2.3, ARCH=amd64 or arm64)
 rpm: ## Build bin/streambus_VERSION_ARCH.rpm (same variables as deb)
 deb rpm: bin/completion.bash
-	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w -X main.version=$(VERSION)' -o bin/$@/streambus ./cmd/streambus
+	@CGO_ENABLED=0 GOOS=linux GOARCH=$(ARCH) go build -trimpath -ldflags='-s -w $(STAMP)' -o bin/$@/streambus ./cmd/streambus
 	@deploy/packages/build.sh $@ '$(VERSION)' '$(ARCH)' bin/$@/streambus $< bin
 
 bin/completion.bash: build
@@ -73,7 +77,7 @@ workflow-check: ## Check the GitHub workflow with actionlint
 vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vulnerability database online)
 	$(GOVULNCHECK) ./...
 
-API_RELEASE := 8e9ee6e
+API_RELEASE := 17cd9356
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
@@ -93,12 +97,12 @@ cluster: build ## Build and start three nodes on ports 9092, 9102 and 9112, data
 
 .PHONY: install
 install: ## Install streambus with `go install`, sharing the compiled packages with the other targets
-	GOGC=$(TOOL_GOGC) go install ./cmd/streambus
+	GOGC=$(TOOL_GOGC) go install -ldflags='$(STAMP)' ./cmd/streambus
 
 .PHONY: build
 build: ## Build bin/streambus (DEBUG=1: with debug information)
 	@[ -e '$(BIN)' ] || echo 'Building bin/streambus. The first build takes a few minutes; later ones take seconds.' >&2
-	@GOGC=$(TOOL_GOGC) go build -o '$(BIN)' ./cmd/streambus
+	@GOGC=$(TOOL_GOGC) go build -ldflags='$(STAMP)' -o '$(BIN)' ./cmd/streambus
 
 .PHONY: setup
 setup: ## Install the dependencies of test-all other than Go (apt as root: Java, Docker, Chromium, Prometheus, Kerberos, client libraries)

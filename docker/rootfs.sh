@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lays out the files of the image below docker/rootfs: StreamBus, Debian's static busybox and bash, its CA bundle, and what is in docker/files. Needs Go and a Debian.
-# rootfs.sh [FOLDER] [BINARY]: another folder, and a binary that is there already.
+# rootfs.sh [FOLDER] [BINARY]: another folder, and a binary that is there already. `make image` passes the linker flags for the commit in STAMP.
 set -euo pipefail
 here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 root="${1:-$here/rootfs}"
@@ -23,7 +23,7 @@ appuser:x:1000:' >"$root/etc/group"
 if [ -n "$binary" ]; then
   cp "$binary" "$root/usr/local/bin/streambus"
 else
-  (cd "$here/.." && CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o "$root/usr/local/bin/streambus" ./cmd/streambus)
+  (cd "$here/.." && CGO_ENABLED=0 go build -trimpath -ldflags="-s -w ${STAMP:-}" -o "$root/usr/local/bin/streambus" ./cmd/streambus)
 fi
 
 packages="$(mktemp -d)"

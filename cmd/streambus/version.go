@@ -1,18 +1,31 @@
 package main
 
 import (
+	"cmp"
+	_ "embed"
 	"fmt"
 	"io"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/streambus/streambus/cli"
 )
 
-// version is set by the linker when a release is built. Otherwise it is empty, and programVersion finds out.
-var version string
+// versionFile names the release. The packages, the image and goreleaser read the same file, and a test compares the chart and the upgrade
+// notes with it.
+//
+//go:embed VERSION
+var versionFile string
+
+// Set by the linker. Both may be empty.
+var (
+	version string // a packager's own name for the release
+	commit  string // for builds without version control information
+)
 
 // kafkaVersion is the release whose protocol is served.
 const kafkaVersion = "4.4.0"
@@ -71,35 +84,35 @@ func readVersion() *versionInfo {
 	if !ok {
 		info = &debug.BuildInfo{}
 	}
-	return &versionInfo{programVersion(version, info), revision(info), kafkaVersion, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	return &versionInfo{
+		Version:  cmp.Or(version, strings.TrimSpace(versionFile)),
+		Revision: cmp.Or(commit, revision(info)),
+		Kafka:    kafkaVersion,
+		Go:       runtime.Version(),
+		Platform: runtime.GOOS + "/" + runtime.GOARCH,
+	}
 }
 
-// short returns one word that tells builds apart.
+// short returns one word that tells builds apart: development builds share a release name, so they add the commit.
 func (v *versionInfo) short() string {
-	if v.Version == "dev" && v.Revision != "" {
-		return fmt.Sprintf("dev-%.7s", v.Revision)
+	if strings.HasSuffix(v.Version, "-dev") && v.Revision != "" {
+		return fmt.Sprintf("%s+%.7s", v.Version, v.Revision)
 	}
 	return v.Version
 }
 
-// programVersion returns the linked version, or that of the module if `go install module@version` built the program. For a build of
-// a checkout it returns dev, because the Go toolchain invents a version there that names no release.
-func programVersion(linked string, info *debug.BuildInfo) string {
-	switch {
-	case linked != "":
-		return linked
-	case revision(info) != "" || info.Main.Version == "" || info.Main.Version == "(devel)":
-		return "dev"
-	}
-	return info.Main.Version
-}
+// pseudoVersion matches the module version that Go gives to a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
 
-// revision is the commit of the checkout that the program was built in; empty if it was built from a module.
+// revision returns the commit that the Go toolchain has recorded, for a checkout or for `go install module@commit`. It may be empty.
 func revision(info *debug.BuildInfo) string {
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" {
 			return s.Value
 		}
+	}
+	if match := pseudoVersion.FindStringSubmatch(info.Main.Version); match != nil {
+		return match[1]
 	}
 	return ""
 }

@@ -1,30 +1,106 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
 
-func TestVersionSaysHowTheProgramWasBuilt(t *testing.T) {
+const repository = "../.."
+
+func TestRevisionComesFromTheBuildInformation(t *testing.T) {
 	checkout := []debug.BuildSetting{{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: "abc"}}
 	for _, c := range []struct {
-		name, linked, module string
-		settings             []debug.BuildSetting
-		want                 string
+		name, module string
+		settings     []debug.BuildSetting
+		want         string
 	}{
-		{"a release", "1.2.0", "(devel)", checkout, "1.2.0"},
-		{"go install module@version", "", "v1.2.0", nil, "v1.2.0"},
-		{"go install module@branch", "", "v0.0.0-20260101000000-abcdefabcdef", nil, "v0.0.0-20260101000000-abcdefabcdef"},
-		{"go build in a checkout", "", "v0.0.0-20260101000000-abcdefabcdef+dirty", checkout, "dev"},
-		{"go build without version control", "", "(devel)", nil, "dev"},
-		{"no build information", "", "", nil, "dev"},
+		{"go install module@version", "v1.2.0", nil, ""},
+		{"go install module@branch", "v0.0.0-20260101000000-abcdefabcdef", nil, "abcdefabcdef"},
+		{"go install module@branch after a tag", "v1.2.1-0.20260101000000-abcdefabcdef", nil, "abcdefabcdef"},
+		{"go build in a checkout", "v0.0.0-20260101000000-abcdefabcdef+dirty", checkout, "abc"},
+		{"go build without version control", "(devel)", nil, ""},
 	} {
-		if got := programVersion(c.linked, &debug.BuildInfo{Main: debug.Module{Version: c.module}, Settings: c.settings}); got != c.want {
+		if got := revision(&debug.BuildInfo{Main: debug.Module{Version: c.module}, Settings: c.settings}); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
-	if out := must(t, "", "version"); !strings.HasPrefix(out, "streambus dev (compatible with Apache Kafka 4.4.0, go") {
-		t.Errorf("got %q", out)
+}
+
+func TestDevelopmentBuildsReportTheirCommit(t *testing.T) {
+	for info, want := range map[versionInfo]string{
+		{Version: "1.2.0", Revision: "0123456789"}:     "1.2.0",
+		{Version: "1.3.0-dev", Revision: "0123456789"}: "1.3.0-dev+0123456",
+		{Version: "1.3.0-dev"}:                         "1.3.0-dev",
+	} {
+		if got := info.short(); got != want {
+			t.Errorf("%+v: got %q, want %q", info, got, want)
+		}
 	}
+}
+
+func expectInFile(t *testing.T, path string, texts ...string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(repository, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range texts {
+		if !strings.Contains(string(data), text) {
+			t.Errorf("%s lacks %q", path, text)
+		}
+	}
+	return string(data)
+}
+
+func TestEverythingHasOneReleaseName(t *testing.T) {
+	release := strings.TrimSpace(versionFile)
+	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[a-z0-9.]+)?$`).MatchString(release) {
+		t.Fatalf("VERSION has %q, which is not a semantic version", release)
+	}
+	if out := must(t, "", "--version"); !strings.HasPrefix(out, "streambus "+release+" (compatible with Apache Kafka 4.4.0, go") {
+		t.Errorf("--version prints %q", out)
+	}
+	expectInFile(t, "deploy/helm/streambus/Chart.yaml", "\nversion: "+release+"\n", "\nappVersion: "+release+"\n")
+	expectInFile(t, "docs/upgrading.md", "\n| "+release+" | this release |", "\n## To "+release+"\n")
+	expectInFile(t, ".goreleaser.yaml", `mustReadFile "cmd/streambus/VERSION"`, "grep -Fx {{ .Version }} cmd/streambus/VERSION", "-X main.commit=")
+
+	packaged := strings.ReplaceAll(release, "-", "~")
+	linked := "-X main.version=" + release + " -X main.commit=0123abc"
+	for target, texts := range map[string][]string{
+		"build": {linked},
+		"deb":   {linked, "build.sh deb '" + packaged + "'"},
+		"rpm":   {linked, "build.sh rpm '" + packaged + "'"},
+		"image": {linked, "streambus/streambus:" + release + "'"},
+	} {
+		dryRun := exec.Command("make", "-n", "-C", repository, target, "COMMIT=0123abc")
+		dryRun.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { // the variables of a make that runs this test
+			return strings.HasPrefix(v, "MAKEFLAGS=") || strings.HasPrefix(v, "VERSION=")
+		})
+		out, err := dryRun.CombinedOutput()
+		for _, text := range texts {
+			if err != nil || !strings.Contains(string(out), text) {
+				t.Errorf("make -n %s lacks %q (%v):\n%s", target, text, err, out)
+			}
+		}
+	}
+}
+
+func TestEveryEarlierReleaseIsChecked(t *testing.T) {
+	rows := regexp.MustCompile(`(?m)^\| (\d[\w.]+) \| ([0-9a-f]{7,}) \|`).FindAllStringSubmatch(expectInFile(t, "docs/upgrading.md"), -1)
+	if len(rows) == 0 {
+		t.Fatal("docs/upgrading.md lists no earlier release")
+	}
+	for _, row := range rows {
+		expectInFile(t, "compat-tests/upgrade_test.go", fmt.Sprintf("{%q, %q,", row[1], row[2]))
+	}
+	newest := rows[0][2]
+	expectInFile(t, "Makefile", "\nAPI_RELEASE := "+newest+"\n")
+	expectInFile(t, "tools/apicheck/"+newest+".txtar.gz")
 }

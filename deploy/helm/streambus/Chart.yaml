@@ -2,6 +2,7 @@ apiVersion: v2
 name: streambus
 description: StreamBus, a Kafka-compatible broker
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+# Both are the release in cmd/streambus/VERSION.
+version: 0.4.0-dev
+appVersion: 0.4.0-dev
 kubeVersion: ">=1.28.0-0"
