@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
@@ -121,4 +122,35 @@ func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 	w.fault.Set(env.FaultHooks{})
 	mustCompact(t, e)
 	mustKeep(t, w, e, want)
+}
+
+// On a copy-on-write file system a write can run out of space despite preallocation, after its first frames are complete.
+func TestCrashAfterAPartlyWrittenInstallation(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	want := scattered(t, w, e)
+	j, moves := planStep(t, e)
+	files := writeCopy(t, j, moves)
+	must(t, e.sealActive())
+	id := files[0].id
+	w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) {
+		if n == frameHeaderLen { // only marks a sync
+			return n, nil
+		}
+		return n, syscall.ENOSPC
+	}, Create: func(string) error { return syscall.ENOSPC }})
+	err := e.seal.runJob(func() error {
+		valid, err := e.seal.install(files)
+		if !valid {
+			err = errors.Join(err, e.files.unlink(id)) // as job.install does
+		}
+		return err
+	})
+	if !errors.Is(err, ErrFull) {
+		t.Fatal(err)
+	}
+	must(t, w.mem.SyncDir(e.files.dir))
+	killed := w.on(w.mem.Crash(100, rand.New(rand.NewPCG(1, 1))))
+	mustEqual(t, "after the crash", contents(t, killed.open(manual)), want)
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -352,5 +353,41 @@ func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 	l, _ = e.Log(topic(1, 0))
 	if got := len(readAll(t, l, 0, 1<<20)); got != 8 || e.Recovery().Rebuilt {
 		t.Errorf("with room again: %d batches of 8, %+v", got, e.Recovery())
+	}
+}
+
+func TestShortReadInRecoveryIsNoTornTail(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 10})
+	flush(t, e)
+	want := contents(t, e)
+	w = w.crashed(false)
+	var once sync.Once
+	w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) (err error) {
+		once.Do(func() { err = io.EOF })
+		return err
+	}})
+	if _, _, err := w.tryOpen(manual); err == nil || errors.Is(err, ErrCorrupt) {
+		t.Fatalf("start with a short read: %v", err)
+	}
+	mustEqual(t, "second start", contents(t, w.open(manual)), want)
+}
+
+func TestUnreadableStateIsNotTakenForEmpty(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(manual)
+	l := mustLog(t, e, topic(1, 0))
+	mustAppend(t, l, spec{size: 10, leader: 3})
+	must(t, e.sealActive())
+	unreadable := keyValue{logKey(nil, keyState, l.id), []byte{0xff}}
+	must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{unreadable}}) }))
+	l.mu.Lock()
+	l.state = nil // as after a start
+	l.mu.Unlock()
+	if epoch, _ := l.LatestEpoch(); e.Failed() == nil {
+		t.Errorf("the log has epoch %d, and the engine works", epoch)
 	}
 }

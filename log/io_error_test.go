@@ -180,6 +180,8 @@ func (r *ioRun) workload() {
 	r.appendToAll(2)
 	r.clean(r.seal)
 	r.readAll()
+	r.append(ioKept) // so that recovery has records to lose
+	r.append(ioTruncated)
 	r.restart(func() { r.crash(100) })
 
 	r.readAll()

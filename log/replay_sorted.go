@@ -176,6 +176,11 @@ func (r *replay) applySorted(c fileEnd) error {
 	if unlinking, err := r.isUnlinking(c.id); unlinking || err != nil {
 		return err
 	}
+	// A write that fails for lack of space can leave the record intact, while the job removes the file. The index never had this copy, so
+	// it still has the originals.
+	if _, exists := slices.BinarySearch(r.sortedIDs, c.id); !exists {
+		return nil
+	}
 	f, err := r.loadSorted(c)
 	if err != nil || f == nil {
 		return err
