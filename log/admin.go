@@ -158,7 +158,7 @@ func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 func (l *Log) AssignEpoch(epoch kafkaproto.LeaderEpoch, start kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.usable() != nil || !l.loadOrFail() {
+	if l.usable() != nil || l.load() != nil {
 		return
 	}
 	if latest, _ := l.epochs().latest(); epoch <= latest {
@@ -185,7 +185,7 @@ func (l *Log) epochs() epochTable {
 func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() {
+	if l.load() != nil {
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	}
 	return l.epochs().latest()
@@ -196,7 +196,7 @@ func (l *Log) LatestEpoch() (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.rare().logStart(l.start) >= l.written || !l.loadOrFail() {
+	if l.rare().logStart(l.start) >= l.written || l.load() != nil {
 		return kafkaproto.NoLeaderEpoch
 	}
 	for t := l.epochs(); len(t) > 0; t = t[:len(t)-1] {
@@ -212,7 +212,7 @@ func (l *Log) LastRecordEpoch() kafkaproto.LeaderEpoch {
 func (l *Log) EndOfEpoch(epoch kafkaproto.LeaderEpoch) (kafkaproto.LeaderEpoch, kafkaproto.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() {
+	if l.load() != nil {
 		return kafkaproto.NoLeaderEpoch, kafkaproto.NoOffset
 	}
 	return l.epochs().end(epoch, l.next)

@@ -21,7 +21,7 @@ func (c Carried) Epochs() []EpochStart {
 	l := c.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() {
+	if l.load() != nil {
 		return nil
 	}
 	var out []EpochStart

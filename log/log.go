@@ -197,20 +197,13 @@ func (l *Log) load() error {
 	}
 	s, err := l.e.index.state(l.id)
 	if err != nil {
-		return l.e.indexDamage(fmt.Errorf("state of log %s: %w", l.id, err))
+		// Many callers have no error result. Their answer "no epoch" or "no producer" would be taken for the truth: a follower would
+		// skip its divergence check, for example.
+		l.e.fail(l.e.indexDamage(fmt.Errorf("state of log %s: %w", l.id, err)))
+		return l.e.Failed()
 	}
 	l.state = s
 	return nil
-}
-
-// loadOrFail is load for callers that have no error result. If the state cannot be read it makes the engine fail, because their answer
-// "no epoch" or "no producer" would be taken for the truth: a follower would skip its divergence check, for example.
-func (l *Log) loadOrFail() bool {
-	err := l.load()
-	if err != nil {
-		l.e.fail(err)
-	}
-	return err == nil
 }
 
 // highNotes lists the logs whose high watermark has moved since it was last written to the WAL.

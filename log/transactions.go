@@ -11,7 +11,7 @@ import (
 func (l *Log) Producers() []ProducerState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() {
+	if l.load() != nil {
 		return nil
 	}
 	var out []ProducerState
@@ -28,7 +28,7 @@ func (l *Log) Producers() []ProducerState {
 func (l *Log) Producer(id kafkaproto.ProducerID) (ProducerState, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() {
+	if l.load() != nil {
 		return ProducerState{}, false
 	}
 	p := l.state.producers().find(id)
@@ -60,7 +60,7 @@ func (l *Log) TransactionOpen(id kafkaproto.ProducerID, epoch kafkaproto.Produce
 func (l *Log) FirstUnstable() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.loadOrFail() || len(l.state.producers().open) == 0 {
+	if l.load() != nil || len(l.state.producers().open) == 0 {
 		return kafkaproto.NoOffset, false
 	}
 	return l.state.producers().open[0].first, true

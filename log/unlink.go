@@ -301,8 +301,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 	if l.dead != nil || !l.created {
 		return checkpoint{}, false
 	}
-	if err := l.load(); err != nil {
-		l.e.fail(err) // without the checkpoint, the log's state would be lost when the files are unlinked
+	if l.load() != nil { // the engine has failed, so no file is unlinked without the checkpoint
 		return checkpoint{}, false
 	}
 	bound := l.unsealed.indexedUpTo(l.sealed)
