@@ -3,6 +3,8 @@ package log
 import (
 	"fmt"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func TestWhatIsAppendedIsReadBackAlsoAfterRestart(t *testing.T) {
@@ -32,7 +34,7 @@ func TestWhatIsAppendedIsReadBackAlsoAfterRestart(t *testing.T) {
 		}
 	}
 	check(e)
-	eventually(t, "seal", func() bool { return e.Stats().Seals > 0 })
+	testwait.Until(t, "seal", func() bool { return e.Stats().Seals > 0 })
 	closeEngine(t, e)
 	e = w.open(nil)
 	check(e)

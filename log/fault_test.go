@@ -15,20 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
-
-// eventually waits for something that another goroutine is about to do.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("never happened: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
 
 func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
 	w := newWorld(t)
@@ -51,7 +40,7 @@ func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
 		t.Fatalf("read %d batches", got)
 	}
 	close(hold)
-	eventually(t, "flush", func() bool { return l.Ends().Flushed == 6 })
+	testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 })
 	<-moved
 }
 
@@ -91,7 +80,7 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 			mustAppend(t, l, spec{n: 3, size: 10, pid: 9})
 			full.Store(true)
 			if name == "reserve" {
-				eventually(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
+				testwait.Until(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
 			}
 			failed := 0
 			for i := range 4 {
@@ -113,7 +102,7 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 				t.Fatalf("read %d batches", got)
 			}
 			full.Store(false)
-			eventually(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
+			testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
 			r := mustAppend(t, l, spec{n: 1, size: 10, pid: 9, seq: 3})
 			if r.First != 3 {
 				t.Fatalf("appended at %d", r.First)
@@ -149,7 +138,7 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 			mustAppend(t, l, spec{n: 1, size: 10})
 			flush(t, e)
 			// The mark behind the flush goes out by itself; let it, so that the fault meets the append.
-			eventually(t, "idle", func() bool { return e.queue.empty() })
+			testwait.Until(t, "idle", func() bool { return e.queue.empty() })
 			w.fault.Change(arm)
 			_, _ = append1(t, l, spec{n: 1, size: 10})
 			if err := <-failed; !errors.Is(err, ErrFailed) || kafkaproto.Code(err) != kafkaproto.ErrKafkaStorageError.Num {
@@ -206,9 +195,9 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 	}
 	flush(t, e)
 	synced := e.sync.position()
-	eventually(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
+	testwait.Until(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
 	flush(t, e)
-	eventually(t, "seals", func() bool { return e.Stats().Seals >= 3 })
+	testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 3 })
 	if e.Stats().SortedFiles == 0 {
 		t.Fatal("no sorted file")
 	}
@@ -251,7 +240,7 @@ func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T)
 	})
 	mustAppend(t, l, spec{n: 1, size: 1000})
 	end := <-during
-	eventually(t, "the mark", func() bool { return e.write.at.Load() > end })
+	testwait.Until(t, "the mark", func() bool { return e.write.at.Load() > end })
 	want := readAll(t, l, 0, 1<<20)
 	flush(t, e)
 	crashed := w.crashed(false)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // The syncer waits a moment for more appends, but not while a seal waits for the sync: the appends may depend on that seal.
@@ -15,10 +16,10 @@ func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
 	w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(3 * time.Millisecond); return nil }})
 	flushedTo := func(end offset) func() bool { return func() bool { return l.Ends().Flushed >= end } }
 	first := mustAppend(t, l, spec{size: 2 * minGatherBytes})
-	eventually(t, "the first is flushed", flushedTo(first.Last+1))
+	testwait.Until(t, "the first is flushed", flushedTo(first.Last+1))
 	timers := w.clock.Pending()
 	second := mustAppend(t, l, spec{size: 10}) // less than the last sync made durable: the syncer waits for more
-	eventually(t, "the syncer waits for more appends", func() bool { return w.clock.Pending() > timers })
+	testwait.Until(t, "the syncer waits for more appends", func() bool { return w.clock.Pending() > timers })
 	if l.Ends().Flushed > second.First {
 		t.Fatal("the syncer has not waited, so this test shows nothing")
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // appendThen appends inline and calls then, WriteInline or LeaveForSync. The channel gets what Done is called with.
@@ -40,7 +41,7 @@ func TestAnInlineAppendIsWrittenByTheAppender(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
 	l := mustLog(t, e, topic(1, 0))
-	eventually(t, "rest", func() bool {
+	testwait.Until(t, "rest", func() bool {
 		e.queue.mu.Lock()
 		defer e.queue.mu.Unlock()
 		return len(e.queue.items) == 0 && !e.queue.busy
@@ -106,7 +107,7 @@ func inASync(t *testing.T, err error) (*Engine, *Log, *gate) {
 	e := w.open(func(o *Options) { o.FlushPolicy = FlushAlways })
 	l, _ := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
 	flush(t, e)
-	eventually(t, "rest", func() bool { return !e.syncs() })
+	testwait.Until(t, "rest", func() bool { return !e.syncs() })
 	g := w.syncGate(err)
 	if err := <-appendForSync(t, l, spec{}); err != nil || l.Ends().Written != 1 { // no sync is under way: it is written inline
 		t.Fatalf("%v, written up to %d", err, l.Ends().Written)
@@ -135,7 +136,7 @@ func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
 	if n := e.Stats().Writes - writes; n > 2 { // one, and the mark behind a sync
 		t.Errorf("%d writes for what was left", n)
 	}
-	eventually(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
+	testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
 }
 
 func TestAppendsAreNotLeftForTheNextSyncBeyondMaxInline(t *testing.T) {
@@ -237,8 +238,8 @@ func TestDataThatNobodyWaitsForIsFlushedAMomentLaterOrWithOtherData(t *testing.T
 	if ends := l.Ends(); ends.Written != 1 || ends.Flushed != 0 {
 		t.Errorf("written up to %d and flushed up to %d, want 1 and 0", ends.Written, ends.Flushed)
 	}
-	eventually(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
+	testwait.Until(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
 	put()
 	mustAppend(t, other, spec{n: 1})
-	eventually(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
+	testwait.Until(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
 }

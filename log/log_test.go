@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -149,7 +150,7 @@ func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
 	if start := l.Ends().Start; start < 5 || start > 11 {
 		t.Fatalf("start %d", start)
 	}
-	eventually(t, "unlink a file", func() bool { return e.Stats().Unlinks > 0 })
+	testwait.Until(t, "unlink a file", func() bool { return e.Stats().Unlinks > 0 })
 }
 
 func TestAReadKeepsItsFilesThroughDeletion(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // No other file names the newest one: the index does.
@@ -22,12 +24,12 @@ func TestAStartNoticesThatTheNewestFileIsMissing(t *testing.T) {
 		mustAppend(t, l, spec{n: 2, size: 1000})
 	}
 	flush(t, e)
-	eventually(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+	testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
 	w.missesNewest(t, "behind sealed ones")
 
 	w = w.crashed(false)
 	e = w.open(small)
-	eventually(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+	testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
 	w.missesNewest(t, "after a recovery")
 
 	closeEngine(t, e)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -80,7 +81,7 @@ func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 		}
 		must(t, e.DeleteLogs(gone.id))
 		want := contents(t, e)
-		eventually(t, "free space", func() bool {
+		testwait.Until(t, "free space", func() bool {
 			w.clock.Advance(time.Second)
 			return e.Free() > 200<<10 && !e.Full()
 		})
@@ -250,14 +251,14 @@ func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 	}
 	update()
 	e.compact.cleaner.startWorkers()
-	eventually(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
+	testwait.Until(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
 	update()
 	mustCompact(t, e)
 	if s := e.Stats(); s.Unlinks == 0 || s.Compacted == 0 || s.Backlog.Clean == 0 {
 		t.Errorf("during the passes: %+v", s)
 	}
 	open()
-	eventually(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
+	testwait.Until(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
 	mustClean(t, e)
 	for _, l := range logs {
 		if _, records, _ := lastValues(t, l); records != 1 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // found is what the scrubber told of.
@@ -89,7 +90,7 @@ func sealedWorld(t *testing.T, events Events) (*world, *Engine, *Log) {
 		mustAppend(t, other, spec{n: 1, size: 3000, text: "beside"})
 	}
 	flush(t, e)
-	eventually(t, "seals", func() bool { return e.Stats().Seals >= 2 })
+	testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 2 })
 	return w, e, l
 }
 

@@ -3,6 +3,8 @@ package log
 import (
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func TestIdleProducersAreForgottenByTheExpirationSetLast(t *testing.T) {
@@ -36,7 +38,7 @@ func TestFlushIntervalSetLastCounts(t *testing.T) {
 	l := mustLog(t, e, topic(1, 0))
 	e.SetFlushInterval(time.Second)
 	end := mustAppend(t, l, spec{}).Last + 1
-	eventually(t, "flushed", func() bool {
+	testwait.Until(t, "flushed", func() bool {
 		w.clock.Advance(time.Second)
 		return l.Ends().Flushed >= end
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -66,13 +67,13 @@ func TestWhatIsPublishedWhileASyncRunsIsFlushedByTheNext(t *testing.T) {
 	push1(t, third, spec{})
 	third.mu.Lock()
 	close(g.pass) // the second write has both; the writer stops before it tells the syncer of the third log
-	eventually(t, "second log written", func() bool { return second.Ends().Written == 1 })
+	testwait.Until(t, "second log written", func() bool { return second.Ends().Written == 1 })
 	at := position(e.write.at.Load())
 	e.sync.request(at, 0)
-	eventually(t, "sync", func() bool { return e.sync.position() >= at })
+	testwait.Until(t, "sync", func() bool { return e.sync.position() >= at })
 	third.mu.Unlock()
 	for _, l := range []*Log{first, second, third} {
-		eventually(t, "flush", func() bool { return l.Ends().Flushed == 1 })
+		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 1 })
 	}
 }
 
@@ -96,7 +97,7 @@ func TestWhatWasWrittenBeforeTheDiskWasFullIsFlushed(t *testing.T) {
 	if err := <-failed; !errors.Is(err, ErrFull) {
 		t.Fatal(err)
 	}
-	eventually(t, "flush", func() bool { return fits.Ends().Flushed == 1 })
+	testwait.Until(t, "flush", func() bool { return fits.Ends().Flushed == 1 })
 }
 
 func TestAFileThatNeedsNoSyncAnyMoreMayBeClosed(t *testing.T) {
@@ -143,7 +144,7 @@ func TestMuchThatNobodySyncsIsWrittenBack(t *testing.T) {
 	for range 4 {
 		mustAppend(t, l, spec{size: 1 << 20})
 	}
-	eventually(t, "what was written is written back", func() bool { return begun.Load() == 1 })
+	testwait.Until(t, "what was written is written back", func() bool { return begun.Load() == 1 })
 	if ends := l.Ends(); ends.Flushed != 0 {
 		t.Fatalf("nobody asked for a sync, and it is flushed to %d", ends.Flushed)
 	}
@@ -216,7 +217,7 @@ func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	full.Store(false)
-	eventually(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
+	testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
 	if r := mustAppend(t, l, spec{}); r.First != 6 {
 		t.Fatalf("appended at %d", r.First)
 	}
@@ -259,8 +260,8 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 			}
 		}
 	}()
-	eventually(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
-	eventually(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
+	testwait.Until(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
+	testwait.Until(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
 	within(t, "append to a full disk", func() {
 		if err := <-stuck; !errors.Is(err, ErrFull) {
 			t.Error(err)
@@ -431,7 +432,7 @@ func TestWhatAFullDiskLeftBehindTheEndOfAFileIsNoDamage(t *testing.T) {
 		}
 		return nil
 	}})
-	eventually(t, "room again", func() bool { // until the next seal fails
+	testwait.Until(t, "room again", func() bool { // until the next seal fails
 		w.clock.Advance(time.Second)
 		_, err := append1(t, l, spec{n: 3})
 		if err != nil && !errors.Is(err, ErrFull) {
