@@ -15,6 +15,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -51,18 +52,9 @@ func startThreeOn(t *testing.T, disks [4]env.FS, settings ...string) (nodes [4]*
 // await waits until all nodes' metadata has what is asked for.
 func await(t *testing.T, what string, nodes []*Node, ok func(*controller.Image) bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		all := true
-		for _, n := range nodes {
-			all = all && ok(n.quorum.Image())
-		}
-		if all {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
+	testwait.Until(t, what, func() bool {
+		return !slices.ContainsFunc(nodes, func(n *Node) bool { return !ok(n.quorum.Image()) })
+	})
 }
 
 func partitionOf(img *controller.Image, topic string) *controller.Partition {

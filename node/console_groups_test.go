@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // Users of other consoles see a lag that never ends once the last record of a partition was written in a transaction (kafbat/kafka-ui#1039): what
@@ -36,7 +38,7 @@ func TestTheConsoleShowsMembersOfEachProtocolAlive(t *testing.T) {
 			options = append(options, kgo.ServerSideBalancer())
 		}
 		client(t, n, options...)
-		eventually(t, "a member of the "+group+" group reads", func() bool {
+		testwait.Until(t, "a member of the "+group+" group reads", func() bool {
 			_, page := u.call("GET /group?name="+group, "")
 			return strings.Contains(page, "<dt>Type</dt><dd>"+group+"<") && strings.Contains(page, stable) && strings.Contains(page, "orders: 0")
 		})

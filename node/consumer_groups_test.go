@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // reader is a member of a group that reads until it is closed, and remembers what it read.
@@ -38,19 +39,10 @@ func startReader(t *testing.T, n *Node, options ...kgo.Opt) *reader {
 	return r
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // awaitShares waits until each member of the group has as many partitions as the others.
 func awaitShares(t *testing.T, admin *kadm.Client, members, each int) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%d members have %d partitions each", members, each), func() bool {
+	testwait.Until(t, fmt.Sprintf("%d members have %d partitions each", members, each), func() bool {
 		groups, err := admin.DescribeConsumerGroups(t.Context(), "readers")
 		g := groups["readers"]
 		if err != nil || g.Err != nil || g.State != "Stable" || len(g.Members) != members {
@@ -88,7 +80,7 @@ func TestMembersOfBothProtocolsShareAGroup(t *testing.T) {
 			}
 			want++
 		}
-		eventually(t, "every record is read once", func() bool {
+		testwait.Until(t, "every record is read once", func() bool {
 			times := map[string]int{}
 			for _, r := range readers {
 				r.mu.Lock()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -216,11 +217,7 @@ func TestDeletingATopicTakesItsCommittedOffsetsAlong(t *testing.T) {
 	if _, err := c.DeleteTopic(t.Context(), "orders"); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); committed(t, c, "g") != -1; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the offset of a deleted topic is still there")
-		}
-	}
+	testwait.Until(t, "the offset of the deleted topic is gone", func() bool { return committed(t, c, "g") == -1 })
 }
 
 func TestDeletedTopicsAreFoundInEveryKindOfChange(t *testing.T) {

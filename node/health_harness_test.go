@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // healthSettings enable the API, and keep the internal topics small.
@@ -85,7 +86,7 @@ func (o onCall) clears(checks ...string) {
 // probes waits for a response of a probe endpoint.
 func (o onCall) probes(path string, ok bool, text string) {
 	o.t.Helper()
-	eventually(o.t, path+" says "+text, func() bool {
+	testwait.Until(o.t, path+" says "+text, func() bool {
 		status, body := o.call("GET "+path, "")
 		return (status == http.StatusOK) == ok && strings.Contains(body, text)
 	})

@@ -28,6 +28,7 @@ import (
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func (c *healthCluster) reassign(topic string, replicas ...int32) {
@@ -120,7 +121,7 @@ func TestHealthOfFullDisk(t *testing.T) {
 	}
 	options := cli.NewProduceOptions("orders")
 	options.Timeout = time.Second
-	eventually(t, "produce names the disk", func() bool {
+	testwait.Until(t, "produce names the disk", func() bool {
 		summary, err := cli.Produce(t.Context(), o.target, options, strings.NewReader("x\n"))
 		o.check(err)
 		return strings.Contains(fmt.Sprint(summary.Errors), "disk is full")
@@ -136,7 +137,7 @@ func TestHealthOfFailedDisk(t *testing.T) {
 	n, o := startOnCall(t, disk, twoDirs)
 	inOther := spread(t, n, "orders")
 	failOther(disk)
-	eventually(t, "the directory fails", func() bool { return produceTo(t, n, "orders", inOther[0], "x") != nil && n.countOffline() == 1 })
+	testwait.Until(t, "the directory fails", func() bool { return produceTo(t, n, "orders", inOther[0], "x") != nil && n.countOffline() == 1 })
 	o.finds("disk_failed other on node 1")
 	stopNode(t, n)
 	_, o = startOnCall(t, mem.CrashClone(vfs.CrashCloneCfg{}), twoDirs)
@@ -286,7 +287,7 @@ func TestHealthOfFailingObjectStore(t *testing.T) {
 	}
 	o.finds("upload_failing topic orders on node 1", "backup_late node 1")
 	for page, status := range map[string]string{"/backups": ">Failing<", "/tiered-storage": ">Data unavailable<"} {
-		eventually(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), status) })
+		testwait.Until(t, page+" shows the failure", func() bool { return strings.Contains(o.must("GET "+page, ""), status) })
 	}
 	o.check(os.Symlink(store, mount))
 	o.clears()
@@ -302,7 +303,7 @@ func TestHealthWithoutClusterSecret(t *testing.T) {
 			"controller.quorum.bootstrap.servers="+clusterAddr(t, controller))...)
 	}
 	for from, want := range map[*Node]string{broker: "[up up up]", controller: "[unknown unknown up]"} {
-		eventually(t, want, func() bool {
+		testwait.Until(t, want, func() bool {
 			report, err := from.monitor.Report(t.Context(), health.Options{})
 			failOn(t, err)
 			var states []health.NodeState

@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/kerberostest"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security/kerberos"
 )
 
@@ -75,11 +76,7 @@ func TestKerberosRulesChangeAtRunTime(t *testing.T) {
 	if err := setRules("RULE:[1:$1]"); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); as("bob@EXAMPLE.ORG").Ping(t.Context()) != nil; {
-		if time.Now().After(deadline) {
-			t.Fatal("the new rule has no effect")
-		}
-	}
+	testwait.Until(t, "the new rule has an effect", func() bool { return as("bob@EXAMPLE.ORG").Ping(t.Context()) == nil })
 }
 
 func TestSwitchingKeytabEndsSessions(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/takeover/disk"
@@ -72,9 +72,10 @@ func importFiles(t *testing.T, files kafka.Files, settings []string) *env.FaultF
 
 func awaitEngine(t *testing.T, n *Node, what string, ok func(*log.Engine) bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(n.dirs[0].engine); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s: %+v", what, n.dirs[0].engine.Stats().Linked)
+	testwait.NoError(t, func() error {
+		if engine := n.dirs[0].engine; !ok(engine) {
+			return fmt.Errorf("waiting until %s: %+v", what, engine.Stats().Linked)
 		}
-	}
+		return nil
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/security/certs"
 )
 
@@ -97,9 +98,5 @@ func TestACertificateIsChangedThroughTheConfiguration(t *testing.T) {
 	if err := set("new.pem"); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(10 * time.Second); n.securityByListener.tls["SSL"].Server() == before; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the new store is not used")
-		}
-	}
+	testwait.Until(t, "the new store is used", func() bool { return n.securityByListener.tls["SSL"].Server() != before })
 }

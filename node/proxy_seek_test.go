@@ -3,6 +3,8 @@ package node
 import (
 	"strings"
 	"testing"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // A consumer that seeks in one of its partitions goes on in the others where it was, here at what the group has committed.
@@ -18,7 +20,7 @@ func TestSeekingInOnePartitionLeavesTheOthersOfTheRESTProxy(t *testing.T) {
 	}
 	u.expect("POST "+one+"/positions", `{"offsets":[{"topic":"two","partition":0,"offset":0}]}`, 204, "")
 	got := ""
-	eventually(t, "records of both partitions come", func() bool {
+	testwait.Until(t, "records of both partitions come", func() bool {
 		got += u.must("GET "+one+"/records?timeout=500", "")
 		return strings.Contains(got, "a0") && strings.Contains(got, "b1")
 	})

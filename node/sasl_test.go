@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 const plainUsers = "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"a-secret\" user_bob=\"b-secret\";"
@@ -125,15 +126,10 @@ func TestUsersOfPlainChangeWithoutARestart(t *testing.T) {
 	if err := set(`org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="a-secret" user_eve="e-secret";`); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	testwait.NoError(t, func() error {
 		_, err := as("eve", "e-secret").ListBrokers(t.Context())
-		if err == nil {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
 	if _, err := as("bob", "b-secret").ListBrokers(t.Context()); err == nil {
 		t.Error("a removed user logs in")
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // Spans of a produce request reach an OTLP endpoint, linked to the trace that the record belongs to.
@@ -67,11 +68,7 @@ func TestWithoutAnEndpointProduceGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for end := time.Now().Add(20 * time.Second); metricSum(t, []*Node{n}, "streambus_trace_spans_dropped_total") == 0; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("no dropped span is counted")
-		}
-	}
+	testwait.Until(t, "a dropped span is counted", func() bool { return metricSum(t, []*Node{n}, "streambus_trace_spans_dropped_total") > 0 })
 }
 
 // sentSpan is what an OTLP endpoint gets of a span.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -26,7 +27,7 @@ func TestTheStepsOfATransactionShareSyncs(t *testing.T) {
 	c := client(t, n, kgo.TransactionalID("mover"), kgo.DefaultProduceTopic("orders"))
 	transact(t, c, "first")
 	p := leader(t, n, "orders", 0)
-	eventually(t, "the first marker is committed", func() bool { return p.Status().HighWatermark == 2 })
+	testwait.Until(t, "the first marker is committed", func() bool { return p.Status().HighWatermark == 2 })
 
 	share := func(what string, step func() error) {
 		t.Helper()

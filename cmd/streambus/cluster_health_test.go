@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func startEmbedded(t *testing.T, o embedded.Options) (c *embedded.Cluster, bootstrap string) {
@@ -158,11 +159,7 @@ func TestHealthWithoutQuorum(t *testing.T) {
 	c.Node(2).Kill()
 	c.Node(3).Kill()
 	awaitFinding(t, c, b, "quorum_lost")
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(getBody(t, c.AdminURL()+"/readyz"), "no active controller"); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("/readyz ignores the lost quorum")
-		}
-	}
+	testwait.Until(t, "/readyz reports the lost quorum", func() bool { return strings.Contains(getBody(t, c.AdminURL()+"/readyz"), "no active controller") })
 	if code, _, stderr := call(t, "", "cluster", "health", "--exit-when-healthy", "--max-wait=100ms", b); code != exitFailed || !strings.Contains(stderr, "--max-wait") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/cmd/streambus/internal/kube"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/node"
 )
 
@@ -36,11 +37,7 @@ func TestScaleDownCountsReplicasThatACLsHide(t *testing.T) {
 	must(t, "", "topic", "create", "orders", "-p", "1", "-b", n.Addr())
 	must(t, "record\n", "produce", "orders", "-b", n.Addr())
 	must(t, "", "acl", "add", "--allow-principal", "User:shop", "--topic", "orders", "--operation", "read", "-b", n.Addr())
-	for deadline := time.Now().Add(time.Minute); strings.Contains(must(t, "", "topic", "list", "-b", n.Addr()), "orders"); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the ACL does not hide the topic")
-		}
-	}
+	testwait.Until(t, "the ACL hides the topic", func() bool { return !strings.Contains(must(t, "", "topic", "list", "-b", n.Addr()), "orders") })
 	if err := scaleDown(); err == nil || !strings.Contains(err.Error(), "cluster drain 1") {
 		t.Errorf("node with a hidden replica: %v", err)
 	}
