@@ -69,34 +69,6 @@ type indexFatal struct {
 func (e indexFatal) Error() string { return e.text }
 func (e indexFatal) Unwrap() error { return e.cause }
 
-// indexFS makes a failed sync of a directory a fatal error. In some places Pebble would panic, which ends the whole process.
-type indexFS struct {
-	vfs.FS
-	fatal func(error) // does not return
-}
-
-func (f *indexFS) Unwrap() vfs.FS { return f.FS }
-
-func (f *indexFS) OpenDir(name string) (vfs.File, error) {
-	dir, err := f.FS.OpenDir(name)
-	if err != nil {
-		return nil, err
-	}
-	return indexDirFile{dir, f.fatal}, nil
-}
-
-type indexDirFile struct {
-	vfs.File
-	fatal func(error)
-}
-
-func (d indexDirFile) Sync() error {
-	if err := d.File.Sync(); err != nil {
-		d.fatal(err)
-	}
-	return nil
-}
-
 const (
 	indexCache    = 4 << 20
 	indexMemTable = 64 << 10
@@ -113,7 +85,7 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 		FormatMajorVersion:         indexFormat,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 1 },
 	}
-	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("sync the directory: %v", err) }}
+	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("%v", err) }}
 	o.Levels[0].BlockSize = 8 << 10
 	// By default Pebble calls Fatalf when a read finds damage. With this listener the read only returns an error.
 	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
