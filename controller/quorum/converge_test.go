@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -170,7 +171,7 @@ func (c *lossyCluster) withVote(vote bool) []int32 {
 func (c *lossyCluster) pick(ids []int32) int32 { return ids[c.rng.IntN(len(ids))] }
 
 func (c *lossyCluster) leader() (leader *Quorum) {
-	waitUntil(c.t, "a leader", func() bool {
+	testwait.Until(c.t, "a leader", func() bool {
 		for _, n := range c.nodes {
 			if n.leads() {
 				leader = n.Quorum
@@ -188,13 +189,13 @@ func (c *lossyCluster) join(id int32, interrupted bool) {
 	if !interrupted {
 		return
 	}
-	waitUntil(c.t, "the node is admitted", func() bool {
+	testwait.Until(c.t, "the node is admitted", func() bool {
 		_, admitted := membership{c.leader()}.find(n.id)
 		return admitted && c.leader().raft.Load().Barrier(0).Error() == nil
 	})
 	n.out.joinsLost.Store(true)
 	old := c.leader()
-	waitUntil(c.t, "another leader", func() bool {
+	testwait.Until(c.t, "another leader", func() bool {
 		old.StepDown()
 		return c.leader() != old
 	})
@@ -210,7 +211,7 @@ func (c *lossyCluster) setVote(id int32, vote bool) {
 	}
 	via := c.nodes[c.pick(c.ids())]
 	defer c.maybeChangeLeader()()
-	waitUntil(c.t, "the change is acknowledged", func() bool {
+	testwait.Until(c.t, "the change is acknowledged", func() bool {
 		_, err := via.Submit(testContext(c.t), command)
 		return err == nil || errors.Is(err, already)
 	})

@@ -8,12 +8,13 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // awaitRoles waits until no stored role is left that could still change the members, and then checks who votes.
 func awaitRoles(t *testing.T, q *Quorum, want map[int32]bool) {
 	t.Helper()
-	waitUntil(t, "all role changes are finished", func() bool { return len(membership{q}.pendingRoles()) == 0 })
+	testwait.Until(t, "all role changes are finished", func() bool { return len(membership{q}.pendingRoles()) == 0 })
 	if got := Members(q); !maps.Equal(got, want) {
 		t.Errorf("votes by node: got %v, want %v", got, want)
 	}
@@ -69,7 +70,7 @@ func TestDemotionDeletesTheRecordOfThePromotion(t *testing.T) {
 	leader := ready(t, newTestNode(t, env.NewMem()).open())
 	second := ready(t, joiner(t, 2, leader, nil))
 	awaitRoles(t, leader, map[int32]bool{1: true, 2: true})
-	waitUntil(t, "the voter is demoted while its record exists", func() bool {
+	testwait.Until(t, "the voter is demoted while its record exists", func() bool {
 		c, err := membership{leaderOf(t, []*Quorum{leader, second})}.beginChange(testContext(t))
 		if err != nil {
 			return false
@@ -95,7 +96,7 @@ func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
 		t.Fatalf("done %v, error %v, votes %v", done, err, Members(leader))
 	}
 	ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
-	waitUntil(t, "node 3 votes", func() bool { return Members(leader)[3] })
+	testwait.Until(t, "node 3 votes", func() bool { return Members(leader)[3] })
 }
 
 func TestChangeEndsWithItsTerm(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func TestEachSourceHasAtMost32Followers(t *testing.T) {
@@ -68,15 +69,6 @@ func TestRecentBatchesHaveNoGap(t *testing.T) {
 	}
 }
 
-func waitUntil(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // addBroker starts a broker that does not want to vote, and registers it. Its clients are told who they are.
 func addBroker(t *testing.T, id int32, via *Quorum) (*testNode, *Quorum) {
 	t.Helper()
@@ -120,7 +112,7 @@ func sourceOf(follower *Quorum, among ...*Quorum) (source *Quorum) {
 
 func awaitSameImage(t *testing.T, a, b *Quorum) {
 	t.Helper()
-	waitUntil(t, "both have the same image", func() bool {
+	testwait.Until(t, "both have the same image", func() bool {
 		var x, y bytes.Buffer
 		return errors.Join(a.Image().WriteSnapshot(&x), b.Image().WriteSnapshot(&y)) == nil && bytes.Equal(x.Bytes(), y.Bytes())
 	})
@@ -164,7 +156,7 @@ func TestAFollowerWorksLikeAMember(t *testing.T) {
 	awaitSameImage(t, ready(t, n.open()), leader)
 
 	_ = second.Close()
-	waitUntil(t, "a follower that is dead is fenced", func() bool { return !leader.Image().Active(21) })
+	testwait.Until(t, "a follower that is dead is fenced", func() bool { return !leader.Image().Active(21) })
 }
 
 func TestAFollowerLearnsOfANewLeader(t *testing.T) {
@@ -188,7 +180,7 @@ func TestTheTreeRepairsItself(t *testing.T) {
 	_, child := addBroker(t, 250, leader)
 	awaitParent := func() {
 		t.Helper()
-		waitUntil(t, "a follower follows a follower", func() bool { return sourceOf(child, parent) != nil && sourceOf(child, members...) == nil })
+		testwait.Until(t, "a follower follows a follower", func() bool { return sourceOf(child, parent) != nil && sourceOf(child, members...) == nil })
 	}
 	awaitParent()
 	mustCreate(t, child, "through-the-parent")
@@ -228,11 +220,11 @@ func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustCreate(t, follower, "after-the-snapshot")
-	waitUntil(t, "it votes", func() bool {
+	testwait.Until(t, "it votes", func() bool {
 		_, _ = follower.Submit(testContext(t), controller.AlterQuorum{Change: controller.AddVoter, ID: 20, Directory: follower.options.DirectoryID})
 		return len(votersOf(membership{leader}.servers())) == 2
 	})
-	waitUntil(t, "it leads", func() bool {
+	testwait.Until(t, "it leads", func() bool {
 		leader.StepDown()
 		return follower.leads() && follower.follower.view.Load() == nil
 	})
