@@ -122,7 +122,7 @@ func resolveClass(name string, args []string) (string, []string, error) {
 func runClientTool(name string, args []string, io stdio) int {
 	ctx, stop := interruptible()
 	defer stop()
-	if name == "kafka-console-consumer" {
+	if name == "kafka-console-consumer" || name == "kafka-consumer-perf-test" {
 		var done func()
 		ctx, io.out, done = asGroupMember(ctx, io.out)
 		defer done()
