@@ -144,6 +144,9 @@ func (m *membership) clientOptions() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.DisableAutoCommit())
 	} else {
 		opts = append(opts, kgo.AutoCommitMarks())
+		if m.o.Start.kind == fromLatest {
+			opts = append(opts, commitEndOffsets(m.o.ReadCommitted)...)
+		}
 	}
 	if m.o.ReadCommitted {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -297,15 +300,28 @@ func (m *membership) take(fetches kgo.Fetches) (err error) {
 			m.summary.Bytes += int64(len(r.Key) + len(r.Value))
 		}
 		m.next[p] = r.Offset + 1
-		printed = append(printed, r)
+		if printed = append(printed, r); len(printed) == maxUnmarkedRecords {
+			if err := m.mark(printed); err != nil {
+				return err
+			}
+			printed = printed[:0]
+		}
 	}
-	if flushErr := m.to.Flush(); flushErr != nil {
-		return cmp.Or(err, flushErr)
+	return cmp.Or(err, m.mark(printed))
+}
+
+// maxUnmarkedRecords limits the records that the next member reads again after a failed write.
+const maxUnmarkedRecords = 500
+
+// mark flushes the sink, and then includes the records in the next commit.
+func (m *membership) mark(records []*kgo.Record) error {
+	if err := m.to.Flush(); err != nil {
+		return err
 	}
 	if !m.o.NoCommit {
-		m.client.MarkCommitRecords(printed...)
+		m.client.MarkCommitRecords(records...)
 	}
-	return err
+	return nil
 }
 
 // finished reports whether everything that was asked for has been printed.
