@@ -35,7 +35,7 @@ const (
 		"--delete-config=max.message.bytes|segment.ms|max.message.bytes,|nonsense/--add-config-file=@topic.properties|@empty|@missing"
 )
 
-// singleNodeTools run against one node with groups and ACLs.
+// singleNodeTools run against one node with groups and ACLs. There is no --ip, because a mistaken value would be looked up in the DNS.
 var singleNodeTools = []toolGrammar{
 	{"kafka-topics", "TopicCommand", []string{
 		"--create --topic=fresh|orders|a.b|orders_eu|no~good ?--partitions=2|0|-1 ?--replication-factor=1|2|0 ?--if-not-exists " +
@@ -49,6 +49,7 @@ var singleNodeTools = []toolGrammar{
 	}},
 	{"kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", []string{
 		"--reset-offsets " + resetGroup + " ?--group=shipping " + resetScope + " " + resetScenario + " --execute/--execute/--dry-run ?--export",
+		"--reset-offsets --group=audit|shipping/--all-groups --topic=orders|payments:0/--all-topics " + resetScenario + " --execute",
 		"--reset-offsets --all-groups " + resetScope + " " + resetScenario + " --execute/--dry-run ?--export",
 		"--reset-offsets " + resetGroup + "/--all-groups --from-file=@groups.csv|@group.csv|@unknown.csv|@empty|@missing ?--all-topics --execute/--dry-run",
 		"--delete " + resetGroup + "/--all-groups/--all-groups ?--group=shipping ?--timeout=20000",
@@ -63,7 +64,7 @@ var singleNodeTools = []toolGrammar{
 			"--delete-config=log.cleaner.threads|log.retention.ms",
 		"--alter " + quotaEntity + " ?--client=app " + quotaChange,
 		"--alter --entity-type=users|clients|brokers --entity-name=alice|app|1/--entity-default " + quotaChange,
-		"--alter --ip=10.0.0.1/--ip-defaults --add-config=connection_creation_rate=9000|producer_byte_rate=1/--delete-config=connection_creation_rate",
+		"--alter --ip-defaults --add-config=connection_creation_rate=9000|producer_byte_rate=1/--delete-config=connection_creation_rate",
 		"--alter --user=alice|bob/--user-defaults --add-config=SCRAM-SHA-512=[password=secret]|SCRAM-SHA-256=[iterations=8192,password=a=b]|" +
 			"SCRAM-SHA-256=[iterations=10,password=x]|SCRAM-SHA-512=[password=]|SCRAM-SHA-512=[iterations=,password=x]/" +
 			"--delete-config=SCRAM-SHA-256|SCRAM-SHA-512|SCRAM-SHA-256,SCRAM-SHA-512 ?--delete-config=SCRAM-SHA-256",
@@ -74,7 +75,7 @@ var singleNodeTools = []toolGrammar{
 		"--describe --bootstrap-controller --broker=1/--broker-defaults/--topic=orders/--user=alice",
 		"--alter --broker-logger=1 --add-config=nonsense=INFO",
 		"--describe --topic=orders|nothing/--broker=1|7/--broker-defaults/--group=audit|nobody/--ip-defaults/" + quotaEntity,
-		"--describe --entity-type=topics|users|clients|brokers|groups|ips|client-metrics ?--entity-name=orders|alice|1/--entity-default",
+		"--describe --entity-type=topics|users|clients|brokers|groups|client-metrics ?--entity-name=orders|alice|1/--entity-default",
 	}},
 	{"kafka-acls", "AclCommand", []string{
 		"--add " + aclResource + " ?--topic=payments " + aclPrincipal + " ?" + aclOperation + " ?--allow-host=10.0.0.1|*/--deny-host=10.0.0.2 ?" + aclPattern,

@@ -168,17 +168,21 @@ func (d *toolComparison) runBuiltIn(line toolLine) toolSaid {
 	return toolSaid{code: cmd.ProcessState.ExitCode(), out: out.String(), err: errs.String()}
 }
 
-var (
-	explicitAssignment = regexp.MustCompile(`--replica-assignment "[^"]`)
-	placement          = regexp.MustCompile(`leader \d, replicas \[[\d ]+]`)
-)
+var placement = regexp.MustCompile(`leader \d, replicas \[[\d ]+]`)
+
+// hasAssignment reports whether --replica-assignment has a value, and is not itself the value of a --topic that lacks one.
+func hasAssignment(line toolLine) bool {
+	return assignmentOption.MatchString(line.String()) && !strings.Contains(line.String(), "--topic --replica-assignment")
+}
+
+var assignmentOption = regexp.MustCompile(`--replica-assignment "[^"]`)
 
 // finish reads what a command changed, and returns its site to the fixture.
 func (d *toolComparison) finish(line toolLine, site **toolSite, said toolSaid) toolOutcome {
 	s := *site
 	state := s.state()
 	outcome := toolOutcome{said, state.changesFrom(s.fixture)}
-	if line.tool.name == "kafka-topics" && !explicitAssignment.MatchString(line.String()) {
+	if line.tool.name == "kafka-topics" && !hasAssignment(line) {
 		for i, change := range outcome.changes { // the controller places new replicas at random
 			outcome.changes[i] = placement.ReplaceAllStringFunc(change, func(text string) string { return fmt.Sprint(strings.Count(text, " ")-2, " replicas") })
 		}
@@ -205,6 +209,7 @@ func differenceOf(kafka, ours toolOutcome) string {
 	return ""
 }
 
+// withoutErrors cuts the text of errors. It also drops a warning that Kafka prints into its CSV output, and the built-in tool to standard error.
 func withoutErrors(out string) []string {
 	lines := comparableOutput(out)
 	for i, line := range lines {
@@ -212,6 +217,7 @@ func withoutErrors(out string) []string {
 			lines[i] = line[:at[1]]
 		}
 	}
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "Warn: Partition") })
 	slices.Sort(lines)
 	return slices.Compact(lines)
 }
@@ -254,11 +260,17 @@ var toolDifferences = []struct {
 		return (kafka.failed() || strings.Contains(kafka.err, " ERROR ")) && ours.code == 1 && slices.Equal(kafka.changes, ours.changes)
 	}},
 	{"--delete --dry-run is rejected", regexp.MustCompile(`groups .*(--delete.* --dry-run|--dry-run.* --delete)`), rejected},
-	{"a share group is not reset", regexp.MustCompile(`^kafka-consumer-groups.* --reset-offsets.* "jobs"`), func(_, ours toolOutcome) bool {
-		return ours.failed() && len(ours.changes) == 0
-	}},
+	{"a share group is not reset", regexp.MustCompile(`^kafka-consumer-groups.* --reset-offsets.* "jobs"`), failedWithoutChange},
+	{"an invalid plan resets no group", regexp.MustCompile(`^kafka-consumer-groups.* (--all-groups|--group.* --group) .*(--shift-by|"@(group.csv|unknown.csv|empty)")`),
+		func(kafka, ours toolOutcome) bool {
+			return (kafka.code != 0 || strings.Contains(kafka.out, "command failed") || len(kafka.changes) == 0) && failedWithoutChange(kafka, ours)
+		}},
+	{"a repeated scenario is rejected", regexp.MustCompile(`--(to-offset|to-datetime|from-file) .*--(to-offset|to-datetime|from-file) `), failedWithoutChange},
+	{"an empty reassignment is rejected", regexp.MustCompile(`^kafka-reassign.*"@no-partitions.json"`), rejected},
 	{"an empty value is rejected", regexp.MustCompile(`^kafka-(acls|configs|\w+-groups|streams\S+|console\S+|get-offsets) .*" ?"`), rejected},
 }
+
+func failedWithoutChange(_, ours toolOutcome) bool { return ours.failed() && len(ours.changes) == 0 }
 
 // rejected holds if the built-in tool failed and changed nothing.
 func rejected(_, ours toolOutcome) bool { return ours.code == 1 && len(ours.changes) == 0 }

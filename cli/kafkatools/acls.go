@@ -106,6 +106,15 @@ func selectionOf(c *call) (cli.ACLSelection, error) {
 			return s, illegalArgument("expected a string in format principalType:principalName but got %s", p)
 		}
 	}
+	if slices.ContainsFunc(slices.Concat(s.AllowHosts, s.DenyHosts), func(host string) bool { return strings.TrimSpace(host) == "" }) {
+		return s, usageError("A host is empty. Use * for all hosts.")
+	}
+	if len(s.AllowPrincipals) == 0 { // package cli would take a host alone for the ACLs of every principal
+		s.AllowHosts = nil
+	}
+	if len(s.DenyPrincipals) == 0 {
+		s.DenyHosts = nil
+	}
 	dropIgnoredResources(c, &s, strings.ToLower(pattern))
 	if len(s.Topics)+len(s.Groups)+len(s.TransactionalIDs)+len(s.DelegationTokens)+len(s.Users) > 0 || s.Cluster {
 		s.Pattern = pattern
@@ -248,8 +257,13 @@ func listACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 // removeACLs removes, without principals, all ACLs of the resources. Otherwise it removes what --add would add for the same options.
 func removeACLs(c *call, t cli.Target, s cli.ACLSelection) error {
 	if len(s.AllowPrincipals)+len(s.DenyPrincipals) == 0 {
-		s.AllowHosts, s.DenyHosts, s.Operations, s.Producer, s.Consumer = nil, nil, nil, false, false
+		s.Operations, s.Producer, s.Consumer = nil, false, false
 	} else {
+		addable := s
+		addable.Pattern = "literal"
+		if _, err := addable.Complete(); err != nil { // an operation that a resource does not have
+			return err
+		}
 		if len(s.Operations) == 0 && !s.Producer && !s.Consumer {
 			s.Operations = []string{"All"}
 		}

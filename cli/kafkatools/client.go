@@ -186,6 +186,7 @@ func (c *call) connect(request string) (cli.Target, error) {
 		maps.DeleteFunc(s.values, func(name, _ string) bool { _, known := config.LookupDynamic(name); return known })
 	}
 	t.Controllers = c.has("bootstrap-controller")
+	t.Timeout = cmp.Or(c.timeout, t.Timeout)
 	if err := s.finish(); err != nil {
 		return t, err
 	}

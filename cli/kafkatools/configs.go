@@ -309,8 +309,9 @@ func alterConfigs(a *admin, e entities, set map[string]string, remove []string) 
 		value := set[key]
 		o.Changes = append(o.Changes, cli.ConfigChange{Name: key, Op: cli.ConfigSet, Value: &value})
 	}
-	if len(o.Changes) == 0 {
-		return nil
+	if len(o.Changes) == 0 { // the resource must exist all the same
+		_, err := cli.DescribeConfigs(c.ctx, t, cli.DescribeConfigsOptions{Kind: kind, Names: splitList(e.names[0]), Default: e.names[0] == ""})
+		return err
 	}
 	_, err := cli.AlterConfigs(c.ctx, t, o)
 	return err

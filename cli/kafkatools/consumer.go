@@ -47,7 +47,7 @@ func consumerTool() *tool {
 			{name: "skip-message-on-error", text: "Skip records that cannot be formatted."},
 			{name: "enable-systest-events", refused: "it is for Kafka's own tests"},
 		},
-		run: runConsumer,
+		run: runConsumer, runsUntilStopped: true,
 		fail: func(c *call, err error) int {
 			c.logError(asJava(err))
 			return 1
@@ -172,9 +172,14 @@ func (s *idleSink) Flush() error {
 // read waits for a topic that does not exist yet, as Kafka's consumer does.
 func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) error {
 	for warned := false; ; warned = true {
-		err := c.readOnce(ctx, t, o, to)
+		summary, err := c.readOnce(ctx, t, o, to)
 		if !is(err, kerr.UnknownTopicOrPartition) {
 			return err
+		}
+		if o.Count > 0 { // the topic was deleted after some records
+			if o.Count -= summary.Records; o.Count == 0 {
+				return nil
+			}
 		}
 		if !warned {
 			c.warn(networkClient, cli.Explain(err))
@@ -185,16 +190,14 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions
 	}
 }
 
-func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) error {
+func (c *call) readOnce(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions, to cli.RecordSink) (cli.ConsumeSummary, error) {
 	if err := c.reach(ctx, t, "metadata"); err != nil {
-		return err
+		return cli.ConsumeSummary{}, err
 	}
 	if c.has("partition") {
-		_, err := cli.ReadRecords(ctx, t, o.ConsumeOptions, to)
-		return err
+		return cli.ReadRecords(ctx, t, o.ConsumeOptions, to)
 	}
-	_, err := cli.ReadAsMember(ctx, t, o, to)
-	return err
+	return cli.ReadAsMember(ctx, t, o, to)
 }
 
 // subscribePattern subscribes to the topics that match --include, also to those created later.

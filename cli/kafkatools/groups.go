@@ -170,7 +170,7 @@ func parseGroups(r *optionReader) job {
 		action = c.resetOffsets
 		c.parseReset(r)
 	}
-	timeout := r.millis("timeout", 30_000)
+	timeout := r.timeout()
 	return job{"listGroups", func(s *session) error {
 		c.session = s
 		c.target.Timeout = timeout

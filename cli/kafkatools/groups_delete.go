@@ -20,7 +20,11 @@ func (c *groupsCommand) deleteGroups() error {
 	}
 	var deleted, failed []string
 	for _, group := range groups {
-		if _, err := cli.DeleteGroups(c.ctx, c.target, cli.DeleteGroupsOptions{Groups: []string{group}}); err != nil {
+		err := c.ctx.Err()
+		if err == nil { // an interrupt waits for this request, so that its outcome is known
+			_, err = cli.DeleteGroups(context.WithoutCancel(c.ctx), c.target, cli.DeleteGroupsOptions{Groups: []string{group}})
+		}
+		if err != nil {
 			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", cli.EscapeControl(group), asJava(err).qualified()))
 			continue
 		}

@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -83,8 +84,13 @@ func (c *groupsCommand) commitResetPlan(g *cli.GroupReset) {
 	if len(g.Offsets) == 0 {
 		return
 	}
-	var err error
-	if g.Offsets, err = cli.CommitReset(c.ctx, c.target, g.Group, g.Offsets); err != nil {
+	err := c.ctx.Err()
+	if err != nil {
+		g.Offsets = nil
+	} else { // an interrupt waits for this commit, so that its outcome is known
+		g.Offsets, err = cli.CommitReset(context.WithoutCancel(c.ctx), c.target, g.Group, g.Offsets)
+	}
+	if err != nil {
 		printGroupError(c.out, "Resetting the offsets of group '%s' failed due to %s", g.Group, cli.Explain(err))
 	}
 }

@@ -46,6 +46,7 @@ func runJob(parse func(*optionReader) job) func(*call) error {
 		if r.err != nil {
 			return r.err
 		}
+		c.timeout = r.requestTimeout
 		s := &session{ctx: c.ctx, out: c.Out, err: c.Err, warn: func(text string) { c.warn(c.tool.class, text) }}
 		s.reach = func(t cli.Target) error { return c.reach(c.ctx, t, "metadata") }
 		if j.request == "" {
@@ -62,8 +63,9 @@ func runJob(parse func(*optionReader) job) func(*call) error {
 
 // optionReader converts options to typed values, and keeps the first error.
 type optionReader struct {
-	given *given
-	err   error
+	given          *given
+	err            error
+	requestTimeout time.Duration // set by timeout
 	// clientSettings reads --command-config and --command-property. It returns nil after an error.
 	clientSettings func() *settings
 }
@@ -123,6 +125,15 @@ func (r *optionReader) atLeast(name string, def, low int64, bits int) int64 {
 
 func (r *optionReader) millis(name string, def int64) time.Duration {
 	return time.Duration(r.atLeast(name, def, 1, 32)) * time.Millisecond
+}
+
+// timeout reads --timeout, which also limits the wait for the first broker.
+func (r *optionReader) timeout() time.Duration {
+	timeout := r.millis("timeout", 30_000)
+	if r.given.has("timeout") {
+		r.requestTimeout = timeout
+	}
+	return timeout
 }
 
 // resetTo reads the options that choose new offsets.

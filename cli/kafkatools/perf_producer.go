@@ -153,6 +153,9 @@ func (p *producerPerf) configure(r *optionReader, s *settings) {
 // OnNewClient implements kgo.HookNewClient. Transactions need the client that cli.ProduceRecords creates.
 func (p *producerPerf) OnNewClient(client *kgo.Client) { p.client = client }
 
+// drainTimeout limits the wait for acknowledgements after an interrupt.
+const drainTimeout = 5 * time.Second
+
 func (p *producerPerf) run(s *session) error {
 	if err := p.records.describe(s.out); err != nil {
 		return err
@@ -165,8 +168,11 @@ func (p *producerPerf) run(s *session) error {
 	}
 	p.target.Options = append(slices.Clip(p.target.Options), kgo.WithHooks(p))
 	p.options.PerRecord = p.acknowledge
-	// An interrupt ends the load in next, which still completes the transaction.
-	summary, err := cli.ProduceRecords(context.WithoutCancel(s.ctx), p.target, p.options, func() (*kgo.Record, error) { return p.next(s.ctx, s.out) })
+	// An interrupt ends the load in next, which still completes the transaction if the broker responds in time.
+	drain, abandon := context.WithCancel(context.WithoutCancel(s.ctx))
+	defer abandon()
+	defer context.AfterFunc(s.ctx, func() { time.AfterFunc(drainTimeout, abandon) })()
+	summary, err := cli.ProduceRecords(drain, p.target, p.options, func() (*kgo.Record, error) { return p.next(s.ctx, drain, s.out) })
 	if summary == nil {
 		return err
 	}
@@ -185,7 +191,7 @@ func (p *producerPerf) run(s *session) error {
 }
 
 // next returns the next record when it is due. The first failed record ends the load.
-func (p *producerPerf) next(ctx context.Context, out io.Writer) (*kgo.Record, error) {
+func (p *producerPerf) next(ctx, drain context.Context, out io.Writer) (*kgo.Record, error) {
 	if p.sent == 0 {
 		p.start = time.Now()
 	}
@@ -195,7 +201,7 @@ func (p *producerPerf) next(ctx context.Context, out io.Writer) (*kgo.Record, er
 		}
 	}
 	done := p.sent == p.count || ctx.Err() != nil || p.hasFailed()
-	if err := p.cycleTransaction(context.WithoutCancel(ctx), done); err != nil || done {
+	if err := p.cycleTransaction(drain, done); err != nil || done {
 		return nil, cmp.Or(err, io.EOF)
 	}
 	record := p.records.record(p.sent)

@@ -38,7 +38,7 @@ func producerTool() *tool {
 			{name: "line-reader", refused: noClasses},
 			{name: "socket-buffer-size", refused: "the operating system sizes socket buffers"},
 		},
-		run: runProducer,
+		run: runProducer, runsUntilStopped: true,
 		fail: func(c *call, err error) int {
 			e := asJava(err)
 			fmt.Fprintf(c.Err, "%[2]s\n%[1]s: %[2]s\n", e.class, cli.EscapeControl(e.message))

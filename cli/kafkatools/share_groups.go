@@ -125,6 +125,8 @@ func parseShareGroups(r *optionReader) job {
 	r.fail(checkShareAction(r))
 	r.fail(g.exclude("group", "all-groups", "list"))
 	r.fail(g.exclude("topic", "all-topics", "list", "describe"))
+	r.fail(g.exclude("all-topics", "from-file"))
+	r.fail(g.exclude("topic", "from-file"))
 	r.rejectBlank("group", "topic")
 	if g.count(shareActions...) != 1 {
 		r.fail(usageError("Command must include exactly one action: --" + strings.Join(shareActions, ", --") + "."))
@@ -141,7 +143,7 @@ func parseShareGroups(r *optionReader) job {
 	if g.count("reset-offsets", "delete-offsets") > 0 {
 		r.text("group", "") // fails if it is repeated
 	}
-	timeout := r.millis("timeout", 30_000)
+	timeout := r.timeout()
 	action := map[string]func(*session) error{
 		"list": o.list, "describe": o.describe, "delete": o.delete, "reset-offsets": o.resetOffsets, "delete-offsets": o.deleteOffsets,
 	}[r.first(shareActions...)]

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/cli"
@@ -39,6 +40,8 @@ type tool struct {
 	operands map[string]int               // number of arguments after each subcommand
 	rewrite  func(args []string) []string // adapts a syntax that parse lacks; may be nil
 	run      func(*call) error
+	// runsUntilStopped says that a signal or a closed pipe is a regular end. For other tools the exit code is then not 0.
+	runsUntilStopped bool
 	// fail prints an error as the tool does and returns the exit code. It gets no usage errors.
 	fail func(*call, error) int
 }
@@ -71,8 +74,9 @@ func Named(program string) (string, bool) {
 type call struct {
 	*Command
 	*given
-	tool *tool
-	ctx  context.Context
+	tool    *tool
+	ctx     context.Context
+	timeout time.Duration // of --timeout, which overrides default.api.timeout.ms; 0: not given
 }
 
 // usageError is a mistake in the command line. The help follows it.
@@ -106,6 +110,38 @@ func Run(ctx context.Context, c Command) int {
 	if t.rewrite != nil {
 		c.Args = t.rewrite(c.Args)
 	}
+	out := &checkedWriter{w: c.Out}
+	c.Out = out
+	code := t.execute(ctx, c)
+	switch {
+	case code != 0 || t.runsUntilStopped:
+		return code
+	case ctx.Err() != nil:
+		fmt.Fprintln(c.Err, "Interrupted.")
+	case out.failure.Load() != nil:
+		fmt.Fprintln(c.Err, "The output is incomplete: "+cli.Explain(*out.failure.Load()))
+	default:
+		return 0
+	}
+	return 1
+}
+
+// checkedWriter keeps the first failure of a write.
+type checkedWriter struct {
+	w       io.Writer
+	failure atomic.Pointer[error]
+}
+
+func (w *checkedWriter) Write(p []byte) (int, error) {
+	n, err := w.w.Write(p)
+	if err != nil {
+		w.failure.CompareAndSwap(nil, &err)
+	}
+	return n, err
+}
+
+// execute returns the exit code that Kafka's tool has.
+func (t *tool) execute(ctx context.Context, c Command) int {
 	work := &call{Command: &c, tool: t, ctx: ctx}
 	var err error
 	if work.given, err = parse(t.options, c.Args); err == nil {

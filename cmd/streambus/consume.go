@@ -100,9 +100,9 @@ Placeholders for --format:
 				consume = cli.ConsumeShare
 			}
 			flags.member.ConsumeOptions, flags.member.Topics = o, args
-			ctx, out, done := asGroupMember(ctx, a.out)
+			ctx, std, done := asGroupMember(ctx, a.stdio)
 			defer done()
-			if _, err = consume(ctx, a.target(), flags.member, out); errors.Is(err, syscall.EPIPE) {
+			if _, err = consume(ctx, a.target(), flags.member, std.out); errors.Is(err, syscall.EPIPE) {
 				return errSilent
 			}
 			return err

@@ -124,7 +124,7 @@ func runClientTool(name string, args []string, io stdio) int {
 	defer stop()
 	if name == "kafka-console-consumer" || name == "kafka-consumer-perf-test" {
 		var done func()
-		ctx, io.out, done = asGroupMember(ctx, io.out)
+		ctx, io, done = asGroupMember(ctx, io)
 		defer done()
 	}
 	return kafkatools.Run(ctx, kafkatools.Command{
