@@ -15,6 +15,7 @@ OUT      ?= bin/benchmarks.md
 ARGS     ?=
 SEED     ?= 0
 N        ?= 50
+COUNT    ?= 2000
 SIMARGS  ?=
 ARCH     ?= $(shell go env GOARCH)
 # VERSION is the release as packages write it: the tilde sorts a pre-release before its release. A new commit only relinks the binary.
@@ -144,7 +145,7 @@ ci: ## Run what continuous integration runs: check, test-all and race; a test th
 
 .PHONY: nightly
 nightly: ## Run for hours: fuzzing, long simulations, the race detector everywhere, all client matrices, full sizes, chaos and soak
-	$(MAKE) -k check-slow fuzz sim sim-bugs race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
+	$(MAKE) -k check-slow fuzz sim sim-bugs io-errors tool-diff race compat-full FUZZTIME=30s N=2000 RACE=./... RACEFLAGS=
 	$(MAKE) -k model chaos soak DURATION=30m
 
 .PHONY: slowest
@@ -170,13 +171,13 @@ check: api-check workflow-check ## Format, vet, staticcheck, type check for macO
 	cd tools/apicheck && go vet ./...
 	cd tools/typecheck && go vet ./...
 	tool="$$(go tool -n staticcheck)"; for module in compat-tests compat-tests/embedding tools/apicheck tools/typecheck; do (cd $$module && "$$tool" ./...) || exit; done
+	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
-# These take minutes for little code: vet compiles every dependency for macOS, and staticcheck analyses Kubernetes' client.
+# This takes minutes, because vet compiles every dependency for macOS.
 .PHONY: check-slow
 check-slow: export GOGC = $(TOOL_GOGC)
-check-slow: ## Vet for macOS, and staticcheck of the Helm chart's tests (part of nightly)
+check-slow: ## Vet for macOS (part of nightly)
 	for module in . compat-tests compat-tests/drivers/go; do GOOS=darwin go -C $$module vet -gcflags='all=-N -l -dwarf=false' ./... || exit; done
-	tool="$$(go tool -n staticcheck)"; cd compat-tests/helm && "$$tool" -tags=apiserver ./...
 
 .PHONY: proto
 proto: ## Generate the Go code of the admin API from its .proto files
@@ -216,6 +217,15 @@ sim: ## Run N seeds of the simulated cluster starting at SEED (default: random),
 model: ## Check random operations on three real nodes against a model (DURATION=5m, SEED=n, or PLAN=file), see docs/HACKING.md
 	go test ./sim/internal/modeltest -v -count=1 -timeout=0 -run='^$(if $(PLAN),TestPlan,TestRandomSeeds)$$' \
 	  -args -seed=$(SEED) -duration=$(or $(DURATION),5m) -plan='$(abspath $(PLAN))' -wait=30s -minimise=10m $(ARGS)
+
+# In parts, because Pebble leaks memory after a fatal error.
+.PHONY: io-errors
+io-errors: ## Fail every file operation of the log engine in turn (about 25 CPU minutes)
+	for part in $$(seq 16); do go test ./log -count=1 -timeout=0 -run=IOErrors -log.io-errors=$$part/16; done
+
+.PHONY: tool-diff
+tool-diff: build ## Run COUNT generated command lines, starting at SEED, through Kafka's tools and the built-in ones
+	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestBuiltInToolsMatchKafkas$$' . -args -tool-seed=$(SEED) -tool-lines=$(COUNT)
 
 .PHONY: sim-bugs
 sim-bugs: ## Inject known bugs and check that the simulation detects each
