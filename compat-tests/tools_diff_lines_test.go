@@ -26,7 +26,7 @@ const (
 		"--by-duration=P1D|P9000D|pt15m|15m|-PT1H"
 	aclResource  = "--topic=orders|*|ord|~orders/--group=audit|*/--cluster/--transactional-id=tx/--user-principal=User:bob|bob/--delegation-token=t"
 	aclPrincipal = "--allow-principal=User:alice|User:bob|User:*|alice|Group:ops|User:/--deny-principal=User:eve"
-	aclOperation = "--operation=Read|write|All|Describe|IdempotentWrite|DESCRIBE_CONFIGS|Any"
+	aclOperation = "--operation=Read|write|All|Describe|IdempotentWrite|DescribeConfigs|Any"
 	aclPattern   = "--resource-pattern-type=literal|prefixed|PREFIXED|match|any"
 	quotaEntity  = "--user=alice|bob/--user-defaults/--client=app|other/--client-defaults"
 	quotaChange  = "--add-config=producer_byte_rate=7000000|consumer_byte_rate=8e6,request_percentage=900|producer_byte_rate=-1|nonsense=1/" +

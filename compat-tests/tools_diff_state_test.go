@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -264,8 +265,8 @@ func (s *toolSite) configs(w *wire, resource configResource, source kmsg.ConfigS
 	described := request[*kmsg.DescribeConfigsResponse](s.t, w, 4, req).Resources[0]
 	configs := map[string]string{}
 	for _, c := range described.Configs {
-		if c.Source == source && c.Value != nil {
-			configs[c.Name] = *c.Value
+		if c.Source == source {
+			configs[c.Name] = *cmp.Or(c.Value, new("(sensitive)"))
 		}
 	}
 	return configs, described.ErrorCode

@@ -261,12 +261,20 @@ var toolDifferences = []struct {
 	}},
 	{"--delete --dry-run is rejected", regexp.MustCompile(`groups .*(--delete.* --dry-run|--dry-run.* --delete)`), rejected},
 	{"a share group is not reset", regexp.MustCompile(`^kafka-consumer-groups.* --reset-offsets.* "jobs"`), failedWithoutChange},
-	{"an invalid plan resets no group", regexp.MustCompile(`^kafka-consumer-groups.* (--all-groups|--group.* --group) .*(--shift-by|"@(group.csv|unknown.csv|empty)")`),
+	{"an invalid plan resets no group", regexp.MustCompile(`^kafka-consumer-groups.* ((--all-groups|--group.* --group) .*(--shift-by|"@(group|unknown).csv")|"@empty")`),
 		func(kafka, ours toolOutcome) bool {
 			return (kafka.code != 0 || strings.Contains(kafka.out, "command failed") || len(kafka.changes) == 0) && failedWithoutChange(kafka, ours)
 		}},
 	{"a repeated scenario is rejected", regexp.MustCompile(`--(to-offset|to-datetime|from-file) .*--(to-offset|to-datetime|from-file) `), failedWithoutChange},
 	{"an empty reassignment is rejected", regexp.MustCompile(`^kafka-reassign.*"@no-partitions.json"`), rejected},
+	{"a usage error is found first", regexp.MustCompile(`^kafka-\w+-groups`), func(kafka, ours toolOutcome) bool {
+		return failedWithoutChange(ours, kafka) && rejected(kafka, ours) && strings.Contains(ours.err, "Option   ")
+	}},
+	{"an invalid streams reset changes nothing", regexp.MustCompile(`^kafka-streams.* --internal-topics`), func(kafka, ours toolOutcome) bool {
+		return kafka.code == 1 && rejected(kafka, ours)
+	}},
+	{"controllers list no brokers", regexp.MustCompile(`^kafka-configs --describe.* "brokers".* --bootstrap-controller`), rejected},
+	{"spaces in a list are ignored", regexp.MustCompile(`^kafka-get-offsets.*partitions "[^"]* "`), func(kafka, ours toolOutcome) bool { return kafka.code == 1 && ours.code == 0 }},
 	{"an empty value is rejected", regexp.MustCompile(`^kafka-(acls|configs|\w+-groups|streams\S+|console\S+|get-offsets) .*" ?"`), rejected},
 }
 

@@ -92,6 +92,20 @@ func parse(options []option, args []string) (*given, error) {
 	return g, nil
 }
 
+// checkMissingValues rejects an option in the place of a value, as argparse4j does for Kafka's tools with subcommands. Otherwise
+// "--feature $UNSET --dry-run" would be no dry run.
+func checkMissingValues(options []option, args []string) error {
+	find := func(arg string) int {
+		return slices.IndexFunc(options, func(o option) bool { return arg == "--"+o.name })
+	}
+	for i := 1; i < len(args); i++ {
+		if k := find(args[i-1]); k >= 0 && options[k].value != "" && !options[k].optional && find(args[i]) >= 0 {
+			return usagef("argument %s: expected one argument", args[i-1])
+		}
+	}
+	return nil
+}
+
 func looksLikeOption(arg string) bool { return len(arg) > 1 && arg[0] == '-' }
 
 func (g *given) has(name string) bool {

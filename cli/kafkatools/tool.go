@@ -144,7 +144,10 @@ func (w *checkedWriter) Write(p []byte) (int, error) {
 func (t *tool) execute(ctx context.Context, c Command) int {
 	work := &call{Command: &c, tool: t, ctx: ctx}
 	var err error
-	if work.given, err = parse(t.options, c.Args); err == nil {
+	if work.given, err = parse(t.options, c.Args); err == nil && t.commands != nil {
+		err = checkMissingValues(t.options, c.Args)
+	}
+	if err == nil {
 		switch {
 		case work.has("help") && t.commands != nil:
 			fmt.Fprintln(c.Out, t.about)

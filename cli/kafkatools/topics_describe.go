@@ -63,7 +63,7 @@ func topicsToDescribe(c *call, t cli.Target) (cli.TopicList, error) {
 	if err != nil || len(bits) != 16 {
 		return nil, illegalArgument("Input string `%s` is not a base64 UUID", id)
 	}
-	if c.has("topic") {
+	if c.has("topic") && c.has("if-exists") { // Kafka says so only then
 		fmt.Fprintln(c.Out, "Only topic id will be used when both --topic and --topic-id are specified and topicId is not Uuid.ZERO_UUID")
 	}
 	if [16]byte(bits) == [16]byte{} {
