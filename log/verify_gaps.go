@@ -178,7 +178,7 @@ func (g *gapFinder) judge(last offset, f *verified, b kafkaproto.Batch) {
 	evidence := ""
 	switch {
 	case g.compacted: // a pass that ran out of memory can leave gaps above the cleaned runs
-	case b != nil && hasKeylessRecord(b):
+	case !appended && b != nil && hasKeylessRecord(b):
 		evidence = "compaction has not removed them, because the next batch has a record without a key"
 	case !appended && slices.ContainsFunc(g.v.claims[g.log].incomplete, uncopied):
 		evidence = "a sorted file that should contain them does not"

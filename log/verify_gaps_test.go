@@ -130,3 +130,13 @@ func TestVerifyAcceptsGapsOfCompaction(t *testing.T) {
 		})
 	}
 }
+
+// A leader whose topic became compacted can have a gap right before an old record without a key.
+func TestVerifyAcceptsAReplicatedGapBeforeAKeylessRecord(t *testing.T) {
+	w := newWorld(t)
+	e := w.open(manual)
+	fillForSorting(t, e, "", 2)
+	if report := verifyStopped(t, w, e); len(report.Problems) > 0 {
+		t.Errorf("want no problems, got %v", report.Problems)
+	}
+}
