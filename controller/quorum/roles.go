@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -171,6 +172,7 @@ func (m membership) finishRoleChanges() {
 	q := m.q
 	var need uint64
 	var roundEnd time.Time
+	polls := 0 // since nothing was pending
 	for {
 		q.mu.Lock()
 		leading, leaderChanged := q.leader.leading, q.changed
@@ -181,7 +183,8 @@ func (m membership) finishRoleChanges() {
 				roundEnd = now.Add(catchUpRound)
 			}
 			done, err := m.applyPendingRoles(need)
-			pause := catchUpPause
+			pause := backoff.Delay(catchUpPause, catchUpRound/4, polls/100) // a pending voter may be down for long
+			polls++
 			if err != nil && err != errRetry {
 				q.stream.retrying("quorum_add_member", err)
 				pause = joinPause
@@ -193,6 +196,7 @@ func (m membership) finishRoleChanges() {
 				continue
 			}
 		}
+		polls = 0
 		select {
 		case <-leaderChanged:
 		case <-q.changes.wake:

@@ -97,6 +97,12 @@ func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
 	}
 	ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
 	testwait.Until(t, "node 3 votes", func() bool { return Members(leader)[3] })
+	if err := (membership{leader}).alter(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
+		t.Fatal(err)
+	}
+	if role := (membership{leader}).pendingRoles()[2]; role != controller.NoRole {
+		t.Errorf("node 2 still has the pending role %q after its removal as a voter", role)
+	}
 }
 
 func TestChangeEndsWithItsTerm(t *testing.T) {

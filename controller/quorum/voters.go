@@ -92,7 +92,11 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 	q := c.q
 	voters := votersOf(c.members)
 	rest := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == id })
-	switch {
+	node, _ := nodeOf(id)
+	switch s, _ := c.memberOf(node); {
+	case len(rest) == len(voters) && s.ID == id && c.pending[node] == controller.VoterRole:
+		q.options.Logger.Info("cancelling the promotion of a quorum member on request", "node", id)
+		return c.setPending(node, controller.NoRole)
 	case len(rest) == len(voters):
 		return kafkaproto.ErrVoterNotFound.With("Cannot remove voter %s from the set of voters %s", replicaKey(id), replicaKeys(voters))
 	case len(rest) == 0:
@@ -103,7 +107,6 @@ func (c *memberChange) removeVoter(id raft.ServerID) error {
 			replicaKey(id), living, len(rest), replicaKeys(silent))
 	}
 	q.options.Logger.Info("removing voter from the metadata quorum on request", "node", id)
-	node, _ := nodeOf(id)
 	if err := c.setPending(node, controller.NoRole); err != nil { // the record of its promotion may still exist, and would repeat it
 		return err
 	}
