@@ -196,16 +196,6 @@ func (c *call) connect(request string) (cli.Target, error) {
 // attemptTimeout limits one attempt to reach a broker.
 const attemptTimeout = 5 * time.Second
 
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 const networkClient = "org.apache.kafka.clients.NetworkClient"
 
 // reach waits until a broker responds, as long as the client's timeout allows. Scripts start a tool while the broker starts.
@@ -226,7 +216,7 @@ func (c *call) reach(parent context.Context, t cli.Target, request string) error
 		if !warned && parent.Err() == nil {
 			c.warn(networkClient, cli.Explain(err))
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !env.Sleep(ctx, env.System().Clock, 200*time.Millisecond) {
 			return cmp.Or[error](parent.Err(), javaError{"org.apache.kafka.common.errors.TimeoutException", "Timed out waiting for a node assignment. Call: " + request})
 		}
 	}

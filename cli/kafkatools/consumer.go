@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 )
 
 func consumerTool() *tool {
@@ -184,7 +185,7 @@ func (c *call) read(ctx context.Context, t cli.Target, o cli.ConsumeGroupOptions
 		if !warned {
 			c.warn(networkClient, cli.Explain(err))
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !env.Sleep(ctx, env.System().Clock, 200*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // cubTool is the readiness check of Confluent's images.
@@ -70,7 +71,7 @@ func runKafkaReady(c *call) error {
 		if ctx.Err() == nil {
 			found, cause = n, err
 		}
-		sleep(ctx, 500*time.Millisecond)
+		env.Sleep(ctx, env.System().Clock, 500*time.Millisecond)
 	}
 	if cause != nil {
 		fmt.Fprintln(c.Err, cli.Explain(cause))

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // parseServiceReady reads "sr-ready HOST PORT TIMEOUT" and "zk-ready CONNECT_STRING TIMEOUT".
@@ -70,7 +71,7 @@ func awaitService(ctx context.Context, timeout time.Duration, probe func(context
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
-		if !sleep(ctx, 500*time.Millisecond) {
+		if !env.Sleep(ctx, env.System().Clock, 500*time.Millisecond) {
 			return cause
 		}
 	}

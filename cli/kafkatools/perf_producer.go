@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 )
 
 const noClientMetrics = "the metrics are those of the Java client"
@@ -197,7 +198,7 @@ func (p *producerPerf) next(ctx, drain context.Context, out io.Writer) (*kgo.Rec
 	}
 	if p.rate > 0 && p.sent < p.count {
 		if early := float64(p.sent)/p.rate - time.Since(p.start).Seconds(); early > 0.001 {
-			sleep(ctx, time.Duration(min(early, 1e9)*float64(time.Second)))
+			env.Sleep(ctx, env.System().Clock, time.Duration(min(early, 1e9)*float64(time.Second)))
 		}
 	}
 	done := p.sent == p.count || ctx.Err() != nil || p.hasFailed()

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/env"
 )
 
 type replica struct {
@@ -81,7 +82,7 @@ func (r *reassigner) moveReplicas(dirs replicaDirs) error {
 		if len(pending) == 0 {
 			return nil
 		}
-		if time.Now().After(deadline) || !sleep(r.ctx, 100*time.Millisecond) {
+		if time.Now().After(deadline) || !env.Sleep(r.ctx, env.System().Clock, 100*time.Millisecond) {
 			return terse("Timed out before log directory move%s could be started for: %s", plural(len(pending)), join(pending.sorted(), ","))
 		}
 	}
