@@ -184,7 +184,7 @@ func (j *job) install(files []*sortedFile) error {
 			return err
 		})
 	}
-	if valid || j.e.Failed() != nil {
+	if j.e.Failed() != nil || valid { // after a failure the sealer may still be writing valid
 		return err
 	}
 	for _, f := range files {

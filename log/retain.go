@@ -34,7 +34,6 @@ func (m *maintenance) close() {
 
 func (m *maintenance) run() {
 	defer close(m.done)
-	m.retained = m.e.env.Clock.Now()
 	timer := m.e.env.Clock.NewTimer(m.e.opts.MaintenanceInterval)
 	defer timer.Stop()
 	for {
