@@ -40,17 +40,22 @@ type Check struct {
 }
 
 var (
-	quorumLost = &Check{"quorum_lost", Critical, "The metadata quorum has no active controller",
-		"Start or reconnect a majority of the voters. If they are permanently lost, run `streambus cluster recover` on a surviving node", "NoController"}
+	quorumLost = &Check{"quorum_lost", Critical, "The responding node cannot reach an active controller",
+		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters. " +
+			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node", "NoController"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
 		"Repair or replace the disk, then restart the node", "DiskFailed"}
+	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
+		"Check the disk and its connection. The node resumes when the disk does", "DiskStalled"}
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
 		"Add space, lower retention or delete topics. `streambus topic list` shows topic sizes", "DiskFull"}
-	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no leader",
-		"Start the brokers that hold their replicas. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
+	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
+		"Start the brokers that hold their replicas, or repair their disks. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
 		"PartitionsOffline"}
 	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
+	replicasDiffer = &Check{"replicas_differ", Critical, "Replicas of a partition hold different records",
+		"Confirm with `streambus cluster verify TOPIC`. Its `--repair` replaces the records of a replica that a majority contradicts", "ReplicasDiffer"}
 	tieredDataUnavailable = &Check{"tiered_data_unavailable", Critical, "Uploaded records are missing from the object store",
 		"Check the store's mount and `remote.log.storage.url`; the node's log names the partitions", "TieredDataUnavailable"}
 	certificateExpired = &Check{"certificate_expired", Critical, "Certificates have expired", renewCertificate, "CertificateExpires"}
@@ -61,6 +66,8 @@ var (
 		"Wait if the node is restarting. Otherwise check its log and its connection to the active controller", "BrokerFenced"}
 	quorumDegraded = &Check{"quorum_degraded", Warning, "Voters of the metadata quorum are down or behind",
 		"Start or reconnect the voters before stopping another one", "QuorumDegraded"}
+	tooFewVoters = &Check{"too_few_voters", Warning, "The metadata quorum cannot survive the loss of a voter",
+		"Promote nodes with `streambus cluster add-voter NODE` until there are three voters", "TooFewVoters"}
 	underReplicated = &Check{"under_replicated", Warning, "Partitions are under-replicated",
 		"Start the brokers whose replicas are out of sync, and wait for them to catch up", "PartitionsUnderReplicated"}
 	replicaStalled = &Check{"replica_stalled", Warning, "Out-of-sync replicas are not catching up",
@@ -112,8 +119,8 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, diskFailed, diskFull, partitionOffline, underMinISR, tieredDataUnavailable, certificateExpired,
-	nodeUnreachable, nodeNotReady, quorumDegraded, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
+	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, underMinISR, replicasDiffer, tieredDataUnavailable, certificateExpired,
+	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,
 	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaRegistryConfig,

@@ -91,13 +91,15 @@ type Node struct {
 func (n *Node) running() bool { return n.State == NodeUp || n.State == NodeUnknown }
 
 // serving reports whether the node can be counted on as a replica. A nil node can't.
-func (n *NodeStatus) serving() bool { return n != nil && n.running() && !n.Fenced }
+func (n *NodeStatus) serving() bool { return n != nil && n.running() && !n.Fenced && !n.stalled() }
 
-func (n *NodeStatus) voting() bool { return n.Voter && n.running() && !n.VoterLagging }
+func (n *NodeStatus) voting() bool { return n.Voter && n.running() && !n.VoterLagging && !n.stalled() }
+
+func (n *NodeStatus) stalled() bool { return len(n.Stalls) > 0 }
 
 // WorstDisk returns the worst state and the least free space among the node's disks. free is nil if no disk reports it.
 func (n *Node) WorstDisk() (state DiskState, free *int64) {
-	order := []DiskState{DiskOK, DiskUnknown, DiskFilling, DiskFull, DiskFailed}
+	order := []DiskState{DiskOK, DiskUnknown, DiskFilling, DiskFull, DiskStalled, DiskFailed}
 	for _, d := range n.Disks {
 		if slices.Index(order, d.State) > slices.Index(order, state) {
 			state = d.State
@@ -115,6 +117,14 @@ type NodeStatus struct {
 	MetadataIndex uint64 `json:"metadataIndex"`
 	// VoterLagging is set for a voter that does not keep up with the active controller's log.
 	VoterLagging bool `json:"-"`
+	// ControllerRole is set if process.roles has "controller".
+	ControllerRole bool `json:"controllerRole,omitempty"`
+
+	Stalls []Stall `json:"stalls,omitempty"`
+	// UnservedPartitions are those that the node should lead and cannot serve.
+	UnservedPartitions []PartitionIssue `json:"unservedPartitions,omitempty"`
+	// DifferingReplicas are the partitions in which this node's consistency check found a difference.
+	DifferingReplicas []PartitionIssue `json:"differingReplicas,omitempty"`
 
 	StalledReplicas     []PartitionIssue `json:"stalledReplicas,omitempty"`
 	HangingTransactions []PartitionIssue `json:"hangingTransactions,omitempty"`
@@ -127,6 +137,12 @@ type NodeStatus struct {
 	SchemaRegistryIssue  string `json:"schemaRegistryIssue,omitempty"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// Stall is a log or metadata directory whose oldest unfinished write has exceeded the limit.
+type Stall struct {
+	Path string        `json:"path"`
+	Age  time.Duration `json:"age"`
 }
 
 // PartitionIssue is a condition of one of a node's replicas.
@@ -151,6 +167,7 @@ const (
 	DiskOK      DiskState = "ok"
 	DiskFilling DiskState = "filling"
 	DiskFull    DiskState = "full" // writes are rejected
+	DiskStalled DiskState = "stalled"
 	DiskFailed  DiskState = "failed"
 	DiskUnknown DiskState = "unknown"
 )

@@ -9,12 +9,14 @@ import (
 func Evaluate(c *Cluster, o Options) *Report {
 	fs := newFindings(o)
 	fs.checkMetadata(c)
+	fs.checkVoterCount(c)
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		fs.checkAvailability(n)
 		fs.checkDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkLag(n)
+		fs.addIssues(replicasDiffer, n, n.DifferingReplicas)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
@@ -86,6 +88,22 @@ func (fs *findings) checkMetadata(c *Cluster) {
 	}
 }
 
+// checkVoterCount reports a quorum that tolerates no failure, although the cluster has the nodes for one that does. A single voter among
+// nodes that are only brokers is the operator's choice.
+func (fs *findings) checkVoterCount(c *Cluster) {
+	const enough = 3
+	voters, _ := c.countVoters()
+	candidates := 0
+	for i := range c.Nodes {
+		if c.Nodes[i].Voter || c.Nodes[i].ControllerRole {
+			candidates++
+		}
+	}
+	if voters == 2 && len(c.Nodes) >= enough || voters == 1 && candidates >= enough {
+		fs.add(tooFewVoters, c.object(), "voters: %d of %d nodes", voters, len(c.Nodes))
+	}
+}
+
 func (fs *findings) checkAvailability(n *NodeStatus) {
 	switch {
 	case n.State == NodeUnreachable:
@@ -115,6 +133,8 @@ func (n *NodeStatus) condition() string {
 		return "not registered"
 	case !n.running():
 		return string(n.State)
+	case n.stalled():
+		return "waiting for a stalled disk"
 	case n.Fenced:
 		return "fenced"
 	}
@@ -123,6 +143,9 @@ func (n *NodeStatus) condition() string {
 
 func (fs *findings) checkDisks(n *NodeStatus) {
 	const usage = "%d MB of %d MB free"
+	for _, s := range n.Stalls {
+		fs.add(diskStalled, n.part(KindDirectory, s.Path), "a write has been waiting for %s", s.Age.Round(time.Second))
+	}
 	for _, d := range n.Disks {
 		dir := n.part(KindDirectory, d.Path)
 		switch d.State {
@@ -200,10 +223,32 @@ func (fs *findings) addIssues(c *Check, n *NodeStatus, issues []PartitionIssue) 
 	}
 }
 
+// replica identifies one node's copy of a partition.
+type replica struct {
+	topic           string
+	partition, node int32
+}
+
+// issuesByReplica indexes the details of one kind of issue.
+func (c *Cluster) issuesByReplica(of func(*NodeStatus) []PartitionIssue) map[replica]string {
+	details := map[replica]string{}
+	for i := range c.Nodes {
+		for _, issue := range of(&c.Nodes[i]) {
+			details[replica{issue.Topic, issue.Partition, c.Nodes[i].ID}] = issue.Detail
+		}
+	}
+	return details
+}
+
 func (fs *findings) checkPartitions(c *Cluster) {
+	unserved := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.UnservedPartitions })
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
 			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)
+			continue
+		}
+		if reason, ok := unserved[replica{t.Name, p.ID, p.Leader}]; ok {
+			fs.add(partitionOffline, t.partitionObject(p), "its leader, broker %d, cannot serve it: %s", p.Leader, reason)
 			continue
 		}
 		if len(p.ISR) < t.minISR(p) {
@@ -216,24 +261,16 @@ func (fs *findings) checkPartitions(c *Cluster) {
 }
 
 func (fs *findings) checkReassignments(c *Cluster) {
-	type replica struct {
-		topic           string
-		partition, node int32
-	}
 	nodes := c.nodesByID()
-	stalled := map[replica]bool{}
-	for id, n := range nodes {
-		for _, issue := range n.StalledReplicas {
-			stalled[replica{issue.Topic, issue.Partition, id}] = true
-		}
-	}
+	stalled := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.StalledReplicas })
 	for t, p := range c.partitions {
 		if len(p.Adding)+len(p.Removing) == 0 {
 			continue
 		}
 		blocker := slices.IndexFunc(p.Replicas, func(id int32) bool {
 			awaited := !slices.Contains(p.ISR, id) && !slices.Contains(p.Removing, id)
-			return awaited && (!nodes[id].serving() || stalled[replica{t.Name, p.ID, id}])
+			_, isStalled := stalled[replica{t.Name, p.ID, id}]
+			return awaited && (!nodes[id].serving() || isStalled)
 		})
 		if p.Leader == NoNode {
 			fs.add(reassignmentStalled, t.partitionObject(p), "no leader to copy from")

@@ -36,7 +36,7 @@ func TestFindings(t *testing.T) {
 		"stale metadata": {func(c *Cluster, _ *NodeStatus, _ *Partition) { c.MetadataStale = true }, "unknown", "not_checked", "not_checked"},
 		"fenced":         {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Fenced = true }, "warning", "node_not_ready", "would_lose_min_isr"},
 		"lagging voter":  {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.VoterLagging = true }, "warning", "quorum_degraded", "would_lose_quorum"},
-		"two voters":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Voter = false }, "healthy", "", "no_redundancy"},
+		"two voters":     {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Voter = false }, "warning", "too_few_voters", "no_redundancy"},
 		"itself behind":  {func(_ *Cluster, _ *NodeStatus, p *Partition) { p.ISR = []int32{1, 3} }, "warning", "under_replicated", "not_caught_up"},
 		"another behind": {func(_ *Cluster, _ *NodeStatus, p *Partition) { p.ISR = []int32{1, 2} }, "warning", "under_replicated", "would_lose_min_isr"},
 
@@ -45,6 +45,25 @@ func TestFindings(t *testing.T) {
 			"warning", "node_not_ready quorum_degraded not_checked", "would_lose_quorum would_lose_min_isr"},
 		"full disk in the ISR": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Disks = []Disk{{State: DiskFull}} },
 			"critical", "disk_full", "would_lose_min_isr"},
+		"one voter among brokers": {func(c *Cluster, n *NodeStatus, _ *Partition) { c.Nodes[1].Voter, n.Voter = false, false }, "healthy", "", ""},
+		"one voter among controllers": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			c.Nodes[1].Voter, n.Voter = false, false
+			c.Nodes[1].ControllerRole, n.ControllerRole = true, true
+		}, "warning", "too_few_voters", ""},
+		"stalled disk": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Stalls = []Stall{{"/data", time.Minute}} },
+			"critical", "disk_stalled node_not_ready quorum_degraded", "would_lose_quorum would_lose_min_isr"},
+		"leader cannot serve": {func(c *Cluster, _ *NodeStatus, _ *Partition) {
+			c.Nodes[0].UnservedPartitions = []PartitionIssue{{Topic: "orders"}}
+		},
+			"critical", "partition_offline", ""},
+		"former leader cannot serve": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
+			n.UnservedPartitions = []PartitionIssue{{Topic: "orders"}}
+		},
+			"healthy", "", ""},
+		"different replicas": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
+			n.DifferingReplicas = []PartitionIssue{{Topic: "orders"}}
+		},
+			"critical", "replicas_differ", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },
 			"critical", "tiered_data_unavailable", ""},
 		"expired certificate": {func(c *Cluster, n *NodeStatus, _ *Partition) { n.Certificates = []Certificate{{ExpiresAt: c.Now}} },

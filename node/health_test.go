@@ -138,9 +138,25 @@ func TestHealthOfFailedDisk(t *testing.T) {
 	inOther := spread(t, n, "orders")
 	failOther(disk)
 	testwait.Until(t, "the directory fails", func() bool { return produceTo(t, n, "orders", inOther[0], "x") != nil && n.countOffline() == 1 })
-	o.finds("disk_failed other on node 1")
+	o.finds("disk_failed other on node 1", "partition_offline its log directory has failed")
 	stopNode(t, n)
 	_, o = startOnCall(t, mem.CrashClone(vfs.CrashCloneCfg{}), twoDirs)
+	o.clears()
+}
+
+func TestHealthOfMissingDirectory(t *testing.T) {
+	t.Parallel()
+	fs := env.NewMem()
+	other := spreadAndStop(t, fs)
+	if err := fs.Rename("other", "away"); err != nil {
+		t.Fatal(err)
+	}
+	n, o := startOnCall(t, fs, twoDirs)
+	o.finds(fmt.Sprintf("partition_offline orders:%d: its leader, broker 1, cannot serve it: its log is missing", other[0]))
+	stopNode(t, n)
+	o.check(fs.RemoveAll("other"))
+	o.check(fs.Rename("away", "other"))
+	_, o = startOnCall(t, fs, twoDirs)
 	o.clears()
 }
 

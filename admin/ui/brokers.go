@@ -22,7 +22,7 @@ func brokers(v *visit) error {
 	v.add("").Stats = []stat{
 		{"Nodes up", c.nodesUp()}, {"Active controller", c.controller()}, {"Cluster ID", orDash(cmp.Or(c.health.GetClusterId(), c.description.GetClusterId()))},
 	}
-	v.add("").Findings = findingsOf(c.health.GetFindings(), "quorum_lost", "quorum_degraded", "reassignment_stalled", "upgrade_unfinished")
+	v.add("").Findings = findingsOf(c.health.GetFindings(), "quorum_lost", "quorum_degraded", "too_few_voters", "reassignment_stalled", "upgrade_unfinished")
 	v.include(c.nodeList())
 	defer v.refreshAll()
 	if moves := c.description.GetMoves(); len(moves) > 0 {

@@ -167,7 +167,7 @@ func (n nodeView) fullestDisk() cell {
 		return size(nil)
 	}
 	rank := func(d *v1.Disk) int {
-		return slices.Index([]string{"ok", "unknown", "filling", "full", "failed"}, d.State)
+		return slices.Index([]string{"ok", "unknown", "filling", "full", "stalled", "failed"}, d.State)
 	}
 	return diskUsage(slices.MaxFunc(disks, func(a, b *v1.Disk) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(b.FreeBytes, a.FreeBytes)) }))
 }

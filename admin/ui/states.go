@@ -20,7 +20,7 @@ func toneOf(state string) tone {
 		return good
 	case "warning", "starting", "stopping", "fenced", "filling", "preparingrebalance", "completingrebalance", "assigning", "reconciling", "notready":
 		return warn
-	case "critical", "problem", "unreachable", "missing", "full", "failed", "dead":
+	case "critical", "problem", "unreachable", "missing", "full", "stalled", "failed", "dead":
 		return bad
 	case "info", "ongoing":
 		return info

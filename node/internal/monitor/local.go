@@ -34,10 +34,14 @@ type Sources struct {
 	Image        func() *controller.Image
 	Dirs         []partition.Dir
 	Certificates func() map[string]time.Time
+	// Stalls returns the directories whose writes do not complete. It never blocks.
+	Stalls func() []health.Stall
 	// The rest is nil without a broker.
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
 	Links      telemetry.LinkFigures
+	// DifferingReplicas returns the findings of the replica consistency check.
+	DifferingReplicas func() []health.PartitionIssue
 	// SkippedSchemaRecords is nil without the schema registry.
 	SkippedSchemaRecords func() int
 }
@@ -100,6 +104,9 @@ func (l *Local) Status(ctx context.Context) health.NodeStatus {
 	if l.ctx.Err() == nil && l.sources.Load() == nil {
 		return l.newStatus(health.NodeStarting)
 	}
+	if stalls := l.stalls(); len(stalls) > 0 && l.ctx.Err() == nil {
+		return l.stalledStatus(stalls)
+	}
 	l.rounds.Wait(ctx)
 	switch {
 	case l.ctx.Err() != nil:
@@ -108,6 +115,24 @@ func (l *Local) Status(ctx context.Context) health.NodeStatus {
 		return timedOut(statusTimeout)
 	}
 	return *l.last.Load()
+}
+
+func (l *Local) stalls() []health.Stall {
+	if s := l.sources.Load(); s != nil && s.Stalls != nil {
+		return s.Stalls()
+	}
+	return nil
+}
+
+// stalledStatus collects nothing, because any lock of the storage engine may be held by a write that hangs.
+func (l *Local) stalledStatus(stalls []health.Stall) health.NodeStatus {
+	status := l.newStatus(health.NodeUp)
+	status.Stalls = stalls
+	for _, s := range stalls {
+		status.Disks = append(status.Disks, health.Disk{Path: s.Path, State: health.DiskStalled})
+	}
+	status.Unchecked = []string{"no status of its other disks, groups and background work while a disk is stalled"}
+	return status
 }
 
 func (l *Local) newStatus(state health.NodeState) health.NodeStatus {
@@ -120,6 +145,7 @@ func (l *Local) collect() {
 	}
 	s := l.sources.Load()
 	status := l.newStatus(health.NodeUp)
+	status.ControllerRole = slices.Contains(s.Config.List("process.roles"), "controller")
 	status.Backup = l.backupStatus(s)
 	status.OverdueDeletions = map[string]int{}
 	for i := range s.Dirs {
@@ -131,6 +157,7 @@ func (l *Local) collect() {
 	}
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
+		status.UnservedPartitions = s.unservedPartitions()
 		s.addTiering(&status)
 		status.SchemaRegistryIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {
@@ -138,6 +165,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.DifferingReplicas != nil {
+		status.DifferingReplicas = s.DifferingReplicas()
 	}
 	if s.SkippedSchemaRecords != nil {
 		status.SkippedSchemaRecords = s.SkippedSchemaRecords()

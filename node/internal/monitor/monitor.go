@@ -1,8 +1,8 @@
 // Package monitor collects the input of the health model (health). Any node can do so, with or without a quorum: it combines its own
 // copy of the metadata with the status that each node returns over the cluster listener. Nothing is written to disk, and every wait is bounded.
 //
-// monitor.go assembles the snapshot, remote.go exchanges statuses, local.go makes this node's status, progress.go detects stalls,
-// and probes.go has the checks of the unauthenticated HTTP endpoints.
+// monitor.go assembles the snapshot, remote.go exchanges statuses, local.go makes this node's status, progress.go detects offsets that
+// do not advance, unserved.go finds leaders that cannot serve, and probes.go has the checks of the unauthenticated HTTP endpoints.
 package monitor
 
 import (

@@ -9,11 +9,14 @@ import (
 	"github.com/streambus/streambus/health"
 )
 
-// InCluster returns an error if the node knows no active controller, or if its broker may not accept writes.
+// InCluster returns an error if a disk is stalled, if the node knows no active controller, or if its broker may not accept writes.
 func (m *Monitor) InCluster() error {
+	if len(m.Local.stalls()) > 0 {
+		return errors.New("disk_stalled: a disk does not complete writes")
+	}
 	q := m.o.Quorum
 	if _, _, ok := q.Leader(); !ok {
-		return errors.New("the metadata quorum has no active controller")
+		return errors.New("the node reaches no active controller")
 	}
 	if isBroker := m.o.Peers != nil; isBroker && (!q.Image().Active(m.o.NodeID) || m.o.Clock.Now().After(q.Lease())) {
 		return errors.New("the broker is fenced, or its session with the controller has expired")

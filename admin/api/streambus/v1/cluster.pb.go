@@ -467,7 +467,7 @@ type Node struct {
 	Version *string `protobuf:"bytes,10,opt,name=version,proto3,oneof" json:"version,omitempty"`
 	// Free space of the log directory that has the least.
 	FreeBytes *int64 `protobuf:"varint,11,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
-	// The worst state of its log directories: ok, filling, full, failed or unknown.
+	// The worst state of its log directories: ok, filling, full, stalled, failed or unknown.
 	Disk          *string `protobuf:"bytes,12,opt,name=disk,proto3,oneof" json:"disk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -494,7 +494,7 @@ type Disk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The log directory.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// ok, filling, full, failed or unknown.
+	// ok, filling, full, stalled, failed or unknown.
 	State      string  `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Error      *string `protobuf:"bytes,3,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	TotalBytes int64   `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`

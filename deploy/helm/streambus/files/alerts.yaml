@@ -13,10 +13,10 @@ groups:
         annotations:
           summary: "No controller is active, so metadata cannot change. A majority of the voters must be running and connected"
       - alert: StreambusPartitionsOffline
-        expr: "sum(streambus_cluster_offline_partitions) > 0"
+        expr: "sum(streambus_cluster_offline_partitions) > 0 or max(streambus_cluster_health_findings{check=\"partition_offline\"}) > 0"
         for: 1m
         annotations:
-          summary: "Partitions are offline. List them with streambus topic describe --unavailable-partitions and start the brokers that host their replicas"
+          summary: "Partitions are offline. streambus cluster health lists them; start or repair the brokers that host their replicas"
       - alert: StreambusPartitionsBelowMinISR
         expr: "sum(streambus_under_min_isr_partitions) > 0"
         for: 1m
@@ -93,11 +93,26 @@ groups:
         for: 10m
         annotations:
           summary: "Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see streambus group describe"
+      - alert: StreambusDiskStalled
+        expr: "max(streambus_cluster_health_findings{check=\"disk_stalled\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Disks do not complete writes. Check the disk and its connection. The node resumes when the disk does"
+      - alert: StreambusReplicasDiffer
+        expr: "max(streambus_cluster_health_findings{check=\"replicas_differ\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Replicas of a partition hold different records. Confirm with streambus cluster verify TOPIC. Its --repair replaces the records of a replica that a majority contradicts"
       - alert: StreambusQuorumDegraded
         expr: "max(streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m
         annotations:
           summary: "Voters of the metadata quorum are down or behind. Start or reconnect the voters before stopping another one"
+      - alert: StreambusTooFewVoters
+        expr: "max(streambus_cluster_health_findings{check=\"too_few_voters\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "The metadata quorum cannot survive the loss of a voter. Promote nodes with streambus cluster add-voter NODE until there are three voters"
       - alert: StreambusReplicaStalled
         expr: "max(streambus_cluster_health_findings{check=\"replica_stalled\"}) > 0"
         for: 10m
