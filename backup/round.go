@@ -245,7 +245,7 @@ func (r *round) readBatches(l *led, p *piece, cut *cutter, cursor *log.Cursor) e
 	if err != nil {
 		return err
 	}
-	data, err := read.Append(r.chunk.data)
+	data, err := read.AppendVerified(r.chunk.data)
 	read.Release()
 	if err != nil {
 		return err

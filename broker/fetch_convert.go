@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // downConvert reads the n bytes of spans and converts them to the message set that a Fetch request of this version expects.
@@ -23,6 +25,11 @@ func downConvert(spans []env.Span, n int, version int16) ([]byte, error) {
 		magic = 1
 	}
 	set, err := kafkaproto.DownConvert(buf[:at], magic)
+	if errors.Is(err, kafkaproto.ErrCorruptMessage) {
+		for _, span := range spans {
+			log.ReportSpan(span, err)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot convert to magic %d: %w", magic, err)
 	}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // sendfileBytes is the length from which a piece of a file is sent with sendfile. For a shorter one, reading it into the buffer costs less
@@ -132,8 +134,20 @@ func (c *conn) sendfile(span env.Span) error {
 		}
 		return true
 	})
-	if err == nil {
-		err = failed
+	if err != nil || failed == nil {
+		return peerError(err)
 	}
-	return peerError(err)
+	if !isSocketError(failed) {
+		log.ReportSpan(env.Span{File: span.File, Pos: pos, Len: left}, failed)
+	}
+	return peerError(failed)
+}
+
+// isSocketError reports whether an error of sendfile comes from the socket, and not from the file.
+func isSocketError(err error) bool {
+	var errno unix.Errno
+	return errors.As(err, &errno) && slices.Contains([]unix.Errno{
+		unix.EPIPE, unix.ECONNRESET, unix.ECONNABORTED, unix.ECONNREFUSED, unix.ENOTCONN, unix.ETIMEDOUT, unix.ENOBUFS,
+		unix.EHOSTUNREACH, unix.EHOSTDOWN, unix.ENETUNREACH, unix.ENETDOWN, unix.ENETRESET,
+	}, errno)
 }

@@ -154,7 +154,7 @@ func (m *mirror) readLocal(from kafkaproto.Offset) ([]byte, kafkaproto.Offset, e
 		return nil, 0, err
 	}
 	defer read.Release()
-	batches, err := read.Append(nil)
+	batches, err := read.AppendVerified(nil)
 	return batches, m.from, err
 }
 

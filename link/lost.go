@@ -65,7 +65,7 @@ func (c *copier) keep(ctx context.Context, m *mirror, from, to kafkaproto.Offset
 		if err != nil {
 			return 0, err
 		}
-		batches, err := read.Append(nil)
+		batches, err := read.AppendVerified(nil)
 		next := read.Next
 		read.Release()
 		if err == nil && next <= at {

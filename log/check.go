@@ -8,27 +8,20 @@ import (
 )
 
 // CheckAt reads about maxBytes of the log from an offset on, and checks that the batches follow one another and that their CRCs are
-// right. It notes damage as a hole, in memory only, and returns it as a *CorruptionError. From then on reading there fails, and
-// FirstHole returns the hole. Other errors say nothing about the records.
+// right. It notes corruption as a hole, in memory only, and returns it as a *CorruptionError. From then on reading there fails, and
+// FirstHole returns the hole. Other errors say nothing about the records: an I/O error becomes a hole only if it persists.
 func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 	retries := 0
 	for next := from; maxBytes > 0; {
-		l.mu.Lock()
-		if err := l.usable(); err != nil {
-			l.mu.Unlock()
-			return err
-		}
-		e, ok, err := l.find(next)
-		truncations := l.truncations
-		l.mu.Unlock()
+		x, ok, err := findLogEntry(next, l)
 		if err != nil || !ok {
 			return err
 		}
-		checked := int(e.length)
-		if l.e.linked.has(e.file) {
-			checked, err = checkLinkedAt(l.e, e.file, next, maxBytes)
+		checked := int(x.length)
+		if l.e.linked.has(x.file) {
+			checked, err = checkLinkedAt(l.e, x.file, next, maxBytes)
 		} else {
-			err = l.checkEntry(&e, truncations)
+			err = x.check()
 		}
 		if errors.Is(err, errUnlinked) && retries < maxRetries {
 			retries++
@@ -36,37 +29,152 @@ func (l *Log) CheckAt(from kafkaproto.Offset, maxBytes int) error {
 		} else if err != nil {
 			return err
 		}
-		next, maxBytes = e.last+1, maxBytes-checked
+		next, maxBytes = x.last+1, maxBytes-checked
 	}
 	return nil
 }
 
-// checkEntry checks all batches of an entry.
-func (l *Log) checkEntry(of *entry, truncations uint32) error {
-	good := of.base
-	err := l.e.walk(of, func(head kafkaproto.Batch, pos int64) (bool, error) {
-		b, err := l.e.readBatch(of, pos, 12+int(head.Length()))
-		if err == nil {
-			good = b.LastOffset() + 1
-		}
-		return true, err
-	})
-	var damage *CorruptionError
-	if !errors.As(err, &damage) {
-		return err
-	}
-	lost := hole{first: good, last: max(of.last, good), file: of.file, pos: damage.Position}
+// logEntry is an entry of a log, or a piece of a linked file. A truncation or a rewrite can outdate it at any time.
+type logEntry struct {
+	l *Log
+	entry
+}
+
+// findLogEntry returns the entry that has an offset, or the next one above it.
+func findLogEntry(o offset, l *Log) (logEntry, bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncations != truncations {
-		return nil // the log was truncated meanwhile, maybe below the damage
+	if err := l.usable(); err != nil {
+		return logEntry{}, false, err
 	}
-	damage.Known, damage.Log, damage.First, damage.Last = true, l.id, lost.first, lost.last
-	if !slices.ContainsFunc(l.rare().holes, func(h hole) bool { return h.first == lost.first && h.last == lost.last }) {
+	e, ok, err := l.find(max(o, l.start))
+	return logEntry{l, e}, ok, err
+}
+
+// parts returns the entry, or its pieces if it is a linked file.
+func (x logEntry) parts() (parts []logEntry, err error) {
+	if !x.l.e.linked.has(x.file) {
+		return []logEntry{x}, nil
+	}
+	pieces, err := x.l.e.linked.pieces(x.file)
+	for _, p := range overlapping(pieces, x.l.Ends().Local, x.last) {
+		if p.within(&x.entry) {
+			parts = append(parts, logEntry{x.l, p.entry})
+		}
+	}
+	return parts, err
+}
+
+// check verifies the entry, and makes a hole if it is corrupt.
+func (x logEntry) check() error {
+	lost, err := x.verify()
+	if !isDataLoss(err) {
+		return err
+	}
+	if errors.Is(err, ErrCorrupt) {
+		err = x.addHole(lost, err)
+	}
+	x.l.e.files.checker.watch(x, confirmDelay)
+	return err
+}
+
+// verify reads the batches one by one and checks them. With an error it returns the part from the first bad batch on. Unlike other reads
+// it does not report to the readChecker, which calls it.
+func (x logEntry) verify() (lost hole, err error) {
+	lost = hole{first: x.base, last: x.last, file: x.file, pos: int64(x.pos), entry: x.entry}
+	f, err := x.l.e.files.acquire(x.file)
+	if err != nil {
+		return lost, storage(err)
+	}
+	defer x.l.e.files.release(f)
+	lost.kind = f.kind
+	b := make(kafkaproto.Batch, kafkaproto.BatchHeaderLen)
+	for end := int64(x.pos) + int64(x.length); lost.pos < end; lost.pos += int64(len(b)) {
+		b = b[:kafkaproto.BatchHeaderLen]
+		if err = readFull(f.handle, b, lost.pos); err == nil && !x.mayHold(b, lost.pos) {
+			err = errFrameShape
+		}
+		if err == nil {
+			size := int(batchSize(b))
+			b = slices.Grow(b, size-len(b))[:size]
+			err = readFull(f.handle, b[kafkaproto.BatchHeaderLen:], lost.pos+kafkaproto.BatchHeaderLen)
+		}
+		if err == nil {
+			err = b.CheckCRC()
+		}
+		if err != nil {
+			return lost, entryError(f, &x.entry, lost.pos, err)
+		}
+		lost.first = min(b.NextOffset(), x.last)
+	}
+	return hole{}, nil
+}
+
+// isOutdated reports whether the log is known to have no records in the entry any more.
+func (x logEntry) isOutdated() bool {
+	x.l.mu.Lock()
+	defer x.l.mu.Unlock()
+	live, err := x.isLive()
+	return !live && err == nil
+}
+
+// isLive reports whether the log still has records in the entry. The lock is held.
+func (x logEntry) isLive() (bool, error) {
+	l := x.l
+	if l.dead != nil || x.last < l.start {
+		return false, nil
+	}
+	now, ok, err := l.find(max(x.base, l.start))
+	return ok && now.file == x.file && now.pos <= x.pos && now.pos+now.length >= x.pos+x.length, err
+}
+
+func (x logEntry) inHole() bool {
+	x.l.mu.Lock()
+	defer x.l.mu.Unlock()
+	return slices.ContainsFunc(x.l.rare().holes, func(h hole) bool { return h.entry == x.entry || h.first <= x.base && h.last >= x.last })
+}
+
+// addHole adds or replaces the entry's hole, and reports it if it is new. It returns the corruption, or nil if the entry is outdated.
+func (x logEntry) addHole(lost hole, cause error) error {
+	l := x.l
+	corruption := &CorruptionError{
+		File: l.e.filePath(lost.kind, x.file), Position: lost.pos, Known: true, Log: l.id, First: lost.first, Last: lost.last, Detail: cause.Error(),
+	}
+	if c := (*CorruptionError)(nil); errors.As(cause, &c) {
+		corruption.Detail = c.Detail
+	}
+	l.mu.Lock()
+	live, err := x.isLive()
+	known := live && x.dropHole()
+	if live {
 		l.addHole(lost)
 	}
-	if f := l.e.opts.Events.Corruption; f != nil {
-		f(damage)
+	l.mu.Unlock()
+	if !live {
+		return err
 	}
-	return damage
+	if report := l.e.opts.Events.Corruption; report != nil && !known {
+		report(corruption)
+	}
+	return corruption
+}
+
+// removeHole makes the entry's records readable again.
+func (x logEntry) removeHole() {
+	x.l.mu.Lock()
+	removed := x.dropHole()
+	x.l.mu.Unlock()
+	if removed {
+		x.l.notify() // a follower may be waiting for its repair
+	}
+}
+
+// dropHole returns whether the entry had a hole. It makes a new list, because readers may still use the old one. The lock is held.
+func (x logEntry) dropHole() bool {
+	holes := x.l.rare().holes
+	i := slices.IndexFunc(holes, func(h hole) bool { return h.entry == x.entry })
+	if i >= 0 {
+		x.l.ownRare().holes = slices.Concat(holes[:i], holes[i+1:])
+	}
+	return i >= 0
 }

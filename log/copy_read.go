@@ -180,9 +180,9 @@ func (j *job) verified(f *windowFrame, h *frameHeader) (payload []byte, err erro
 		checkFrame(h, raw[:frameHeaderLen], raw[frameHeaderLen:], saltOf(j.e.files.directory, f.file)) == nil {
 		return raw[frameHeaderLen:], nil
 	}
-	source, err := j.e.files.acquire(f.file)
+	source, err := j.e.files.acquireFor(&f.entry)
 	if err != nil {
-		return nil, storage(err)
+		return nil, err
 	}
 	defer j.e.files.release(source)
 	*h, payload, err = source.frame(&f.entry)
@@ -219,23 +219,23 @@ func (f *file) frame(of *entry) (h frameHeader, payload []byte, err error) {
 	pos := int64(of.pos) - frameHeaderLen
 	raw := make([]byte, frameHeaderLen+int(of.length))
 	if err := readFull(f.handle, raw, pos); err != nil {
-		return h, nil, damaged(f, of, pos, err)
+		return h, nil, failedEntry(f, of, pos, err)
 	}
 	if err := h.decode(raw); err != nil {
-		return h, nil, damaged(f, of, pos, err)
+		return h, nil, failedEntry(f, of, pos, err)
 	}
 	if h.at != at(f.id, pos) || h.length < of.length {
-		return h, nil, damaged(f, of, pos, errFramePlace)
+		return h, nil, failedEntry(f, of, pos, errFramePlace)
 	}
 	if h.length > of.length {
 		raw = append(raw, make([]byte, h.length-of.length)...)
 		if err := readFull(f.handle, raw[frameHeaderLen+of.length:], int64(of.pos)+int64(of.length)); err != nil {
-			return h, nil, damaged(f, of, pos, err)
+			return h, nil, failedEntry(f, of, pos, err)
 		}
 	}
 	payload = raw[frameHeaderLen:]
 	if err := checkFrame(&h, raw[:frameHeaderLen], payload, saltOf(f.table.directory, f.id)); err != nil {
-		return h, nil, damaged(f, of, pos, err)
+		return h, nil, failedEntry(f, of, pos, err)
 	}
 	return h, payload, nil
 }

@@ -91,6 +91,12 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 				t.Fatal(err)
 			}
 			failed++
+			for _, id := range e.files.ids() { // or the probes of suspect files would fail almost every read
+				if f, err := e.files.acquire(id); err == nil {
+					f.suspectUntil.Store(0)
+					e.files.release(f)
+				}
+			}
 			plain.Release()
 			continue
 		}

@@ -25,11 +25,12 @@
 //	recover      is the startup as a whole; replay* is its part that applies unsealed files.
 //	repair       corrects transaction state that older releases stored.
 //	check        checks a range of a running log; scrub checks all its files in the background; verify* checks a stopped directory.
+//	read_errors  turns failed reads, inside the engine or through spans, into holes if they persist.
 //	damage       handles a corrupt index; holes are offsets whose records were lost to corruption.
 //
 // All files, by purpose:
 //
-//	API             engine, log, admin, types, errors, tune, deprecated
+//	API             engine, log, admin, quarantine, types, errors, tune, deprecated
 //	Directory       directory*, moves, disk (free space and the reserve)
 //	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), truncate
 //	Reading         read*, find (by timestamp), walk (the batches of an index entry)
@@ -39,7 +40,7 @@
 //	Rewriting       picker, compact*, clean*, copy*, sorted* (the file and its commit)
 //	Deleting        retain, segments (Kafka's segment boundaries), unlink
 //	Startup         recover, replay*, incarnations, damage
-//	Corruption      check, scrub, holes, verify*, dump
+//	Corruption      check, read_errors, scrub, holes, verify*, dump
 //	Tiered storage  carry, tiered, store_check
 //	Kafka import    import, linked* (segments that are served in place)
 //

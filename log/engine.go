@@ -142,7 +142,7 @@ func Open(o Options) (*Engine, error) {
 
 func (e *Engine) start() {
 	e.keep.retained = e.env.Clock.Now()
-	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run} {
+	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run, e.keep.reads.run} {
 		e.wg.Add(1)
 		go func() {
 			defer e.wg.Done()
@@ -346,6 +346,7 @@ func (e *Engine) Stats() Stats {
 	e.mu.RLock()
 	logs := slices.Collect(maps.Values(e.logs)) // in any order: to sort them would take most of the time
 	e.mu.RUnlock()
+	overdue := e.env.Clock.Now().Add(-e.opts.DeletionDeadline).UnixMilli()
 	for _, l := range logs {
 		l.mu.Lock()
 		s.Logs++
@@ -353,6 +354,9 @@ func (e *Engine) Stats() Stats {
 		s.Size += payloadBytes(l.unsealed.entries)
 		if l.quarantined != 0 {
 			s.Quarantined = append(s.Quarantined, l.id)
+			if l.quarantined <= overdue {
+				s.Backlog.OverdueLogs++
+			}
 		}
 		l.mu.Unlock()
 	}

@@ -9,13 +9,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// hole is a range of offsets whose records were lost to damage, and whose loss was accepted (Options.AcceptCorruption). Reading there
-// fails, so that no consumer skips lost records without notice.
+// hole is a range of offsets whose records were lost to corruption: a start has accepted that (Options.AcceptCorruption), or the running
+// engine has found it. Reading there fails, so that no consumer skips lost records without notice.
 type hole struct {
 	first, last offset
 	file        uint32
 	pos         int64
 	kind        fileKind // for the name in errors; it is not stored
+	entry       entry    // that has failed verification; zero for other holes. It is not stored
 }
 
 func (h *hole) err(id tp) error {
@@ -25,12 +26,16 @@ func (h *hole) err(id tp) error {
 	}
 }
 
-// FirstHole returns the lowest offset that was lost to damage, and false if there is none. All records below it are intact.
+// FirstHole returns the offset from which the log must be replaced because of corruption, and false if there is none. That is the start of
+// the corrupt frame: a truncation inside the frame would have to read it, and a rewrite could not verify the remainder.
 func (l *Log) FirstHole() (kafkaproto.Offset, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	first, found := offset(0), false
 	for _, h := range l.rare().holes {
+		if h.entry.length > 0 {
+			h.first = h.entry.base
+		}
 		if h.last >= l.start && (!found || h.first < first) {
 			first, found = h.first, true
 		}

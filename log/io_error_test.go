@@ -235,6 +235,7 @@ func (r *ioRun) tick() {
 	defer r.in.setActivity(r.in.setActivity("maintain"))
 	r.w.clock.Advance(time.Second)
 	r.e.keep.tick()
+	r.e.keep.reads.step()
 }
 
 // change is a step that changes a log. prepare returns the call, and applies its effect to a copy of the model.
@@ -458,6 +459,10 @@ func readBatches(l *Log) (batches []modelBatch, err error) {
 // compare compares a running engine with the model, without faults.
 func (r *ioRun) compare() {
 	defer r.in.setActivity(r.in.setActivity(""))
+	for i := range r.e.keep.reads.failing { // without faults, the next check must remove every hole
+		r.e.keep.reads.failing[i].due = time.Time{}
+	}
+	r.e.keep.reads.step()
 	for i := range r.logs {
 		g := &r.logs[i]
 		if r.e.Failed() != nil {

@@ -273,7 +273,7 @@ func (s *scrubber) linkedFile(id uint32) (more bool, err error) {
 	if stopped := errors.Is(err, errStop); stopped || errors.Is(err, errUnlinked) {
 		return !stopped, nil
 	}
-	return true, err
+	return true, s.reportUnreadable(id, 0, int64(s.e.linked.file(id).length), err)
 }
 
 // checkLinkedAt is Log.CheckAt within one linked file. It also returns how many bytes count as checked.

@@ -160,6 +160,7 @@ func (j *job) linkedEntry(m *move, of *entry, each batchFunc) error {
 		return nil // its records are dead
 	}
 	if isIO(err) {
+		j.e.files.reportLoss(of.file, 0, int64(of.length), err)
 		return j.e.compact.faults.noteUnreadable(m.log, of.file, err)
 	}
 	return err

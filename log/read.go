@@ -76,6 +76,37 @@ func (l *Log) read(r *ReadRequest) (*Read, error) {
 	return out, nil
 }
 
+// AppendVerified is Append for readers that store or interpret the batches. It fails with ErrCorrupt if one is malformed or has a wrong
+// CRC, and reports that to the engine.
+func (r *Read) AppendVerified(dst []byte) ([]byte, error) {
+	all, err := r.Append(dst)
+	if err != nil {
+		return dst, err
+	}
+	for rest := all[len(dst):]; len(rest) > 0; {
+		b, tail, err := kafkaproto.NextBatch(rest)
+		if err == nil {
+			err = b.CheckCRC()
+		}
+		if err != nil {
+			return dst, r.corruptAt(len(all)-len(dst)-len(rest), err)
+		}
+		rest = tail
+	}
+	return all, nil
+}
+
+// corruptAt reports the span that has the nth byte of the read.
+func (r *Read) corruptAt(n int, cause error) error {
+	i := 0
+	for ; n >= r.Spans[i].Len; i++ {
+		n -= r.Spans[i].Len
+	}
+	s := r.Spans[i]
+	ReportSpan(s, cause)
+	return &CorruptionError{File: s.File.Name(), Position: s.Pos + int64(n), Detail: cause.Error()}
+}
+
 // Append appends the bytes that were read to dst. They are not checked.
 func (r *Read) Append(dst []byte) ([]byte, error) {
 	dst = slices.Grow(dst, r.Bytes)
@@ -196,6 +227,9 @@ func (c *collector) continues(u *Cursor) bool {
 // if everything before it is below From. The entry may repeat batches that the read has taken from the cursor's entry, if they were copied or
 // divided anew since.
 func (c *collector) addEntry(e *entry, pos int64) error {
+	if h := c.firstHoleUpTo(e.last); h != nil {
+		return c.addBefore(h, e)
+	}
 	end := int64(e.pos) + int64(e.length)
 	whole := e.base >= c.out.Next || pos > int64(e.pos)
 	if whole && e.last < c.upTo && end-pos <= int64(c.room) {
@@ -261,9 +295,9 @@ func (p *part) addKnown() bool {
 // walk takes batches by reading their headers from the file. It also remembers the next ones for the cursor.
 func (p *part) walk(e *entry) error {
 	c := p.c
-	f, err := c.l.e.files.acquire(e.file)
+	f, err := c.l.e.files.acquireFor(e)
 	if err != nil {
-		return storage(err)
+		return err
 	}
 	defer c.l.e.files.release(f)
 	w := newWalker(f, e)
@@ -302,17 +336,17 @@ func (c *collector) noteFollowing(w *walker, pos int64) {
 }
 
 func (c *collector) add(e *entry, begin, end int64, next offset) error {
-	if reached, err := c.checkHolesBefore(e); !reached {
-		return err
-	}
-	f, err := c.pin(e.file)
+	f, err := c.pin(e)
 	if f == nil {
 		c.full = true
 		c.out.Limited = true
 		return err
 	}
 	n := int(end - begin)
-	c.out.Spans = append(c.out.Spans, env.Span{File: f.handle, Pos: begin, Len: n})
+	if err := f.probe(begin, n); err != nil {
+		return err
+	}
+	c.out.Spans = append(c.out.Spans, env.Span{File: &f.spans, Pos: begin, Len: n})
 	c.out.Bytes += n
 	c.out.Next = next
 	c.room -= n
@@ -322,19 +356,28 @@ func (c *collector) add(e *entry, begin, end int64, next offset) error {
 	return nil
 }
 
-// checkHolesBefore makes sure that no hole lies between the batches that were found so far and an entry. If there is one, the read ends
-// before it, or fails if nothing was found yet.
-func (c *collector) checkHolesBefore(e *entry) (bool, error) {
-	for _, h := range c.holes {
-		if h.first >= c.out.Next && h.first < e.base {
-			if len(c.out.Spans) > 0 {
-				c.full = true
-				return false, nil
-			}
-			return false, h.err(c.l.id)
+// firstHoleUpTo returns the first hole between the batches that were found so far and an offset, or nil.
+func (c *collector) firstHoleUpTo(last offset) (first *hole) {
+	for i := range c.holes {
+		if h := &c.holes[i]; h.last >= c.out.Next && h.first <= last && (first == nil || h.first < first.first) {
+			first = h
 		}
 	}
-	return true, nil
+	return first
+}
+
+// addBefore ends the read at a hole that lies before an entry or inside it. The read fails if it has no batch before the hole.
+func (c *collector) addBefore(h *hole, e *entry) (err error) {
+	if h.first > max(e.base, c.out.Next) && h.file == e.file && h.pos > int64(e.pos) {
+		intact := *e
+		intact.last = h.first - 1
+		intact.length = min(e.length, uint32(h.pos)-e.pos)
+		err = c.addEntry(&intact, int64(e.pos))
+	} else if len(c.out.Spans) == 0 {
+		err = h.err(c.l.id)
+	}
+	c.full = true
+	return err
 }
 
 // checkHoles fails if the first offset that is asked for was lost to damage.

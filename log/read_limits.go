@@ -14,14 +14,14 @@ func (r *ReadRequest) spanLimit() int {
 }
 
 // pin returns a file that stays open until the read is released. It returns nil if the read must end instead.
-func (c *collector) pin(id uint32) (*file, error) {
-	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == id {
+func (c *collector) pin(of *entry) (*file, error) {
+	if n := len(c.out.files); n > 0 && c.out.files[n-1].id == of.file {
 		return c.out.files[n-1], nil
 	}
 	table := c.l.e.files
-	f, err := table.acquire(id)
+	f, err := table.acquireFor(of)
 	if err != nil {
-		return nil, storage(err)
+		return nil, err
 	}
 	if f.reads.Add(1) == 1 && !c.mayPin(int(table.pinned.Add(1))) {
 		f.unpin()

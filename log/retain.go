@@ -21,10 +21,12 @@ type maintenance struct {
 	done     chan struct{}
 	retained time.Time
 	checks   storeChecks
+	reads    readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
 
 func (m *maintenance) init() {
 	m.stop, m.done = make(chan struct{}), make(chan struct{})
+	m.reads.init(m.e)
 }
 
 func (m *maintenance) close() {

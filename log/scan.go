@@ -138,7 +138,10 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 		s.buf, s.at = s.buf[:want], off
 		if err := readFull(s.handle, s.buf, off); err != nil {
 			s.buf = s.buf[:0]
-			return nil, fmt.Errorf("%w: %w", errReadFailed, err)
+			if !errors.Is(err, errReadFailed) { // the file has become shorter
+				err = fmt.Errorf("%w: %w", errReadFailed, err)
+			}
+			return nil, err
 		}
 	}
 	return s.buf[off-s.at:][:n], nil

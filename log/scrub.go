@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -107,15 +108,18 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		return true, nil
 	}
 	if err != nil {
-		return true, err
+		return true, s.reportUnreadable(info.id, 0, info.end, err)
 	}
 	defer s.e.files.release(f)
 	r, err := openScanner(s.e.fs.OpenDisk, s.e.filePath(info.kind, info.id), s.e.opts.Directory.ID())
 	if err != nil {
-		return true, err
+		return true, s.reportUnreadable(info.id, 0, info.end, err)
 	}
 	defer r.close()
 	s.files++
+	if r.size < info.end {
+		f.readFailed(r.size, info.end-r.size, io.ErrUnexpectedEOF)
+	}
 	if r.firstErr != nil {
 		s.noteDamage(r.damage(0, r.firstErr), 0)
 	}
@@ -123,12 +127,12 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		h, _, err := r.frame(off)
 		next := off + h.span()
 		if err != nil && isIO(err) {
-			return true, err
+			return true, s.reportUnreadable(info.id, off, info.end, err)
 		}
 		if err != nil {
 			damage := r.damage(off, err)
 			if next, err = r.resync(off, min(info.end, r.size)); err != nil {
-				return true, err
+				return true, s.reportUnreadable(info.id, off, info.end, err)
 			}
 			if next >= r.size {
 				next = info.end
@@ -141,6 +145,15 @@ func (s *scrubber) file(info fileInfo) (more bool, err error) {
 		off = next
 	}
 	return true, nil
+}
+
+// reportUnreadable passes the rest of a file to the readChecker if err indicates data loss, and returns err.
+func (s *scrubber) reportUnreadable(id uint32, from, end int64, err error) error {
+	if isDataLoss(err) {
+		s.dropCache(id) // or the check might not reach the disk
+		s.e.files.reportLoss(id, from, end-from, err)
+	}
+	return err
 }
 
 func (s *scrubber) keepPace(read int64) bool {
@@ -168,8 +181,8 @@ func (s *scrubber) noteDamage(c *CorruptionError, end int64) {
 	id, _, _ := parseFileName(filepath.Base(c.File))
 	live := false
 	for next := c.First; next <= c.Last; {
-		e, ok := l.entryAt(next)
-		if !ok || e.base > c.Last {
+		e, ok, err := findLogEntry(next, l)
+		if err != nil || !ok || e.base > c.Last {
 			break
 		}
 		next = e.last + 1
@@ -178,7 +191,7 @@ func (s *scrubber) noteDamage(c *CorruptionError, end int64) {
 		}
 		live = true
 		s.dropCache(id)
-		err := l.CheckAt(e.base, 1)
+		err = l.CheckAt(e.base, 1)
 		if damage := (*CorruptionError)(nil); errors.As(err, &damage) {
 			s.o.Damaged(damage.Log, damage.First)
 			return // CheckAt has reported it
@@ -202,15 +215,4 @@ func (s *scrubber) report(c *CorruptionError) {
 	if f := s.e.opts.Events.Corruption; f != nil {
 		f(c)
 	}
-}
-
-// entryAt returns the entry that has an offset, or the next one above it.
-func (l *Log) entryAt(o offset) (entry, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.usable() != nil {
-		return entry{}, false
-	}
-	e, ok, err := l.find(max(o, l.start))
-	return e, ok && err == nil
 }

@@ -32,6 +32,7 @@ type file struct {
 
 	// Guarded by fileTable.mu.
 	handle   env.File
+	spans    spanFile // handle, as readers outside the engine get it
 	unlinked bool
 	begun    bool // this process created the file
 	listed   bool // a WAL file may list it
@@ -42,6 +43,8 @@ type file struct {
 	lent  atomic.Int32
 	given atomic.Bool
 	reads atomic.Int32 // pins by unreleased Reads
+	// suspectUntil is set after a failed read, in nanoseconds since 1970; see read_errors.go.
+	suspectUntil atomic.Int64
 	// Used by the writer and the syncer.
 	dirSynced bool
 	stale     int64 // a reused file still has bytes of its earlier use, up to here
@@ -61,8 +64,9 @@ type fileTable struct {
 	spares    spares
 	leftovers []string // paths that are no longer in the table, and could not be removed
 
-	pinned atomic.Int32 // files that unreleased Reads keep open
-	lists  fileLists
+	pinned  atomic.Int32 // files that unreleased Reads keep open
+	lists   fileLists
+	checker *readChecker // nil unless an engine runs
 }
 
 // errUnlinked says that a file was unlinked after an entry was looked up. Its records are dead, or compaction has copied them to
@@ -132,6 +136,26 @@ func (t *fileTable) acquire(id uint32) (*file, error) {
 	return t.openAndRetain(f)
 }
 
+// acquireFor is acquire for reading an entry. It reports a file that is missing or unreadable.
+func (t *fileTable) acquireFor(of *entry) (*file, error) {
+	f, err := t.acquire(of.file)
+	if err != nil {
+		t.reportLoss(of.file, int64(of.pos), int64(of.length), err)
+		return nil, storage(err)
+	}
+	return f, nil
+}
+
+// reportLoss is file.readFailed for callers that have no reference to the file. It ignores errors that indicate no data loss.
+func (t *fileTable) reportLoss(id uint32, pos, n int64, err error) {
+	t.mu.RLock()
+	f := t.byID[id]
+	t.mu.RUnlock()
+	if f != nil && isDataLoss(err) {
+		f.readFailed(pos, n, err)
+	}
+}
+
 func unlinkedError(id uint32) error {
 	return fmt.Errorf("%w: file %d: %w", ErrCorrupt, id, errUnlinked)
 }
@@ -151,11 +175,17 @@ func (t *fileTable) openAndRetain(f *file) (*file, error) {
 	case err != nil:
 		return nil, err
 	case f.handle == nil:
-		f.handle = h
+		f.setHandle(h)
 		t.open[f.id] = f
 	}
 	f.retain()
 	return f, nil
+}
+
+// setHandle is called with fileTable.mu held.
+func (f *file) setHandle(h env.File) {
+	f.handle = h
+	f.spans = spanFile{h, f}
 }
 
 func (f *file) retain() {
@@ -299,7 +329,7 @@ func listFiles(f env.FS, dir string, kind fileKind) ([]uint32, error) {
 	return ids, nil
 }
 
-// readFull reads len(p) bytes at off.
+// readFull reads len(p) bytes at off. The error is io.ErrUnexpectedEOF if the file is too short, and wraps errReadFailed otherwise.
 func readFull(f env.File, p []byte, off int64) error {
 	n, err := f.ReadAt(p, off)
 	if n == len(p) {
@@ -308,5 +338,5 @@ func readFull(f env.File, p []byte, off int64) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
-	return err
+	return fmt.Errorf("%w: %w", errReadFailed, err)
 }

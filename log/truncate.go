@@ -154,6 +154,9 @@ func (l *Log) wakeDrained() {
 func (l *Log) truncationEnd(to offset) (offset, error) {
 	for retries := 0; ; retries++ {
 		end, err := l.findTruncationEnd(to)
+		if to <= l.start && isDataLoss(err) {
+			return l.start, nil // no live record stays, so it does not matter where the batches end
+		}
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
 			return end, err
 		}
@@ -188,6 +191,10 @@ func (l *Log) shortened(to offset) (left *entry, err error) {
 			return nil, err
 		}
 		left, err := l.e.validPart(&e, to)
+		if to <= l.start && isDataLoss(err) {
+			e.last = to - 1 // all of it is deleted, so its length does not matter
+			return &e, nil
+		}
 		if retries == maxRetries || !errors.Is(err, errUnlinked) {
 			return left, err
 		}

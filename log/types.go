@@ -296,6 +296,7 @@ type Backlog struct {
 	Clean        int64 // dirty bytes of the logs that are due for compaction by key
 	DeadBytes    int64 // in sealed files, and no longer part of a log
 	OverdueFiles int   // files that hold deleted records beyond Options.DeletionDeadline
+	OverdueLogs  int   // logs that have been in quarantine for longer than that
 }
 
 // Add adds the counts and sizes of another engine.
@@ -312,6 +313,7 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.Clean += o.Backlog.Clean
 	s.Backlog.DeadBytes += o.Backlog.DeadBytes
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
+	s.Backlog.OverdueLogs += o.Backlog.OverdueLogs
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway
 	s.Quarantined, s.Full = append(s.Quarantined, o.Quarantined...), s.Full || o.Full

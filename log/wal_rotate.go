@@ -73,7 +73,7 @@ func (w *writer) create(end *walEnd) (*file, int64, error) {
 	}
 	w.e.files.mu.Lock()
 	f.begun = true
-	f.handle = h
+	f.setHandle(h)
 	f.refs.Store(2) // the writer's, until the file is sealed, and the syncer's, until the file is durable
 	w.e.files.open[id] = f
 	w.e.files.mu.Unlock()

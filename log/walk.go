@@ -14,9 +14,9 @@ const walkBuffer = 16 << 10
 // walk calls fn with the header of each batch of an entry (only kafkaproto.BatchHeaderLen bytes) and its position in the file, until fn
 // returns false. The header is valid during the call.
 func (e *Engine) walk(of *entry, fn func(b kafkaproto.Batch, pos int64) (bool, error)) error {
-	f, err := e.files.acquire(of.file)
+	f, err := e.files.acquireFor(of)
 	if err != nil {
-		return storage(err)
+		return err
 	}
 	defer e.files.release(f)
 	return walkFile(f, of, int64(of.pos), fn)
@@ -77,24 +77,34 @@ func (w *walker) header(pos int64) (kafkaproto.Batch, error) {
 		}
 		if err := readFull(w.f.handle, w.buf[:w.n], pos); err != nil {
 			w.n = 0
-			return nil, damaged(w.f, w.of, pos, err)
+			return nil, failedEntry(w.f, w.of, pos, err)
 		}
 		if w.n < kafkaproto.BatchHeaderLen {
-			return nil, damaged(w.f, w.of, pos, errFrameShape)
+			return nil, failedEntry(w.f, w.of, pos, errFrameShape)
 		}
 	}
 	b := kafkaproto.Batch(w.buf[pos-w.at:][:kafkaproto.BatchHeaderLen])
-	next := pos + batchSize(b)
-	if b.Magic() != 2 || b.Length() < kafkaproto.BatchHeaderLen-12 || next > w.end ||
-		b.BaseOffset() < w.of.base || b.LastOffset() > w.of.last && b.LastOffsetDelta() < 0 {
-		return nil, damaged(w.f, w.of, pos, errFrameShape)
+	if !w.of.mayHold(b, pos) {
+		return nil, failedEntry(w.f, w.of, pos, errFrameShape)
 	}
 	w.large = batchSize(b) >= walkBuffer
 	return b, nil
 }
 
-// damaged returns the error for an entry that could not be read: an I/O error, or a *CorruptionError.
-func damaged(f *file, of *entry, pos int64, cause error) error {
+// mayHold reports whether b can be the header of the entry's batch at pos.
+func (e *entry) mayHold(b kafkaproto.Batch, pos int64) bool {
+	return b.Magic() == 2 && b.Length() >= kafkaproto.BatchHeaderLen-12 && pos+batchSize(b) <= int64(e.pos)+int64(e.length) &&
+		b.BaseOffset() >= e.base && (b.LastOffset() <= e.last || b.LastOffsetDelta() >= 0)
+}
+
+// failedEntry reports an entry that could not be read to the readChecker, and returns its entryError.
+func failedEntry(f *file, of *entry, pos int64, cause error) error {
+	f.readFailed(int64(of.pos), int64(of.length), cause)
+	return entryError(f, of, pos, cause)
+}
+
+// entryError returns the error for an entry that could not be read: an I/O error, or a *CorruptionError.
+func entryError(f *file, of *entry, pos int64, cause error) error {
 	if isIO(cause) {
 		return storage(fmt.Errorf("read %s at %d: %w", f.path, pos, cause))
 	}
@@ -103,21 +113,21 @@ func damaged(f *file, of *entry, pos int64, cause error) error {
 
 // readBatch reads the whole batch at pos and checks its CRC.
 func (e *Engine) readBatch(of *entry, pos int64, size int) (kafkaproto.Batch, error) {
-	f, err := e.files.acquire(of.file)
+	f, err := e.files.acquireFor(of)
 	if err != nil {
-		return nil, storage(err)
+		return nil, err
 	}
 	defer e.files.release(f)
 	buf := make([]byte, size)
 	if err := readFull(f.handle, buf, pos); err != nil {
-		return nil, damaged(f, of, pos, err)
+		return nil, failedEntry(f, of, pos, err)
 	}
 	b, _, err := kafkaproto.NextBatch(buf)
 	if err == nil {
 		err = b.CheckCRC()
 	}
 	if err != nil {
-		return nil, damaged(f, of, pos, err)
+		return nil, failedEntry(f, of, pos, err)
 	}
 	return b, nil
 }

@@ -78,6 +78,9 @@ func (n *Node) openEngine(d *directory, accept bool) error {
 			named.Topic = t.Name
 		}
 		corrupt(&named)
+		if e.Known && d.serving.Load() {
+			n.manager.Suspect(e.Log, e.First)
+		}
 	}
 	o.Events.Full = func(is bool, free uint64) {
 		if is && d.dir.KafkaHoldsRoom() {

@@ -17,8 +17,8 @@ const checkedBytes = 4 << 20
 // maxSuspects bounds the offsets that wait to be checked. More are ignored: the follower reports its one again.
 const maxSuspects = 1000
 
-// suspects are offsets at which a log may be damaged: a follower has received records whose CRC is wrong, or a read or the scrubber has
-// found a hole. One goroutine checks them, while there are any. If a log is damaged, the goroutine asks the controller to remove the
+// suspects are offsets at which a log may be damaged: a follower has received records whose CRC is wrong, a read has failed, or the engine
+// has made a hole. One goroutine checks them, while there are any. If a log is damaged, the goroutine asks the controller to remove the
 // replica from the ISR, and to elect another leader if this node leads. That begins a new leader epoch, in which this node is a
 // follower: it truncates the log before the damage and fetches the rest again (following.start).
 type suspects struct {
@@ -126,7 +126,7 @@ func (p *Partition) damagedAt(at kafkaproto.Offset) bool {
 	leads := p.leading && p.unavailable == nil && p.insync != nil
 	follows := p.follows != nil
 	p.mu.Unlock()
-	if !leads && !follows {
+	if !follows && (!leads || len(p.manager.replaceable([]kafkaproto.TopicPartition{p.id})) == 0) {
 		return false
 	}
 	if _, known := p.log().FirstHole(); known {

@@ -133,21 +133,7 @@ func readBytes(l *log.Log, from, upTo kafkaproto.Offset) ([]byte, error) {
 		return nil, err
 	}
 	defer read.Release()
-	data, err := read.Append(nil)
-	if err != nil {
-		return nil, err
-	}
-	for rest := data; len(rest) > 0; {
-		b, tail, err := kafkaproto.NextBatch(rest)
-		if err == nil {
-			err = b.CheckCRC()
-		}
-		if err != nil {
-			return nil, err
-		}
-		rest = tail
-	}
-	return data, nil
+	return read.AppendVerified(nil)
 }
 
 // takeOver replaces the log by the copy, and returns whether it has. Appends wait meanwhile. After a crash at any moment one of the two

@@ -148,9 +148,6 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		return
 	}
 	if err != nil {
-		if errors.Is(err, log.ErrCorrupt) {
-			p.manager.suspects.add(p, r.Offset)
-		}
 		res.Err = p.readError(err)
 		return
 	}
@@ -169,9 +166,13 @@ func (p *Partition) readLog(r log.ReadRequest) (*log.Read, error) {
 	for {
 		l := p.log()
 		read, err := l.Read(r)
-		if err == nil || p.log() == l {
-			return read, err
+		if err != nil && p.log() != l {
+			continue
 		}
+		if errors.Is(err, kafkaproto.ErrKafkaStorageError) {
+			p.manager.suspects.add(p, r.From) // a repair may have become possible since the engine reported the corruption
+		}
+		return read, err
 	}
 }
 

@@ -176,7 +176,7 @@ func (s *shard) readFrom(r *replayer, at kafkaproto.Offset) (kafkaproto.Offset, 
 		return at, err
 	}
 	defer read.Release()
-	if r.buf, err = read.Append(r.buf[:0]); err != nil {
+	if r.buf, err = read.AppendVerified(r.buf[:0]); err != nil {
 		return at, err
 	}
 	if err := r.replay(r.buf, at); err != nil {
@@ -202,9 +202,6 @@ func (r *replayer) replay(buf []byte, from kafkaproto.Offset) error {
 		b, rest, err := kafkaproto.NextBatch(buf)
 		if err != nil {
 			return err
-		}
-		if err := b.CheckCRC(); err != nil {
-			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 		}
 		buf = rest
 		if b.IsControl() {

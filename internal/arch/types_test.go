@@ -18,7 +18,7 @@ const (
 var (
 	typesWithMoreMethods = map[string]int{
 		"log.Engine":          63,
-		"log.Log":             82,
+		"log.Log":             80,
 		"partition.Partition": 82,
 	}
 	structsWithMoreFields = map[string]int{
@@ -85,7 +85,7 @@ var (
 		"link.Service":             97,
 		"link.source":              95,
 		"log.Engine":               71,
-		"log.Log":                  97,
+		"log.Log":                  95,
 		"node.Node":                107,
 		"partition.Partition":      106,
 	}

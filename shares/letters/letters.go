@@ -150,7 +150,7 @@ func (o *originals) read(offset kafkaproto.Offset) {
 		return
 	}
 	defer res.Read.Release()
-	batches, err := res.Read.Append(nil)
+	batches, err := res.Read.AppendVerified(nil)
 	if err != nil {
 		return
 	}

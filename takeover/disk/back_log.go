@@ -246,7 +246,7 @@ func (r *batchReader) peek() (kafkaproto.Batch, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.buffer, err = read.Append(r.buffer[:0])
+		r.buffer, err = read.AppendVerified(r.buffer[:0])
 		next := read.Next
 		if read.Release(); err != nil || next <= r.next { // the second: compaction has left nothing up to the end
 			return nil, err

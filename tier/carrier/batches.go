@@ -7,6 +7,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // batches reads a part of a file batch by batch.
@@ -84,10 +85,11 @@ func eachBatch(s env.Span, f func(kafkaproto.Batch) error) error {
 		if err == nil {
 			err = b.CheckCRC()
 		}
-		if err == nil {
-			err = f(b)
-		}
 		if err != nil {
+			log.ReportSpan(s, err)
+			return err
+		}
+		if err := f(b); err != nil {
 			return err
 		}
 	}

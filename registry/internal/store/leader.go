@@ -154,7 +154,7 @@ func (l *Leader) read(p *partition.Partition, req *request, resp *response) erro
 		return result.Err
 	}
 	defer result.Read.Release()
-	if resp.Batches, err = result.Read.Append(nil); err != nil {
+	if resp.Batches, err = result.Read.AppendVerified(nil); err != nil {
 		return err
 	}
 	resp.Next = positionAt(p, result.Read.Next)
