@@ -120,11 +120,8 @@ type NodeStatus struct {
 	// ControllerRole is set if process.roles has "controller".
 	ControllerRole bool `json:"controllerRole,omitempty"`
 
-	Stalls []Stall `json:"stalls,omitempty"`
-	// UnservedPartitions are those that the node should lead and cannot serve.
-	UnservedPartitions []PartitionIssue `json:"unservedPartitions,omitempty"`
-	// DifferingReplicas are the partitions in which this node's consistency check found a difference.
-	DifferingReplicas []PartitionIssue `json:"differingReplicas,omitempty"`
+	Stalls        []Stall       `json:"stalls,omitempty"`
+	ReplicaFaults ReplicaFaults `json:"replicaFaults,omitzero"`
 
 	StalledReplicas     []PartitionIssue `json:"stalledReplicas,omitempty"`
 	HangingTransactions []PartitionIssue `json:"hangingTransactions,omitempty"`
@@ -137,6 +134,14 @@ type NodeStatus struct {
 	SchemaRegistryIssue  string `json:"schemaRegistryIssue,omitempty"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// ReplicaFaults lists the replicas that the metadata shows as in sync, but that clients cannot rely on.
+type ReplicaFaults struct {
+	// Unserved are the partitions that the node should lead and cannot serve.
+	Unserved []PartitionIssue `json:"unserved,omitempty"`
+	// Differing are the partitions in which the node's consistency check found a difference.
+	Differing []PartitionIssue `json:"differing,omitempty"`
 }
 
 // Stall is a log or metadata directory whose oldest unfinished write has exceeded the limit.

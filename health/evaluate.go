@@ -16,7 +16,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkLag(n)
-		fs.addIssues(replicasDiffer, n, n.DifferingReplicas)
+		fs.addIssues(replicasDiffer, n, n.ReplicaFaults.Differing)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
@@ -241,7 +241,7 @@ func (c *Cluster) issuesByReplica(of func(*NodeStatus) []PartitionIssue) map[rep
 }
 
 func (fs *findings) checkPartitions(c *Cluster) {
-	unserved := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.UnservedPartitions })
+	unserved := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.ReplicaFaults.Unserved })
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
 			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)

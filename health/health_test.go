@@ -53,15 +53,15 @@ func TestFindings(t *testing.T) {
 		"stalled disk": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Stalls = []Stall{{"/data", time.Minute}} },
 			"critical", "disk_stalled node_not_ready quorum_degraded", "would_lose_quorum would_lose_min_isr"},
 		"leader cannot serve": {func(c *Cluster, _ *NodeStatus, _ *Partition) {
-			c.Nodes[0].UnservedPartitions = []PartitionIssue{{Topic: "orders"}}
+			c.Nodes[0].ReplicaFaults.Unserved = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "partition_offline", ""},
 		"former leader cannot serve": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
-			n.UnservedPartitions = []PartitionIssue{{Topic: "orders"}}
+			n.ReplicaFaults.Unserved = []PartitionIssue{{Topic: "orders"}}
 		},
 			"healthy", "", ""},
 		"different replicas": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
-			n.DifferingReplicas = []PartitionIssue{{Topic: "orders"}}
+			n.ReplicaFaults.Differing = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "replicas_differ", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },

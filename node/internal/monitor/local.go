@@ -157,7 +157,7 @@ func (l *Local) collect() {
 	}
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
-		status.UnservedPartitions = s.unservedPartitions()
+		status.ReplicaFaults.Unserved = s.unservedPartitions()
 		s.addTiering(&status)
 		status.SchemaRegistryIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {
@@ -167,7 +167,7 @@ func (l *Local) collect() {
 		s.addGroups(l.ctx, &status)
 	}
 	if s.DifferingReplicas != nil {
-		status.DifferingReplicas = s.DifferingReplicas()
+		status.ReplicaFaults.Differing = s.DifferingReplicas()
 	}
 	if s.SkippedSchemaRecords != nil {
 		status.SkippedSchemaRecords = s.SkippedSchemaRecords()
