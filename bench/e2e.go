@@ -23,7 +23,7 @@ func EndToEnd(ctx context.Context, o EndToEndOptions) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &e2eLoad{o: o, top: top, stop: make(chan struct{}), ended: make(chan struct{}), histogram: newHistogram(1)}
+	l := newE2ELoad(o, top)
 	if err := l.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -54,6 +54,7 @@ type e2eLoad struct {
 	start      time.Time
 	stop       chan struct{}
 	stopOnce   sync.Once
+	sent       chan struct{} // closed after the last send
 	ended      chan struct{}
 	cancel     context.CancelFunc // of the consumer
 	measured   atomic.Int64       // when the measured part began, in ns since start; 0 before that
@@ -61,6 +62,10 @@ type e2eLoad struct {
 	owed, paid atomic.Int64 // records of the measured part: sent, received
 	errors     errorLog
 	histogram  *hdrhistogram.Histogram // the consumer's until ended
+}
+
+func newE2ELoad(o EndToEndOptions, top *topology) *e2eLoad {
+	return &e2eLoad{o: o, top: top, stop: make(chan struct{}), sent: make(chan struct{}), ended: make(chan struct{}), histogram: newHistogram(1)}
 }
 
 func (l *e2eLoad) connect(ctx context.Context) (err error) {
@@ -116,6 +121,10 @@ func (l *e2eLoad) drain() error {
 	l.halt()
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
+	select {
+	case <-l.sent: // a send that began before the halt counts too
+	case <-ctx.Done():
+	}
 	err := l.client.flush(ctx)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -139,6 +148,7 @@ func (l *e2eLoad) halt() { l.stopOnce.Do(func() { close(l.stop) }) }
 
 // produce sends record i at start + i/rate, or at once if that time has passed.
 func (l *e2eLoad) produce() {
+	defer close(l.sent)
 	filler := encodeRecords(1, l.o.RecordSize)
 	interval := float64(time.Second) / l.o.Rate
 	pace := newPacer(l.start, time.Duration(interval), l.stop)
