@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 )
@@ -31,6 +32,21 @@ func TestRebuildMarksOnlyLostOffsets(t *testing.T) {
 			}
 		}
 		closeEngine(t, e)
+	}
+}
+
+func TestCorruptionBeforeACleanStopIsNoTornTail(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	e := w.open(func(o *Options) { o.FlushPolicy = FlushNever }) // so only the stop syncs
+	l := mustLog(t, e, topic(1, 0))
+	mustAppend(t, l, spec{size: 100, text: "first record"})
+	mustAppend(t, l, spec{size: 100, text: "last record"})
+	closeEngine(t, e)
+	w = w.crashed(true)
+	flip(t, w.mem, "last record", 3)
+	if _, _, err := w.tryOpen(nil); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("start with a corrupt last record: %v", err)
 	}
 }
 

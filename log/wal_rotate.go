@@ -111,8 +111,15 @@ func (w *writer) writeHeader(f *file, h env.File, body []byte) (int64, error) {
 }
 
 // finish gives the active file to the sealer. It is called when the writer's goroutine has ended.
+//
+// The file ends with a sync marker (syncer.markSynced), which the closed queue would reject. Without it, a rebuild of the index would
+// take corruption in the last records for a torn tail, and silently drop them.
 func (w *writer) finish() {
-	if w.active == nil || w.e.Failed() != nil {
+	if w.active == nil || w.e.sync.wait(position(w.at.Load())) != nil {
+		return
+	}
+	w.writeRound([]item{{lazy: true}})
+	if w.e.Failed() != nil {
 		return
 	}
 	w.active.end, w.active.sequence, w.active.last = w.pos, w.sequence, true
