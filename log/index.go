@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // index is the Pebble instance of a directory.
@@ -141,7 +142,7 @@ func tryPebble(dir string, o *pebble.Options) (*pebble.DB, error) {
 				done <- opened{nil, fmt.Errorf("%w: %v", errIndexLost, r)}
 			}
 		}()
-		db, err := pebble.Open(dir, o)
+		db, err := pebbledb.Open(dir, o)
 		done <- opened{db, err}
 	}()
 	r := <-done

@@ -1,29 +1,12 @@
 package log
 
-import (
-	"strings"
+import "github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-)
-
-// indexFS turns two kinds of errors into fatal errors (indexLogger), because Pebble would panic and end the whole process:
-//
-//   - A failed sync of a directory. Pebble panics at once if it has just moved a marker file.
-//   - A failure to create its own (unused) WAL or to write the options file, for example on a full disk. These are the last steps of
-//     pebble.Open, which would then release its caches although a compaction may already run.
+// indexFS makes a failed sync of a directory a fatal error (indexLogger). Pebble would panic if it has just moved a marker file, which
+// ends the whole process.
 type indexFS struct {
 	vfs.FS
 	fatal func(error) // does not return
-}
-
-// optionsTempSuffix ends the name under which Pebble writes its options file.
-const optionsTempSuffix = ".dbtmp"
-
-func (f *indexFS) check(err error) error {
-	if err != nil {
-		f.fatal(err)
-	}
-	return err
 }
 
 func (f *indexFS) Unwrap() vfs.FS { return f.FS }
@@ -33,37 +16,18 @@ func (f *indexFS) OpenDir(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return criticalFile{dir, f}, nil
+	return indexDirectory{dir, f.fatal}, nil
 }
 
-func (f *indexFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	file, err := f.FS.Create(name, category)
-	switch {
-	case strings.HasSuffix(name, optionsTempSuffix):
-		return criticalFile{file, f}, f.check(err)
-	case strings.HasSuffix(name, ".log"):
-		return file, f.check(err)
-	}
-	return file, err
-}
-
-func (f *indexFS) Rename(from, to string) error {
-	err := f.FS.Rename(from, to)
-	if !strings.HasSuffix(from, optionsTempSuffix) {
-		return err
-	}
-	return f.check(err)
-}
-
-// criticalFile is a file whose write and sync errors are fatal.
-type criticalFile struct {
+type indexDirectory struct {
 	vfs.File
-	fs *indexFS
+	fatal func(error)
 }
 
-func (c criticalFile) Write(p []byte) (int, error) {
-	n, err := c.File.Write(p)
-	return n, c.fs.check(err)
+func (d indexDirectory) Sync() error {
+	err := d.File.Sync()
+	if err != nil {
+		d.fatal(err)
+	}
+	return err
 }
-
-func (c criticalFile) Sync() error { return c.fs.check(c.File.Sync()) }

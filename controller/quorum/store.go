@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // store is raft's log and stable store on one Pebble instance. docs/format/raft.md has the keys and values. Every write is
@@ -60,7 +62,7 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
 		Logger:                      pebbleLogger{f.log, f},
 	}
-	db, err := pebble.Open(dir, opts)
+	db, err := pebbledb.Open(dir, opts)
 	if err != nil {
 		cache.Unref()
 		return nil, fmt.Errorf("raft store %s: %w", dir, err)

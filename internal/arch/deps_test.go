@@ -22,7 +22,7 @@ var modules = map[string]struct {
 	"github.com/hashicorp/raft":               {[]string{"controller/quorum"}, "consensus; everyone else knows only the quorum"},
 	"github.com/hashicorp/go-hclog":           {[]string{"controller/quorum"}, "raft's logger, turned into slog"},
 	"github.com/tidwall/btree":                {[]string{"controller", "registry/internal/state"}, "persistent maps of the metadata and registry images"},
-	"github.com/cockroachdb/pebble":           {[]string{"log", "controller/quorum", "internal/env"}, "the index and raft's store"},
+	"github.com/cockroachdb/pebble":           {[]string{"log", "controller/quorum", "internal/env", "internal/pebbledb"}, "the index and raft's store"},
 	"github.com/klauspost/compress":           {[]string{"kafkaproto", "telemetry"}, "gzip, snappy, zstd: one place that knows codecs; telemetry compresses pages of metrics"},
 	"github.com/pierrec/lz4":                  {[]string{"kafkaproto"}, "lz4"},
 	"github.com/pavlo-v-chernykh/keystore-go": {[]string{"security/certs"}, "Java's old key stores"},

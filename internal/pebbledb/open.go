@@ -1,0 +1,87 @@
+// Package pebbledb opens the Pebble instances of a node: the index of each log directory, and the Raft store.
+//
+// pebble.Open may start a compaction before its last file operations. If one of those fails, Open frees the caches that the compaction
+// uses, and the compaction's panic ends the process. Open in this package therefore allows no compaction until it has succeeded.
+package pebbledb
+
+import (
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Open is pebble.Open, except that a failure leaves no compaction running. The database runs one compaction at a time.
+func Open(dir string, opts *pebble.Options) (*pebble.DB, error) {
+	s := &scheduler{busy: true}
+	opts = opts.Clone()
+	opts.Experimental.CompactionScheduler = s
+	db, err := pebble.Open(dir, opts)
+	if err != nil {
+		return nil, err
+	}
+	s.Done()
+	return db, nil
+}
+
+// scheduler is a pebble.CompactionScheduler with one slot, which Open holds at first. It is also the handle of the running compaction.
+type scheduler struct {
+	db     pebble.DBForCompaction
+	offers sync.WaitGroup // calls to db that Unregister waits for
+
+	mu      sync.Mutex
+	busy    bool // the slot is taken
+	waiting bool // the database may have a compaction to run
+	closed  bool
+}
+
+func (s *scheduler) Register(_ int, db pebble.DBForCompaction) { s.db = db }
+
+func (s *scheduler) Unregister() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.offers.Wait()
+}
+
+// TrySchedule takes the slot if it is free. After a rejection, Pebble does not ask again until Done has offered it the slot.
+func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.busy || s.closed {
+		s.waiting = true
+		return false, nil
+	}
+	s.busy = true
+	return true, s
+}
+
+// Done passes the slot to the next compaction, or frees it.
+func (s *scheduler) Done() {
+	for first := true; s.beginOffer(first); first = false {
+		waiting, _ := s.db.GetWaitingCompaction()
+		accepted := waiting && s.db.Schedule(s)
+		s.offers.Done()
+		if accepted {
+			return
+		}
+	}
+}
+
+// beginOffer reports whether to offer the slot to the database, and otherwise frees it. An offer is repeated if TrySchedule rejected a
+// compaction during the previous one.
+func (s *scheduler) beginOffer(first bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || !first && !s.waiting {
+		s.busy = false
+		return false
+	}
+	s.waiting = false
+	s.offers.Add(1)
+	return true
+}
+
+func (*scheduler) UpdateGetAllowedWithoutPermission()                {}
+func (*scheduler) Started()                                          {}
+func (*scheduler) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (*scheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}
