@@ -15,21 +15,24 @@ const (
 )
 
 // DrainedBrokers returns the brokers that get no new replicas.
-func (img *Image) DrainedBrokers() map[int32]bool { return img.brokersIn(drainKey) }
+func (img *Image) DrainedBrokers() map[int32]bool {
+	return parseBrokerIDs(img.Config(BrokerConfig, "")[drainKey])
+}
 
 // TakesNoLeaders returns true if a broker is elected only where no other can lead.
 func (img *Image) TakesNoLeaders(id int32) bool { return img.takesNoLeaders()[id] }
 
 // takesNoLeaders returns the brokers that are elected only where no other can lead.
 func (img *Image) takesNoLeaders() map[int32]bool {
-	all := img.brokersIn(drainLeadersKey)
-	maps.Copy(all, img.brokersIn(drainKey))
+	all := parseBrokerIDs(img.Config(BrokerConfig, "")[drainLeadersKey])
+	maps.Copy(all, parseBrokerIDs(img.Config(BrokerConfig, "")[drainKey]))
 	return all
 }
 
-func (img *Image) brokersIn(key string) map[int32]bool {
+// parseBrokerIDs reads a comma-separated list.
+func parseBrokerIDs(list string) map[int32]bool {
 	ids := map[int32]bool{}
-	for text := range strings.SplitSeq(img.Config(BrokerConfig, "")[key], ",") {
+	for text := range strings.SplitSeq(list, ",") {
 		if id, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32); err == nil {
 			ids[int32(id)] = true
 		}

@@ -35,8 +35,9 @@ func (d *decision) election() election {
 		actives[b.ID] = b.Active()
 	}
 	return election{
-		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(), resigning: d.img.brokersIn(drainLeadersKey),
-		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
+		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(),
+		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
+		leaving:   NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
 

@@ -64,6 +64,9 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 		}
 	}
 	events = append(events, img.configEvents(ConfigResource{Kind: PendingRolesConfig}, nil)...) // they belong to the lost quorum
+	for slot := range img.ConfigNames(deletedTopicsConfig) {                                    // a later mirror, which img lacks, may have reused an id
+		events = append(events, img.configEvents(ConfigResource{deletedTopicsConfig, slot}, nil)...)
+	}
 	if o.ForkedAt != 0 {
 		events = append(events, forkEvents(img.Timeline(), o.ForkedAt)...)
 	}

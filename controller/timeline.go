@@ -74,14 +74,6 @@ func mintTimeline(d *decision, c CreateCluster) {
 	}
 }
 
-// emitTopicDeleted deletes a topic together with its generation.
-func emitTopicDeleted(d *decision, id kafkaproto.TopicID) {
-	d.emit(&TopicDeleted{ID: id})
-	if d.img.Generation(id) != 0 {
-		d.emit(&ConfigChanged{Resource: ConfigResource{timelineConfig, id.String()}, Key: "generation"})
-	}
-}
-
 // BindStore records that the cluster has written its marker to an object store. A store without the marker is then the wrong one.
 // Answered with nil.
 type BindStore struct{}

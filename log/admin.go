@@ -128,7 +128,7 @@ func (l *Log) cancelDeletion() {
 	l.deleting = false
 }
 
-// Quarantine marks a log that the cluster's metadata does not have. It is not served any more, and is deleted after QuarantineTime
+// Quarantine marks a log that the cluster's metadata does not have. It is not served any more, and is deleted after Options.QuarantineTime
 // unless CreateLog is called for it.
 func (e *Engine) Quarantine(id kafkaproto.TopicPartition) error {
 	e.admin.Lock()

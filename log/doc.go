@@ -30,7 +30,7 @@
 //
 // All files, by purpose:
 //
-//	API             engine, log, admin, quarantine, types, errors, tune, deprecated
+//	API             engine, log, admin, types, errors, tune, deprecated
 //	Directory       directory*, moves, disk (free space and the reserve)
 //	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), truncate
 //	Reading         read*, find (by timestamp), walk (the batches of an index entry)

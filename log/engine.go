@@ -80,6 +80,7 @@ func (o *Options) setDefaults() error {
 	setDefault(&o.CleanInterval, DefaultCleanInterval)
 	setDefault(&o.CleanMapBytes, DefaultCleanMap)
 	setDefault(&o.DeletionDeadline, DefaultDeletionDeadline)
+	setDefault(&o.QuarantineTime, QuarantineTime)
 	setDefault(&o.CopyBufferBytes, DefaultCopyBuffer)
 	o.fitFilesToReserve()
 	setDefault(&o.CompactDeadBytes, min(max(o.FileBytes/16, 64<<10), DefaultCompactDead))
@@ -346,7 +347,6 @@ func (e *Engine) Stats() Stats {
 	e.mu.RLock()
 	logs := slices.Collect(maps.Values(e.logs)) // in any order: to sort them would take most of the time
 	e.mu.RUnlock()
-	overdue := e.env.Clock.Now().Add(-e.opts.DeletionDeadline).UnixMilli()
 	for _, l := range logs {
 		l.mu.Lock()
 		s.Logs++
@@ -354,9 +354,6 @@ func (e *Engine) Stats() Stats {
 		s.Size += payloadBytes(l.unsealed.entries)
 		if l.quarantined != 0 {
 			s.Quarantined = append(s.Quarantined, l.id)
-			if l.quarantined <= overdue {
-				s.Backlog.OverdueLogs++
-			}
 		}
 		l.mu.Unlock()
 	}

@@ -207,7 +207,7 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		return nil, false
 	}
 	if l.quarantined != 0 {
-		return nil, now.UnixMilli()-l.quarantined >= QuarantineTime.Milliseconds()
+		return nil, now.UnixMilli()-l.quarantined >= l.e.opts.QuarantineTime.Milliseconds()
 	}
 	if l.state != nil {
 		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())

@@ -77,6 +77,8 @@ type Options struct {
 	SortedFileBytes int64
 	// DeletionDeadline is the time within which deleted records leave the disk, even if space is plentiful (24 h).
 	DeletionDeadline time.Duration
+	// QuarantineTime is how long a quarantined log is kept (7 days).
+	QuarantineTime time.Duration
 	// CopyBufferBytes is the read buffer of reclamation and sorting (32 MiB). Each cleaner thread uses another quarter of that.
 	CopyBufferBytes int64
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
@@ -296,7 +298,6 @@ type Backlog struct {
 	Clean        int64 // dirty bytes of the logs that are due for compaction by key
 	DeadBytes    int64 // in sealed files, and no longer part of a log
 	OverdueFiles int   // files that hold deleted records beyond Options.DeletionDeadline
-	OverdueLogs  int   // logs that have been in quarantine for longer than that
 }
 
 // Add adds the counts and sizes of another engine.
@@ -313,7 +314,6 @@ func (s *Stats) Add(o Stats) {
 	s.Backlog.Clean += o.Backlog.Clean
 	s.Backlog.DeadBytes += o.Backlog.DeadBytes
 	s.Backlog.OverdueFiles += o.Backlog.OverdueFiles
-	s.Backlog.OverdueLogs += o.Backlog.OverdueLogs
 	s.Recycled, s.Spares = s.Recycled+o.Recycled, s.Spares+o.Spares
 	s.Cleaned, s.CleanedAway = s.Cleaned+o.Cleaned, s.CleanedAway+o.CleanedAway
 	s.Quarantined, s.Full = append(s.Quarantined, o.Quarantined...), s.Full || o.Full

@@ -186,6 +186,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		ProducerExpiration: c.Duration("producer.id.expiration.ms"),
 		RetentionInterval:  c.Duration("log.retention.check.interval.ms"),
 		DeletionDeadline:   c.Duration("log.deletion.deadline.ms"),
+		QuarantineTime:     c.Duration("log.quarantine.ms"),
 		AcceptCorruption:   c.Bool("unsafe.accept.corruption"),
 	}
 	if o.RecycleBytes == 0 {

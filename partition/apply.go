@@ -11,7 +11,7 @@ import (
 )
 
 // Apply brings the partitions of this node from one metadata image to the next: it opens and deletes logs, begins leader epochs and
-// applies configs. With the first image it also quarantines logs that the metadata does not know. When Apply returns, Partition finds
+// applies configs. With the first image it also removes logs that the metadata does not list. When Apply returns, Partition finds
 // all partitions of the new image. Apply may wait for the disk.
 func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	m.applying.Lock()
@@ -34,7 +34,9 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	s.follow()
 	s.delete()
 	if c.All {
-		s.quarantine()
+		s.removeStrays()
+	} else if s.last != nil {
+		s.deleteQuarantined(c)
 	}
 	s.reportLost()
 	if !m.applied {
@@ -325,7 +327,7 @@ func (s *step) told(t *controller.Topic) []*controller.Partition {
 }
 
 // delete removes the partitions of which this node has no replica any more, and deletes their logs. There is one exception: if the
-// image is new as a whole, a topic that it does not contain may not have been deleted, so quarantine keeps those logs.
+// image is new as a whole, a topic that it does not contain may not have been deleted, so removeStrays decides on those logs.
 func (s *step) delete() {
 	var ids []kafkaproto.TopicPartition
 	for _, p := range s.leaving {
@@ -348,7 +350,7 @@ func (s *step) delete() {
 	s.deleteLogs(ids)
 }
 
-// deleteLogs deletes logs in all directories that work. Logs in a failed directory are quarantined at a later start.
+// deleteLogs deletes logs in all directories that work. Logs in a failed directory are removed at a later start.
 func (s *step) deleteLogs(ids []kafkaproto.TopicPartition) {
 	for _, d := range s.m.dirs {
 		stored := slices.DeleteFunc(slices.Clone(ids), func(id kafkaproto.TopicPartition) bool { return !d.holds(id) })
@@ -364,30 +366,5 @@ func (s *step) deleteLogs(ids []kafkaproto.TopicPartition) {
 	}
 	for _, id := range ids {
 		delete(s.m.lostLogs, id)
-	}
-}
-
-// quarantine puts the logs aside of which, according to the image, this node has no replica.
-func (s *step) quarantine() {
-	for _, d := range s.m.dirs {
-		if d.Failed() != nil {
-			continue
-		}
-		for _, id := range d.Engine.Logs() {
-			if part, ok := s.next.Partition(id); !ok || !hosts(part, s.m.nodeID) {
-				s.putAside(d, id)
-			}
-		}
-	}
-}
-
-func (s *step) putAside(d *Dir, id kafkaproto.TopicPartition) {
-	if err := d.Engine.Quarantine(id); err != nil {
-		s.offline([]kafkaproto.TopicPartition{id}, err)
-		if d.Failed() == nil {
-			s.m.putAsideLater(strayLog{d, id})
-		}
-	} else if s.m.events.Quarantined != nil {
-		s.m.events.Quarantined(id)
 	}
 }

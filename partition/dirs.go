@@ -303,7 +303,7 @@ func (s *step) quarantineDuplicates() {
 				if cmp.Or(cmp.Compare(mine.LastRecordEpoch(), theirs.LastRecordEpoch()), cmp.Compare(mine.Ends().Written, theirs.Ends().Written)) < 0 {
 					older = d
 				}
-				s.putAside(older, id)
+				s.quarantine(older, id)
 			}
 		}
 	}

@@ -45,8 +45,8 @@ type strayLog struct {
 	id  kafkaproto.TopicPartition
 }
 
-// putAsideLater tries again later to quarantine a log.
-func (m *Manager) putAsideLater(stray strayLog) {
+// quarantineLater tries again later to quarantine a log.
+func (m *Manager) quarantineLater(stray strayLog) {
 	m.undone.aside = append(m.undone.aside, stray)
 	m.undone.schedule(m)
 }
@@ -94,7 +94,7 @@ func (m *Manager) retry() {
 	}))
 	for _, stray := range u.aside {
 		if p, err := m.Partition(stray.id); err != nil || p.Dir() != stray.dir { // else a replica has come there meanwhile
-			s.putAside(stray.dir, stray.id)
+			s.quarantine(stray.dir, stray.id)
 		}
 	}
 	for _, id := range u.clear {

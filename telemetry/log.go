@@ -53,7 +53,7 @@ func (m *Metrics) LogEvents() log.Events {
 		IndexRebuilt: func(reason error) { l.Warn("index rebuilt from the data files", "reason", reason) },
 		Quarantined: func(id kafkaproto.TopicPartition) {
 			l.Warn("log quarantined: partition not found in the metadata", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition),
-				"kept", log.QuarantineTime)
+				"kept_for", "log.quarantine.ms")
 		},
 		Retained: func(id kafkaproto.TopicPartition, start kafkaproto.Offset) {
 			l.Debug("retention advanced the log start offset", m.topicAttr(id), "topic_id", id.Topic.String(), "partition", int32(id.Partition), "start", int64(start))
