@@ -12,6 +12,8 @@ import (
 	"io"
 	"slices"
 	"sync"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // ErrClosed is returned by operations on a closed cluster.
@@ -22,6 +24,7 @@ type Cluster struct {
 	options Options
 	nodes   []*Node
 	dirLock io.Closer // nil in memory
+	wrapFS  env.FSWrapper
 
 	closed     context.Context // ends when Close begins
 	markClosed context.CancelCauseFunc
@@ -39,7 +42,7 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded: %w", err)
 	}
-	c := &Cluster{options: o}
+	c := &Cluster{options: o, wrapFS: env.FSWrapperOf(ctx)}
 	c.closed, c.markClosed = context.WithCancelCause(context.Background())
 	c.ended, c.end = context.WithCancelCause(context.Background())
 	if err := c.start(ctx); err != nil {

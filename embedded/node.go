@@ -126,7 +126,7 @@ func (n *Node) start(ctx context.Context) error {
 		p.adminURL = n.cluster.options.scheme(config.AdminHTTP) + "://" + n.adminPort.addr()
 	}
 	e := env.System()
-	e.FS = n.storage.fs()
+	e.FS = n.cluster.wrapFS(n.id, n.storage.fs())
 	e.Net = p.network
 	logger := slog.New(mutingHandler{n.cluster.options.Logger.Handler(), &p.killed}).With("node.id", n.id)
 	p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv)})
