@@ -63,6 +63,22 @@ func (f *FaultFS) Change(change func(*FaultHooks)) {
 	f.hooks.Store(&h)
 }
 
+// Hang replaces all hooks: creations, writes and syncs of the matching paths block until resume is called, and then succeed.
+func (f *FaultFS) Hang(matches func(name string) bool) (resume func()) {
+	resumed := make(chan struct{})
+	wait := func(name string) error {
+		if matches(name) {
+			<-resumed
+		}
+		return nil
+	}
+	f.Set(FaultHooks{
+		SyncData: wait, WriteBack: wait, Create: wait, Preallocate: wait, VFSWrite: wait, VFSSync: wait, SyncDir: wait,
+		WriteVAt: func(name string, _ int64, length int) (int, error) { return length, wait(name) },
+	})
+	return sync.OnceFunc(func() { close(resumed) })
+}
+
 func (f *FaultFS) hook(get func(*FaultHooks) func(string) error, name string) error {
 	if h := get(f.hooks.Load()); h != nil {
 		return h(name)

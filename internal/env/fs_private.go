@@ -16,9 +16,12 @@ const (
 	privateDir  fs.FileMode = 0o700
 )
 
+// hasPermissions reports whether f is the operating system's file system, or wraps it.
+func hasPermissions(f FS) bool { return vfs.Root(f.VFS()) == vfs.Default }
+
 // WritePrivateFile is WriteFileAtomic for a file that only its owner may read.
 func WritePrivateFile(f FS, name string, data []byte) error {
-	if f.VFS() == vfs.Default {
+	if hasPermissions(f) {
 		// WriteFileAtomic truncates its temporary file, which keeps the mode.
 		_ = os.Remove(name + temporarySuffix) // normally there is none
 		if err := os.WriteFile(name+temporarySuffix, nil, privateFile); err != nil {
@@ -30,7 +33,7 @@ func WritePrivateFile(f FS, name string, data []byte) error {
 
 // MakePrivate removes the permissions of group and others from dir, which may be a symbolic link, and from everything in it.
 func MakePrivate(f FS, dir string) error {
-	if f.VFS() != vfs.Default {
+	if !hasPermissions(f) {
 		return nil
 	}
 	return fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
@@ -48,10 +51,10 @@ func MakePrivate(f FS, dir string) error {
 
 // PrivateVFS is f.VFS() for use below a directory of MakePrivate: new files and directories are private, too.
 func PrivateVFS(f FS) vfs.FS {
-	if v := f.VFS(); v != vfs.Default {
-		return v
+	if !hasPermissions(f) {
+		return f.VFS()
 	}
-	return privateVFS{vfs.Default}
+	return privateVFS{f.VFS()}
 }
 
 // privateVFS ignores errors of Chmod: some network file systems have no modes, and MakePrivate has reported that.
