@@ -117,7 +117,8 @@ func serve(cfg *config.Config, logger *slog.Logger, start starter, signals <-cha
 }
 
 // startUnlessStopped starts a node. A start may wait for other nodes without end, so a signal cancels it: then there is neither a node
-// nor an error, or a node that had just started, with the signal.
+// nor an error, or a node that had just started, with the signal. A start that hangs on a disk ignores that, and is abandoned after
+// drainTimeout.
 func startUnlessStopped(cancel func(), start func() (server, error), signals <-chan os.Signal) (server, os.Signal, error) {
 	type result struct {
 		n   server
@@ -139,6 +140,8 @@ func startUnlessStopped(cancel func(), start func() (server, error), signals <-c
 				return nil, first, nil
 			}
 			return r.n, first, nil
+		case <-time.After(drainTimeout):
+			return nil, first, fmt.Errorf("still running %v after %s; a disk may be stalled. The next start recovers as after a crash", drainTimeout, first)
 		case second := <-signals:
 			return nil, first, errors.New("stopped immediately by a second " + second.String())
 		}

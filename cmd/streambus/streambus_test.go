@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -343,6 +344,22 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 	if err := serve(cfg, slog.New(slog.DiscardHandler), waits, signals); err != nil {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestSignalEndsStartThatHangsOnDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signals := make(chan os.Signal, 1)
+		signals <- syscall.SIGTERM
+		disk := make(chan struct{})
+		defer close(disk)
+		hangs := func() (server, error) {
+			<-disk
+			return nil, nil
+		}
+		if _, _, err := startUnlessStopped(func() {}, hangs, signals); err == nil || !strings.Contains(err.Error(), "stalled") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestWhatServesOrMeasuresRunsLong(t *testing.T) {
