@@ -179,7 +179,7 @@ func TestNodesWhoseClocksAreADayOffServeTogether(t *testing.T) {
 	await(t, "every broker serves under its first registration", nodes[1:], func(img *controller.Image) bool {
 		served := 0
 		for b := range img.Brokers() {
-			if !b.Fenced && b.Epoch == nodes[b.ID].epoch {
+			if !b.Fenced && b.Epoch == nodes[b.ID].session.epoch.Load() {
 				served++
 			}
 		}

@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"time"
-
-	"github.com/streambus/streambus/controller"
 )
 
 // defaultCatchUpTimeout limits how long catchUp delays a client that asks for something this node does not know yet. The client's
@@ -26,6 +24,5 @@ func (n *Node) syncMetadata(ctx context.Context) error {
 	if err := context.Cause(n.ending); err != nil {
 		return err // a heartbeat would contradict the controlled shutdown
 	}
-	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: n.epoch})
-	return err
+	return n.session.heartbeat(ctx)
 }

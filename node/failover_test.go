@@ -54,7 +54,7 @@ func TestMetadataWaitsUntilADeadLeaderIsFenced(t *testing.T) {
 	const later = 300 * time.Millisecond
 	go func() {
 		time.Sleep(later)
-		_, _ = others[1].quorum.Submit(context.Background(), controller.FenceBroker{ID: id, Epoch: leader.epoch})
+		_, _ = others[1].quorum.Submit(context.Background(), controller.FenceBroker{ID: id, Epoch: leader.session.epoch.Load()})
 	}()
 	began := time.Now()
 	resp := askMetadata(t, c, others[0])

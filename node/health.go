@@ -30,7 +30,7 @@ func connectMonitor(n *Node) {
 func startMonitoring(n *Node, links telemetry.LinkFigures) {
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
-		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links,
+		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
 	}
 	if n.settings.broker {
 		s.Lag = lagSampler(n)

@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
+	"github.com/streambus/streambus/node/internal/stall"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
 	"github.com/streambus/streambus/shard"
@@ -70,7 +71,8 @@ type Node struct {
 	monitor            *monitor.Monitor
 	lost               lost
 	kafka              formerKafka
-	epoch              int64 // of the broker's registration
+	session            brokerSession
+	disks              *stall.Detector
 	clients            []net.Listener
 	securityByListener securityByListener // how clients come in to the listeners
 	http               httpListeners
@@ -79,8 +81,7 @@ type Node struct {
 	ending  context.Context // ends when a stop begins or something fatal happened
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
-	stop    sync.Once
-	stopErr error
+	stop    stopResult
 }
 
 // lost says what a start has not found.
@@ -107,6 +108,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		set.budget.limitRuntime()
 	}
 	n := &Node{o: o, log: o.Logger, settings: set, ready: make(chan struct{}), metrics: telemetry.New(o.Logger)}
+	n.session.node = n
+	n.disks = stall.Start(o.Env, o.Config.Duration("log.dir.stall.timeout.ms"), append(slices.Clone(set.dirs), n.raftDir())...)
+	n.o.Env.FS = n.disks.FS
 	n.catchUps = rounds.Group{Go: n.running.Go, Work: func() {
 		ctx, cancel := context.WithTimeout(n.ending, o.catchUpTimeout)
 		defer cancel()
@@ -125,7 +129,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	for _, step := range steps {
 		if err := cmp.Or(step(ctx), context.Cause(n.ending)); err != nil {
 			n.end(err)
-			n.close(context.Background())
+			_ = n.close(context.Background()) // err is the cause
 			return nil, err
 		}
 	}
@@ -168,6 +172,10 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		return err
 	}
 	n.metrics.ResolveTopicNames(n.quorum.Image)
+	n.disks.Withdraw(stall.Roles{
+		NodeID: n.settings.nodeID, Quorum: n.quorum, SessionTimeout: n.settings.defaults.Session(), BrokerEpoch: n.session.servingEpoch,
+		Logger: n.log, Retrying: n.metrics.Retrying,
+	})
 	if err := checkJoinedNodes(n); err != nil {
 		return err
 	}
@@ -259,27 +267,11 @@ func (n *Node) register(ctx context.Context) error {
 	// Clean must be false if records that were acknowledged may be missing: the controller would otherwise elect this broker as the leader
 	// of partitions whose last records it has lost. Under log.flush.policy=always that can be so too, for a topic with its own flush.ms.
 	clean := !slices.ContainsFunc(n.dirs, func(d *directory) bool { return !d.clean })
-	cmd := controller.RegisterBroker{
-		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: n.directoryIDs(),
-		Clean:    (clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records,
-		Features: n.quorum.Image().FeaturesToRegister(),
-	}
+	cmd := n.session.registration((clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records)
 	succeedKafka(n, &cmd)
-	if n.quorum.Image().KnowsSites() {
-		cmd.Site = n.quorum.Site()
-		cmd.Site.LogDirs, cmd.Site.Cordoned = n.settings.dirs, n.settings.cordoned
-	}
-	n.o.Env.Rand.Read(cmd.Incarnation[:])
-	for i, l := range n.settings.listeners {
-		cmd.Listeners = append(cmd.Listeners, controller.Listener{
-			Name: l.Name, Protocol: l.Protocol, Host: l.AdvertisedHost, Port: int32(advertisedPort(l, n.clients[i])),
-		})
-	}
-	answer, err := n.submitRegistration(ctx, cmd)
-	if err != nil {
+	if err := n.session.register(ctx, cmd); err != nil {
 		return fmt.Errorf("registering broker %d: %w", n.settings.nodeID, err)
 	}
-	n.epoch = answer.(controller.RegisterBrokerAnswer).Epoch
 	applied := make(chan struct{})
 	var first sync.Once
 	apply := n.metadataWatcher()
@@ -295,7 +287,7 @@ func (n *Node) register(ctx context.Context) error {
 	if err := n.forgetLostDirectories(); err != nil {
 		return err
 	}
-	if _, err := n.quorum.Submit(ctx, controller.UnfenceBroker{ID: n.settings.nodeID, Epoch: n.epoch}); err != nil {
+	if _, err := n.quorum.Submit(ctx, controller.UnfenceBroker{ID: n.settings.nodeID, Epoch: n.session.epoch.Load()}); err != nil {
 		return err
 	}
 	logLostReplicas(n.log, n.quorum.Image(), n.settings.nodeID)
@@ -321,7 +313,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),
 	})
-	n.running.Go(n.sendHeartbeats)
+	n.running.Go(n.session.run)
 	startLinks(ctx, n, links)
 	startBalancer(n)
 	for i, l := range n.clients {
@@ -331,8 +323,8 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		MemoryBudget: int64(n.settings.budget.memory),
-		Replicas:     n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
+		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages,
+		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.http.serve(n); err != nil {
 		return err
@@ -356,8 +348,8 @@ func (n *Node) serveController(ctx context.Context) error {
 	connectMonitor(n)
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		MemoryBudget: int64(n.settings.budget.memory),
-		Groups:       func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
+		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages,
+		Groups: func() map[string]int { return nil }, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"),
 	})
 	if err := n.http.serve(n); err != nil {
 		return err

@@ -20,7 +20,9 @@ func (n *Node) Responds() error {
 			return fmt.Errorf("request to the local broker: %w", err)
 		}
 	}
-	n.stats() // locks each log
+	if !n.disks.Stalled() { // a stalled write may hold a lock
+		n.stats() // locks each log
+	}
 	return n.alive()
 }
 

@@ -4,44 +4,87 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/node/internal/stall"
 )
+
+// stopStepTimeout limits each step of a stop, unless the caller's deadline allows more.
+const stopStepTimeout = 45 * time.Second
+
+type stopResult struct {
+	once sync.Once
+	err  error
+}
 
 // Stop ends the node. It accepts no more connections, answers the requests in flight until ctx ends, and then closes all parts in an order
 // that leaves clean data directories. It may be called more than once.
+//
+// If a step hangs, Stop returns an error: after 2 seconds if a disk is stalled, else after 45 seconds or the time that ctx allows, whichever
+// is longer. The stop then continues in the background, and the data directories stay locked until it has finished.
 func (n *Node) Stop(ctx context.Context) error {
-	n.stop.Do(func() {
+	n.stop.once.Do(func() {
 		n.end(errStopped)
-		n.stopErr = n.close(ctx)
+		n.stop.err = n.close(ctx)
 	})
-	return n.stopErr
+	return n.stop.err
 }
 
 // close closes all parts that were started: first those that serve clients, last the data directories.
 func (n *Node) close(ctx context.Context) error {
-	var errs []error
-	addError := func(err error) {
-		if err != nil && !errors.Is(err, net.ErrClosed) {
-			errs = append(errs, err)
-		}
+	timeout := stopStepTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(timeout, time.Until(deadline)+time.Second)
 	}
+	s := shutdown{n, ctx}
+	return n.disks.RunSteps(timeout, []stall.Step{
+		{Name: "transferring leadership", Run: s.transferLeadership},
+		{Name: "completing requests", Run: s.closeListeners},
+		{Name: "closing coordinators and partitions", Run: s.closePartitions},
+		{Name: "closing the logs", Run: s.closeEngines},
+		{Name: "closing the metadata quorum", Run: s.closeQuorum},
+		{Name: "closing the HTTP listeners", Run: s.closeHTTP},
+		{Name: "releasing the data directories", Run: s.closeDirectories},
+	})
+}
+
+// shutdown has the steps of a stop. Each skips the parts that a failed start has not opened.
+type shutdown struct {
+	node *Node
+	ctx  context.Context
+}
+
+func (s shutdown) transferLeadership() error {
+	n := s.node
 	if n.http.server != nil {
 		n.http.server.EndCalls() // while the brokers can still take what they commit
 	}
+	// A stalled node has withdrawn already, and could not apply the result.
+	if n.server != nil && !n.disks.Stalled() && n.session.handOver(s.ctx) {
+		n.server.Linger(s.ctx, lingerQuiet, lingerTime)
+	}
+	return nil
+}
+
+func (s shutdown) closeListeners() error {
+	n := s.node
+	var errs []error
 	if n.server != nil {
-		if n.handOver(ctx) {
-			n.server.Linger(ctx, lingerQuiet, lingerTime)
-		}
-		addError(n.server.Drain(ctx))
+		errs = append(errs, ignoreClosed(n.server.Drain(s.ctx)))
 		n.server.Close()
 	}
 	for _, l := range n.clients {
-		addError(l.Close())
+		errs = append(errs, ignoreClosed(l.Close()))
 	}
 	n.securityByListener.close()
 	n.secret.policy.Close()
+	return errors.Join(errs...)
+}
+
+func (s shutdown) closePartitions() error {
+	n := s.node
 	if n.txns != nil {
 		n.txns.Close()
 	}
@@ -55,28 +98,55 @@ func (n *Node) close(ctx context.Context) error {
 	if n.peers != nil {
 		n.peers.Close()
 	}
-	for e := range n.engines {
-		if err := e.Close(); e.Failed() == nil || n.alive() != nil {
-			addError(err) // an engine that failed while others went on has already been logged
+	return nil
+}
+
+func (s shutdown) closeEngines() error {
+	var errs []error
+	for e := range s.node.engines {
+		if err := e.Close(); e.Failed() == nil || s.node.alive() != nil {
+			errs = append(errs, err) // an engine that failed while others went on has already been logged
 		}
 	}
-	if n.quorum != nil {
-		addError(n.quorum.Close())
+	return errors.Join(errs...)
+}
+
+func (s shutdown) closeQuorum() error {
+	if s.node.quorum == nil {
+		return nil
 	}
-	if n.http.server != nil {
-		addError(n.http.server.Close(ctx))
+	return ignoreClosed(s.node.quorum.Close())
+}
+
+func (s shutdown) closeHTTP() error {
+	var err error
+	if server := s.node.http.server; server != nil {
+		err = ignoreClosed(server.Close(s.ctx))
 	}
-	addError(n.http.close())
+	return errors.Join(err, ignoreClosed(s.node.http.close()))
+}
+
+func (s shutdown) closeDirectories() error {
+	n := s.node
 	n.running.Wait()
+	var errs []error
 	for _, d := range n.dirs {
 		if d.dir != nil {
-			addError(d.dir.Close())
+			errs = append(errs, d.dir.Close())
 		}
 	}
 	if n.kafka.imported != nil {
 		n.kafka.imported.Close()
 	}
+	n.disks.Close()
 	return errors.Join(errs...)
+}
+
+func ignoreClosed(err error) error {
+	if errors.Is(err, net.ErrClosed) {
+		return nil
+	}
+	return err
 }
 
 // handOverTime limits how long a stop waits for the controller to move leadership. If the quorum can't commit, the stop must still have
@@ -94,16 +164,17 @@ const (
 // handOver asks the controller to move this broker's leaderships to other replicas, and then, as Kafka does, to fence this broker, so that
 // metadata does not name it any more. It returns true if the controller has done both. The last active broker does not ask: no other
 // broker can lead, and there may be no controller.
-func (n *Node) handOver(ctx context.Context) bool {
+func (s *brokerSession) handOver(ctx context.Context) bool {
+	n := s.node
 	if lastBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	n.quorum.StepDown() // an active controller learns of new leaders before they do, and would send clients to them too early
-	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: n.epoch, WantShutdown: true})
+	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})
 	if err == nil {
-		_, err = n.quorum.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: n.epoch})
+		_, err = n.quorum.Submit(ctx, controller.FenceBroker{ID: n.settings.nodeID, Epoch: s.epoch.Load()})
 	}
 	if err != nil {
 		n.log.Warn("cannot transfer partition leadership", "error", err)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -107,6 +108,8 @@ type Source struct {
 	Broker func() broker.Stats
 	// Certificates returns when the certificates of the listeners that have TLS expire. nil on a node that is no broker.
 	Certificates func() map[string]time.Time
+	// WriteAges returns the age of each directory's oldest unfinished write. It may be nil.
+	WriteAges func() []env.WriteAge
 	// Partitions, if set, counts the partitions on this node.
 	//
 	// Deprecated: Use Replicas.
@@ -156,6 +159,9 @@ func (m *Metrics) Watch(s Source) {
 	if s.Broker != nil {
 		gauge("streambus_request_memory_bytes", "Memory of requests that are being read or handled.", func() float64 { return float64(s.Broker().HeldBytes) })
 		gauge("streambus_response_memory_bytes", "Estimated memory of unsent responses.", func() float64 { return float64(s.Broker().ResponseBytes) })
+	}
+	if s.WriteAges != nil {
+		m.registry.MustRegister(writeAges{read: s.WriteAges})
 	}
 	exists := func(topic string) bool {
 		_, ok := s.Image().Topic(topic)

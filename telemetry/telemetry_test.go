@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -62,6 +63,7 @@ func source(t testing.TB) Source {
 		NodeID: 1, Replicas: fakeReplicas{},
 		Image:        func() *controller.Image { return metadata },
 		Offline:      func() int { return 1 },
+		WriteAges:    func() []env.WriteAge { return []env.WriteAge{{Dir: "data"}} },
 		Engine:       func() log.Stats { return log.Stats{Logs: 7, Syncs: 3, Full: true} },
 		Controller:   func() (int32, int32, bool) { return 1, 4, true },
 		Lag:          behind,

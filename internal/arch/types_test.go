@@ -86,7 +86,7 @@ var (
 		"link.source":              95,
 		"log.Engine":               71,
 		"log.Log":                  95,
-		"node.Node":                107,
+		"node.Node":                103,
 		"partition.Partition":      106,
 	}
 )

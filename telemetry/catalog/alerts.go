@@ -19,12 +19,20 @@ type Alert struct {
 // Alerts are the first table of docs/metrics.md.
 var Alerts = withHealthAlerts(metricAlerts)
 
+// healthAlertDelay lets warnings outlast a rolling restart. Critical findings are urgent.
+func healthAlertDelay(c *health.Check) time.Duration {
+	if c.Severity == health.Critical {
+		return time.Minute
+	}
+	return 10 * time.Minute
+}
+
 // withHealthAlerts adds an alert for each health check that no alert on a node's own metrics covers.
 func withHealthAlerts(alerts []Alert) []Alert {
 	for _, c := range health.ClusterChecks {
 		if c.Alert != "" && !slices.ContainsFunc(alerts, func(a Alert) bool { return a.Name == c.Alert }) {
 			expr := fmt.Sprintf("max(streambus_cluster_health_findings{check=%q}) > 0", c.Name)
-			alerts = append(alerts, Alert{c.Alert, expr, 10 * time.Minute, c.Summary + ". " + c.NextStep})
+			alerts = append(alerts, Alert{c.Alert, expr, healthAlertDelay(c), c.Summary + ". " + c.NextStep})
 		}
 	}
 	return alerts

@@ -29,6 +29,8 @@ var Sections = []Section{
 			Meaning: "Bytes of record batches in a data directory"},
 		{Name: "streambus_directory_free_bytes", Kind: gauge, Labels: []string{"directory"}, Shown: true,
 			Meaning: "Free disk space of a data directory, in bytes"},
+		{Name: "streambus_directory_pending_write_seconds", Kind: gauge, Labels: []string{"directory"},
+			Meaning: "Age of the oldest unfinished write or sync in a data directory or the metadata log"},
 		{Name: "streambus_offline_directories", Kind: gauge,
 			Meaning: "Offline data directories on this node"},
 	}},

@@ -95,12 +95,12 @@ groups:
           summary: "Consumer lag exceeds ten minutes. The consumers are down, too slow or stuck on a record; see streambus group describe"
       - alert: StreambusDiskStalled
         expr: "max(streambus_cluster_health_findings{check=\"disk_stalled\"}) > 0"
-        for: 10m
+        for: 1m
         annotations:
           summary: "Disks do not complete writes. Check the disk and its connection. The node resumes when the disk does"
       - alert: StreambusReplicasDiffer
         expr: "max(streambus_cluster_health_findings{check=\"replicas_differ\"}) > 0"
-        for: 10m
+        for: 1m
         annotations:
           summary: "Replicas of a partition hold different records. Confirm with streambus cluster verify TOPIC. Its --repair replaces the records of a replica that a majority contradicts"
       - alert: StreambusQuorumDegraded

@@ -1,0 +1,119 @@
+package quorum
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/controller"
+)
+
+// DiskBypass has the operations of a node whose disk does not complete writes. None of them needs Raft's main loop, the store or the
+// watchers, which may all be waiting for that disk. It is not safe for concurrent use.
+type DiskBypass struct {
+	Quorum *Quorum
+
+	resignations int
+	resignedAt   time.Time
+}
+
+// Resign asks another voter to start an election, if this node is the active controller.
+//
+// Raft's heartbeats need no disk, so the other voters never time out on a leader that cannot append. StepDown cannot help, because it
+// runs in the main loop. Resign sends Raft's TimeoutNow itself. If the receiver loses the election, its new term still deposes this node.
+//
+// This node cannot store that term, so it may continue to consider itself the leader. Resign therefore acts only while the other voters
+// still accept its requests. They must also be a majority by themselves: a controller that only renews sessions is better than none.
+func (b *DiskBypass) Resign(ctx context.Context) error {
+	q := b.Quorum
+	r := q.raft.Load()
+	now := q.options.Env.Clock.Now()
+	timeouts := q.options.Timeouts.withDefaults()
+	if r.State() != raft.Leader || now.Sub(b.resignedAt) < timeouts.redial() {
+		return nil
+	}
+	term := r.CurrentTerm()
+	voters := votersOf(membership{q}.servers())
+	successors := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
+		p, ok := q.progress.of(s.ID, term)
+		return s.ID == q.id || !ok || now.Sub(p.asked) > timeouts.Fetch
+	})
+	if len(successors) <= len(voters)/2 {
+		return nil
+	}
+	slices.SortStableFunc(successors, func(x, y raft.Server) int { return cmp.Compare(q.progress.last(y.ID), q.progress.last(x.ID)) })
+	to := successors[b.resignations%len(successors)] // the first choice may have a stalled disk too
+	b.resignations++
+	b.resignedAt = now
+	sent := make(chan error, 1)
+	q.spawn(func() {
+		sent <- q.transport.TimeoutNow(to.ID, to.Address, q.transport.timeoutNow(q.id), &raft.TimeoutNowResponse{})
+	})
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("voter %s does not respond: %w", to.ID, ctx.Err())
+	}
+}
+
+// Heartbeat delivers a broker heartbeat to the active controller. It asks all voters, because this node may have missed an election. Unlike
+// Submit it does not wait for the resulting metadata, and so it does not renew the lease.
+func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat) error {
+	q := b.Quorum
+	voters := votersOf(membership{q}.servers())
+	if v := q.follower.view.Load(); v != nil && v.leader.known {
+		voters = []raft.Server{{ID: raft.ServerID(v.leader.server), Address: raft.ServerAddress(v.leader.address)}}
+	}
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan error, len(voters))
+	for _, voter := range voters {
+		requests.Go(func() { results <- b.heartbeatTo(ctx, voter, h) })
+	}
+	errs := []error{errors.New("no active controller accepted the heartbeat")}
+	for range voters {
+		err := <-results
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+func (b *DiskBypass) heartbeatTo(ctx context.Context, voter raft.Server, h controller.BrokerHeartbeat) error {
+	q := b.Quorum
+	if voter.ID == q.id {
+		c := newCall(h)
+		c.remote = true // does not wait for the watchers
+		return q.askMachine(ctx, c).err
+	}
+	body, err := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), h)
+	if err != nil {
+		return err
+	}
+	connection := &links{q: q, purpose: purposeAsk}
+	defer connection.close()
+	l, err := connection.get(ctx, leadership{server: string(voter.ID), address: string(voter.Address)})
+	if err != nil {
+		return fmt.Errorf("voter %s is unreachable", voter.ID)
+	}
+	f, err := l.ask(ctx, askCommand, body, q.closing)
+	if err != nil {
+		return fmt.Errorf("voter %s: %w", voter.ID, err)
+	}
+	if f.kind != answerValue {
+		return fmt.Errorf("voter %s rejected it", voter.ID)
+	}
+	return nil
+}
