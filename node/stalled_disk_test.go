@@ -173,6 +173,14 @@ func TestStalledNodeHandsOverAndReturns(t *testing.T) {
 			if p := partitionOf(good.quorum.Image(), "alone"); p.Leader != id {
 				t.Errorf("the last in-sync replica was abandoned: %+v", p)
 			}
+			followed := leader(t, good, "followed", 0)
+			if _, err := followed.DeleteRecords(1); err != nil {
+				t.Fatal(err)
+			}
+			testwait.Until(t, "DeleteRecords completes without the stalled follower", func() bool {
+				low, err := followed.LowWatermark()
+				return err == nil && low == 1
+			})
 			if err := c.nodes[id].serving(); err == nil || !strings.Contains(err.Error(), "disk_stalled") {
 				t.Errorf("readiness: %v", err)
 			}

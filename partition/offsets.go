@@ -191,7 +191,7 @@ func (p *Partition) DeleteRecords(upTo kafkaproto.Offset) (kafkaproto.Offset, er
 	return upTo, nil
 }
 
-// LowWatermark is the lowest log start offset of this leader and of the followers whose brokers are alive, -1 while one
+// LowWatermark is the lowest log start offset of this leader and of the followers whose brokers are active, -1 while one
 // of these followers has not reported its own. Waiters fire when a follower's log start offset has moved, but not when a broker fails.
 func (p *Partition) LowWatermark() (kafkaproto.Offset, error) {
 	own := p.log().Ends().Start
@@ -200,5 +200,5 @@ func (p *Partition) LowWatermark() (kafkaproto.Offset, error) {
 	if p.unavailable != nil {
 		return kafkaproto.NoOffset, p.unavailable
 	}
-	return p.leader.LowWatermark(own, p.manager.unfenced), nil
+	return p.leader.LowWatermark(own, p.manager.active), nil
 }

@@ -136,10 +136,10 @@ func (m *Manager) broker(id int32) (controller.Broker, bool) {
 	return controller.Broker{}, false
 }
 
-// unfenced returns whether the metadata has the broker as alive.
-func (m *Manager) unfenced(id int32) bool {
+// active reports whether a broker is neither fenced nor shutting down. With a stalled disk, a broker can be shutting down indefinitely.
+func (m *Manager) active(id int32) bool {
 	b, ok := m.broker(id)
-	return ok && !b.Fenced
+	return ok && b.Active()
 }
 
 // checkISRsLater checks the ISRs of all partitions after half of replica.lag.time.max.ms, as Kafka does, and then again and again.
