@@ -64,6 +64,9 @@ func (op *startNode) apply(r *run) {
 
 func (r *run) startAllNodes() {
 	r.awaitBounce()
+	if r.resumeDisk != nil {
+		r.resumeHungNode()
+	}
 	if r.down != 0 {
 		r.must("node restarts", restart(r.node(r.down)))
 		r.down = 0

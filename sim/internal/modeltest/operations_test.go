@@ -72,7 +72,10 @@ var backupOperations = []operationKind{
 	{prototype: &rehearseSwitch{}, enabled: 0.15, weight: 1}, // backups keep the objects of the rehearsal's topics
 }
 
-var allOperations = slices.Concat(operations, recoveryOperations)
+// diskOperations wait for the stall timeout and for a probation that grows with each stall, so a plan gets only a few.
+var diskOperations = []operationKind{{prototype: &hangDisk{}}}
+
+var allOperations = slices.Concat(operations, recoveryOperations, diskOperations)
 
 type operationKind struct {
 	prototype operation

@@ -105,6 +105,9 @@ func (g *generator) operation(kinds []operationKind) operation {
 // hasRecovery selects the half of the seeds that get recovery operations.
 func hasRecovery(seed uint64) bool { return seed%10 < 5 }
 
+// hasHungDisks selects a fifth of the seeds, none of which has recovery operations.
+func hasHungDisks(seed uint64) bool { return seed%10 == 7 || seed%10 == 9 }
+
 func generatePlan(seed uint64) plan {
 	g := newGenerator(seed)
 	kinds := g.enable(operations)
@@ -122,6 +125,11 @@ func generatePlan(seed uint64) plan {
 		kinds = g.enable(recoveryOperations)
 		for range min(3+g.IntN(10), len(kinds)) {
 			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(kinds))
+		}
+	}
+	if hasHungDisks(seed) {
+		for range 1 + g.IntN(3) {
+			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(diskOperations))
 		}
 	}
 	return p

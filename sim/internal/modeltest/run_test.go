@@ -63,6 +63,7 @@ type environment struct {
 	batches   int          // the last batch ID
 	store     *objectStore // nil unless the plan has recovery operations
 	backups   bool
+	hungDisks bool // the plan has disk operations
 	points    []*restorePoint
 	timelines map[*site]backup.Selection
 }
@@ -73,6 +74,7 @@ func newRun(t *testing.T, p plan) *run {
 		r.store = r.startStore()
 		r.backups = p.count(backupOperations) > 0
 	}
+	r.hungDisks = p.count(diskOperations) > 0
 	r.site = r.startSite("first", "")
 	r.createInternalTopics()
 	return r

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,7 +73,7 @@ func TestRegressions(t *testing.T) {
 	}
 }
 
-// Seeds with recovery operations take too long for TestFixedSeeds.
+// Seeds with recovery or disk operations take too long for TestFixedSeeds.
 func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 	t.Parallel()
 	var all plan
@@ -80,7 +81,7 @@ func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 	for _, file := range files {
 		all = append(all, readPlan(t, file)...)
 	}
-	for _, k := range recoveryOperations {
+	for _, k := range slices.Concat(recoveryOperations, diskOperations) {
 		if all.count([]operationKind{k}) == 0 {
 			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
 		}

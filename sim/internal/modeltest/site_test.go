@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/streambus/streambus/embedded"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // site is one cluster. A run has several during a restore drill or with a link.
@@ -14,6 +15,9 @@ type site struct {
 	cluster *embedded.Cluster
 	bounce  chan error           // result of the bounceNodes in progress, or nil
 	tiering map[[16]byte]tiering // by topic ID; links do not copy it
+
+	disks      *disks // empty unless the plan has disk operations
+	resumeDisk func() // of the node that is down because its disk hangs, or nil
 }
 
 // startSite starts a cluster from dir, or a new one in memory if dir is empty.
@@ -30,9 +34,14 @@ func (r *run) startSite(name, dir string) *site {
 	}
 	ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
 	defer cancel()
+	disks := new(disks)
+	if r.hungDisks {
+		config["log.dir.stall.timeout.ms"] = "1000"
+		ctx = env.WithFSWrapper(ctx, disks.wrap)
+	}
 	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: r.log.With("site", name)})
 	r.must("cluster starts", err)
-	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}}
+	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {
 			return // closing a broken cluster may hang, and the process exits anyway
