@@ -7,7 +7,7 @@ package broker
 // Behaviour:
 //   - Endpoint type 1 is brokers. Type 2 is controllers, which a client's listener can't reach: MISMATCHED_ENDPOINT_TYPE. Any other is
 //     UNSUPPORTED_ENDPOINT_TYPE. On the controllers' listener it is the other way round (controller_server.go).
-//   - With a private tagged field it is a request about links or health (extensions.go).
+//   - With a private tagged field it is a request about links, health or replica consistency (extensions.go).
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -15,6 +15,12 @@ import (
 // callHandler returns the encoded result of a private call. If the call has several ACLs, it must pass one to authorize before it acts.
 type callHandler func(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error)
 
+// replicaCheck is implemented by node/internal/replicacheck.
+type replicaCheck interface {
+	ServeCommand(body []byte, authorize func(kmsg.ACLOperation) error, mayDescribe func(topic string) bool) ([]byte, error)
+	ServeReplica(body []byte) ([]byte, error)
+}
+
 // handlerOf returns nil if this broker does not serve a call. It then ignores the tag, as Apache Kafka does.
 func handlerOf(s *Server, call *extension.Call) callHandler {
 	switch {
@@ -25,6 +31,14 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 	case call == extension.ImportBack && s.node.importBack != nil:
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.importBack(body)
+		}
+	case call == extension.Verify && s.node.replicaCheck != nil:
+		return func(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.node.replicaCheck.ServeCommand(body, authorize, func(topic string) bool { return r.may(describeTopic, topic) })
+		}
+	case call == extension.VerifyReplica && s.node.replicaCheck != nil:
+		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.node.replicaCheck.ServeReplica(body)
 		}
 	}
 	return nil

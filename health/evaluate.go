@@ -16,7 +16,6 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.checkDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkLag(n)
-		fs.addIssues(replicasDiffer, n, n.ReplicaFaults.Differing)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
@@ -28,6 +27,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		}
 	}
 	fs.checkPartitions(c)
+	fs.checkConsistency(c)
 	fs.checkReassignments(c)
 	fs.checkReplicationFactors(c)
 	fs.checkUpgrade(c)
@@ -220,6 +220,19 @@ func (fs *findings) addIssues(c *Check, n *NodeStatus, issues []PartitionIssue) 
 		o := n.part(KindPartition, issues[i].Topic)
 		o.Partition = &issues[i].Partition
 		fs.add(c, o, "%s", issues[i].Detail)
+	}
+}
+
+// checkConsistency lists a partition once, although each of its replicas reports the difference.
+func (fs *findings) checkConsistency(c *Cluster) {
+	seen := map[replica]bool{}
+	for i := range c.Nodes {
+		for _, issue := range c.Nodes[i].ReplicaFaults.Differing {
+			if id := (replica{topic: issue.Topic, partition: issue.Partition}); !seen[id] {
+				seen[id] = true
+				fs.add(replicasDiffer, Object{Kind: KindPartition, Name: issue.Topic, Partition: &issue.Partition}, "%s", issue.Detail)
+			}
+		}
 	}
 }
 

@@ -41,7 +41,7 @@ func (c Carried) MayHaveExpired(from kafkaproto.Offset, since time.Time) bool {
 	if l.e.env.Clock.Now().Sub(since) < retention {
 		return false
 	}
-	end, err := cleanedEnd(l, from, l.Ends().Written)
+	end, err := CleanedEnd(l, from, l.Ends().Written)
 	return err != nil || end > from
 }
 

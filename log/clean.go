@@ -146,8 +146,8 @@ func (d *dirtyPart) add(r *run, bytes int64, bound offset) {
 	d.bound = bound
 }
 
-// cleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.
-func cleanedEnd(l *Log, from, upTo offset) (offset, error) {
+// CleanedEnd returns the first offset between two offsets that compaction by key has not cleaned.
+func CleanedEnd(l *Log, from, upTo kafkaproto.Offset) (kafkaproto.Offset, error) {
 	end := from
 	err := l.e.index.runs(l.id, from, upTo, func(r *run) (bool, error) {
 		if r.cleaned {

@@ -69,7 +69,7 @@ func cleanableEnd(l *Log, stable offset, now time.Time) (offset, error) {
 		known = cleanable{cfg: l.cfg, truncations: l.truncations}
 	}
 	l.mu.Unlock()
-	cleaned, err := cleanedEnd(l, w.next, w.sealed)
+	cleaned, err := CleanedEnd(l, w.next, w.sealed)
 	if err != nil {
 		return 0, l.e.indexDamage(err)
 	}

@@ -23,7 +23,7 @@ func Repair(l *Log) {
 // their producers from read_committed consumers.
 func repairAborted(l *Log) error {
 	e := l.e
-	end, err := cleanedEnd(l, 0, l.Ends().Written)
+	end, err := CleanedEnd(l, 0, l.Ends().Written)
 	if err != nil {
 		return err
 	}

@@ -26,11 +26,12 @@ func connectMonitor(n *Node) {
 	n.monitor.Connect(monitor.Options{Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers})
 }
 
-// startMonitoring is the last step of a start: the node reports itself as up from here on. links is nil without a broker.
-func startMonitoring(n *Node, links telemetry.LinkFigures) {
+// startMonitoring is the last step of a start: the node reports itself as up from here on. The functions are nil without a broker.
+func startMonitoring(n *Node, links telemetry.LinkFigures, differingReplicas func() []health.PartitionIssue) {
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
+		DifferingReplicas: differingReplicas,
 	}
 	if n.settings.broker {
 		s.Lag = lagSampler(n)

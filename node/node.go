@@ -21,6 +21,7 @@ import (
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/node/internal/monitor"
+	"github.com/streambus/streambus/node/internal/replicacheck"
 	"github.com/streambus/streambus/node/internal/stall"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
@@ -306,10 +307,16 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	links := newLinks(n)
 	connectMonitor(n)
+	replicaCheck := replicacheck.New(n.ending, replicacheck.Options{
+		Env: n.o.Env, Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, MemoryBytes: int64(n.settings.budget.memory),
+		Image: n.quorum.LatestImage, Partitions: n.manager, Broker: n.peers.Requestor, Retrying: n.metrics.Retrying,
+	})
+	n.quorum.Watch(replicaCheck.Apply)
+	n.running.Go(replicaCheck.Run)
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
 		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
-		Events: events, Logger: n.log, Links: links, Health: n.monitor, MemoryBytes: int64(n.settings.budget.memory),
+		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),
 	})
@@ -331,7 +338,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.running.Go(func() { backUp(n) })
 	serveTools(n)
-	startMonitoring(n, links.Figures)
+	startMonitoring(n, links.Figures, replicaCheck.Findings)
 	close(n.ready)
 	// Scripts and test libraries wait for one of these texts in Kafka's log.
 	n.log.Info("ready", "as", fmt.Sprintf("[KafkaServer id=%d] started, Kafka Server started, Transitioning from RECOVERY to RUNNING", n.settings.nodeID))
@@ -356,7 +363,7 @@ func (n *Node) serveController(ctx context.Context) error {
 	}
 	n.running.Go(func() { backUp(n) })
 	serveTools(n)
-	startMonitoring(n, nil)
+	startMonitoring(n, nil, nil)
 	close(n.ready)
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
@@ -37,6 +38,11 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 		kmsg.ACLOperationClusterAction: health.Request{Local: true},
 	},
 	extension.ImportBack: {kmsg.ACLOperationAlterConfigs: extension.Raw(cli.AskPlan)},
+	extension.Verify: {
+		kmsg.ACLOperationDescribe: consistency.Request{Op: consistency.OpPlan},
+		kmsg.ACLOperationAlter:    consistency.Request{Op: consistency.OpCheck, Topic: "missing", Repair: true},
+	},
+	extension.VerifyReplica: {kmsg.ACLOperationClusterAction: struct{}{}},
 }
 
 // clusterGrants are the operations on the cluster that each user may perform, apart from the super user admin.

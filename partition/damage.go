@@ -22,7 +22,8 @@ const maxSuspects = 1000
 // replica from the ISR, and to elect another leader if this node leads. That begins a new leader epoch, in which this node is a
 // follower: it truncates the log before the damage and fetches the rest again (following.start).
 type suspects struct {
-	m *Manager
+	m         *Manager
+	refetches sync.Map // *Partition to *refetch
 
 	mu      sync.Mutex
 	waiting map[*Partition]kafkaproto.Offset
@@ -129,7 +130,7 @@ func (p *Partition) damagedAt(at kafkaproto.Offset) bool {
 	if !follows && (!leads || len(p.manager.replaceable([]kafkaproto.TopicPartition{p.id})) == 0) {
 		return false
 	}
-	if _, known := p.log().FirstHole(); known {
+	if _, _, known := p.manager.suspects.firstDamaged(p); known {
 		return true
 	}
 	return errors.Is(p.log().CheckAt(at, checkedBytes), log.ErrCorrupt)

@@ -107,7 +107,7 @@ func (f *following) start() bool {
 	if ends.Next != ends.Written {
 		return false // logMoved queues the partition again
 	}
-	if hole, ok := p.log().FirstHole(); ok {
+	if hole, truncated, ok := p.manager.suspects.firstDamaged(p); ok {
 		if p.manager.inISR(p.id) {
 			p.manager.suspects.add(p, hole) // the controller will begin a new leader epoch
 			return false
@@ -122,6 +122,7 @@ func (f *following) start() bool {
 			}
 			return false
 		}
+		truncated()
 	}
 	local := p.localLog()
 	p.mu.Lock()

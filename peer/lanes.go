@@ -23,6 +23,9 @@ const (
 // HealthLane carries the health status of brokers. New lanes go below LagLane, because the values above are part of the Go API.
 const HealthLane = LagLane - 1
 
+// VerifyLane carries the replica consistency check, whose requests read from disk.
+const VerifyLane = LagLane - 2
+
 // Requestor returns a kmsg.Requestor that calls Do with a node and a lane.
 func (p *Pool) Requestor(node int32, lane int) kmsg.Requestor { return requestor{p, node, lane} }
 

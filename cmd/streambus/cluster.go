@@ -18,7 +18,7 @@ func newCluster(a *app) *cobra.Command {
 	}
 	c.AddCommand(
 		newClusterDescribe(a), newClusterDrain(a), newClusterUndrain(a), newClusterBalance(a), newClusterRemove(a), newClusterAddVoter(a), newClusterRemoveVoter(a),
-		newClusterRecover(a), newClusterHealth(a), newClusterRestartCheck(a),
+		newClusterRecover(a), newClusterHealth(a), newClusterRestartCheck(a), a.answer(newClusterVerify(a.target, a.topicNames(false))),
 	)
 	group(c)
 	return c

@@ -13,6 +13,9 @@ import (
 // Raw is a request that is sent as it is. All other values are sent as JSON.
 type Raw string
 
+// Binary is a result that is returned as it is. All other results are decoded from JSON.
+type Binary []byte
+
 // Error is the error code of a response.
 type Error struct {
 	Kind    *kerr.Error
@@ -91,6 +94,10 @@ func (c *Call) Decode(resp kmsg.Response, result any) error {
 	body, ok := field(resp, c.Tag)
 	if !ok {
 		return c.ErrUnsupported
+	}
+	if binary, ok := result.(*Binary); ok {
+		*binary = body
+		return nil
 	}
 	return json.Unmarshal(body, result)
 }

@@ -33,7 +33,7 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -54,6 +54,19 @@ var (
 		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},
 		ErrUnsupported: errors.New("not a StreamBus node that supports import back"),
+	}
+	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
+	Verify = &Call{
+		Name: "verify", API: kmsg.DescribeCluster, Tag: 10070, MaxRequestBytes: 4096,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
+		ErrUnsupported: errors.New("the broker cannot verify replicas: it is Apache Kafka or an older release"),
+	}
+	// VerifyReplica carries the requests of the broker that checks a partition to its replicas (node/internal/replicacheck/replica.go).
+	// Its result is Binary.
+	VerifyReplica = &Call{
+		Name: "verify replica", API: kmsg.DescribeCluster, Tag: 10071, MaxRequestBytes: 16 << 10,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("it runs an older release"),
 	}
 )
 

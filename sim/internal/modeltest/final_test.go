@@ -27,6 +27,7 @@ func (r *run) finalChecks() {
 	}
 	r.awaitFullISR()
 	r.awaitLogDirMoves()
+	r.verifyConsistency()
 	r.withEachLeader(r.verifyReplicas)
 	r.verifyProducersContinue()
 	r.verifyBackgroundWork()
@@ -36,6 +37,7 @@ func (r *run) finalChecks() {
 		r.verifyMemory()
 	}
 	r.awaitFullISR()
+	r.verifyConsistency()
 }
 
 // withEachLeader makes each node in turn the leader of all its replicas, and so the coordinator of all groups and transactions.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,6 +67,8 @@ type environment struct {
 	hungDisks bool // the plan has disk operations
 	points    []*restorePoint
 	timelines map[*site]backup.Selection
+
+	difference atomic.Pointer[string] // the first one that a replica check has logged
 }
 
 func newRun(t *testing.T, p plan) *run {

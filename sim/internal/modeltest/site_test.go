@@ -3,6 +3,7 @@ package modeltest
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 
 	"github.com/streambus/streambus/embedded"
@@ -23,6 +24,7 @@ type site struct {
 // startSite starts a cluster from dir, or a new one in memory if dir is empty.
 func (r *run) startSite(name, dir string) *site {
 	config := maps.Clone(brokerConfig)
+	config["replica.verify.interval.ms"] = "200" // so that the check also runs during every operation
 	if r.store != nil {
 		config["remote.log.storage.url"] = r.store.url
 		config["remote.log.storage.system.enable"] = "true"
@@ -39,7 +41,8 @@ func (r *run) startSite(name, dir string) *site {
 		config["log.dir.stall.timeout.ms"] = "1000"
 		ctx = env.WithFSWrapper(ctx, disks.wrap)
 	}
-	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: r.log.With("site", name)})
+	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
+	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger})
 	r.must("cluster starts", err)
 	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks}
 	r.t.Cleanup(func() {

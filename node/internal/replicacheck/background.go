@@ -1,0 +1,86 @@
+package replicacheck
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/internal/consistency"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	// settleTime delays the background run after a start, and each retry of the partitions that it could not verify.
+	settleTime = time.Hour
+	// partitionPause limits the request rate of a run over many small partitions.
+	partitionPause = 20 * time.Millisecond
+)
+
+// runBackground checks the partitions that this broker leads, once per interval. It never repairs.
+func (s *Service) runBackground() {
+	rate := s.o.Config.Int64("replica.verify.bytes.per.second")
+	interval := s.o.Config.Duration("replica.verify.interval.ms")
+	clock := s.o.Env.Clock
+	var incomplete []kafkaproto.TopicPartition
+	for rate > 0 && env.Sleep(s.ctx, clock, min(interval, settleTime)) {
+		started, resumeAt := s.state.lastRun()
+		if resumeAt != "" || clock.Now().Sub(started).Abs() >= interval {
+			incomplete = s.checkAll(resumeAt, rate)
+		} else {
+			incomplete = s.checkLed(incomplete, rate)
+		}
+	}
+}
+
+// checkAll checks the topics from a name on, and returns the partitions whose result was incomplete. A restart resumes the run.
+func (s *Service) checkAll(resumeAt string, rate int64) (incomplete []kafkaproto.TopicPartition) {
+	clock := s.o.Env.Clock
+	noted := clock.Now()
+	if resumeAt == "" {
+		noted = time.Time{}
+	}
+	for t := range s.o.Image().Topics() {
+		if t.Name < resumeAt {
+			continue
+		}
+		if now := clock.Now(); now.Sub(noted) > time.Minute {
+			s.state.update(func(d *stored) {
+				if d.ResumeAt == "" {
+					d.RunStarted = now
+				}
+				d.ResumeAt = t.Name
+			})
+			noted = now
+		}
+		var ids []kafkaproto.TopicPartition
+		for _, p := range t.Partitions {
+			ids = append(ids, kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID})
+		}
+		incomplete = append(incomplete, s.checkLed(ids, rate)...)
+		if s.ctx.Err() != nil {
+			return nil
+		}
+	}
+	s.state.update(func(d *stored) { d.ResumeAt = "" })
+	if len(incomplete) > 0 {
+		s.o.Logger.Warn("replica check could not compare all replicas, retrying later", "partitions", len(incomplete),
+			"topic", s.topicName(incomplete[0]), "partition", incomplete[0].Partition)
+	}
+	return incomplete
+}
+
+// checkLed checks those of the partitions that this broker leads, and returns those whose result was incomplete.
+func (s *Service) checkLed(ids []kafkaproto.TopicPartition, rate int64) (incomplete []kafkaproto.TopicPartition) {
+	for _, id := range ids {
+		if p, ok := s.o.Image().Partition(id); !ok || p.Leader != s.o.NodeID {
+			continue
+		}
+		if !env.Sleep(s.ctx, s.o.Env.Clock, partitionPause) {
+			break
+		}
+		c := check{s: s, ctx: s.ctx, id: id, bytesPerSecond: rate}
+		if c.run(consistency.Request{}).Status == consistency.Incomplete {
+			incomplete = append(incomplete, id)
+		}
+	}
+	return incomplete
+}

@@ -1,0 +1,107 @@
+package compare
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/streambus/streambus/internal/consistency"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// pattern has, for each replica, the number of the version that it holds at an offset, or 0.
+type pattern [MaxReplicas]uint8
+
+// differences has one entry for each pattern, so its size does not depend on the number of records.
+type differences map[pattern]*consistency.Difference
+
+func (ds *differences) add(r *row) {
+	var p pattern
+	for i, v := range r.versions {
+		for replica := range p {
+			if v.holders&(1<<replica) != 0 {
+				p[replica] = uint8(i + 1)
+			}
+		}
+	}
+	if *ds == nil {
+		*ds = differences{}
+	}
+	offset := int64(r.offset)
+	d := (*ds)[p]
+	if d == nil {
+		d = &consistency.Difference{FirstOffset: offset, Versions: make([][]int32, len(r.versions))}
+		(*ds)[p] = d
+	}
+	d.FirstOffset = min(d.FirstOffset, offset)
+	d.LastOffset = max(d.LastOffset, offset)
+	d.Records++
+}
+
+// list names the brokers. The most common version comes first.
+func (ds differences) list(brokers []int32) (out []consistency.Difference) {
+	for p, d := range ds {
+		for i, broker := range brokers {
+			if p[i] == 0 {
+				d.Missing = append(d.Missing, broker)
+			} else {
+				d.Versions[p[i]-1] = append(d.Versions[p[i]-1], broker)
+			}
+		}
+		slices.SortStableFunc(d.Versions, func(a, b []int32) int { return len(b) - len(a) })
+		out = append(out, *d)
+	}
+	slices.SortFunc(out, func(a, b consistency.Difference) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	return out
+}
+
+// Assignment describes the partition for Judge.
+type Assignment struct {
+	Replicas    int // including those that were not compared
+	Leader      int32
+	Reassigning bool
+}
+
+// Repair says which replica must fetch its records again, from which offset on.
+type Repair struct {
+	Broker int32
+	From   kafkaproto.Offset
+}
+
+// Judge returns the next repair for an outcome with differences, or why there is no safe one. A majority of the assigned replicas must
+// agree on every record. discardExtra is as in consistency.Request.
+func Judge(o Outcome, a Assignment, discardExtra bool) (Repair, error) {
+	if a.Reassigning {
+		return Repair{}, errors.New("the partition is being reassigned, and its new replicas only repeat the leader")
+	}
+	var wrong, compared []int32
+	var extra error
+	for _, d := range o.Differences {
+		groups := append(slices.Clone(d.Versions), d.Missing)
+		compared = slices.Concat(groups...)
+		majority := slices.IndexFunc(groups, func(g []int32) bool { return 2*len(g) > a.Replicas })
+		if majority < 0 {
+			return Repair{}, fmt.Errorf("no majority of the %d replicas agrees on offset %d", a.Replicas, d.FirstOffset)
+		}
+		if majority == len(d.Versions) && !o.Compacted && !discardExtra {
+			extra = fmt.Errorf("the majority has a gap at offset %d, so the only copy of acknowledged records may be on %s. "+
+				"Save them, then add --discard-extra", d.FirstOffset, consistency.Brokers(slices.Concat(d.Versions...)))
+		}
+		wrong = append(wrong, slices.Concat(slices.Delete(groups, majority, majority+1)...)...)
+	}
+	slices.Sort(wrong)
+	wrong = slices.Compact(wrong)
+	switch {
+	case 2*(len(compared)-len(wrong)) <= a.Replicas:
+		return Repair{}, fmt.Errorf("no majority is intact: %s each differ from the others", consistency.Brokers(wrong))
+	case extra != nil:
+		return Repair{}, extra
+	case len(wrong) > 1 && slices.Contains(wrong, a.Leader):
+		return Repair{}, fmt.Errorf("%s are wrong and could copy from each other: move the leadership to another replica first", consistency.Brokers(wrong))
+	case o.Compacted:
+		// Older records cannot stay, because the tombstones and markers that belong to them may have expired on the leader.
+		return Repair{Broker: wrong[0]}, nil
+	}
+	return Repair{Broker: wrong[0], From: kafkaproto.Offset(o.Differences[0].FirstOffset)}, nil
+}
