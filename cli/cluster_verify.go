@@ -23,7 +23,7 @@ type VerifyReplicasOptions struct {
 	Topic string // empty selects all topics
 	// Repair replicates a replica again if a majority contradicts it.
 	Repair bool
-	// DiscardExtra allows Repair to delete records of an uncompacted topic at offsets where the majority has none.
+	// DiscardExtra allows Repair to delete records at offsets where the majority has none.
 	DiscardExtra bool
 }
 

@@ -192,10 +192,11 @@ func TestVerifyRepairsOnlyWithMajority(t *testing.T) {
 	f.tamper(3, map[string]batchEdit{"extra": dropAt(1), "compact-extra": dropAt(1), "three-versions": changeAt(1, 'y'), "two-wrong": dropAt(2)})
 
 	extra := "the record at offset 1: present on broker 1, missing on brokers 2 and 3\n"
-	f.expect(cli.VerifyReplicasOptions{Repair: true}, false, "1 repaired, 3 different", "compact-extra:0 repaired\n  "+extra,
+	f.expect(cli.VerifyReplicasOptions{Repair: true}, false, "0 repaired, 4 different", "compact-extra:0 different\n  "+extra,
 		"\nextra:0 different\n  "+extra, "add --discard-extra", "no majority of the 3 replicas agrees on offset 1", "no majority is intact")
 	f.expect(cli.VerifyReplicasOptions{Topic: "extra"}, false, extra)
 	f.expect(cli.VerifyReplicasOptions{Topic: "extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
+	f.expect(cli.VerifyReplicasOptions{Topic: "compact-extra", Repair: true, DiscardExtra: true}, true, "1 repaired")
 
 	// The two remaining replicas are no majority if they disagree.
 	stopNode(t, f.nodes[3])

@@ -112,6 +112,12 @@ func (f *following) start() bool {
 			p.manager.suspects.add(p, hole) // the controller will begin a new leader epoch
 			return false
 		}
+		hole, err := f.repairStart(hole)
+		if err != nil {
+			f.report(err)
+			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, further corruption has become a hole
+			return false
+		}
 		p.mu.Lock()
 		p.remembered = min(p.remembered, hole)
 		p.mu.Unlock()

@@ -28,7 +28,7 @@ The exit code is 1 if replicas differ, or if a replica or topic could not be che
 		ValidArgsFunction: topics,
 	}
 	c.Flags().BoolVar(&o.Repair, "repair", false, "replicate a replica again if a majority contradicts it")
-	c.Flags().BoolVar(&o.DiscardExtra, "discard-extra", false, "let --repair delete records of an uncompacted topic that the majority has lost")
+	c.Flags().BoolVar(&o.DiscardExtra, "discard-extra", false, "let --repair delete records that the majority has lost")
 	return c, func(ctx context.Context, args []string) (cli.Printable, error) {
 		if len(args) > 0 {
 			o.Topic = args[0]

@@ -21,7 +21,7 @@ type Request struct {
 	// ID identifies one run of the command. It repeats an OpCheck request with the same ID while the result is Running.
 	ID     string `json:"id,omitempty"`
 	Repair bool   `json:"repair,omitempty"`
-	// DiscardExtra allows a repair to delete records of an uncompacted topic at offsets where the majority has none.
+	// DiscardExtra allows a repair to delete records at offsets where the majority has none.
 	DiscardExtra bool `json:"discardExtra,omitempty"`
 }
 

@@ -234,6 +234,7 @@ func TestJudge(t *testing.T) {
 		{"two followers of five", newCluster(false, good, good, good, bad, bad), five, false, "{4 1}"},
 		{"leader and follower of five", newCluster(false, bad, good, good, good, bad), five, false, "move the leadership"},
 		{"last copy", newCluster(false, bad, bad, good), three, false, "may be on broker 3"},
+		{"last copy, compacted", newCluster(true, bad, bad, good), three, false, "may be on broker 3"},
 		{"last copy discarded", newCluster(false, bad, bad, good), three, true, "{3 1}"},
 		{"reassignment", newCluster(false, good, good, bad), Assignment{Replicas: 3, Reassigning: true}, true, "being reassigned"},
 	} {

@@ -45,12 +45,13 @@ type Page struct {
 type fingerprint struct {
 	offset  kafkaproto.Offset
 	key     uint64
-	content uint64 // its lowest bit is set for a tombstone
+	content uint64 // bit 0 is set for a tombstone, bit 1 for a transaction marker
 }
 
 const fingerprintBytes = 24
 
 func (f fingerprint) isTombstone() bool { return f.content&1 != 0 }
+func (f fingerprint) isMarker() bool    { return f.content&2 != 0 }
 
 func (f fingerprint) appendTo(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(f.offset))
@@ -123,7 +124,7 @@ func (s *Scanner) addRecords(b kafkaproto.Batch) error {
 		for _, h := range r.Headers {
 			content = mix(mix(content, xxh3.HashStringSeed(h.Key, q.Seed)), s.hash(h.Value))
 		}
-		s.page.Fingerprints = fingerprint{r.Offset, key, content<<1 | bit(r.Value == nil)}.appendTo(s.page.Fingerprints)
+		s.page.Fingerprints = fingerprint{r.Offset, key, content<<2 | bit(b.IsControl())<<1 | bit(r.Value == nil)}.appendTo(s.page.Fingerprints)
 		return nil
 	})
 }
