@@ -384,7 +384,7 @@ func (c *conn) close(reason error) {
 }
 
 func (c *conn) logClose(reason error) {
-	if reason == errPeerClosed || reason == errServerClosed || reason == errIdle {
+	if reason == errPeerClosed || reason == errServerClosed || reason == errIdle || reason == errDiskStalled {
 		c.s.log.Debug("connection closed", "peer", c.remote, "listener", c.listener, "reason", reason.Error())
 		return
 	}

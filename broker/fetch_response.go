@@ -20,6 +20,9 @@ func (s *Server) findPartition(image *controller.Image, key sessionKey) (*partit
 	if key.partition < 0 || int(key.partition) >= len(topic.Partitions) {
 		return nil, kafkaproto.ErrUnknownTopicOrPartition
 	}
+	if topic.Partitions[key.partition].Leader != s.nodeID && hasUnappliedImage(s.quorum) {
+		return nil, kafkaproto.ErrNotLeaderOrFollower
+	}
 	return s.partitions.Partition(kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(key.partition)})
 }
 

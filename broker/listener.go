@@ -160,12 +160,15 @@ func (s *Server) sweep() {
 	var victims []victim
 	var authenticated []*conn
 	pressure := s.memory.responses.takePressure()
+	handedOver := takeHandover(s.quorum)
 	s.mu.Lock()
 	for c := range s.conns {
 		if err := c.overdue(now.UnixNano(), s.limits.idle); err != nil {
 			victims = append(victims, victim{c, err})
 		} else if since := c.sending.Load(); pressure && since != 0 && now.UnixNano()-since > int64(stalledResponseTimeout) {
 			victims = append(victims, victim{c, errResponseStalled})
+		} else if handedOver {
+			victims = append(victims, victim{c, errDiskStalled})
 		} else if c.credentials.present() {
 			authenticated = append(authenticated, c)
 		}

@@ -315,7 +315,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.running.Go(replicaCheck.Run)
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
-		Quorum: n.quorum, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
+		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
@@ -206,6 +208,49 @@ func TestStalledNodeHandsOverAndReturns(t *testing.T) {
 			c.write(good, "alone", "after")
 			c.awaitValues(id, "led", "before", "during", "after")
 			c.awaitValues(id, "alone", "before", "after")
+		})
+	}
+}
+
+// The clients' own timeouts are too long to help them.
+func TestStalledLeaderRedirectsConnectedClients(t *testing.T) {
+	t.Parallel()
+	for name, distance := range map[string]int32{"controller": 0, "broker": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startStallCluster(t)
+			id := (c.controller()-1+distance)%3 + 1
+			c.createTopic("orders", id, id%3+1, (id+1)%3+1)
+			cl := client(t, c.nodes[id], kgo.ConsumeTopics("orders"), kgo.ProduceRequestTimeout(time.Hour),
+				kgo.MetadataMaxAge(time.Hour), kgo.MetadataMinAge(100*time.Millisecond))
+			roundTrip := func(value string) {
+				cl.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}, nil)
+				testwait.Until(t, "the client consumes "+value, func() bool {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					records := cl.PollFetches(ctx).Records()
+					return len(records) == 1 && string(records[0].Value) == value
+				})
+			}
+			roundTrip("before")
+			resume := c.hang(id, allFiles)
+			defer resume()
+			roundTrip("during")
+
+			testwait.NoError(t, func() error {
+				resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), cl.Broker(int(id)))
+				if err == nil && resp.Topics[0].Partitions[0].Leader == id {
+					return errors.New("the stalled broker names itself as the leader")
+				}
+				return err
+			})
+			topic, _ := c.nodes[id].quorum.Image().Topic("orders")
+			fetch := kmsg.NewPtrFetchRequest()
+			fetch.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+			testwait.Until(t, "the stalled broker rejects fetches", func() bool {
+				resp, err := fetch.RequestWith(t.Context(), cl.Broker(int(id)))
+				return err == nil && resp.Topics[0].Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code
+			})
 		})
 	}
 }

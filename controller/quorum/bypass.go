@@ -1,13 +1,16 @@
 package quorum
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,6 +25,13 @@ type DiskBypass struct {
 
 	resignations int
 	resignedAt   time.Time
+	accepted     atomic.Pointer[acceptedHeartbeat] // the last one that another node has answered
+}
+
+// acceptedHeartbeat names the active controller, and the index of its metadata after a heartbeat.
+type acceptedHeartbeat struct {
+	by    raft.Server
+	index uint64
 }
 
 // Resign asks another voter to start an election, if this node is the active controller.
@@ -112,8 +122,56 @@ func (b *DiskBypass) heartbeatTo(ctx context.Context, voter raft.Server, h contr
 	if err != nil {
 		return fmt.Errorf("voter %s: %w", voter.ID, err)
 	}
-	if f.kind != answerValue {
+	index, _, ok := f.indexed()
+	if f.kind != answerValue || !ok {
 		return fmt.Errorf("voter %s rejected it", voter.ID)
 	}
+	b.accepted.Store(&acceptedHeartbeat{voter, index})
 	return nil
+}
+
+// CatchUp advances an image at least to the result of the last Heartbeat. It fetches the committed batches as a metadata follower does
+// (tree.go), but neither stores them nor passes them to the watchers. After an error it returns the image that it has reached.
+func (b *DiskBypass) CatchUp(ctx context.Context, image *controller.Image) (*controller.Image, error) {
+	if local := b.Quorum.LatestImage(); local.LastIndex() > image.LastIndex() {
+		image = local
+	}
+	target := b.accepted.Load()
+	if target == nil || image.LastIndex() >= target.index {
+		return image, nil
+	}
+	conn, _, err := b.Quorum.stream.call(string(target.by.Address), string(target.by.ID), purposeFollow, dialTimeout)
+	if err != nil {
+		return image, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if _, err := conn.Write(frame{id: image.LastIndex(), kind: tellIndex}.bytes()); err != nil {
+		return image, err
+	}
+	for in := bufio.NewReader(conn); image.LastIndex() < target.index; {
+		next, err := readNextImage(in, image)
+		if err != nil {
+			return image, fmt.Errorf("fetch metadata from voter %s: %w", target.by.ID, err)
+		}
+		image = next
+	}
+	return image, nil
+}
+
+// readNextImage applies the next message of a metadata source to an image.
+func readNextImage(in io.Reader, image *controller.Image) (*controller.Image, error) {
+	switch f, err := readFrame(in); {
+	case err != nil:
+		return nil, err
+	case f.kind == sendView:
+		return image, nil
+	case f.kind == sendBatch && len(f.body) >= 8:
+		next, _, err := image.ApplyBatch(f.id, binary.BigEndian.Uint64(f.body), f.body[8:])
+		return next, err
+	case f.kind == sendSnapshot:
+		return controller.ReadSnapshot(&snapshotParts{in: in, part: f.body})
+	default:
+		return nil, fmt.Errorf("unexpected frame of kind %d with %d bytes", f.kind, len(f.body))
+	}
 }

@@ -1,8 +1,8 @@
 // Package stall detects disks that do not complete writes, and takes the node out of service until they do. Nothing in it waits for a
 // disk, or for a lock that a write may hold.
 //
-// detector.go measures, probation.go decides when a broker may return, withdraw.go hands over the node's roles, and steps.go bounds a
-// shutdown. Package node drives all of them.
+// detector.go measures, probation.go decides when a broker may return, withdraw.go hands over the node's roles, redirect.go sends its
+// clients elsewhere, and steps.go bounds a shutdown. Package node drives all of them.
 package stall
 
 import (
@@ -22,7 +22,8 @@ const (
 
 // Detector watches the writes that pass through FS.
 type Detector struct {
-	FS *env.WatchedFS
+	FS       *env.WatchedFS
+	Redirect *Redirect // set by Withdraw
 
 	clock    env.Clock
 	limit    time.Duration // zero: no write counts as stalled

@@ -3,6 +3,7 @@ package stall
 import (
 	"context"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -25,14 +26,16 @@ type Roles struct {
 // The active controller resigns. The broker requests a controlled shutdown but keeps running, so the controller moves its leaderships and
 // removes it from the ISRs, except where no other replica can lead. It stays in that state until it registers again (MayReturn).
 func (d *Detector) Withdraw(r Roles) {
+	d.Redirect = &Redirect{Quorum: r.Quorum}
 	w := &withdrawal{roles: r, detector: d, bypass: quorum.DiskBypass{Quorum: r.Quorum}}
 	d.running.Go(w.run)
 }
 
 type withdrawal struct {
-	roles    Roles
-	detector *Detector
-	bypass   quorum.DiskBypass
+	roles       Roles
+	detector    *Detector
+	bypass      quorum.DiskBypass
+	leaderships int // at the last handover of the current stall
 }
 
 func (w *withdrawal) run() {
@@ -45,6 +48,9 @@ func (w *withdrawal) run() {
 		}
 		stalls := w.detector.Stalls()
 		stalled := len(stalls) > 0
+		if !wasStalled {
+			w.leaderships = math.MaxInt
+		}
 		if stalled {
 			w.resign()
 		}
@@ -86,9 +92,29 @@ func (w *withdrawal) heartbeat(stalled bool) {
 	defer cancel()
 	leave := stalled && hasOtherBrokers(r.Quorum.LatestImage(), r.NodeID)
 	err := w.bypass.Heartbeat(ctx, controller.BrokerHeartbeat{ID: r.NodeID, Epoch: epoch, WantShutdown: leave})
+	if err == nil && leave {
+		err = w.redirectClients()
+	}
 	if err != nil && leave && w.detector.ctx.Err() == nil {
 		r.Retrying("stalled_disk_handover", err)
 	}
+}
+
+// redirectClients publishes the metadata that has resulted from the withdrawal. A partition that had to stay may be handed over later.
+func (w *withdrawal) redirectClients() error {
+	ctx, cancel := context.WithTimeout(w.detector.ctx, w.roles.SessionTimeout/3)
+	defer cancel()
+	redirect := w.detector.Redirect
+	image, err := w.bypass.CatchUp(ctx, redirect.Image())
+	redirect.unapplied.Store(image)
+	if err != nil {
+		return err
+	}
+	if n := countLeaderships(image, w.roles.NodeID); n < w.leaderships {
+		w.leaderships = n
+		redirect.handover.Store(true)
+	}
+	return nil
 }
 
 // hasOtherBrokers includes fenced brokers, because the image of a stalled node may be old.

@@ -1,0 +1,24 @@
+package broker
+
+import "errors"
+
+// stallAwareQuorum is a Quorum whose Image stays current while a stalled disk keeps the node from applying metadata.
+type stallAwareQuorum interface {
+	// Unapplied reports whether Image is ahead of the node's partitions, which may then wrongly consider themselves leaders.
+	Unapplied() bool
+	// TakeHandover reports whether the broker has handed over partitions since the last call. All connections must then be closed:
+	// nothing else ends a request that waits for the disk, or the requests behind it.
+	TakeHandover() bool
+}
+
+var errDiskStalled = errors.New("the broker has handed over its partitions because a disk is stalled")
+
+func hasUnappliedImage(q Quorum) bool {
+	s, ok := q.(stallAwareQuorum)
+	return ok && s.Unapplied()
+}
+
+func takeHandover(q Quorum) bool {
+	s, ok := q.(stallAwareQuorum)
+	return ok && s.TakeHandover()
+}
