@@ -22,9 +22,8 @@ import (
 )
 
 const (
-	helloTimeout  = 5 * time.Second
-	maxHandshakes = 64                    // at a time; more callers wait to be accepted
-	acceptPause   = 50 * time.Millisecond // after a failed accept, for example for lack of file descriptors
+	helloTimeout = 5 * time.Second
+	acceptPause  = 50 * time.Millisecond // after a failed accept, for example for lack of file descriptors
 )
 
 // stream is the cluster listener in the form that raft's transport needs. It returns connections on which both nodes have sent their hello.
@@ -68,7 +67,8 @@ func newStream(q *Quorum) *stream {
 }
 
 func (s *stream) listen() {
-	slots := make(chan struct{}, maxHandshakes)
+	slots := make(chan struct{}, maxPending)
+	limiter := newHandshakeLimiter(s.closing)
 	for {
 		select {
 		case slots <- struct{}{}:
@@ -94,7 +94,14 @@ func (s *stream) listen() {
 		go func() {
 			defer s.running.Done()
 			defer func() { <-slots }()
-			s.handshake(c)
+			host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+			if limiter.run(host, func() { s.handshake(c) }) {
+				return
+			}
+			if !s.isClosing() {
+				s.warn(c, "connection rejected", "reason", "too many pending handshakes from this address")
+			}
+			_ = c.Close()
 		}()
 	}
 }
