@@ -125,6 +125,8 @@ func (a *Acceptor) verify(now time.Time, req *messages.APReq) error {
 	switch {
 	case ticket.Flags.At(flags.Invalid) != 0:
 		return errors.New("the ticket is marked invalid")
+	case len(ticket.Transited.Contents) > 0 && ticket.Flags.At(flags.TransitedPolicyChecked) == 0: // RFC 4120, section 2.7
+		return errors.New("the ticket has passed through other realms, and the KDC has not checked that path")
 	case start.Sub(now) > a.o.ClockSkew:
 		return fmt.Errorf("the ticket is not valid before %s", start.Format(time.RFC3339))
 	case now.Sub(ticket.EndTime) >= a.o.ClockSkew:

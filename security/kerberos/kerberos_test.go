@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/streambus/streambus/internal/env"
@@ -106,6 +108,16 @@ func TestTicketValidation(t *testing.T) {
 		c.edit(&k)
 		expect(t, name, authenticate(a, k), c.want)
 	}
+}
+
+func TestTransitedRealmsMustBeCheckedByTheKDC(t *testing.T) {
+	t.Parallel()
+	a := newAcceptor(t)
+	var req messages.APReq
+	req.Ticket.DecryptedEncPart = messages.EncTicketPart{Flags: types.NewKrbFlags(), Transited: messages.TransitedEncoding{Contents: []byte("EXAMPLE.ORG")}}
+	expect(t, "unchecked", a.verify(time.Now(), &req), "has not checked that path")
+	types.SetFlag(&req.Ticket.DecryptedEncPart.Flags, flags.TransitedPolicyChecked)
+	expect(t, "checked, so the next rule applies", a.verify(time.Now(), &req), "expired")
 }
 
 func TestSecurityLayerChoice(t *testing.T) {
