@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,7 +124,7 @@ func (f *resetFile) add(columns, fields []string) error {
 		}
 		return ""
 	}
-	group := unescapeGroup(field(columnGroup))
+	group := unescapeName(field(columnGroup))
 	if !slices.Contains(columns, columnGroup) {
 		group = f.group
 	}
@@ -146,7 +147,7 @@ func (f *resetFile) add(columns, fields []string) error {
 	if f.plan[group] == nil {
 		f.plan[group] = map[topicPartition]int64{}
 	}
-	f.plan[group][topicPartition{field(columnTopic), int32(partition)}] = offset
+	f.plan[group][topicPartition{unescapeName(field(columnTopic)), int32(partition)}] = offset
 	return nil
 }
 
@@ -246,7 +247,7 @@ type resetCSV OffsetReset
 func (r *resetCSV) WriteTable(w io.Writer) error {
 	out := csv.NewWriter(w)
 	for _, o := range r.Offsets {
-		row := []string{escapeGroup(o.Group), o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
+		row := []string{escapeName(o.Group), escapeName(o.Topic), strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
 		if r.oneGroup {
 			row = row[1:]
 		}
@@ -258,21 +259,30 @@ func (r *resetCSV) WriteTable(w io.Writer) error {
 	return out.Error()
 }
 
-// escapeGroup writes a group id with control characters as $'a\x1b', which is safe to print and fits in one line. Any client can choose such
-// an id, and CSV has no escapes. Other ids stay as they are, unless they look like an escaped one.
-func escapeGroup(id string) string {
-	if EscapeControl(id) == id && !strings.HasPrefix(id, "$'") {
-		return id
-	}
-	quoted := strconv.Quote(id)
-	return "$'" + quoted[1:len(quoted)-1] + "'"
+// formulaCell matches text in which a spreadsheet would find a formula. Some locales separate cells with semicolons.
+var formulaCell = regexp.MustCompile(`(^|;)[\pZ"]*[-+=@]`)
+
+func needsEscape(name string) bool {
+	return EscapeControl(name) != name || strings.HasPrefix(name, "$'") || formulaCell.MatchString(name)
 }
 
-// unescapeGroup reverses escapeGroup, and leaves every other field as it is.
-func unescapeGroup(field string) string {
-	id, err := strconv.Unquote(`"` + strings.TrimSuffix(strings.TrimPrefix(field, "$'"), "'") + `"`)
-	if err != nil || escapeGroup(id) != field {
+// escapeName writes a name with control characters or a formula as $'a\x1b', which is plain text in a terminal and in a spreadsheet. Any
+// client can choose such a group id, and CSV has no escapes. Other names are unchanged, unless they look like an escaped one.
+func escapeName(name string) string {
+	if !needsEscape(name) {
+		return name
+	}
+	quoted := strconv.Quote(name)
+	return "$'" + strings.ReplaceAll(quoted[1:len(quoted)-1], ";", `\x3b`) + "'"
+}
+
+// unescapeName reverses escapeName, and leaves every other field unchanged.
+func unescapeName(field string) string {
+	inner, opened := strings.CutPrefix(field, "$'")
+	inner, closed := strings.CutSuffix(inner, "'")
+	name, err := strconv.Unquote(`"` + inner + `"`)
+	if !opened || !closed || err != nil || !needsEscape(name) {
 		return field
 	}
-	return id
+	return name
 }

@@ -119,3 +119,18 @@ func TestExportEscapesControlCharactersReversibly(t *testing.T) {
 		}
 	}
 }
+
+func TestExportHasNoFormulas(t *testing.T) {
+	t.Parallel()
+	for _, group := range []string{`=HYPERLINK("x")`, "+1", "-1", "@SUM(A1)", " =1", "a;=1+1;"} {
+		text := table(t, (&OffsetReset{Offsets: []ResetOffset{{Group: group, Topic: "-a1", Offset: 7}}}).CSV())
+		for _, cell := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' }) {
+			if strings.IndexAny(strings.TrimLeft(cell, `" `), "=+-@") == 0 {
+				t.Errorf("%q is exported with the formula %q", group, cell)
+			}
+		}
+		if plan, err := readResetFile(strings.NewReader(text), ""); plan[group][topicPartition{"-a1", 0}] != 7 {
+			t.Errorf("%q is read back as %v, %v", group, plan, err)
+		}
+	}
+}
