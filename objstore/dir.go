@@ -88,7 +88,7 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 			break
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return "", permanent(err)
 	}
 	info, err := os.Stat(temp)
@@ -113,7 +113,7 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 		return "", err
 	}
 	tmp := filepath.Join(d.root, ".tmp")
-	if err := os.MkdirAll(tmp, 0o755); err != nil {
+	if err := os.MkdirAll(tmp, 0o750); err != nil {
 		return "", err
 	}
 	d.swept.Do(func() { removeOld(tmp, d.clock.Now().Add(-24*time.Hour)) })

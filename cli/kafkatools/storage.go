@@ -196,7 +196,7 @@ func storeUsers(dir string, users []security.ScramUser) error {
 }
 
 func writeDurably(dir, name string, data []byte, mode os.FileMode) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(filepath.Join(dir, name+".tmp"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)

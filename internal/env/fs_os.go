@@ -56,7 +56,7 @@ func (fs osFS) WriteFileAtomic(name string, data []byte) error {
 }
 
 func writeSynced(name string, data []byte) error {
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, dataFile)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func writeSynced(name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-func (osFS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o755) }
+func (osFS) MkdirAll(dir string) error { return os.MkdirAll(dir, dataDir) }
 
 func (osFS) List(dir string) ([]string, error) {
 	f, err := os.Open(dir)
@@ -117,7 +117,7 @@ type osFile struct {
 // openOS does without os.OpenFile, which takes five more system calls to learn that a file can't be polled.
 func openOS(name string, flags int) (File, error) {
 	for {
-		fd, err := syscall.Open(name, flags|syscall.O_CLOEXEC, 0o644)
+		fd, err := syscall.Open(name, flags|syscall.O_CLOEXEC, dataFile)
 		if err == nil {
 			return &osFile{f: os.NewFile(uintptr(fd), name)}, nil
 		}

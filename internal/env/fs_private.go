@@ -9,9 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Files that hold credentials are accessible to their owner only. Simulated file systems have no permissions, and are left as they are.
+// Data is readable by its owner and group, and credentials by their owner only. Simulated file systems have no permissions, and are left as they are.
 
 const (
+	dataFile                = 0o640
+	dataDir                 = 0o750
 	privateFile fs.FileMode = 0o600
 	privateDir  fs.FileMode = 0o700
 )
