@@ -34,6 +34,10 @@ func handleCreateTopics(s *Server, r *request) {
 			refused[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Authorization failed.")
 			continue
 		}
+		if topicconfig.Reserved(t.Name, s.config) && r.authorize(alterBrokerConfigs, theCluster) != nil {
+			refused[t.Name] = kafkaproto.ErrTopicAuthorizationFailed.With("Creating the schema registry's topic requires ALTER_CONFIGS on the cluster.")
+			continue
+		}
 		if _, exists := image.Topic(t.Name); !exists {
 			if err := s.checkTogether(t.Configs); err != nil {
 				refused[t.Name] = err

@@ -22,6 +22,7 @@ import (
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/nodes"
 )
@@ -222,6 +223,9 @@ func (r *request) authorizeEither(cluster, need right, resource string) error {
 func (r *request) authorizeConfigs(operation kmsg.ACLOperation, of kmsg.ConfigResourceType, name string) error {
 	switch of {
 	case kmsg.ConfigResourceTypeTopic:
+		if operation == kmsg.ACLOperationAlterConfigs && topicconfig.Reserved(name, r.conn.s.config) {
+			break // its configs name its owner
+		}
 		return r.authorize(right{operation, kmsg.ACLResourceTypeTopic}, name)
 	case kmsg.ConfigResourceTypeGroupConfig:
 		return r.authorize(right{operation, kmsg.ACLResourceTypeGroup}, name)

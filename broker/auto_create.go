@@ -8,6 +8,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security/audit"
 )
 
@@ -55,8 +56,8 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	return failed
 }
 
-// missingTopics returns the topics that the request names and that don't exist. It leaves out invalid names, and topics that the client has
-// no right to see.
+// missingTopics returns the topics that the request names and that don't exist. It leaves out invalid and reserved names, and topics that
+// the client has no right to see.
 func (s *Server) missingTopics(r *request, req *kmsg.MetadataRequest) []controller.CreateTopic {
 	image := s.quorum.Image()
 	seen := map[string]bool{}
@@ -67,7 +68,7 @@ func (s *Server) missingTopics(r *request, req *kmsg.MetadataRequest) []controll
 			continue
 		}
 		seen[*t.Topic] = true
-		if _, ok := image.Topic(*t.Topic); !ok && r.may(describeTopic, *t.Topic) {
+		if _, ok := image.Topic(*t.Topic); !ok && !topicconfig.Reserved(*t.Topic, s.config) && r.may(describeTopic, *t.Topic) {
 			topics = append(topics, s.topicOnDemand(*t.Topic, image))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/groups/streams"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/registry/topicconfig"
 	"github.com/streambus/streambus/security/audit"
 )
 
@@ -98,7 +99,9 @@ func createInternalTopics(s *Server, topics []controller.CreateTopic, pause time
 	refused := map[string]error{}
 	command := controller.CreateTopics{}
 	for _, t := range topics {
-		if err := s.checkTogether(t.Configs); err != nil {
+		if topicconfig.Reserved(t.Name, s.config) {
+			refused[t.Name] = kafkaproto.ErrInvalidTopicException.With("The name is reserved for the schema registry.")
+		} else if err := s.checkTogether(t.Configs); err != nil {
 			refused[t.Name] = err
 		} else {
 			command.Topics = append(command.Topics, t)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -25,6 +26,12 @@ func IsKey(name string) bool { return name == OwnerKey || strings.HasPrefix(name
 
 // Owned reports whether a topic's configs reserve it for the built-in registry.
 func Owned(configs map[string]string) bool { return strings.TrimSpace(configs[OwnerKey]) == Owner }
+
+// Reserved reports whether a topic is Topic on a node that serves the registry. Control of that topic is control of every subject, so it
+// is never created on demand, and creating or configuring it requires ALTER_CONFIGS on the cluster.
+func Reserved(topic string, node *config.Config) bool {
+	return topic == Topic && node.String("schema.registry.listener") != ""
+}
 
 // Compacted reports whether a topic's configs exempt it from retention, whatever the broker's defaults are.
 func Compacted(configs map[string]string) bool {

@@ -16,6 +16,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
+	"github.com/streambus/streambus/registry/topicconfig"
 )
 
 // topicKey is the property of a group that names the topic.
@@ -63,7 +64,7 @@ func (s *Sender) topic(name string) (*controller.Topic, error) {
 	}
 	topic, ok := s.Image().Topic(name)
 	if !ok {
-		if !s.Config.Bool("errors.deadletterqueue.auto.create.topics.enable") {
+		if !s.Config.Bool("errors.deadletterqueue.auto.create.topics.enable") || topicconfig.Reserved(name, s.Config) {
 			return nil, fmt.Errorf("%w: there is no topic %q", errNotAllowed, name)
 		}
 		yes, created := "true", "CreateTime"
