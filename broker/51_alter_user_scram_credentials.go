@@ -24,10 +24,18 @@ import (
 
 func handleAlterUserSCRAMCredentials(s *Server, r *request) {
 	answers := map[string]error{} // by user
-	command := readAlterScram(r.req.(*kmsg.AlterUserSCRAMCredentialsRequest), func(user string) bool {
-		answers[user] = r.mayAlterCredentialsOf(user)
-		return answers[user] == nil
+	command := readAlterScram(r.req.(*kmsg.AlterUserSCRAMCredentialsRequest), func(user controller.ScramUser, remove bool) bool {
+		if answers[user.Name] == nil {
+			answers[user.Name] = r.mayAlterCredentialsOf(user.Name)
+		}
+		if answers[user.Name] == nil {
+			answers[user.Name] = s.nodeCredential.checkChange(user, remove)
+		}
+		return answers[user.Name] == nil
 	})
+	// A user's changes are rejected together.
+	command.Remove = slices.DeleteFunc(command.Remove, func(u controller.ScramUser) bool { return answers[u.Name] != nil })
+	command.Set = slices.DeleteFunc(command.Set, func(set controller.ScramSet) bool { return answers[set.User.Name] != nil })
 	if len(command.Remove)+len(command.Set) > 0 {
 		decided, err := submit[[]controller.AlterScramAnswer](s, command, 0)
 		for user, refused := range answers {
@@ -49,17 +57,16 @@ func handleAlterUserSCRAMCredentials(s *Server, r *request) {
 }
 
 // readAlterScram reads the changes to the users that are allowed.
-func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(user string) bool) (c controller.AlterScramCredentials) {
+func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(user controller.ScramUser, remove bool) bool) (c controller.AlterScramCredentials) {
 	for _, d := range req.Deletions {
-		if allowed(d.Name) {
-			c.Remove = append(c.Remove, controller.ScramUser{Name: d.Name, Mechanism: security.ScramMechanism(d.Mechanism)})
+		if user := (controller.ScramUser{Name: d.Name, Mechanism: security.ScramMechanism(d.Mechanism)}); allowed(user, true) {
+			c.Remove = append(c.Remove, user)
 		}
 	}
 	for _, u := range req.Upsertions {
-		if allowed(u.Name) {
-			m := security.ScramMechanism(u.Mechanism)
-			credential := security.ScramCredentialOf(m, u.SaltedPassword, slices.Clone(u.Salt), u.Iterations)
-			c.Set = append(c.Set, controller.ScramSet{User: controller.ScramUser{Name: u.Name, Mechanism: m}, Credential: credential})
+		if user := (controller.ScramUser{Name: u.Name, Mechanism: security.ScramMechanism(u.Mechanism)}); allowed(user, false) {
+			credential := security.ScramCredentialOf(user.Mechanism, u.SaltedPassword, slices.Clone(u.Salt), u.Iterations)
+			c.Set = append(c.Set, controller.ScramSet{User: user, Credential: credential})
 		}
 	}
 	return c

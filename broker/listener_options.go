@@ -7,6 +7,8 @@ import (
 
 	"github.com/streambus/streambus/broker/gateway"
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/security/certs"
@@ -21,6 +23,8 @@ type ListenerOptions struct {
 	Login []LoginMechanism
 	// Gateway is nil unless the listener is one.
 	Gateway *Gateway
+	// ClientsOnly makes the listener reject Options.NodeLogin.
+	ClientsOnly bool
 }
 
 var plaintextOptions ListenerOptions
@@ -40,14 +44,30 @@ type listenerSecurity struct {
 // securityByListener are a server's options for all listeners.
 type securityByListener struct {
 	listenerOptions        map[string]*ListenerOptions
-	nodeLogin              *LoginMechanism
-	onlyNodesAct           bool // requests that only nodes send need a nodeLogin
+	nodeCredential         nodeCredential
+	onlyNodesAct           bool // requests that only nodes send need the nodeCredential
 	audit                  *audit.Log
 	checkListeners         func(next *config.Config) error
 	unauthenticatedClients unauthenticatedClients
 	unauthenticatedMemory  memory // of long requests before a login: they must not hold up clients that have logged in
 
 	links Links // where a standby sends its clients
+}
+
+// nodeCredential is how other brokers authenticate. Both fields may be nil.
+type nodeCredential struct {
+	mechanism  *LoginMechanism
+	checkScram func(user controller.ScramUser, remove bool) error
+}
+
+// checkChange returns an error if the credential depends on a SCRAM user that is to be changed.
+func (c nodeCredential) checkChange(user controller.ScramUser, remove bool) error {
+	if c.checkScram != nil {
+		if err := c.checkScram(user, remove); err != nil {
+			return kafkaproto.ErrPolicyViolation.With("%w", err)
+		}
+	}
+	return nil
 }
 
 // PrincipalOf returns the principal of a client certificate on this listener.

@@ -56,6 +56,9 @@ type runningLogin struct {
 // openGate lets all requests pass until a time.
 const openGate = math.MaxInt64
 
+// maxSessionLifetime keeps a session's end representable in nanoseconds, here and in clients.
+const maxSessionLifetime = 100 * 365 * 24 * time.Hour
+
 // minReloginInterval is how often a client may log in again, as in Kafka.
 const minReloginInterval = time.Second
 
@@ -102,8 +105,8 @@ func (c *conn) beginLogin(name string, now time.Time) error {
 	offered := c.options.Login
 	i := slices.IndexFunc(offered, func(m LoginMechanism) bool { return m.Name == name })
 	var m *LoginMechanism
-	switch node := c.s.nodeLogin; {
-	case node != nil && node.Name == name:
+	switch node := c.s.nodeCredential.mechanism; {
+	case node != nil && node.Name == name && !c.options.ClientsOnly:
 		m = node
 	case i >= 0:
 		m = &offered[i]
@@ -164,6 +167,7 @@ func (c *conn) loggedIn(by *LoginMechanism, l *security.Login) (lifetime time.Du
 		if left := max(l.Expires.Sub(now), 0); !l.Expires.IsZero() && (lifetime <= 0 || left < lifetime) {
 			lifetime = left
 		}
+		lifetime = min(lifetime, maxSessionLifetime)
 		c.gate = now.Add(lifetime).UnixNano()
 	}
 	c.loginUntil.Store(0)

@@ -279,7 +279,19 @@ func TestALoginInTheMiddleOfAnotherOneIsRefused(t *testing.T) {
 	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
 }
 
-func TestBrokersLogInOnEveryListener(t *testing.T) {
+func TestSessionWithDistantExpiry(t *testing.T) {
+	b := startServer(t, nil, withLogin(LoginMechanism{Name: "TOKEN", Begin: func() security.Mechanism {
+		return &twoSteps{asked: true, expires: time.Unix(9999999999, 0)}
+	}}))
+	c := b.dial()
+	c.shake(1, "TOKEN")
+	if resp := c.authenticate("alice"); resp.SessionLifetimeMillis != maxSessionLifetime.Milliseconds() {
+		t.Errorf("%+v", resp)
+	}
+	ask[*kmsg.ApiVersionsResponse](c, apiVersionsRequest(3))
+}
+
+func TestBrokersAuthenticateWithAnyListenerProtocol(t *testing.T) {
 	row, who := whoami()
 	node := &LoginMechanism{Name: "NODE", Begin: func() security.Mechanism { return &twoSteps{} }}
 	for _, options := range [][]brokerOption{nil, {withLogin(plainLogin(0))}} {

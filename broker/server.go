@@ -94,8 +94,10 @@ type Options struct {
 	ImportBack func(question []byte) ([]byte, error)
 	// Listeners are the options of listeners by their names. Those that are missing are PLAINTEXT.
 	Listeners map[string]*ListenerOptions
-	// NodeLogin is how other brokers log in, on every listener. nil: they don't.
+	// NodeLogin is how other brokers authenticate, on every listener that is not ClientsOnly. nil: they don't.
 	NodeLogin *LoginMechanism
+	// CheckScram returns an error if NodeLogin depends on a SCRAM credential that a client wants to set or remove. May be nil.
+	CheckScram func(user controller.ScramUser, remove bool) error
 	// AnyoneMayBeANode: requests that only nodes send are taken from clients, too, although there is a NodeLogin.
 	AnyoneMayBeANode bool
 	// Audit is told who logs in, is refused, and changes what. nil: nobody is.
@@ -197,7 +199,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 		connections:    budget.Connections(),
 		frameBytes:     int32(c.Int64("socket.request.max.bytes")),
 		heldBytes:      c.Int64("queued.max.request.bytes"),
-		idle:           time.Duration(c.Int64("connections.max.idle.ms")) * time.Millisecond,
+		idle:           c.Duration("connections.max.idle.ms"),
 		fetchBytes:     int(c.Int64("fetch.max.bytes")),
 		maxParkTime:    min(max(c.Duration("replica.lag.time.max.ms")/8, time.Millisecond), 4*time.Second),
 		readsByRack:    config.ReadsByRack(c),
@@ -217,7 +219,7 @@ func NewServer(o Options) *Server {
 	s := &Server{
 		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health, o.Schemas, o.ReplicaCheck}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
-		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeLogin: o.NodeLogin, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
+		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeCredential: nodeCredential{o.NodeLogin, o.CheckScram}, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:             readLimits(o.Config, budget),
 		crowd:              taskpool.Pool{Background: true},

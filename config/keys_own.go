@@ -42,6 +42,8 @@ var ownKeys = []Key{
 		Doc: "Initial SCRAM users, one per line, in the format of kafka-storage --add-scram. Used only at cluster bootstrap."},
 	{Name: "cluster.secret.file", Type: String, NoDefault: true, Meaning: Own,
 		Doc: "File with a shared secret that authenticates nodes and encrypts traffic between them. Unset: see security.md."},
+	{Name: "cluster.secret.listeners", Type: List, Default: "", Meaning: Own,
+		Doc: "Listeners that accept the nodes' secret besides the inter-broker listener. Needed only while inter.broker.listener.name is being changed."},
 	{Name: "cluster.secret.optional", Type: Boolean, Default: "false", Meaning: Own,
 		Doc: "Also work with unauthenticated nodes, during the rolling restart that introduces a secret or certificates."},
 	{Name: "gateway", Type: Boolean, Default: "false", Meaning: Own,

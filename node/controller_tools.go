@@ -30,6 +30,7 @@ func serveTools(n *Node) {
 	o := broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, Quorum: n.quorum, Logger: n.log,
 		Listeners: t.securityByListener.options, Audit: cmp.Or(n.securityByListener.audit, t.securityByListener.audit),
+		CheckListeners: n.secret.password.CheckConfig, CheckScram: n.secret.password.CheckScram,
 	}
 	if n.settings.broker {
 		o.CheckListeners = n.securityByListener.check

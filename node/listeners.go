@@ -1,15 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/clusterauth"
 	"github.com/streambus/streambus/node/internal/saslconfig"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
@@ -22,13 +25,14 @@ type listenerTLS map[string]*certs.TLS
 
 // securityByListener are how the listeners encrypt and know their clients.
 type securityByListener struct {
-	options map[string]*broker.ListenerOptions // of the Kafka listeners, by name
-	http    map[string]*broker.ListenerOptions // of the HTTP listeners
-	tls     listenerTLS
-	logins  *saslconfig.Builder
-	replays kerberos.ReplayCache
-	audit   *audit.Log       // nil: there is none
-	tools   *controllerTools // nil unless this node is a controller
+	options      map[string]*broker.ListenerOptions // of the Kafka listeners, by name
+	http         map[string]*broker.ListenerOptions // of the HTTP listeners
+	tls          listenerTLS
+	logins       *saslconfig.Builder
+	nodePassword *clusterauth.Password // may be nil
+	replays      kerberos.ReplayCache
+	audit        *audit.Log       // nil: there is none
+	tools        *controllerTools // nil unless this node is a controller
 }
 
 // openListenerSecurity reads them. They may have been changed while the node ran, so it needs the metadata.
@@ -45,6 +49,13 @@ func (n *Node) openListenerSecurity(context.Context) error {
 			return err
 		}
 	}
+	for _, name := range n.o.Config.List("cluster.secret.listeners") {
+		o := n.securityByListener.options[strings.ToUpper(name)]
+		if o == nil {
+			return fmt.Errorf("cluster.secret.listeners: %s is not a broker listener in listeners", name)
+		}
+		o.ClientsOnly = false
+	}
 	return n.securityByListener.openHTTP(n)
 }
 
@@ -59,6 +70,7 @@ func newLogins(n *Node) (*saslconfig.Builder, error) {
 // prepare opens what listeners share.
 func (e *securityByListener) prepare(n *Node, withAudit bool) (err error) {
 	e.options, e.tls = map[string]*broker.ListenerOptions{}, listenerTLS{}
+	e.nodePassword = n.secret.password
 	if e.logins, err = newLogins(n); err != nil {
 		return err
 	}
@@ -77,7 +89,7 @@ func (e *securityByListener) open(n *Node, l config.Listener) (err error) {
 
 // build opens the TLS stores and SASL mechanisms of a Kafka or HTTP listener.
 func (e *securityByListener) build(n *Node, l config.Listener) (o *broker.ListenerOptions, err error) {
-	o = &broker.ListenerOptions{}
+	o = &broker.ListenerOptions{ClientsOnly: l.Name != n.settings.interBroker}
 	v := n.o.Config.Listener(l.Name)
 	if l.Gateway {
 		o.Gateway = &broker.Gateway{Host: l.AdvertisedHost, Port: l.AdvertisedPort, Dial: adminDialer{n}.forward}
@@ -109,7 +121,7 @@ func (e *securityByListener) check(next *config.Config) error {
 			return err
 		}
 	}
-	return e.logins.Check(next)
+	return cmp.Or(e.logins.Check(next), e.nodePassword.CheckConfig(next))
 }
 
 func (e *securityByListener) close() {

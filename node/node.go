@@ -173,6 +173,9 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		return err
 	}
 	n.metrics.ResolveTopicNames(n.quorum.Image)
+	if p := n.secret.password; p != nil {
+		n.quorum.Watch(p.Apply)
+	}
 	n.disks.Withdraw(stall.Roles{
 		NodeID: n.settings.nodeID, Quorum: n.quorum, SessionTimeout: n.settings.defaults.Session(), BrokerEpoch: n.session.servingEpoch,
 		Logger: n.log, Retrying: n.metrics.Retrying,
@@ -319,6 +322,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),
+		CheckScram: n.secret.password.CheckScram,
 	})
 	n.running.Go(n.session.run)
 	startLinks(ctx, n, links)

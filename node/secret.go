@@ -23,8 +23,9 @@ import (
 
 // clusterSecret is what this node shares with the others of its cluster.
 type clusterSecret struct {
-	secret   *nodes.Secret  // nil: nothing
-	channel  *nodes.Channel // nil: there is no secret
+	secret   *nodes.Secret         // nil: nothing
+	channel  *nodes.Channel        // nil: there is no secret
+	password *clusterauth.Password // nil unless the secret is derived from one
 	policy   *clusterauth.Policy
 	node     int32
 	optional bool // nodes without it are let in, too
@@ -74,8 +75,8 @@ func formattedUsers(o *Options) ([]security.ScramUser, error) {
 // readSecret finds what the nodes of the cluster share, and opens the policy of the cluster listener.
 func (n *Node) readSecret() (err error) {
 	c := clusterSecret{node: n.settings.nodeID, optional: n.o.Config.Bool("cluster.secret.optional")}
-	var ofBrokers bool
-	if c.secret, ofBrokers, err = findSecret(n); err != nil {
+	ofBrokers, err := c.find(n)
+	if err != nil {
 		return err
 	}
 	scope := clusterauth.NoSecret
@@ -133,31 +134,35 @@ func (s *settings) interBrokerListener() config.Listener {
 	return config.Listener{}
 }
 
-// findSecret returns the secret of cluster.secret.file. Without that file it is made of the user and password by which nodes log in to each other
-// in Kafka. nil: there is neither. ofBrokers says that only brokers know it.
-func findSecret(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
+// find reads the secret from cluster.secret.file or, without that file, derives it from the nodes' SASL password. ofBrokers reports that
+// only brokers know it.
+func (c *clusterSecret) find(n *Node) (ofBrokers bool, err error) {
 	const property = "cluster.secret.file"
 	file := n.o.Config.String(property)
 	if file == "" {
-		return secretOfKafka(n)
+		if c.password, ofBrokers, err = findNodePassword(n); c.password != nil {
+			c.secret = c.password.Secret
+		}
+		return ofBrokers, err
 	}
 	text, err := n.o.Env.FS.ReadFile(file)
 	if err != nil {
-		return nil, false, fmt.Errorf("%s: %w", property, err)
+		return false, fmt.Errorf("%s: %w", property, err)
 	}
-	if secret, err = nodes.ParseSecret(text); err != nil {
-		return nil, false, fmt.Errorf("%s: %s: %w", property, file, err)
+	if c.secret, err = nodes.ParseSecret(text); err != nil {
+		return false, fmt.Errorf("%s: %s: %w", property, file, err)
 	}
-	if n.o.Config.Bool("cluster.secret.optional") {
-		derived, _, _ := secretOfKafka(n) // nodes without the file may use it; if there is none, they don't
-		secret = secret.With(derived)
+	if c.optional {
+		if password, _, _ := findNodePassword(n); password != nil { // nodes without the file use it
+			c.secret = c.secret.With(password.Secret)
+		}
 	}
-	return secret, false, nil
+	return false, nil
 }
 
-// secretOfKafka is for a cluster that is configured as one of Apache Kafka: it makes the secret of the user and password by which nodes log in to
-// the controllers or, where they don't, brokers to each other.
-func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
+// findNodePassword returns the password with which Kafka's nodes would authenticate to the controllers or, failing that, to other brokers.
+// It returns nil if there is none.
+func findNodePassword(n *Node) (password *clusterauth.Password, ofBrokers bool, err error) {
 	controllers, err := config.ControllerListener(n.o.Config)
 	if err != nil {
 		return nil, false, err
@@ -166,15 +171,15 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	secret, err = secretOfLogin(n, logins, controllers, "sasl.mechanism.controller.protocol")
-	if err != nil || secret != nil {
-		return secret, false, err
+	password, err = listenerPassword(n, logins, controllers, "sasl.mechanism.controller.protocol")
+	if err != nil || password != nil {
+		return password, false, err
 	}
 	brokers := n.settings.interBrokerListener()
-	secret, err = secretOfLogin(n, logins, brokers, "sasl.mechanism.inter.broker.protocol")
+	password, err = listenerPassword(n, logins, brokers, "sasl.mechanism.inter.broker.protocol")
 	switch {
-	case err != nil || secret != nil || !n.settings.hasOthers():
-		return secret, true, err
+	case err != nil || password != nil || !n.settings.hasOthers():
+		return password, true, err
 	case brokers.SASL():
 		return nil, false, fmt.Errorf("brokers can't authenticate to each other's listener %s: set cluster.secret.file on all nodes, or username and "+
 			"password in the sasl.jaas.config of %s, the same on all nodes", brokers.Name, n.o.Config.String("sasl.mechanism.inter.broker.protocol"))
@@ -182,22 +187,22 @@ func secretOfKafka(n *Node) (secret *nodes.Secret, ofBrokers bool, err error) {
 	return nil, false, nil
 }
 
-// secretOfLogin makes a secret of the user and password by which nodes log in to a listener. nil: they don't, or by something else.
-func secretOfLogin(n *Node, logins *saslconfig.Builder, to config.Listener, mechanismOf string) (*nodes.Secret, error) {
-	if !to.SASL() {
+// listenerPassword returns the nodes' password for a listener, or nil.
+func listenerPassword(n *Node, logins *saslconfig.Builder, l config.Listener, mechanismProperty string) (*clusterauth.Password, error) {
+	if !l.SASL() {
 		return nil, nil
 	}
-	mechanism := n.o.Config.String(mechanismOf)
-	modules, err := logins.LoginModules(to.Name, mechanism)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range modules {
-		if user, password := m.Options["username"].Reveal(), m.Options["password"].Reveal(); user != "" && password != "" {
-			return nodes.SecretOf(user, password)
-		}
-	}
-	return nil, nil
+	mechanism := n.o.Config.String(mechanismProperty)
+	return clusterauth.FindPassword(clusterauth.PasswordOptions{
+		Config: n.o.Config, Logger: n.log, NodeID: n.settings.nodeID, Mechanism: mechanism,
+		Modules: func(c *config.Config) ([]security.LoginModule, error) {
+			return logins.LoginModules(c, l.Name, mechanism)
+		},
+		Alone: func() bool {
+			members, _ := quorum.CountMembers(n.quorum)
+			return members <= 1 && !n.settings.hasOthers()
+		},
+	})
 }
 
 // login is how other brokers log in to this one; nil: they don't.

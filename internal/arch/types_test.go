@@ -86,7 +86,7 @@ var (
 		"link.source":              95,
 		"log.Engine":               71,
 		"log.Log":                  95,
-		"node.Node":                103,
+		"node.Node":                102,
 		"partition.Partition":      106,
 	}
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/streambus/streambus/security"
 )
 
-// MechanismName is the SASL mechanism by which brokers log in to each other's listeners. No list of mechanisms shows it.
+// MechanismName is the SASL mechanism by which brokers authenticate on each other's inter-broker listeners. No list of mechanisms shows it.
 const MechanismName = "STREAMBUS-NODE"
 
 // PrincipalType is the type of nodes' principals; the name is the node's id.
@@ -35,11 +35,25 @@ func (m *mechanism) Step(_ time.Time, message []byte) ([]byte, *security.Login, 
 		m.called = called
 		return called.First(), nil, nil
 	}
+	credential := usedSecret{m.secret, m.secret.private.Load()}
 	node, answer, err := m.called.Check(message)
 	if err != nil {
 		return nil, nil, &security.LoginError{Reason: err.Error()}
 	}
-	return answer, &security.Login{Principal: security.Principal{Type: PrincipalType, Name: strconv.Itoa(int(node))}}, nil
+	return answer, &security.Login{Principal: security.Principal{Type: PrincipalType, Name: strconv.Itoa(int(node))}, Credential: credential}, nil
+}
+
+// usedSecret is the credential of a node's connection, which ends when the secret is revoked.
+type usedSecret struct {
+	secret  *Secret
+	private *[nonceBytes]byte // at the time of the authentication
+}
+
+func (u usedSecret) Check(time.Time) error {
+	if u.secret.private.Load() != u.private {
+		return security.ErrCredentialRevoked
+	}
+	return nil
 }
 
 // LogIn is the calling node's side. send takes a message to the other node and returns its answer.

@@ -68,7 +68,7 @@ func (c *Caller) Prove(message []byte) ([]byte, error) {
 	}
 	copy(c.e.called[:], message)
 	var out []byte
-	for _, key := range c.e.secret.keys {
+	for _, key := range c.e.secret.validKeys() {
 		out = append(out, c.e.proof(key, "caller")...)
 	}
 	return out, nil
@@ -76,7 +76,7 @@ func (c *Caller) Prove(message []byte) ([]byte, error) {
 
 // Check checks the called node's proof, and returns its id.
 func (c *Caller) Check(message []byte) (node int32, err error) {
-	for _, key := range c.e.secret.keys {
+	for _, key := range c.e.secret.validKeys() {
 		if hmac.Equal(message, c.e.proof(key, "called")) {
 			return int32(binary.BigEndian.Uint32(c.e.called[:])), nil
 		}
@@ -105,7 +105,7 @@ func (c *Called) Check(message []byte) (node int32, answer []byte, err error) {
 	if len(message) == 0 || len(message)%proofBytes != 0 || len(message) > maxSecrets*proofBytes {
 		return 0, nil, errMalformed
 	}
-	for _, key := range c.e.secret.keys {
+	for _, key := range c.e.secret.validKeys() {
 		want := c.e.proof(key, "caller")
 		for at := 0; at < len(message); at += proofBytes {
 			if hmac.Equal(message[at:at+proofBytes], want) {

@@ -6,10 +6,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"sync/atomic"
 )
 
 // Secret is what all nodes of a cluster share. While it is being exchanged a node knows two: it accepts both.
-type Secret struct{ keys [][]byte }
+type Secret struct {
+	keys    [][]byte
+	private atomic.Pointer[[nonceBytes]byte] // replaces the keys while they are revoked
+}
 
 const (
 	leastSecret = 16 // characters
@@ -44,7 +48,7 @@ func ParseSecret(file []byte) (*Secret, error) {
 // SecretOf makes a secret of a user and a password. The password may be a weak one, so it is stretched.
 func SecretOf(user, password string) (*Secret, error) {
 	key, err := pbkdf2.Key(sha256.New, password, []byte("streambus node "+user), 200_000, sha256.Size)
-	return &Secret{[][]byte{key}}, err
+	return &Secret{keys: [][]byte{key}}, err
 }
 
 // With returns a secret that also accepts the previous one, unless it has two already. previous may be nil.
@@ -52,7 +56,23 @@ func (s *Secret) With(previous *Secret) *Secret {
 	if previous == nil || len(s.keys) == maxSecrets {
 		return s
 	}
-	return &Secret{[][]byte{s.keys[0], previous.keys[0]}}
+	return &Secret{keys: [][]byte{s.keys[0], previous.keys[0]}}
+}
+
+// SetRevoked revokes the secret, or restores it. While it is revoked, the node can authenticate only to itself.
+func (s *Secret) SetRevoked(revoked bool) {
+	if revoked {
+		s.private.Store(new(nonce()))
+	} else {
+		s.private.Store(nil)
+	}
+}
+
+func (s *Secret) validKeys() [][]byte {
+	if key := s.private.Load(); key != nil {
+		return [][]byte{key[:]}
+	}
+	return s.keys
 }
 
 // String hides the secret, and so does every way of printing it.

@@ -132,9 +132,9 @@ func (b *Builder) mechanism(listener, name string, v config.View) (func() securi
 	return nil, v.Error("sasl.enabled.mechanisms", name+" is not supported: use one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI")
 }
 
-// LoginModules returns the JAAS entries of a listener's mechanism in the current configuration.
-func (b *Builder) LoginModules(listener, mechanism string) ([]security.LoginModule, error) {
-	return loginModules(b.o.Config.Listener(listener).Mechanism(mechanism), b.file, listener, mechanism)
+// LoginModules returns the JAAS entries of a listener's mechanism in a configuration.
+func (b *Builder) LoginModules(c *config.Config, listener, mechanism string) ([]security.LoginModule, error) {
+	return loginModules(c.Listener(listener).Mechanism(mechanism), b.file, listener, mechanism)
 }
 
 // loginModules returns the entries of JAAS that hold for a mechanism of a listener. As in Kafka, sasl.jaas.config counts only if it is set for
