@@ -152,15 +152,7 @@ func (img *Image) Topics() iter.Seq[*Topic] { return img.topicsByName.values() }
 
 // TopicNames returns a function that returns the next topic's name, in order, until there is none. Unlike Topics it can be gone through in
 // parts.
-func (img *Image) TopicNames() func() (string, bool) {
-	it := img.topicsByName.Iter()
-	return func() (string, bool) {
-		if !it.Next() {
-			return "", false
-		}
-		return it.Key(), true
-	}
-}
+func (img *Image) TopicNames() func() (string, bool) { return img.topicsByName.keys() }
 
 // NumTopics counts the topics.
 func (img *Image) NumTopics() int { return img.topicsByName.Len() }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/invariants"
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // A log that nobody uses costs its struct: no goroutine, no file, no buffer.
@@ -26,7 +27,7 @@ func costsNow(t *testing.T, e *Engine) costs {
 	runtime.GC() // what pools held goes with the second
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	c := costs{goroutines: runtime.NumGoroutine(), heap: int(m.HeapAlloc) - int(e.index.db.Metrics().BlockCache.Size)}
+	c := costs{goroutines: runtime.NumGoroutine(), heap: int(m.HeapAlloc) - int(pebbledb.DB(e.index.db).Metrics().BlockCache.Size)}
 	if fds, err := os.ReadDir("/proc/self/fd"); err == nil {
 		c.files = len(fds)
 	}

@@ -22,8 +22,7 @@ import (
 // each sorted file that is installed. Pebble's own WAL is off. So the index has nothing that the files don't have, and a start can
 // rebuild it from them. Any other write to Pebble would break that.
 type index struct {
-	db    *pebble.DB
-	opts  *pebble.Options
+	db    pebbledb.Handle
 	fs    vfs.FS
 	dir   string
 	table string // path of the sstable that is ingested next
@@ -104,7 +103,7 @@ func openIndexWith(dir string, o *pebble.Options) (*index, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &index{db: db, opts: o, fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
+	return &index{db: pebbledb.NewHandle(db, o), fs: o.FS, dir: dir, table: filepath.Join(dir, "index.seal"), sizes: sizeCache{bytes: map[tp]int64{}}}, nil
 }
 
 func openPebble(dir string, o *pebble.Options) (db *pebble.DB, err error) {
@@ -158,7 +157,7 @@ func isDisk(err error) bool {
 	return isNoSpace(err) || isIO(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-func (x *index) close() error { return x.unlessFatal(x.db.Close) }
+func (x *index) close() error { return x.unlessFatal(pebbledb.DB(x.db).Close) }
 
 // unlessFatal makes a call of Pebble that never returns after a fatal error (indexLogger), and returns that error instead of waiting.
 func (x *index) unlessFatal(call func() error) error {
@@ -174,7 +173,7 @@ func (x *index) unlessFatal(call func() error) error {
 
 // get returns a copy of the value, nil if there is none.
 func (x *index) get(key []byte) ([]byte, error) {
-	v, closer, err := x.db.Get(key)
+	v, closer, err := pebbledb.DB(x.db).Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -196,7 +195,7 @@ func (x *index) engineState() (state engineState, err error) {
 
 // scan calls fn with keys and values from lower up to but not including upper, until it returns false.
 func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
-	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return fmt.Errorf("read the index: %w", err)
 	}
@@ -246,7 +245,7 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // It uses a single iterator, which sees the index at one moment. With two lookups, one for the entry at o and one for the entry before
 // it, compaction could replace the entries in between, and both would find nothing. Truncate would then cut the log down to its start.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
-	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)})
+	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)})
 	if err != nil {
 		return e, false, fmt.Errorf("read the index: %w", err)
 	}

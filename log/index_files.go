@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // The index keys that serve background jobs: the statistics and the contents of each file. Releases up to 8e9ee6e neither write nor
@@ -110,7 +112,7 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 	if err != nil {
 		return nil, err
 	}
-	it, err := x.db.NewIter(nil)
+	it, err := pebbledb.DB(x.db).NewIter(nil)
 	if err != nil {
 		return nil, err
 	}

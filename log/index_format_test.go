@@ -1,6 +1,10 @@
 package log
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/streambus/streambus/internal/pebbledb"
+)
 
 // releasedIndexFormat is the version of Pebble's files that the release before writes and can open.
 const releasedIndexFormat = 24
@@ -12,7 +16,7 @@ func TestPreviousReleaseCanOpenIndex(t *testing.T) {
 	if err := e.sealActive(); err != nil {
 		t.Fatal(err)
 	}
-	if got := e.index.db.FormatMajorVersion(); got != releasedIndexFormat {
+	if got := pebbledb.DB(e.index.db).FormatMajorVersion(); got != releasedIndexFormat {
 		t.Errorf("Pebble's format major version is %d: the release before can't open more than %d", got, releasedIndexFormat)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // keysPerPause is how many keys are written between two pauses: about a quarter of a millisecond of work.
@@ -44,7 +46,7 @@ func (x *index) ingest(w *indexWrite) error {
 	}
 	x.changes.Add(1)
 	defer x.changes.Add(1)
-	if err := x.unlessFatal(func() error { return x.db.Ingest(context.Background(), []string{x.table}) }); err != nil {
+	if err := x.unlessFatal(func() error { return pebbledb.DB(x.db).Ingest(context.Background(), []string{x.table}) }); err != nil {
 		return errors.Join(fmt.Errorf("ingest an index table: %w", err), x.discard())
 	}
 	x.sizes.apply(w.growth)
@@ -63,7 +65,7 @@ func (x *index) build(w *indexWrite) (err error) {
 	if err != nil {
 		return err
 	}
-	o := x.opts.MakeWriterOptions(0, x.db.TableFormat())
+	o := pebbledb.Options(x.db).MakeWriterOptions(0, pebbledb.DB(x.db).TableFormat())
 	t := sstable.NewWriter(objstorageprovider.NewFileWritable(f), o)
 	defer func() { err = errors.Join(err, t.Close()) }()
 	for _, d := range w.dels {

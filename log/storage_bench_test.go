@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // These benchmarks report the storage engine's costs as counts, bytes and CPU time. Run them with -benchtime 1x.
@@ -205,7 +206,7 @@ func BenchmarkStorageWriteAmplification(b *testing.B) {
 			s.settle()
 		}
 	}
-	index := s.e.index.db.Metrics().Total()
+	index := pebbledb.DB(s.e.index.db).Metrics().Total()
 	written := s.fs.written.Load() + int64(index.TableBytesFlushed+index.TableBytesCompacted)
 	b.ReportMetric(float64(written)/float64(s.e.Stats().AppendedBytes), "written-B/B")
 }

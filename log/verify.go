@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -151,7 +152,7 @@ func (v *verifier) openIndex() (*index, error) {
 		}
 	}
 	if err == nil {
-		err = x.db.CheckLevels(&pebble.CheckLevelsStats{})
+		err = pebbledb.DB(x.db).CheckLevels(&pebble.CheckLevelsStats{})
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", errIndexLost, err), x.close())

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -313,7 +314,7 @@ func TestNoFileGoesWhileTheStateOfALogCannotBeRead(t *testing.T) {
 	closeEngine(t, e)
 	e = w.open(nil)
 	l, _ = e.Log(topic(1, 0))
-	if err := e.index.db.Set(logKey(nil, keyState, l.id), []byte{0xff}, pebble.NoSync); err != nil {
+	if err := pebbledb.DB(e.index.db).Set(logKey(nil, keyState, l.id), []byte{0xff}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	err := e.unlink.checkpoint([]uint32{l.checkpoint}, false)
@@ -395,7 +396,7 @@ func TestADamagedIndexThatKeepsFilesFromBeingSealedIsMadeAnew(t *testing.T) {
 	if err := e.sealActive(); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.index.db.Set(offsetKey(nil, keyRun, l.id, 4), []byte{0xff}, pebble.NoSync); err != nil {
+	if err := pebbledb.DB(e.index.db).Set(offsetKey(nil, keyRun, l.id, 4), []byte{0xff}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.AdvanceStart(2); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/pebbledb"
 )
 
 // While a cluster is upgraded, its members are of two releases, and a release that disappoints is taken back. So what members say to
@@ -216,7 +217,7 @@ func TestTheStoreHasTheFormatOfTheReleaseBefore(t *testing.T) {
 	if err := s.GetLog(1, &first); err != nil || first.Type != raft.LogConfiguration {
 		t.Errorf("%+v, %v", first, err)
 	}
-	if got := s.db.FormatMajorVersion(); got != 20 {
+	if got := pebbledb.DB(s.db).FormatMajorVersion(); got != 20 {
 		t.Errorf("the store has Pebble's format %d now, and the release before knows 20 at most", got)
 	}
 }

@@ -17,8 +17,7 @@ import (
 // synced before it returns. Other errors than a missing key end the process (fatal), because raft would panic or ignore
 // them.
 type store struct {
-	db    *pebble.DB
-	cache *pebble.Cache
+	db    pebbledb.Handle
 	fatal *fatal
 	// synced receives the duration of each durable write. It may be nil.
 	synced func(time.Duration)
@@ -67,7 +66,7 @@ func openStore(dir string, fs *fullFS, f *fatal) (*store, error) {
 		cache.Unref()
 		return nil, fmt.Errorf("raft store %s: %w", dir, err)
 	}
-	s := &store{db: db, cache: cache, fatal: f}
+	s := &store{db: pebbledb.NewHandle(db, opts), fatal: f}
 	if err := s.findEnds(); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -78,13 +77,13 @@ func (s *store) close() error {
 	s.closeMu.Lock()
 	s.closed = true
 	s.closeMu.Unlock()
-	err := s.db.Close()
-	s.cache.Unref()
+	err := pebbledb.DB(s.db).Close()
+	pebbledb.Options(s.db).Cache.Unref()
 	return err
 }
 
 func (s *store) findEnds() error {
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{logPrefix}, UpperBound: []byte{logPrefix + 1}})
+	it, err := pebbledb.DB(s.db).NewIter(&pebble.IterOptions{LowerBound: []byte{logPrefix}, UpperBound: []byte{logPrefix + 1}})
 	if err != nil {
 		return err
 	}
@@ -99,7 +98,7 @@ func (s *store) findEnds() error {
 
 // empty returns true if nothing was ever written to the store.
 func (s *store) empty() bool {
-	it, err := s.db.NewIter(nil)
+	it, err := pebbledb.DB(s.db).NewIter(nil)
 	if err != nil {
 		s.fatal.reportAndBlock(err)
 	}
@@ -113,19 +112,20 @@ func (s *store) empty() bool {
 // bootstrap writes the first configuration of a new quorum. raft.BootstrapCluster does the same in two steps, and a crash
 // between them would leave a directory that has a term but no members and never gets any.
 func (s *store) bootstrap(c raft.Configuration) {
-	b := s.db.NewBatch()
+	b := pebbledb.DB(s.db).NewBatch()
 	entry := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 	if term, err := s.GetUint64([]byte("CurrentTerm")); err != nil || term == 0 { // a node that waited to join may have voted in a later one
 		s.must(b.Set(stableKey([]byte("CurrentTerm")), binary.BigEndian.AppendUint64(nil, 1), nil))
 	}
 	s.must(b.Set(logKey(1), encodeLog(nil, entry), nil))
-	s.commit(b)
+	commitBatch(s, b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.first, s.last = 1, 1
 }
 
-func (s *store) commit(b *pebble.Batch) {
+// commitBatch is not a method, for the reason given at pebbledb.Handle.
+func commitBatch(s *store, b *pebble.Batch) {
 	start := time.Now()
 	s.must(b.Commit(pebble.Sync))
 	if s.synced != nil {
@@ -176,7 +176,7 @@ func (s *store) readLog(index uint64, l *raft.Log) error {
 	if s.closed {
 		return pebble.ErrClosed
 	}
-	v, closer, err := s.db.Get(logKey(index))
+	v, closer, err := pebbledb.DB(s.db).Get(logKey(index))
 	if err != nil {
 		return err
 	}
@@ -191,13 +191,13 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	b := s.db.NewBatch()
+	b := pebbledb.DB(s.db).NewBatch()
 	var buf []byte
 	for _, l := range logs {
 		buf = encodeLog(buf[:0], l)
 		s.must(b.Set(logKey(l.Index), buf, nil))
 	}
-	s.commit(b)
+	commitBatch(s, b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.first == 0 {
@@ -211,9 +211,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 func (s *store) DeleteRange(low, high uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.db.NewBatch()
+	b := pebbledb.DB(s.db).NewBatch()
 	s.must(b.DeleteRange(logKey(low), logKey(high+1), nil))
-	s.commit(b)
+	commitBatch(s, b)
 	s.first, s.last = 0, 0
 	s.must(s.findEnds())
 	return nil
@@ -221,15 +221,15 @@ func (s *store) DeleteRange(low, high uint64) error {
 
 // Set is as raft.StableStore says.
 func (s *store) Set(key, value []byte) error {
-	b := s.db.NewBatch()
+	b := pebbledb.DB(s.db).NewBatch()
 	s.must(b.Set(stableKey(key), value, nil))
-	s.commit(b)
+	commitBatch(s, b)
 	return nil
 }
 
 // Get is as raft.StableStore says; the text of the error for a missing key is exactly what raft expects.
 func (s *store) Get(key []byte) ([]byte, error) {
-	v, closer, err := s.db.Get(stableKey(key))
+	v, closer, err := pebbledb.DB(s.db).Get(stableKey(key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, errNotFound
 	}
