@@ -26,6 +26,7 @@ type ProduceOptions struct {
 	HasKey       bool     // distinguishes an empty Key from none
 	Headers      []string // name=value, added to every record
 	EmptyAsNull  bool     // for lines: an empty key or value is a null (a tombstone)
+	SkipBlank    bool     // for lines: one with only white space is not a record
 	MaxLine      int      // bytes; a longer line is an error
 
 	// Serialize, if not nil, modifies each record that Produce has read. An error ends the input.

@@ -73,6 +73,10 @@ func (r *recordReader) next() (*kgo.Record, error) {
 
 func (r *recordReader) nextLine() (*kgo.Record, error) {
 	line, err := r.line()
+	for err == nil && r.o.SkipBlank && len(bytes.TrimSpace(line)) == 0 {
+		r.count++ // errors keep naming the line
+		line, err = r.line()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -78,6 +78,7 @@ The command stops at the first record that does not match.`,
 		if o.Serialize, err = serializer(c.Context(), a.target()); err != nil {
 			return err
 		}
+		o.SkipBlank = !o.EmptyAsNull && (c.Flags().Changed("value-subject") || o.Serialize != nil && o.KeySeparator != "")
 		return a.produce(o, file, f)
 	}
 	return c
