@@ -99,6 +99,8 @@ var (
 		"Add replicas with `streambus topic alter TOPIC --replication-factor N`", ""}
 	schemaRecordsSkipped = &Check{"schema_records_skipped", Info, "The schema registry skipped records of another registry",
 		"Search the node's log for `schema registry skipped a record`, and compare the subjects of both registries", ""}
+	schemaInvalid = &Check{"schema_invalid", Info, "The schema registry cannot parse some stored schemas",
+		"The registry's `/v1/owner` has the reasons. Register a corrected version with compatibility NONE, or delete the version permanently", ""}
 	schemaRegistryConfig = &Check{"schema_registry_config", Info, "The schema registry's configuration is incomplete",
 		"Set `cleanup.policy=compact` on `_schemas`, and `schema.registry.listener` on every broker", ""}
 
@@ -123,7 +125,7 @@ var ClusterChecks = []*Check{
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,
-	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaRegistryConfig,
+	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

@@ -129,9 +129,8 @@ type NodeStatus struct {
 	OverdueDeletions    map[string]int   `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
 	Groups              []GroupLag       `json:"groups,omitempty"`
 	Links               []Link           `json:"links,omitempty"`
-	// SkippedSchemaRecords counts the records of _schemas that the schema registry could not apply.
-	SkippedSchemaRecords int    `json:"skippedSchemaRecords,omitempty"`
-	SchemaRegistryIssue  string `json:"schemaRegistryIssue,omitempty"`
+	// MarshalJSON adds the fields of SchemaRegistry.
+	SchemaRegistry SchemaRegistry `json:"-"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
 }

@@ -19,12 +19,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
-		if n.SchemaRegistryIssue != "" {
-			fs.add(schemaRegistryConfig, n.object(), "%s", n.SchemaRegistryIssue)
-		}
-		if n.SkippedSchemaRecords > 0 {
-			fs.add(schemaRecordsSkipped, n.object(), "records skipped: %d", n.SkippedSchemaRecords)
-		}
+		fs.checkSchemaRegistry(n.object(), n.SchemaRegistry)
 	}
 	fs.checkPartitions(c)
 	fs.checkConsistency(c)

@@ -38,6 +38,7 @@ func startMonitoring(n *Node, links telemetry.LinkFigures, differingReplicas fun
 	}
 	if registry := n.http.registry.service; registry != nil {
 		s.SkippedSchemaRecords = registry.SkippedRecords
+		s.InvalidSchemas = registry.InvalidSchemas
 	}
 	n.monitor.Local.Attach(s)
 	n.running.Go(n.monitor.Local.Run)

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/internal/formats"
@@ -98,6 +99,19 @@ func (s *Service) SkippedRecords() int {
 		return 0
 	}
 	return s.store.Cached().Skipped()
+}
+
+// InvalidSchemas lists the first stored schemas that cannot be parsed, as the topics whose ACLs protect them. complete is false while the
+// broker is still parsing.
+func (s *Service) InvalidSchemas() (list []health.Object, complete bool) {
+	if s.store == nil {
+		return nil, true
+	}
+	versions, complete := s.store.InvalidVersions()
+	for _, v := range versions {
+		list = append(list, health.Object{Kind: health.KindTopic, Name: v.Subject.Topic(), Detail: v.Describe(false)})
+	}
+	return list, complete
 }
 
 // HandlerOptions are the node's parts of the REST API.

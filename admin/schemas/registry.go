@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/registry/client"
 )
 
@@ -52,11 +53,22 @@ type entry struct {
 // New returns a registry. It is asked only when a schema is needed.
 func New(o Options) *Registry {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true} // a schema is asked for once
-	return newRegistry(&client.Client{URLs: o.URLs, User: o.User, Password: o.Password, HTTP: &http.Client{Transport: transport}, ResponseBytes: longestSchema}, false)
+	return newRegistry(&client.Client{
+		URLs: o.URLs, User: o.User, Password: o.Password, HTTP: &http.Client{Transport: transport}, ResponseBytes: longestSchema, Principal: principalOf,
+	}, false)
 }
 
 // NewBuiltIn returns a registry that calls the built-in registry's handler as the user of each context.
-func NewBuiltIn(handler http.Handler) *Registry { return newRegistry(client.InProcess(handler), true) }
+func NewBuiltIn(handler http.Handler) *Registry {
+	c := client.InProcess(handler)
+	c.Principal = principalOf
+	return newRegistry(c, true)
+}
+
+func principalOf(ctx context.Context) string {
+	user, _ := rpc.UserOf(ctx) // calls without a user share one principal
+	return user.Client.Principal.String()
+}
 
 func newRegistry(c *client.Client, builtIn bool) *Registry {
 	return &Registry{client: c, builtIn: builtIn, timeout: answerTime, found: map[client.ID]*entry{}}
@@ -113,7 +125,10 @@ func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	r.found[id] = e
 	r.mu.Unlock()
 
-	schema, size, err := r.fetch(context.WithoutCancel(ctx), id) // the others want it even if the first has gone
+	if !r.builtIn {
+		ctx = context.WithoutCancel(ctx) // other requests share the result
+	}
+	schema, size, err := r.fetch(ctx, id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.schema, e.err = schema, err
@@ -121,7 +136,9 @@ func (r *Registry) Lookup(ctx context.Context, id client.ID) (*Schema, error) {
 	if err != nil {
 		e.until = time.Now().Add(retryTime)
 	}
-	if errors.Is(err, errUnavailable) {
+	if errors.Is(err, client.ErrParseTimeout) && !r.builtIn { // another principal may have a free slot
+		delete(r.found, id)
+	} else if errors.Is(err, errUnavailable) {
 		r.silent = e.until
 	}
 	close(e.ready)
@@ -149,6 +166,8 @@ func (r *Registry) fetch(ctx context.Context, id client.ID) (s *Schema, size int
 
 func (r *Registry) publicError(err error) error {
 	switch status := client.Status(err); {
+	case errors.Is(err, client.ErrParseTimeout):
+		return err
 	case errors.Is(err, errUnavailable):
 		return errUnavailable
 	case status == http.StatusNotFound:

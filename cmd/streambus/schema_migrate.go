@@ -17,14 +17,14 @@ func newSchemaCopy() (*cobra.Command, registryAction) {
 		Use:   "copy --from URL",
 		Short: "Copy another registry's schemas, keeping their ids",
 		Long: `Copies every subject with its versions, ids, soft deletes, config and mode, and the global config, to --registry.
-It writes nothing if an id or version conflicts. The destination is in IMPORT mode during the copy, and after a failed one, and
-rejects other new schemas. Run the command again to resume, or to copy newer versions.`,
+It writes nothing if an id or version conflicts, or if a schema cannot be parsed. The destination is in IMPORT mode during the copy,
+and after a failed one, and rejects other new schemas. Run the command again to resume, or to copy newer versions.`,
 		Example: `  streambus schema copy --from http://old-registry:8081 --dry-run
   streambus schema copy --from https://old-registry --from-user alice --from-password-file secret`,
 		Args: takes(0, 0),
 	}
 	from := addNamedRegistryFlags(c, "from", "URL of the source registry")
-	dryRun := c.Flags().Bool("dry-run", false, "look for conflicts and count the changes without making them")
+	dryRun := c.Flags().Bool("dry-run", false, "look for conflicts and invalid schemas, and count the changes without making them")
 	return c, func(ctx context.Context, to *client.Client, _ []string) (cli.Printable, error) {
 		source, err := from.connect(c, cli.Target{Timeout: to.HTTP.Timeout})
 		if err != nil {
@@ -50,7 +50,7 @@ func newSchemaAdopt() (*cobra.Command, registryAction) {
 		Example: `  streambus schema adopt`,
 		Args:    takes(0, 0),
 	}
-	force := c.Flags().Bool("force", false, "adopt the topic even if records were skipped or deleted")
+	force := c.Flags().Bool("force", false, "adopt the topic even if records were skipped or deleted, or schemas cannot be parsed")
 	return c, func(ctx context.Context, r *client.Client, _ []string) (cli.Printable, error) {
 		return schemacli.SetOwner(ctx, r, true, *force)
 	}

@@ -28,6 +28,8 @@ func newSchemaConfig() (*cobra.Command, registryAction) {
 		[]string{"NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"})
 	choice(c, &policy, "policy", "", "", "compatibility policy for JSON Schema", []string{"STRICT", "LENIENT"})
 	normalize := f.Bool("normalize", false, "normalize every new schema")
+	validateNew := f.Bool("validate-new-schemas", true, "reject new schemas with invalid names, defaults, options or keywords")
+	validateFields := f.Bool("validate-fields", false, "reject fields that the metadata property confluent:reserved lists")
 	alias := f.String("alias", "", "subject that this subject stands for")
 	reset := f.Bool("reset", false, "remove the settings, so that inherited ones apply")
 	return c, func(ctx context.Context, r *client.Client, args []string) (cli.Printable, error) {
@@ -40,6 +42,8 @@ func newSchemaConfig() (*cobra.Command, registryAction) {
 		set("compatibility", "compatibility", strings.ToUpper(level))
 		set("policy", "compatibilityPolicy", strings.ToUpper(policy))
 		set("normalize", "normalize", *normalize)
+		set("validate-new-schemas", "validateNewSchemas", *validateNew)
+		set("validate-fields", "validateFields", *validateFields)
 		set("alias", "alias", *alias)
 		if change.Reset && len(change.Set) > 0 {
 			return nil, usage(c, errors.New("--reset cannot be combined with new settings"))

@@ -113,6 +113,9 @@ func TestSchemaEncodingInProduceAndConsume(t *testing.T) {
 	c.expect("consume avro -e --decode value", "", exitFailed, value+" streambus: decode the value of avro, partition 0, offset 2: no schema id")
 	must(t, "", "topic", "create", "checked", "--config=confluent.value.schema.validation=true", c.bootstrap)
 	c.expect("produce checked --value-subject avro-value", value, exitFailed, "schema id")
+	c.ok("produce json --value-subject json-value", "\n"+value+"\n \r\n"+value+"\n\n", "")
+	c.ok("consume json -e --offset 2 --decode value --format %o;", "", "2;3;")
+	c.expect("produce json --value-subject json-value", "\n{", exitFailed, "record 2 of the input")
 	c.expect("produce avro --value-subject missing", value, exitFailed, "40401")
 }
 
@@ -145,6 +148,26 @@ func TestSchemaCopyKeepsIDs(t *testing.T) {
 	from.ok("schema register --type avro b -", `"bytes"`, "b 1 5")
 	to.expect(command, "", exitFailed, "nothing was copied: id 4")
 	to.expect("schema get b", "", exitFailed, "40401")
+}
+
+func TestSchemaMigrationListsInvalidSchemasFirst(t *testing.T) {
+	from, to := startSchemaCluster(t), startSchemaCluster(t)
+	must(t, "", "topic", "create", "_schemas", "--partitions=1", from.bootstrap)
+	must(t, `{"keytype":"SCHEMA","subject":"bad","version":1,"magic":1}|{"id":1,"schema":"{"}
+		{"keytype":"SCHEMA","subject":"bad","version":2,"magic":1}|{"id":2,"schema":"1"}
+		{"keytype":"SCHEMA","subject":"partial","version":1,"magic":1}|{"id":3,"schemaType":"JSON","schema":"{\"$ref\":\"other\"}"}`,
+		"produce", "_schemas", "--key-separator=|", from.bootstrap)
+	command := "schema copy --from " + from.url
+	to.expect(command+" --dry-run", "", exitFailed, "version 1 of bad (id 1): invalid JSON")
+	to.expect(command, "", exitFailed, "version 2 of bad (id 2)")
+	to.ok("schema mode", "", "READWRITE")
+	from.expect("schema adopt", "", exitFailed, "version 2 of bad (id 2)")
+	from.ok("schema adopt --force", "", "version 1 of partial (id 3)")
+	from.ok("schema delete bad", "", "")
+	from.ok("schema delete bad --permanent --yes", "", "")
+	from.ok("schema config --validate-new-schemas=false --validate-fields", "", "")
+	to.ok(command, "", "Warning: version 1 of partial (id 3)")
+	to.ok("schema config", "", "validateFields true validateNewSchemas false")
 }
 
 // refusing returns the cluster behind a proxy that answers some paths of its registry with 403.

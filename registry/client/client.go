@@ -28,6 +28,8 @@ type Client struct {
 	Token          string // a bearer token, in place of a user
 	HTTP           *http.Client
 	ResponseBytes  int // the largest response; 0: 64 MiB
+	// Principal names the caller whose share of the process's parser slots a call uses. If it is nil, all calls have one share.
+	Principal func(context.Context) string
 
 	parsed parsedCache
 }
@@ -35,6 +37,8 @@ type Client struct {
 var (
 	// ErrUnavailable marks network errors and responses with a 5xx status.
 	ErrUnavailable = errors.New("the schema registry is unreachable")
+	// ErrParseTimeout is the ErrUnavailable of a call whose context ended before its schema was parsed.
+	ErrParseTimeout = fmt.Errorf("%w: timed out parsing the schema", ErrUnavailable)
 	// ErrInvalidResponse marks a response that no registry would send.
 	ErrInvalidResponse = errors.New("invalid response from the schema registry")
 )

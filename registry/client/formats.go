@@ -1,6 +1,8 @@
 package client
 
 import (
+	"context"
+
 	"github.com/streambus/streambus/registry/internal/formats"
 	"github.com/streambus/streambus/registry/internal/formats/avro"
 	"github.com/streambus/streambus/registry/internal/formats/limit"
@@ -33,8 +35,8 @@ type (
 // ErrValueLimit marks a value that exceeds a limit of the decoder.
 var ErrValueLimit = limit.ErrValue
 
-// Normalized returns a text that is equal for equivalent schemas. lookup supplies the referenced schemas.
-func (s *Schema) Normalized(lookup func(Reference) (*Schema, error)) (string, error) {
+// Parse parses a registered schema without a registry. lookup supplies the referenced schemas. Servers use Client.Parse instead.
+func (s *Schema) Parse(ctx context.Context, lookup func(Reference) (*Schema, error)) (*formats.Schema, error) {
 	resolve := func(r Reference) (formats.Source, error) {
 		other, err := lookup(r)
 		if err != nil {
@@ -42,9 +44,5 @@ func (s *Schema) Normalized(lookup func(Reference) (*Schema, error)) (string, er
 		}
 		return other.Source(), nil
 	}
-	parsed, err := formats.Parse(s.Source(), resolve, formats.Options{Stored: true})
-	if err != nil {
-		return "", err
-	}
-	return parsed.Normalized(), nil
+	return formats.Parse(ctx, s.Source(), resolve, formats.Options{Stored: true})
 }

@@ -97,7 +97,7 @@ func (c *Client) Load(ctx context.Context, id ID) (*formats.Schema, error) {
 	return c.Parse(ctx, s)
 }
 
-// Parse fetches the references of a registered schema and parses it.
+// Parse fetches the references of a registered schema and parses it, within one of the process's parser slots.
 func (c *Client) Parse(ctx context.Context, s *Schema) (*formats.Schema, error) {
 	var fetched []formats.Reference
 	var fetchErr error
@@ -115,7 +115,16 @@ func (c *Client) Parse(ctx context.Context, s *Schema) (*formats.Schema, error) 
 	}
 	source := s.Source()
 	key := parsedKey{s.ID, s.Type, s.Text, fmt.Sprintf("%#v", source.References)}
-	if cached, ok := c.parsed.get(key); ok {
+	cached, ok := c.parsed.get(key)
+	if !ok {
+		release, err := formats.ParserSlots.Acquire(ctx, c.principal(ctx))
+		if err != nil {
+			return nil, ErrParseTimeout
+		}
+		defer release()
+		cached, ok = c.parsed.get(key) // another call may have parsed it meanwhile
+	}
+	if ok {
 		for _, r := range cached.references { // the registry decides whether this caller may read them too
 			if _, err := resolve(r); err != nil {
 				return nil, err
@@ -123,15 +132,25 @@ func (c *Client) Parse(ctx context.Context, s *Schema) (*formats.Schema, error) 
 		}
 		return cached.schema, nil
 	}
-	parsed, err := formats.Parse(source, resolve, formats.Options{Stored: true})
-	if fetchErr != nil {
+	parsed, err := formats.Parse(ctx, source, resolve, formats.Options{Stored: true})
+	switch {
+	case fetchErr != nil:
 		return nil, err
-	}
-	if err != nil {
+	case err != nil && ctx.Err() != nil:
+		return nil, ErrParseTimeout
+	case err != nil:
 		return nil, fmt.Errorf("invalid schema: %w", err)
 	}
+	_ = parsed.Prepare() // within the slot; the conversions that depend on it return its error
 	c.parsed.put(key, parsedEntry{parsed, fetched})
 	return parsed, nil
+}
+
+func (c *Client) principal(ctx context.Context) string {
+	if c.Principal == nil {
+		return ""
+	}
+	return c.Principal(ctx)
 }
 
 type parsedKey struct {

@@ -42,8 +42,9 @@ type Sources struct {
 	Links      telemetry.LinkFigures
 	// DifferingReplicas returns the findings of the replica consistency check.
 	DifferingReplicas func() []health.PartitionIssue
-	// SkippedSchemaRecords is nil without the schema registry.
+	// SkippedSchemaRecords and InvalidSchemas are nil without the schema registry.
 	SkippedSchemaRecords func() int
+	InvalidSchemas       func() (list []health.Object, complete bool)
 }
 
 // Local makes the status of this node. It exists from the beginning of the start, so that other nodes can tell starting from unreachable.
@@ -159,7 +160,7 @@ func (l *Local) collect() {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		status.ReplicaFaults.Unserved = s.unservedPartitions()
 		s.addTiering(&status)
-		status.SchemaRegistryIssue = s.schemaRegistryIssue()
+		status.SchemaRegistry.ConfigIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {
 			behind := time.Duration(lag.SecondsBehind * float64(time.Second))
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
@@ -170,7 +171,13 @@ func (l *Local) collect() {
 		status.ReplicaFaults.Differing = s.DifferingReplicas()
 	}
 	if s.SkippedSchemaRecords != nil {
-		status.SkippedSchemaRecords = s.SkippedSchemaRecords()
+		status.SchemaRegistry.SkippedRecords = s.SkippedSchemaRecords()
+	}
+	if s.InvalidSchemas != nil {
+		var complete bool
+		if status.SchemaRegistry.InvalidSchemas, complete = s.InvalidSchemas(); !complete {
+			status.Unchecked = append(status.Unchecked, "stored schemas: the schema registry is still parsing them")
+		}
 	}
 	status.MetadataIndex = s.Image().LastIndex()
 	l.last.Store(&status)

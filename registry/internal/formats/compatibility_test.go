@@ -89,6 +89,7 @@ func TestProtobufRules(t *testing.T) {
 		{"FIELD_NUMERIC_LABEL_CHANGED", `repeated int32 a=1; repeated string b=2;`, `optional string b=2;`, `optional int32 a=1;`},
 		{"ONEOF_FIELD_REMOVED", `oneof o{A a=1; B b=2;}`, `oneof o{A a=1; B b=2; E c=3;}`, `oneof o{A a=1;}`},
 		{"ONEOF_FIELD_REMOVED", `oneof o{A a=1; B b=2;} optional E c=3;`, ``, `oneof o{B b=2;}`},
+		{"ONEOF_FIELD_REMOVED", `oneof o{A a=1; B b=2;}`, `oneof o{A a=1;} B b=2;`, `oneof renamed{A a=1;}`},
 		{"MULTIPLE_FIELDS_MOVED_TO_ONEOF", `A a=1; optional B b=2;`, `oneof o{A a=1; E c=3;} B b=2;`, `oneof o{A a=1; B b=2;}`},
 		{"FIELD_MOVED_TO_EXISTING_ONEOF", `oneof o{A a=1; B b=2;} E c=3;`, `oneof p{A a=1; B b=2;} E c=3;`, `oneof o{A a=1; B b=2; E c=3;}`},
 	})

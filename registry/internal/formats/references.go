@@ -29,10 +29,11 @@ type closure struct {
 	resolve Resolver
 	limits  Limits
 
-	texts   map[version]*string // nil while the version's own references are being added
-	ordered []string            // each text after those that it refers to
-	byName  map[string]string   // a referrer's choice for a name overrides that of its references
-	bytes   int
+	texts    map[version]*string // nil while the version's own references are being added
+	ordered  []string            // each text after those that it refers to
+	byName   map[string]string   // a referrer's choice for a name overrides that of its references
+	distinct map[string]bool     // the texts in ordered
+	bytes    int
 }
 
 func (c *closure) add(references []Reference) error {
@@ -85,6 +86,9 @@ func (c *closure) load(ref Reference) error {
 	}
 	text := trimBOM(src.Text)
 	c.texts[key] = &text
-	c.ordered = append(c.ordered, text)
+	if !c.distinct[text] { // bytes does not count a repetition under the same name
+		c.distinct[text] = true
+		c.ordered = append(c.ordered, text)
+	}
 	return nil
 }

@@ -5,6 +5,7 @@ package formats
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -56,7 +57,7 @@ const (
 
 const (
 	storedDepth      = 2000 // protects the stack
-	referencedFactor = 16   // all references together may have this many times Limits.Bytes
+	referencedFactor = 2    // all references together may have this many times Limits.Bytes
 )
 
 // memoryFactors are the typical bytes of a parsed schema for each byte of compact text.
@@ -73,7 +74,9 @@ type Limits struct {
 // Options control Parse.
 type Options struct {
 	Limits Limits
-	// Stored marks a schema that a registry has already accepted. Limits do not apply, and neither do checks that decoding does not need.
+	// Lenient skips the checks that decoding and comparing do not need.
+	Lenient bool
+	// Stored marks a schema that a registry has already accepted. It implies Lenient, and Limits do not apply.
 	Stored bool
 }
 
@@ -96,6 +99,10 @@ type Parsed interface {
 	Normalized() string
 	// Name is the record name that subject name strategies use, or empty.
 	Name() string
+	// Fields returns the names of the outermost fields.
+	Fields() []string
+	// Prepare does the work that is otherwise left to the first comparison or value. After an error, the schema can still be looked up.
+	Prepare() error
 	// Decode converts the bytes that follow a record's schema id to compact JSON.
 	Decode(data []byte) ([]byte, error)
 }
@@ -107,8 +114,9 @@ type Schema struct {
 	textBytes int
 }
 
-// Parse parses a schema and its references. resolve may be nil if there are none.
-func Parse(src Source, resolve Resolver, o Options) (*Schema, error) {
+// Parse parses a schema and its references. resolve may be nil if there are none. A server must hold one of ParserSlots.
+// Limits bound the work for Avro and JSON Schema before it starts; the work for Protobuf is metered, and ends with ctx.
+func Parse(ctx context.Context, src Source, resolve Resolver, o Options) (*Schema, error) {
 	typ, err := ParseType(string(src.Type))
 	if err != nil {
 		return nil, err
@@ -123,18 +131,22 @@ func Parse(src Source, resolve Resolver, o Options) (*Schema, error) {
 	case !utf8.ValidString(text):
 		return nil, errors.New("the schema is not valid UTF-8")
 	}
-	refs := closure{typ: typ, resolve: resolve, limits: limits, texts: map[version]*string{}, byName: map[string]string{}}
+	refs := closure{typ: typ, resolve: resolve, limits: limits, texts: map[version]*string{}, byName: map[string]string{}, distinct: map[string]bool{}}
 	if err := refs.add(src.References); err != nil {
 		return nil, err
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	lenient := o.Lenient || o.Stored
 	s := &Schema{typ: typ, textBytes: len(text) + refs.bytes}
 	switch typ {
 	case Avro:
-		s.Parsed, err = avro.Parse(text, refs.ordered, limits.Depth, o.Stored)
+		s.Parsed, err = avro.Parse(text, refs.ordered, limits.Depth, lenient)
 	case Protobuf:
-		s.Parsed, err = protobuf.Parse(text, refs.byName, limits.Depth, o.Stored)
+		s.Parsed, err = protobuf.Parse(ctx, text, refs.byName, protobuf.Options{MaxDepth: limits.Depth, Lenient: lenient, Stored: o.Stored})
 	case JSON:
-		s.Parsed, err = jsonschema.Parse(text, refs.byName, limits.Depth, o.Stored)
+		s.Parsed, err = jsonschema.Parse(text, refs.byName, limits.Depth, lenient)
 	}
 	if err != nil {
 		return nil, err
@@ -149,6 +161,14 @@ func (s *Schema) Type() Type { return s.typ }
 
 // Size estimates the bytes of memory that the schema holds.
 func (s *Schema) Size() int { return 1024 + memoryFactors[s.typ]*s.textBytes }
+
+// Identity returns the forms of Canonical and Normalized that look-ups compare.
+func (s *Schema) Identity() (canonical, normalized string) {
+	if parsed, ok := s.Parsed.(*jsonschema.Schema); ok {
+		return parsed.Identity()
+	}
+	return s.Canonical(), s.Normalized()
+}
 
 // Resolved is an Avro schema with its references inlined. For other formats it is Canonical.
 func (s *Schema) Resolved() string {

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -26,7 +27,7 @@ func parse(typ Type, text string, o Options, references ...string) (*Schema, err
 	for i := 0; i < len(references); i += 2 {
 		src.References = append(src.References, Reference{references[i], "s", int32(i + 1)})
 	}
-	return Parse(src, func(r Reference) (Source, error) { return Source{Type: typ, Text: references[r.Version]}, nil }, o)
+	return Parse(context.Background(), src, func(r Reference) (Source, error) { return Source{Type: typ, Text: references[r.Version]}, nil }, o)
 }
 
 func mustParse(t *testing.T, typ Type, text string, references ...string) *Schema {
@@ -299,7 +300,7 @@ func TestStoredSchemasAreParsedLeniently(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if rule := firstRule(t, s, s, CheckOptions{Level: Backward}); (rule == "INVALID_SCHEMA") != (s.Type() == JSON) {
+		if rule := firstRule(t, s, s, CheckOptions{Level: Backward}); rule != "" {
 			t.Errorf("%s compared with itself: %q", c[0], rule)
 		}
 		if text, err := s.Decode([]byte(c[2])); string(text) != `{"a":1}` {
@@ -381,16 +382,16 @@ func TestReferenceGraph(t *testing.T) {
 		calls++
 		return chain(r.Version), nil
 	}
-	if _, err := Parse(chain(DefaultReferences+1), resolve, Options{}); err != nil || calls != DefaultReferences {
+	if _, err := Parse(t.Context(), chain(DefaultReferences+1), resolve, Options{}); err != nil || calls != DefaultReferences {
 		t.Errorf("%d calls, %v", calls, err)
 	}
-	if _, err := Parse(chain(DefaultReferences+2), resolve, Options{}); !errors.Is(err, ErrTooLarge) {
+	if _, err := Parse(t.Context(), chain(DefaultReferences+2), resolve, Options{}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("too many: %v", err)
 	}
-	if _, err := Parse(chain(2), func(Reference) (Source, error) { return chain(2), nil }, Options{}); err == nil {
+	if _, err := Parse(t.Context(), chain(2), func(Reference) (Source, error) { return chain(2), nil }, Options{}); err == nil {
 		t.Error("a cycle was accepted")
 	}
-	if _, err := Parse(chain(2), func(Reference) (Source, error) { return Source{}, os.ErrPermission }, Options{}); !errors.Is(err, os.ErrPermission) {
+	if _, err := Parse(t.Context(), chain(2), func(Reference) (Source, error) { return Source{}, os.ErrPermission }, Options{}); !errors.Is(err, os.ErrPermission) {
 		t.Errorf("the resolver's error: %v", err)
 	}
 }

@@ -30,7 +30,7 @@ func onCluster(operation kmsg.ACLOperation) permission {
 }
 
 func onSubject(operation kmsg.ACLOperation, s state.Subject) permission {
-	if s.Name() == "" {
+	if s == "" || s.Name() == "" && operation != state.Describe {
 		return onCluster(operation)
 	}
 	return permission{operation, kmsg.ACLResourceTypeTopic, s.Topic()}
@@ -38,13 +38,16 @@ func onSubject(operation kmsg.ACLOperation, s state.Subject) permission {
 
 func (a *access) has(p permission) bool { return a.rights(p.operation, p.resource, p.name) }
 
-// Allows lets everyone who may read a subject read the global settings, which that subject inherits.
+func (a *access) Principal() string { return a.who.Principal.String() }
+
+// Allows lets everyone who may read a subject read the global settings, which that subject inherits. An ACL on the prefix of another context
+// covers that context's settings.
 func (a *access) Allows(operation kmsg.ACLOperation, s state.Subject) bool {
 	if a.has(onSubject(operation, s)) {
 		return true
 	}
 	return operation == state.Describe && s.Name() == "" &&
-		(a.rights(operation, kmsg.ACLResourceTypeTopic, "") || a.has(onCluster(kmsg.ACLOperationDescribeConfigs)))
+		(a.rights(operation, kmsg.ACLResourceTypeTopic, string(s)) || a.has(onCluster(kmsg.ACLOperationDescribeConfigs)))
 }
 
 func (a *access) Require(operation kmsg.ACLOperation, s state.Subject) error {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestScripts(t *testing.T) {
-	for _, name := range []string{"subjects", "deletes", "references", "contexts", "settings", "contracts"} {
+	for _, name := range []string{"subjects", "deletes", "references", "contexts", "settings", "contracts", "migrated"} {
 		t.Run(name, func(t *testing.T) {
 			script, err := os.ReadFile(filepath.Join("testdata", name+".txt"))
 			check(t, err)
@@ -81,4 +81,33 @@ func TestLimits(t *testing.T) {
 		DELETE /subjects/a => 200
 		DELETE /subjects/a?permanent=true => 200
 		POST /subjects/c/versions {$string} => 200`)
+}
+
+func TestMetadataCountsWithItsDecodedSize(t *testing.T) {
+	tags := func(n int) string {
+		list := make([]string, n)
+		for i := range list {
+			list[i] = fmt.Sprintf(`"%d":[]`, i)
+		}
+		return `{"tags":{` + strings.Join(list, ",") + `}}`
+	}
+	f := start(t, embedded.Options{Config: map[string]string{"schema.registry.max.schema.bytes": "10000", "schema.registry.max.total.bytes": "20000"}})
+	f.run(fmt.Sprintf(`
+		POST /subjects/s/versions {$int,"metadata":%[1]s} => 42209 max.schema.bytes
+		PUT /config/s {"defaultMetadata":%[1]s} => 42209 max.schema.bytes
+		POST /subjects/s/versions {$empty,"metadata":%[2]s} => 200
+		POST /subjects/s/versions {$optional} => 200
+		POST /subjects/s/versions {$required} => 42209 max.total.bytes
+		PUT /config/s {"defaultMetadata":%[2]s} => 42209 max.total.bytes`, tags(100), tags(60)))
+}
+
+func TestLimitsDoNotHideImportedSchemas(t *testing.T) {
+	text := avroRecord(strings.Repeat("N", 1000), "")
+	start(t, embedded.Options{Config: map[string]string{"schema.registry.max.schema.bytes": "1000"}}).run(fmt.Sprintf(`
+		PUT /mode {"mode":"IMPORT"} => 200
+		POST /subjects/s/versions {%s,"id":7} => 200
+		DELETE /mode => 200
+		PUT /config {"validateNewSchemas":false,"compatibility":"NONE"} => 200
+		POST /subjects/s/versions {%s} => 200 "id":7,
+		POST /subjects/s/versions {%s} => 42209`, schemaField(text), schemaField(text+" "), schemaField(strings.ReplaceAll(text, "N", "M"))))
 }

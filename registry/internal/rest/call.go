@@ -136,9 +136,10 @@ func (c *call) decodeSchema() (state.Request, error) {
 	var body struct {
 		state.Request
 		SchemaTagsToAdd, SchemaTagsToRemove []json.RawMessage
+		PropagateSchemaTags                 bool
 	}
 	err := c.decode(&body)
-	if err == nil && len(body.SchemaTagsToAdd)+len(body.SchemaTagsToRemove) > 0 {
+	if err == nil && (len(body.SchemaTagsToAdd)+len(body.SchemaTagsToRemove) > 0 || body.PropagateSchemaTags) {
 		err = state.InvalidRequest.With("Editing schema tags is not supported.")
 	}
 	body.Normalize = c.flag("normalize")

@@ -27,8 +27,9 @@ func getOwner(c *call) (any, error) {
 		ownership, err := c.o.Store.Ownership(v.Ctx)
 		return struct {
 			store.Ownership
-			Skipped int `json:"skippedRecords"`
-		}{ownership, v.Skipped()}, err
+			Skipped int      `json:"skippedRecords"`
+			Invalid []string `json:"invalidSchemas,omitempty"`
+		}{ownership, v.Skipped(), v.DescribeInvalid()}, err
 	})(c)
 }
 
@@ -49,7 +50,7 @@ func adopt(c *call) (any, error) {
 				return state.NotPermitted.With("Another registry is running: group %q has members. Stop it, then try again.", g.Group)
 			}
 		}
-		return c.o.Store.Adopt(ctx, c.flag("force"))
+		return c.o.Store.Adopt(ctx, c.flag("force"), func(image *state.Image) []string { return c.view(ctx, image).DescribeInvalid() })
 	})
 }
 

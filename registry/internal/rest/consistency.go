@@ -73,7 +73,9 @@ func (c *call) commit(decide func(state.View) (change, error)) (any, error) {
 	last := change{subject: c.subject}
 	attempted := false
 	err := update(ctx, func(image *state.Image) (_ []state.Record, err error) {
-		last, err = decide(c.view(ctx, image))
+		v := c.view(ctx, image)
+		v.Repeated = attempted
+		last, err = decide(v)
 		attempted = attempted || len(last.records) > 0
 		return last.records, err
 	})

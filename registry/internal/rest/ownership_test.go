@@ -113,8 +113,8 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 		{"keytype":"ASSOC","magic":0} {}
 		garbage garbage`))
 	f.run(`
-		PUT /v1/owner => 42205 skipped --force
-		PUT /v1/owner?force=true => 200 "skippedRecords":5
+		PUT /v1/owner => 42205 skipped unparsable --force
+		PUT /v1/owner?force=true => 200 "skippedRecords":5 invalidSchemas unparsable
 		GET /subjects?deleted=true => 200 ["clash","extra","reordered","unparsable","won"]
 		GET /schemas/ids/3 => 200 string
 		GET /schemas/guids/00000000-0000-0000-0000-000000000001 => 200 string
@@ -131,6 +131,7 @@ func TestRecordsOfOtherRegistries(t *testing.T) {
 		t.Error("a soft delete dropped an unknown field")
 	}
 	f.awaitFinding("records skipped: 5")
+	f.awaitFinding("version 1 of unparsable (id 5): invalid JSON")
 	f.checkCompactedCopy()
 }
 

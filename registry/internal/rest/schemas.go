@@ -64,12 +64,10 @@ func listTypes(*call) (any, error) {
 	return []formats.Type{formats.JSON, formats.Protobuf, formats.Avro}, nil
 }
 
-func (c *call) subjectHint(v state.View) state.Subject {
-	return v.Dealias(c.context.Qualify(c.query.Get("subject")))
-}
+func (c *call) subjectHint() state.Subject { return c.context.Qualify(c.query.Get("subject")) }
 
 func (c *call) findByID(v state.View) (*state.Version, error) {
-	version, _, err := v.ByID(c.id, c.subjectHint(v))
+	version, _, err := v.ByID(c.id, c.subjectHint())
 	return version, err
 }
 
@@ -79,7 +77,7 @@ func getByID(c *call) (any, error) {
 		return current(formatted(c.findByID))(c)
 	}
 	v := c.cached()
-	if version, exact, err := v.ByID(c.id, c.subjectHint(v)); err == nil && exact {
+	if version, exact, err := v.ByID(c.id, c.subjectHint()); err == nil && exact {
 		return c.format(v, version)
 	}
 	return c.available(formatted(c.findByID))

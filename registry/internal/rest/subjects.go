@@ -16,14 +16,12 @@ func listSubjects(c *call, v state.View) (any, error) {
 }
 
 func listVersions(c *call, v state.View) (any, error) {
-	versions, err := v.Versions(v.Dealias(c.subject), c.filter())
+	versions, err := v.Versions(c.subject, c.filter())
 	return project(page(c, versions), func(v *state.Version) int32 { return v.Number }), err
 }
 
 func getVersion(c *call) (any, error) {
-	q := formatted(func(v state.View) (*state.Version, error) {
-		return v.Version(v.Dealias(c.subject), c.version, c.filter())
-	})
+	q := formatted(func(v state.View) (*state.Version, error) { return v.Version(c.subject, c.version, c.filter()) })
 	if c.version == state.Latest {
 		return current(q)(c)
 	}
@@ -39,7 +37,7 @@ func getByMetadata(c *call, v state.View) (any, error) {
 	for i, key := range c.query["key"] {
 		properties[key] = values[i]
 	}
-	version, err := v.LatestWithProperties(v.Dealias(c.subject), properties, c.filter())
+	version, err := v.LatestWithProperties(c.subject, properties, c.filter())
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +45,7 @@ func getByMetadata(c *call, v state.View) (any, error) {
 }
 
 func listReferrers(c *call, v state.View) (any, error) {
-	version, err := v.Version(v.Dealias(c.subject), c.version, state.IncludeDeleted)
+	version, err := v.Version(c.subject, c.version, state.IncludeDeleted)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +59,7 @@ func lookUp(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.available(formatted(func(v state.View) (*state.Version, error) { return v.LookUp(v.Dealias(c.subject), r, c.filter()) }))
+	return c.available(formatted(func(v state.View) (*state.Version, error) { return v.LookUp(c.subject, r, c.filter()) }))
 }
 
 func register(c *call) (any, error) {
@@ -71,7 +69,7 @@ func register(c *call) (any, error) {
 	}
 	decide := func(v state.View) (change, error) {
 		result := change{subject: v.Dealias(c.subject)}
-		version, records, err := v.Register(result.subject, r)
+		version, records, err := v.Register(c.subject, r)
 		if err != nil {
 			return result, err
 		}
@@ -94,7 +92,7 @@ func checkCompatibility(c *call) (any, error) {
 		return nil, err
 	}
 	return current(func(c *call, v state.View) (any, error) {
-		messages, err := v.Check(v.Dealias(c.subject), c.version, r)
+		messages, err := v.Check(c.subject, c.version, r)
 		verdict := map[string]any{"is_compatible": len(messages) == 0}
 		if c.flag("verbose") {
 			verdict["messages"] = append([]string{}, messages...)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/streambus/streambus/registry/internal/formats"
@@ -11,24 +12,35 @@ const ByLevel int32 = 0
 
 // Check returns the reasons why a schema is incompatible with a version of a subject, or none. number may be Latest or ByLevel.
 func (v View) Check(s Subject, number int32, r Request) ([]string, error) {
-	if err := v.Access.Require(Describe, s); err != nil {
-		return nil, err
-	}
-	c, err := v.newCandidate(s, r)
+	s, err := v.authorize(Describe, s)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.parseCandidate(c, false); err != nil {
+	t := &task{View: v}
+	defer t.end()
+	c, err := t.newCandidate(s, r)
+	if err != nil {
 		return nil, err
+	}
+	if err := t.parseCandidate(c); err != nil {
+		return nil, err
+	}
+	if rejection := t.admit(c); rejection != nil {
+		if known, err := t.match(c, Live.accepts); known == nil {
+			return nil, cmp.Or(err, rejection)
+		}
 	}
 	if number == ByLevel || number == Latest && v.index.latest(s, Live) == nil {
-		return v.incompatibilities(c)
+		return t.incompatibilities(c)
 	}
 	previous, err := v.index.find(s, number, Live)
-	if err != nil || !c.inGroup(previous) {
+	if err != nil {
 		return nil, err
 	}
-	return v.compare(c, previous)
+	if messages := c.reservedConflicts(previous); len(messages) > 0 || !c.inGroup(previous) {
+		return messages, nil
+	}
+	return t.compare(c, previous)
 }
 
 func (c *candidate) inGroup(v *Version) bool {
@@ -36,19 +48,22 @@ func (c *candidate) inGroup(v *Version) bool {
 }
 
 // incompatibilities compares a parsed candidate with the newest version of its compatibility group, or with all at a transitive level.
-func (v View) incompatibilities(c *candidate) ([]string, error) {
-	for previous := range v.index.newestFirst(c.subject, Live) {
+func (t *task) incompatibilities(c *candidate) ([]string, error) {
+	if messages := c.reservedConflicts(t.index.latest(c.subject, Live)); len(messages) > 0 {
+		return messages, nil
+	}
+	for previous := range t.index.newestFirst(c.subject, Live) {
 		if !c.inGroup(previous) {
 			continue
 		}
-		if messages, err := v.compare(c, previous); err != nil || len(messages) > 0 || !c.config.Level.Transitive() {
+		if messages, err := t.compare(c, previous); err != nil || len(messages) > 0 || !c.config.Level.Transitive() {
 			return messages, err
 		}
 	}
 	return nil, nil
 }
 
-func (v View) compare(c *candidate, previous *Version) ([]string, error) {
+func (t *task) compare(c *candidate, previous *Version) ([]string, error) {
 	level, err := formats.ParseLevel(string(c.config.Level))
 	if err != nil {
 		return nil, InvalidLevel.With("The stored compatibility level is invalid: %v", err)
@@ -56,16 +71,14 @@ func (v View) compare(c *candidate, previous *Version) ([]string, error) {
 	if level == formats.None {
 		return nil, nil
 	}
-	return inSlot(v, func() ([]string, error) {
-		parsed, err := v.Parser.stored(v.Image, previous.Schema)
-		if err != nil {
-			return nil, err
-		}
-		o := formats.CheckOptions{Level: level, Lenient: c.config.Policy == lenientPolicy, Limits: v.Parser.limits.Schema}
-		messages, err := formats.Check(c.parsed, parsed, o)
-		if len(messages) > 0 {
-			messages = append(messages, fmt.Sprintf("{oldSchemaVersion: %d}", previous.Number), fmt.Sprintf("{compatibility: '%s'}", level))
-		}
-		return messages, schemaError(err)
-	})
+	parsed, err := t.parseStored(previous.Schema)
+	if err != nil {
+		return nil, err
+	}
+	o := formats.CheckOptions{Level: level, Lenient: c.config.Policy == lenientPolicy, Limits: t.Parser.limits.Schema}
+	messages, err := formats.Check(c.parsed, parsed, o)
+	if len(messages) > 0 {
+		messages = append(messages, fmt.Sprintf("{oldSchemaVersion: %d}", previous.Number), fmt.Sprintf("{compatibility: '%s'}", level))
+	}
+	return messages, schemaError(err)
 }

@@ -3,8 +3,8 @@ package state
 // Data contracts: the metadata and rules that accompany a schema. The registry stores and inherits them; clients run the rules.
 
 import (
-	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"io"
 	"maps"
 	"slices"
@@ -44,12 +44,27 @@ func (c *Content) sameContract(other *Content) bool {
 	if c.Metadata == other.Metadata && c.RuleSet == other.RuleSet {
 		return true
 	}
-	return bytes.Equal(c.contract(), other.contract())
+	return c.Metadata.property(versionProperty) == other.Metadata.property(versionProperty) && c.contractDigest() == other.contractDigest()
 }
 
-// contract returns the metadata and rule set in a comparable form.
-func (c *Content) contract() []byte {
-	return encode([]any{mergeMetadata(c.Metadata), mergeRuleSets(c.RuleSet)})
+// versionProperty repeats a version's number in its metadata, which gives the version an id of its own.
+const versionProperty = "confluent:version"
+
+// contractDigest identifies the metadata and rule set, apart from versionProperty. It is zero if they are empty.
+func (c *Content) contractDigest() digest {
+	if c.Metadata == nil && c.RuleSet == nil {
+		return digest{}
+	}
+	metadata := mergeMetadata(c.Metadata)
+	if metadata.property(versionProperty) != "" {
+		delete(metadata.Properties, versionProperty)
+		metadata = mergeMetadata(metadata)
+	}
+	rules := mergeRuleSets(c.RuleSet)
+	if metadata == nil && rules == nil {
+		return digest{}
+	}
+	return sha256.Sum256(encode([]any{metadata, rules}))
 }
 
 func (m *Metadata) property(name string) string {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 )
 
@@ -29,7 +30,7 @@ func (v View) DeleteVersion(s Subject, number int32, permanent bool) (int32, []R
 	case !permanent && version.Deleted:
 		return 0, nil, VersionSoftDeleted.With("Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", s, version.Number)
 	}
-	if err := v.index.checkUnreferenced(version, permanent, ""); err != nil {
+	if err := v.checkUnreferenced(version, permanent, ""); err != nil {
 		return 0, nil, err
 	}
 	if permanent {
@@ -57,7 +58,7 @@ func (v View) DeleteSubject(s Subject, permanent bool) ([]int32, []Record, error
 		if version.Deleted != permanent {
 			continue
 		}
-		if err := v.index.checkUnreferenced(version, permanent, s); err != nil {
+		if err := v.checkUnreferenced(version, permanent, s); err != nil {
 			return nil, nil, err
 		}
 		numbers = append(numbers, version.Number)
@@ -71,11 +72,16 @@ func (v View) DeleteSubject(s Subject, permanent bool) ([]int32, []Record, error
 }
 
 // checkUnreferenced ignores referrers in the subject alsoDeleted. Soft-deleted referrers are still served by id, so they block a permanent delete.
-func (x *index) checkUnreferenced(v *Version, permanent bool, alsoDeleted Subject) error {
-	for from := range x.referrers(v) {
-		if from.Subject != alsoDeleted && (permanent || !from.Deleted) {
-			return Referenced.With("One or more references exist to the schema: schema %d refers to version %d of subject '%s'.", from.ID, v.Number, v.Subject)
+func (v View) checkUnreferenced(to *Version, permanent bool, alsoDeleted Subject) error {
+	for from := range v.index.referrers(to) {
+		if from.Subject == alsoDeleted || from.Deleted && !permanent {
+			continue
 		}
+		referrer := "another schema"
+		if v.Access.Allows(Describe, from.Subject) {
+			referrer = fmt.Sprint("schema ", from.ID)
+		}
+		return Referenced.With("One or more references exist to the schema: %s refers to version %d of subject '%s'.", referrer, to.Number, to.Subject)
 	}
 	return nil
 }

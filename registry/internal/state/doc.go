@@ -4,5 +4,6 @@
 // changes into records. Package store keeps a broker's image current and appends those records, provided that the log still ends where the
 // image does. Package rest serves the HTTP API, and package formats parses and compares schemas.
 //
-// Read image.go and index.go first, then replay.go and register.go. registry/docs/format/README.md describes the records.
+// Read image.go and index.go first, then replay.go and register.go. access.go follows aliases, references and contexts.
+// registry/docs/format/README.md describes the records.
 package state

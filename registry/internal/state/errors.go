@@ -1,6 +1,9 @@
 package state
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // Code is an error code of Confluent's REST API.
 type Code int
@@ -60,6 +63,11 @@ type Error struct {
 }
 
 func (e *Error) Error() string { return e.Message }
+
+func hasCode(err error, code Code) bool {
+	own, ok := errors.AsType[*Error](err)
+	return ok && own.Code == code
+}
 
 // Clients match the texts of these errors.
 var errSchemaNotFound = SchemaNotFound.With("Schema not found")

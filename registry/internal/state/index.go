@@ -195,7 +195,7 @@ func (x *index) remove(v *Version) {
 
 // cost returns the bytes that a version would add to the image.
 func (x *index) cost(v *Version) int64 {
-	n := versionOverhead*(1+len(v.References)) + len(v.Subject)
+	n := versionOverhead*(1+len(v.References)) + len(v.Subject) + v.extra.size()
 	if first(x.withID(v.Context, v.ID)) == nil {
 		n += v.size
 	}

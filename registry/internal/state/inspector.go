@@ -126,7 +126,7 @@ func (in *Inspector) belongs(p *inspectedPart, s *Schema) bool {
 func (in *Inspector) subject(p *inspectedPart, s *Schema) Subject {
 	name := p.name
 	if p.strategy != topicconfig.TopicName {
-		name = in.parser.summaryOf(in.image, s).name
+		name = in.parser.recordName(in.image, s)
 	}
 	if p.strategy != topicconfig.RecordName {
 		name = in.topic + "-" + name

@@ -111,7 +111,7 @@ func decodeVersion(key recordKey, data []byte) (*Version, error) {
 	}
 	value.Type = cmp.Or(value.Type, formats.Avro)
 	v.Deleted = value.Deleted
-	v.Schema = &Schema{Content: value.Content, Context: v.Subject.Context(), ID: value.ID, size: len(data)}
+	v.Schema = &Schema{Content: value.Content, Context: v.Subject.Context(), ID: value.ID, size: len(data) + value.overhead(), contract: value.contractDigest()}
 	if len(value.MD5) == len(v.GUID) {
 		v.GUID = GUID(value.MD5)
 	} else {
@@ -145,12 +145,18 @@ func (all *settings) replay(key recordKey, r Record) error {
 		all.bytes -= old.size
 		return nil
 	}
-	next := setting{size: int64(versionOverhead + len(r.Value))}
-	if err := cmp.Or(json.Unmarshal(r.Value, &next.settingValue), json.Unmarshal(r.Value, &next.fields)); err != nil {
+	next, err := decodeSetting(r.Value)
+	if err != nil {
 		return fmt.Errorf("invalid value: %w", err)
 	}
 	next.foreignKeys = withForeignKey(old.foreignKeys, r.Key, recordKey{Type: key.Type, Subject: key.Subject})
 	stored.Set(key.Subject, next)
 	all.bytes += next.size - old.size
 	return nil
+}
+
+func decodeSetting(data []byte) (s setting, err error) {
+	err = cmp.Or(json.Unmarshal(data, &s.settingValue), json.Unmarshal(data, &s.fields))
+	s.size = int64(versionOverhead + len(data) + s.overhead() + s.fields.size())
+	return s, err
 }

@@ -31,8 +31,10 @@ type Schema struct {
 	ID      ID
 	GUID    GUID
 
-	size    int                     // of its first record
-	summary atomic.Pointer[summary] // computed on first use, so that replay never parses
+	size     int                     // in memory
+	contract digest                  // Content.contractDigest
+	summary  atomic.Pointer[summary] // computed on first use, so that replay never parses
+	verdict  atomic.Pointer[verdict] // set by CheckSchemas
 }
 
 func (c *Content) equal(other *Content) bool {

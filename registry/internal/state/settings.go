@@ -16,15 +16,17 @@ import (
 
 // Config controls registrations. Zero fields are inherited.
 type Config struct {
-	Alias            string        `json:"alias,omitempty"` // never inherited
-	Normalize        *bool         `json:"normalize,omitempty"`
-	Level            formats.Level `json:"compatibilityLevel,omitempty"`
-	Policy           string        `json:"compatibilityPolicy,omitempty"`
-	Group            string        `json:"compatibilityGroup,omitempty"`
-	DefaultMetadata  *Metadata     `json:"defaultMetadata,omitempty"`
-	OverrideMetadata *Metadata     `json:"overrideMetadata,omitempty"`
-	DefaultRuleSet   *RuleSet      `json:"defaultRuleSet,omitempty"`
-	OverrideRuleSet  *RuleSet      `json:"overrideRuleSet,omitempty"`
+	Alias              string        `json:"alias,omitempty"` // never inherited
+	Normalize          *bool         `json:"normalize,omitempty"`
+	ValidateFields     *bool         `json:"validateFields,omitempty"`
+	ValidateNewSchemas *bool         `json:"validateNewSchemas,omitempty"`
+	Level              formats.Level `json:"compatibilityLevel,omitempty"`
+	Policy             string        `json:"compatibilityPolicy,omitempty"`
+	Group              string        `json:"compatibilityGroup,omitempty"`
+	DefaultMetadata    *Metadata     `json:"defaultMetadata,omitempty"`
+	OverrideMetadata   *Metadata     `json:"overrideMetadata,omitempty"`
+	DefaultRuleSet     *RuleSet      `json:"defaultRuleSet,omitempty"`
+	OverrideRuleSet    *RuleSet      `json:"overrideRuleSet,omitempty"`
 }
 
 const lenientPolicy = "LENIENT"
@@ -88,6 +90,8 @@ func (all *settings) effectiveConfig(s Subject) Config {
 	for _, scope := range scopes(s)[1:] {
 		outer, _ := all.configs.Get(scope)
 		c.Normalize = cmp.Or(c.Normalize, outer.Normalize)
+		c.ValidateFields = cmp.Or(c.ValidateFields, outer.ValidateFields)
+		c.ValidateNewSchemas = cmp.Or(c.ValidateNewSchemas, outer.ValidateNewSchemas)
 		c.Level = cmp.Or(c.Level, outer.Level)
 		c.Policy = cmp.Or(c.Policy, outer.Policy)
 		c.Group = cmp.Or(c.Group, outer.Group)
@@ -116,7 +120,7 @@ func (all *settings) checkWritable(s Subject) error {
 	return nil
 }
 
-// Dealias returns the subject that s is an alias of, or s.
+// Dealias returns the subject that s is an alias of, or s. It checks no permission; see View.authorize.
 func (m *Image) Dealias(s Subject) Subject {
 	if c, _ := m.settings.configs.Get(s); c.Alias != "" && s.Name() != "" {
 		return s.Context().Qualify(c.Alias)
@@ -139,15 +143,21 @@ func (v View) settingRecords(t keyType, s Subject, fields Fields) ([]Record, err
 		fields["subject"] = encode(s)
 	}
 	r := Record{encode(recordKey{Type: t, Subject: s}), encode(fields)}
-	if old, exists := v.settings.ofType(t).Get(s); len(r.Value) < versionOverhead && (s == "" || exists) || int64(len(r.Value)) <= old.size-versionOverhead {
+	next, err := decodeSetting(r.Value)
+	if err != nil {
+		return nil, InvalidRequest.With("Invalid config: %v", err)
+	}
+	decoded := len(r.Value) + next.overhead()
+	old, exists := v.settings.ofType(t).Get(s)
+	if decoded < versionOverhead && (s == "" || exists) || next.size <= old.size {
 		return []Record{r}, nil // a full registry must still be able to leave read-only mode
 	}
-	return []Record{r}, v.checkCapacity(r)
+	return []Record{r}, cmp.Or(v.Parser.limits.checkItemBytes("config", decoded), v.checkCapacity(r, next.size-old.size))
 }
 
 // Config returns the config that is set on a subject. With inherit, and for a context, it returns the effective one.
 func (v View) Config(s Subject, inherit bool) (Config, error) {
-	if err := v.Access.Require(Describe, s); err != nil {
+	if err := v.authorizeSettings(s); err != nil {
 		return Config{}, err
 	}
 	effective := v.settings.effectiveConfig(s)
@@ -167,7 +177,7 @@ func (v View) UpdateConfig(s Subject, request Fields) ([]Record, error) {
 	if err := cmp.Or(v.Access.Require(AlterConfigs, s), v.settings.checkWritable(s)); err != nil {
 		return nil, err
 	}
-	update, err := configUpdate(s, request)
+	update, err := v.configUpdate(s, request)
 	if err != nil {
 		return nil, err
 	}
@@ -178,11 +188,11 @@ func (v View) UpdateConfig(s Subject, request Fields) ([]Record, error) {
 	return v.settingRecords(configKey, s, fields)
 }
 
-var configFields = strings.Fields(`alias normalize compatibilityLevel compatibilityPolicy compatibilityGroup
+var configFields = strings.Fields(`alias normalize validateFields validateNewSchemas compatibilityLevel compatibilityPolicy compatibilityGroup
 	defaultMetadata overrideMetadata defaultRuleSet overrideRuleSet`)
 
 // configUpdate checks a request, and returns its fields as a record has them.
-func configUpdate(s Subject, request Fields) (Fields, error) {
+func (v View) configUpdate(s Subject, request Fields) (Fields, error) {
 	update := Fields{}
 	for _, name := range slices.Sorted(maps.Keys(request)) {
 		switch value := request[name]; {
@@ -192,7 +202,8 @@ func configUpdate(s Subject, request Fields) (Fields, error) {
 		case name == "compatibilityLevel" && update[name] != nil: // a client has modified the config that it read
 		case slices.Contains(configFields, name):
 			update[name] = value
-		case string(value) != "false":
+		case name == "validateRules" && string(value) == "false": // expressions of rules are never validated
+		default:
 			return nil, InvalidRequest.With("The config field %.100q is not supported.", name)
 		}
 	}
@@ -217,7 +228,7 @@ func configUpdate(s Subject, request Fields) (Fields, error) {
 	if target := s.Context().Qualify(c.Alias); c.Alias != "" && (s.Name() == "" || target.Name() == "" || target.validate() != nil) {
 		return nil, InvalidSubject.With("An alias must be set on a subject, and must name a valid subject.")
 	}
-	return update, cmp.Or(c.DefaultRuleSet.validate(), c.OverrideRuleSet.validate())
+	return update, cmp.Or(v.authorizeAlias(s, c.Alias), c.DefaultRuleSet.validate(), c.OverrideRuleSet.validate())
 }
 
 // DeleteConfig removes a config, and returns the one that was in effect.
@@ -234,7 +245,7 @@ func (v View) DeleteConfig(s Subject) (Config, []Record, error) {
 
 // Mode is like Config.
 func (v View) Mode(s Subject, inherit bool) (Mode, error) {
-	if err := v.Access.Require(Describe, s); err != nil {
+	if err := v.authorizeSettings(s); err != nil {
 		return "", err
 	}
 	if _, ok := v.settings.modes.Get(s); !ok && !inherit && s.Name() != "" {

@@ -4,24 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// The ACL operations on subjects.
-const (
-	Describe     = kmsg.ACLOperationDescribe
-	Write        = kmsg.ACLOperationWrite
-	Delete       = kmsg.ACLOperationDelete
-	AlterConfigs = kmsg.ACLOperationAlterConfigs
-)
-
-// Access is a caller's permissions. A subject without a name stands for the registry as a whole.
-type Access interface {
-	Allows(kmsg.ACLOperation, Subject) bool
-	// Require is Allows for a denial that fails the request and is audited.
-	Require(kmsg.ACLOperation, Subject) error
-}
 
 // View is an image as one request sees it. Its methods check permissions. Those that change something return the records to append.
 type View struct {
@@ -29,6 +12,8 @@ type View struct {
 	Parser *Parser
 	Access Access
 	Ctx    context.Context // cancels parsing and comparing
+	// Repeated marks a change that is decided again. It may hold the turn to write, so it must not queue behind its principal's other requests.
+	Repeated bool
 }
 
 // Filter selects versions by their soft deletion.
@@ -79,11 +64,11 @@ func (v View) Subjects(prefix Subject, f Filter) (list []Subject) {
 	return list
 }
 
-// Contexts returns the default context, and the others in which the caller may read a subject or change settings.
+// Contexts returns the default context, and the others that the caller may know.
 func (v View) Contexts() []Context {
 	list := []Context{DefaultContext}
 	for c := range v.contexts.Scan {
-		if c != DefaultContext && (v.Access.Allows(AlterConfigs, "") || first(v.readable(v.index.inScope(c.Qualify("")), IncludeDeleted)) != nil) {
+		if c != DefaultContext && v.seesContext(c) {
 			list = append(list, c)
 		}
 	}
@@ -92,7 +77,8 @@ func (v View) Contexts() []Context {
 
 // Versions returns a subject's versions in ascending order.
 func (v View) Versions(s Subject, f Filter) ([]*Version, error) {
-	if err := v.Access.Require(Describe, s); err != nil {
+	s, err := v.authorize(Describe, s)
+	if err != nil {
 		return nil, err
 	}
 	if v.index.latest(s, min(f, IncludeDeleted)) == nil {
@@ -105,10 +91,7 @@ func (v View) Versions(s Subject, f Filter) ([]*Version, error) {
 
 // Version returns a version by its number, which may be Latest.
 func (v View) Version(s Subject, number int32, f Filter) (*Version, error) {
-	if err := v.Access.Require(Describe, s); err != nil {
-		return nil, err
-	}
-	return v.index.find(s, number, f)
+	return v.search(s, func(s Subject) (*Version, error) { return v.index.find(s, number, f) })
 }
 
 func (x *index) find(s Subject, number int32, f Filter) (*Version, error) {
@@ -127,8 +110,12 @@ func (x *index) find(s Subject, number int32, f Filter) (*Version, error) {
 
 // LatestWithProperties returns the newest version whose metadata has all the properties.
 func (v View) LatestWithProperties(s Subject, properties map[string]string, f Filter) (*Version, error) {
-	if _, err := v.Version(s, Latest, f); err != nil {
+	s, err := v.authorize(Describe, s)
+	if err != nil {
 		return nil, err
+	}
+	if v.index.latest(s, f) == nil {
+		return nil, subjectNotFound(s)
 	}
 versions:
 	for version := range v.index.newestFirst(s, f) {
@@ -150,6 +137,7 @@ func (v View) Referrers(to *Version) []*Version {
 // ByID returns a readable version with an id. The hint selects the context. If it is a plain subject that lacks the id, subjects of that name
 // in other contexts are tried first. exact is false if a later registration could change the result.
 func (v View) ByID(id ID, hint Subject) (version *Version, exact bool, err error) {
+	hint = v.Dealias(hint)
 	context := hint.Context()
 	if hint.Name() == "" {
 		version, err = v.firstReadable(v.index.withID(context, id), id)
@@ -164,8 +152,10 @@ func (v View) ByID(id ID, hint Subject) (version *Version, exact bool, err error
 	if !exact {
 		for other := range v.index.anyContextWithID(id) {
 			if other.Subject.Name() == hint.Name() {
-				context = other.Context
-				break
+				context = other.Context // if all are hidden, a denial is safer than the default context's schema
+				if v.Access.Allows(Describe, other.Subject) {
+					break
+				}
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -66,6 +67,7 @@ type Store struct {
 	rounds  rounds.Group  // of catch-ups, the only writers of current
 	writer  chan struct{} // held by the request that queues at the leader
 	idle    chan *connection
+	check   schemaCheck
 }
 
 // snapshot is the result of a catch-up. After a failure, it has the previous image.
@@ -96,6 +98,9 @@ func New(ctx context.Context, o Options) *Store {
 
 // Run keeps the image current in the background, so that it is useful when the leader fails.
 func (s *Store) Run() {
+	var checker sync.WaitGroup
+	defer checker.Wait()
+	checker.Go(s.checkSchemas)
 	for running := true; running; running = s.sleep(s.ctx, pollInterval) {
 		if _, exists := s.o.Controller.Image().Topic(topicconfig.Topic); !exists && s.current.Load().at == (position{}) {
 			continue

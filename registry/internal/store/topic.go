@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -117,13 +118,24 @@ func (s *Store) createTopic(ctx context.Context) error {
 }
 
 // Adopt makes the built-in registry the topic's only writer. When it returns nil, the leader rejects all producers. Without force, it
-// refuses a topic that may lack schemas.
-func (s *Store) Adopt(ctx context.Context, force bool) error {
-	if _, err := s.Current(ctx); err != nil {
+// refuses a topic that may lack schemas, or that has invalid ones, which describeInvalid lists for the caller.
+func (s *Store) Adopt(ctx context.Context, force bool, describeInvalid func(*state.Image) []string) error {
+	image, err := s.Current(ctx)
+	if err != nil {
 		return err
 	}
-	if gap := s.describeGap(); gap != "" && !force {
-		return state.NotPermitted.With("%s, so schemas may be lost and their ids assigned again. To accept that, run `streambus schema adopt --force`.", gap)
+	if image.CheckSchemas(ctx) != nil {
+		return state.Timeout.With("The broker is still parsing the stored schemas. Nothing was changed: try again.")
+	}
+	objections := ""
+	if gap := s.describeGap(); gap != "" {
+		objections = gap + ", so schemas may be lost and their ids assigned again. "
+	}
+	if invalid := describeInvalid(image); len(invalid) > 0 && ownershipOf(s.o.Controller.Image()).Owner != BuiltIn {
+		objections += "These schemas cannot be parsed, so decoding and compatibility checks may fail: " + strings.Join(invalid, "; ") + ". "
+	}
+	if objections != "" && !force {
+		return state.NotPermitted.With("%sTo accept that, run `streambus schema adopt --force`.", objections)
 	}
 	if err := s.configure(ctx, ownedConfigs()); err != nil {
 		return err

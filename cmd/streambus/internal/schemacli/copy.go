@@ -20,6 +20,8 @@ type CopySummary struct {
 	Settings int    `json:"settings"` // configs and modes
 	Mode     string `json:"mode"`     // the destination's global mode, before and after
 	DryRun   bool   `json:"dryRun"`
+
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // WriteTable implements cli.Printable.
@@ -33,11 +35,14 @@ func (s CopySummary) WriteTable(w io.Writer) error {
 	if s.Mode == "IMPORT" {
 		note += "\nThe destination is still in IMPORT mode. To accept new schemas, run streambus schema mode --set READWRITE."
 	}
+	for _, warning := range s.Warnings {
+		note += "\nWarning: " + warning
+	}
 	_, err := fmt.Fprintln(w, note)
 	return err
 }
 
-// Copy copies all versions with their ids, and the settings except the global mode. It reads both registries and looks for conflicts
+// Copy copies all versions with their ids, and the settings except the global mode. It looks for conflicts and parses the schemas
 // before it writes. Running it again continues an interrupted copy.
 func Copy(ctx context.Context, from, to *client.Client, dryRun bool) (CopySummary, error) {
 	source, err := readSnapshot(ctx, from)
@@ -58,13 +63,17 @@ func Copy(ctx context.Context, from, to *client.Client, dryRun bool) (CopySummar
 	if mode != "READWRITE" && mode != "IMPORT" {
 		return CopySummary{}, fmt.Errorf("the destination's mode is %q: copying needs READWRITE or IMPORT", mode)
 	}
-	p, err := planCopy(source, destination)
+	p, err := planCopy(ctx, source, destination)
+	var warnings []string
+	if err == nil {
+		warnings, err = p.parseImports(ctx)
+	}
 	if err != nil {
 		return CopySummary{}, fmt.Errorf("nothing was copied: %w", err)
 	}
 	summary := CopySummary{
 		Copied: len(p.imports), Present: len(source.versions) - len(p.imports), Deleted: len(p.deletes), Settings: len(p.settings),
-		Mode: mode, DryRun: dryRun,
+		Mode: mode, DryRun: dryRun, Warnings: warnings,
 	}
 	if dryRun {
 		return summary, nil

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/streambus/streambus/registry/client"
 )
@@ -98,19 +99,42 @@ func (s *snapshot) readSetting(ctx context.Context, c *client.Client, key settin
 	return nil
 }
 
+func (s *snapshot) referenced(r client.Reference) (*client.Schema, error) {
+	key := versionKey{r.Subject, r.Version}
+	if s.byKey[key] == nil {
+		return nil, fmt.Errorf("%s is missing", key)
+	}
+	return s.byKey[key], nil
+}
+
 // normalized returns a text that is equal for equivalent schemas.
-func (s *snapshot) normalized(schema *client.Schema) string {
-	text, err := schema.Normalized(func(r client.Reference) (*client.Schema, error) {
-		key := versionKey{r.Subject, r.Version}
-		if s.byKey[key] == nil {
-			return nil, fmt.Errorf("%s is missing", key)
-		}
-		return s.byKey[key], nil
-	})
+func (s *snapshot) normalized(ctx context.Context, schema *client.Schema) string {
+	parsed, err := schema.Parse(ctx, s.referenced)
 	if err != nil {
 		return schema.Text
 	}
+	_, text := parsed.Identity()
 	return text
+}
+
+// parseImports fails with the versions that an import would reject. It warns of those that can be imported, but not used for everything.
+func (p *copyPlan) parseImports(ctx context.Context) (warnings []string, err error) {
+	var failures []string
+	for _, s := range p.imports {
+		parsed, err := s.Parse(ctx, p.source.referenced)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if err != nil {
+			failures = append(failures, fmt.Sprintf("%s (id %d): %v", keyOf(s), s.ID, err))
+		} else if err := parsed.Prepare(); err != nil {
+			warnings = append(warnings, fmt.Sprintf("%s (id %d) is served, but conversions or compatibility checks will fail: %v", keyOf(s), s.ID, err))
+		}
+	}
+	if len(failures) > 0 {
+		return nil, fmt.Errorf("these schemas cannot be parsed; delete them permanently at the source, or adopt its topic instead:\n  %s", strings.Join(failures, "\n  "))
+	}
+	return warnings, nil
 }
 
 // copyPlan lists the writes of a copy.
@@ -122,10 +146,10 @@ type copyPlan struct {
 	settings         []settingKey // configs before modes, which may forbid changing them
 }
 
-func planCopy(source, destination *snapshot) (*copyPlan, error) {
+func planCopy(ctx context.Context, source, destination *snapshot) (*copyPlan, error) {
 	p := &copyPlan{source: source, destination: destination, visited: map[versionKey]bool{}}
 	for _, s := range source.versions {
-		if err := p.add(s); err != nil {
+		if err := p.add(ctx, s); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +164,7 @@ func planCopy(source, destination *snapshot) (*copyPlan, error) {
 	return p, nil
 }
 
-func (p *copyPlan) add(s *client.Schema) error {
+func (p *copyPlan) add(ctx context.Context, s *client.Schema) error {
 	if p.visited[keyOf(s)] {
 		return nil
 	}
@@ -150,7 +174,7 @@ func (p *copyPlan) add(s *client.Schema) error {
 		if p.source.byKey[key] == nil {
 			return fmt.Errorf("%s refers to %s, which the source does not list", keyOf(s), key)
 		}
-		if err := p.add(p.source.byKey[key]); err != nil {
+		if err := p.add(ctx, p.source.byKey[key]); err != nil {
 			return err
 		}
 	}
@@ -158,7 +182,7 @@ func (p *copyPlan) add(s *client.Schema) error {
 	if present != nil && present.ID != s.ID {
 		return fmt.Errorf("%s has id %d at the source and %d at the destination", keyOf(s), s.ID, present.ID)
 	}
-	if holder := p.destination.byID[idOf(s)]; holder != nil && !p.equivalent(s, holder) {
+	if holder := p.destination.byID[idOf(s)]; holder != nil && !p.equivalent(ctx, s, holder) {
 		return fmt.Errorf("id %d of %s belongs to a different schema at the destination, %s", s.ID, keyOf(s), keyOf(holder))
 	}
 	if present == nil || present.Deleted && !s.Deleted {
@@ -170,7 +194,7 @@ func (p *copyPlan) add(s *client.Schema) error {
 	return nil
 }
 
-func (p *copyPlan) equivalent(source, destination *client.Schema) bool {
+func (p *copyPlan) equivalent(ctx context.Context, source, destination *client.Schema) bool {
 	return source.Type == destination.Type && slices.Equal(source.Source().References, destination.Source().References) &&
-		(source.Text == destination.Text || p.source.normalized(source) == p.destination.normalized(destination))
+		(source.Text == destination.Text || p.source.normalized(ctx, source) == p.destination.normalized(ctx, destination))
 }

@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/twmb/avro"
@@ -22,8 +24,8 @@ type Schema struct {
 	plain func() (*avro.Schema, error) // without logical types, whose Go values cannot represent all data
 }
 
-// Parse parses text. Each of the references follows those that it depends on. A stored schema is not validated.
-func Parse(text string, references []string, maxDepth int, stored bool) (*Schema, error) {
+// Parse parses text. Each of the references follows those that it depends on. lenient skips the validation.
+func Parse(text string, references []string, maxDepth int, lenient bool) (*Schema, error) {
 	p := parser{named: map[name]*node{}, maxDepth: maxDepth}
 	for _, reference := range references {
 		if _, err := p.document(reference); err != nil {
@@ -39,7 +41,7 @@ func Parse(text string, references []string, maxDepth int, stored bool) (*Schema
 	}
 	s := &Schema{root: root}
 	defaultsErr := checkDefaults(p.named)
-	if !stored {
+	if !lenient {
 		if defaultsErr != nil {
 			return nil, defaultsErr
 		}
@@ -78,6 +80,16 @@ func (s *Schema) Resolved() string { return s.print(printer{inline: true}) }
 
 // Name is the full name of a named type, or empty.
 func (s *Schema) Name() string { return s.root.name.String() }
+
+// Fields returns the names of a record's fields.
+func (s *Schema) Fields() []string { return slices.Collect(maps.Keys(s.root.fieldsByName)) }
+
+// Prepare builds the codecs.
+func (s *Schema) Prepare() error {
+	_, codecErr := s.codec()
+	_, plainErr := s.plain()
+	return cmp.Or(codecErr, plainErr)
+}
 
 // Codec returns the library's form of the schema.
 func (s *Schema) Codec() (*avro.Schema, error) { return s.codec() }

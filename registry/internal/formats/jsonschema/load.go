@@ -23,14 +23,18 @@ var knownDraft = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|dr
 
 // loader serves a schema's references to the compiler.
 type loader struct {
-	byURL  map[string]any // by name, by name relative to the root's $id, and by own $id
-	byPath map[string]any // by relative name, as an absolute path
-	usage  usage
+	byURL   map[string]any // by name, by name relative to the root's $id, and by own $id
+	byPath  map[string]any // by relative name, as an absolute path
+	usage   usage
+	repairs repairs
 }
 
+// repairs selects the documents that are repaired before they are compiled.
+type repairs struct{ root, references bool }
+
 // compile compiles a schema. Its patterns call spend before they match a value.
-func compile(root any, references map[string]string, maxDepth int, spend func(steps int)) (*jsonschema.Schema, error) {
-	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}}
+func compile(root any, references map[string]string, maxDepth int, r repairs, spend func(steps int)) (*jsonschema.Schema, error) {
+	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}, repairs: r}
 	base := resolve(rootURL, declaredID(root))
 	for _, name := range slices.Sorted(maps.Keys(references)) {
 		tree, err := jsontree.Parse(references[name], maxDepth)
@@ -86,8 +90,12 @@ func (l *loader) Load(location string) (any, error) {
 		return nil, err
 	}
 	document := jsontree.Unordered(tree)
-	if object, ok := document.(map[string]any); ok && !knownDraft.MatchString(keyword(tree, "$schema")) {
+	object, ok := document.(map[string]any)
+	if ok && !knownDraft.MatchString(keyword(tree, "$schema")) {
 		delete(object, "$schema") // a custom meta-schema cannot be fetched; the default draft applies
+	}
+	if ok && (l.repairs.root || l.repairs.references && location != rootURL) {
+		repair(object)
 	}
 	return document, nil
 }

@@ -4,11 +4,13 @@
 package jsonschema
 
 import (
+	"errors"
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/streambus/streambus/registry/internal/formats/jsontree"
+	"github.com/streambus/streambus/registry/internal/formats/limit"
 )
 
 // Schema is a JSON Schema with its references. It is safe for concurrent use.
@@ -20,21 +22,25 @@ type Schema struct {
 	stepsLeft  int // of the running validation
 }
 
-// Parse parses text. references maps names to texts. A stored schema is compiled only when it is compared or validates a value.
-func Parse(text string, references map[string]string, maxDepth int, stored bool) (*Schema, error) {
+// Parse parses text. references maps names to texts. If lenient is set, the schema is compiled on first use, and need not satisfy its
+// meta-schema. References never need to.
+func Parse(text string, references map[string]string, maxDepth int, lenient bool) (*Schema, error) {
 	tree, err := jsontree.Parse(text, maxDepth)
 	if err != nil {
 		return nil, err
 	}
 	s := &Schema{tree: tree}
 	s.compiled = sync.OnceValues(func() (*jsonschema.Schema, error) {
-		root, err := compile(tree, references, maxDepth, s.spend)
+		root, err := compile(tree, references, maxDepth, repairs{}, s.spend)
+		if err != nil && !errors.Is(err, limit.ErrExceeded) && (lenient || len(references) > 0) {
+			root, err = compile(tree, references, maxDepth, repairs{root: lenient, references: true}, s.spend)
+		}
 		if err == nil {
 			s.meter(root, map[*jsonschema.Schema]bool{})
 		}
 		return root, err
 	})
-	if !stored {
+	if !lenient {
 		if _, err := s.compiled(); err != nil {
 			return nil, err
 		}
@@ -50,6 +56,28 @@ func (s *Schema) Normalized() string { return jsontree.Print(jsontree.Sorted(s.t
 
 // Name is the schema's title, or empty.
 func (s *Schema) Name() string { return keyword(s.tree, "title") }
+
+// Identity returns Canonical and Normalized with one spelling for each number.
+func (s *Schema) Identity() (canonical, normalized string) {
+	tree := jsontree.CanonicalNumbers(s.tree)
+	return jsontree.Print(tree), jsontree.Print(jsontree.Sorted(tree))
+}
+
+// Fields returns the names of the outermost properties.
+func (s *Schema) Fields() (names []string) {
+	object, _ := s.tree.(jsontree.Object)
+	properties, _ := jsontree.Lookup[jsontree.Object](object, "properties")
+	for _, m := range properties {
+		names = append(names, m.Key)
+	}
+	return names
+}
+
+// Prepare compiles the schema.
+func (s *Schema) Prepare() error {
+	_, err := s.compiled()
+	return err
+}
 
 func keyword(tree any, key string) string {
 	object, _ := tree.(jsontree.Object)

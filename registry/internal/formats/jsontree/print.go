@@ -99,3 +99,26 @@ func Unordered(value any) any {
 		return members
 	})
 }
+
+// CanonicalNumbers returns a copy in which equal numbers have equal text: their significant digits and an exponent.
+func CanonicalNumbers(value any) any {
+	return Transform(value, func(v any) any {
+		number, ok := v.(json.Number)
+		if !ok {
+			return v
+		}
+		mantissa, power, _ := strings.Cut(strings.ToLower(string(number)), "e")
+		exponent, _ := strconv.Atoi(power) // zero if there is none
+		whole, fraction, _ := strings.Cut(mantissa, ".")
+		digits := strings.TrimLeft(whole+fraction, "-0")
+		significant := strings.TrimRight(digits, "0")
+		if significant == "" {
+			return json.Number("0")
+		}
+		exponent += len(digits) - len(significant) - len(fraction)
+		if number[0] == '-' {
+			significant = "-" + significant
+		}
+		return json.Number(significant + "e" + strconv.Itoa(exponent))
+	})
+}

@@ -50,10 +50,38 @@ func googleFile(path string) protoreflect.FileDescriptor {
 	return nil
 }
 
+// builtInPaths maps the types and options that need no import to their files.
+var builtInPaths = sync.OnceValue(func() map[protoreflect.FullName]string {
+	google := newSymbols()
+	for _, name := range strings.Fields("any api descriptor duration empty field_mask source_context struct timestamp type wrappers") {
+		google.addFile(googleFile("google/protobuf/" + name + ".proto"))
+	}
+	for _, file := range googleTypes() {
+		google.addFile(file)
+	}
+	paths := map[protoreflect.FullName]string{
+		"confluent.type.Decimal": "confluent/type/decimal.proto",
+		"confluent.type.Variant": "confluent/type/variant.proto",
+	}
+	for _, name := range strings.Fields("Meta Rule file_meta message_meta field_meta enum_meta enum_value_meta") {
+		paths[protoreflect.FullName("confluent."+name)] = metaPath
+	}
+	for name := range google.byName {
+		paths[name] = google.last(name).ParentFile().Path()
+	}
+	return paths
+})
+
+// The file and the field number of Confluent's options.
+const (
+	metaPath   = "confluent/meta.proto"
+	metaNumber = 1088
+)
+
 // confluentFiles declares the other types that serializers do not register. Names and numbers match the descriptors in
 // confluent-kafka-python (Apache License 2.0).
 var confluentFiles = map[string]string{
-	"confluent/meta.proto": `syntax = "proto3";
+	metaPath: `syntax = "proto3";
 		package confluent;
 		import "google/protobuf/descriptor.proto";
 		message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"cmp"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -35,10 +36,11 @@ func Compare(reader, writer *Schema, budget *limit.Budget) diff.List {
 	c.scopes(reader.file, writer.file)
 	for i := 0; i < len(c.queue); i++ {
 		r, w := c.queue[i][0], c.queue[i][1]
-		if !budget.Spend(1 + r.Fields().Len() + w.Fields().Len()) {
+		if !budget.Spend(1 + r.Fields().Len() + w.Fields().Len() + r.Messages().Len() + w.Messages().Len()) {
 			break
 		}
 		c.messages(r, w)
+		c.scopes(r, w)
 	}
 	return c.found
 }
@@ -78,7 +80,6 @@ func (c *comparison) scopes(reader, writer scope) {
 			c.reportf("MESSAGE_REMOVED", w, "the reader lacks the writer's message")
 		default:
 			c.enqueue(r, w)
-			c.scopes(r, w)
 		}
 	}
 }
@@ -90,15 +91,20 @@ func required(f protoreflect.FieldDescriptor) bool {
 func (c *comparison) messages(reader, writer protoreflect.MessageDescriptor) {
 	read := index(all(reader.Fields()), protoreflect.FieldDescriptor.Number)
 	written := index(all(writer.Fields()), protoreflect.FieldDescriptor.Number)
-	oneofs := index(all(reader.Oneofs()), protoreflect.OneofDescriptor.Name)
+	remaining := index(all(reader.Oneofs()), protoreflect.OneofDescriptor.Name) // a oneof remains if its name or one of its fields does
+	for number, w := range written {
+		if oneof := declaredOneof(w); oneof != nil && read[number] != nil {
+			remaining[oneof.Name()] = oneof
+		}
+	}
 	for _, w := range all(writer.Fields()) {
 		r := read[w.Number()]
 		if r != nil {
 			c.fields(r, w)
 		} else if required(w) {
 			c.reportf("REQUIRED_FIELD_REMOVED", w, "the reader lacks the writer's required field %d", w.Number())
-		} else if oneof := declaredOneof(w); oneof != nil && oneofs[oneof.Name()] != nil {
-			c.reportf("ONEOF_FIELD_REMOVED", w, "the reader's oneof %s lacks the writer's field %d", oneof.Name(), w.Number())
+		} else if oneof := declaredOneof(w); oneof != nil && remaining[oneof.Name()] != nil {
+			c.reportf("ONEOF_FIELD_REMOVED", w, "the reader lacks field %d of the writer's oneof %s", w.Number(), oneof.Name())
 		}
 	}
 	for _, r := range all(reader.Fields()) {
@@ -146,11 +152,16 @@ func (c *comparison) fields(r, w protoreflect.FieldDescriptor) {
 		}
 	case r.Kind() != w.Kind():
 		changed("FIELD_KIND_CHANGED")
-	case r.IsMap() && w.IsMap() || r.Message().FullName() == w.Message().FullName():
+	case r.IsMap() && w.IsMap() || localName(r.Message()) == localName(w.Message()):
 		c.enqueue(r.Message(), w.Message())
 	case r.IsMap() != w.IsMap():
 		changed("FIELD_KIND_CHANGED")
 	default:
 		changed("FIELD_NAMED_TYPE_CHANGED")
 	}
+}
+
+// localName omits the package, because an imported message may move to another one.
+func localName(m protoreflect.MessageDescriptor) string {
+	return strings.TrimPrefix(string(m.FullName()), string(m.ParentFile().Package())+".")
 }

@@ -16,9 +16,65 @@ const (
 	maxExtensionRanges = 100
 )
 
-// nesting returns the deepest level of brackets outside strings and comments.
-func nesting(text string) (deepest int) {
+const (
+	// maxSteps bounds the resolution of names in a schema and its imports. A step is one byte of a name that is looked up.
+	maxSteps    = 1 << 30
+	lookupSteps = 64
+
+	// All qualified names may have baseNameBytes, plus nameBytesPerByte for each byte of text.
+	baseNameBytes    = 2 << 20
+	nameBytesPerByte = 8
+)
+
+// abort is the panic that ends a parse, also from within protocompile. Parse recovers it.
+type abort struct{ err error }
+
+// spend aborts the parse if it is too expensive, or if its caller has gone.
+func (l *loader) spend(steps int) {
+	if l.steps += lookupSteps + steps; l.steps > maxSteps {
+		panic(abort{limit.Errorf("resolving its names and options needs more than %d steps", maxSteps)})
+	}
+	if err := l.ctx.Err(); err != nil {
+		panic(abort{err})
+	}
+}
+
+// countName bounds the memory of qualified names, which a long package name makes far larger than the text.
+func (l *loader) countName(name protoreflect.FullName) error {
+	if l.nameBytesLeft -= len(name); l.nameBytesLeft < 0 && !l.Stored {
+		return limit.Errorf("its qualified names are more than %d times as long as its text", nameBytesPerByte)
+	}
+	return nil
+}
+
+// maxTokens bounds the syntax tree of a new schema, which takes some hundred bytes for each token.
+const maxTokens = 250_000
+
+func (l *loader) checkTokens(tokens int) error {
+	if tokens > maxTokens && !l.Stored {
+		return limit.Errorf("more than %d tokens, counting qualified names", maxTokens)
+	}
+	return nil
+}
+
+// spendOnLiteral charges for an option's message value in advance, because protocompile cannot be interrupted within one. For each member,
+// it searches a list of fields or enum values, and copies the member's path.
+func (l *loader) spendOnLiteral(text string) {
+	const copiedBytesPerStep = 16
+	_, tokens := measure(text)
+	l.spend(tokens * (l.longestList + len(text)/copiedBytesPerStep))
+}
+
+func isWordByte(c byte) bool {
+	return c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+}
+
+// measure returns the deepest level of brackets, and the number of tokens. A string or comment is one token.
+func measure(text string) (deepest, tokens int) {
 	for i, level := 0, 0; i < len(text); i++ {
+		if text[i] > ' ' && (i == 0 || !isWordByte(text[i]) || !isWordByte(text[i-1])) {
+			tokens++
+		}
 		switch c := text[i]; c {
 		case '{', '[', '<':
 			level++
@@ -41,7 +97,7 @@ func nesting(text string) (deepest int) {
 			i = len(text) - len(rest) - 1
 		}
 	}
-	return deepest
+	return deepest, tokens
 }
 
 // checkLimits bounds the qualified names, lists and nesting of an unlinked descriptor. nameBytes is the length of its scope's name.
@@ -52,7 +108,7 @@ func (l *loader) checkLimits(element protoreflect.Message, nameBytes, levelsLeft
 	case *descriptorpb.UninterpretedOption:
 		levelsLeft -= len(e.Name) - 1
 	case *descriptorpb.DescriptorProto:
-		if !l.stored && len(e.ExtensionRange) > maxExtensionRanges {
+		if !l.Stored && len(e.ExtensionRange) > maxExtensionRanges {
 			return limit.Errorf("message %.100s has more than %d extension ranges", e.GetName(), maxExtensionRanges)
 		}
 		levelsLeft--
@@ -69,7 +125,7 @@ func (l *loader) checkLimits(element protoreflect.Message, nameBytes, levelsLeft
 	element.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case f.Message() == nil || f.IsMap():
-		case f.IsList() && !l.stored && v.List().Len() > maxListLength:
+		case f.IsList() && !l.Stored && v.List().Len() > maxListLength:
 			err = limit.Errorf("more than %d declarations of one kind (%s) in a file, message or enum", maxListLength, f.Name())
 		case f.IsList():
 			for i := 0; i < v.List().Len() && err == nil; i++ {

@@ -1,9 +1,12 @@
 package protobuf
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +14,7 @@ import (
 	"github.com/bufbuild/protocompile/options"
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
+	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -20,19 +24,27 @@ import (
 
 // loader links a file and its imports in the calling goroutine.
 type loader struct {
-	sources  map[string]string
-	maxDepth int
-	stored   bool
-	files    map[string]linker.File // nil while a file's imports are loading
-	linked   linker.Files
-	symbols  linker.Symbols
+	Options
+	ctx           context.Context
+	sources       map[string]string
+	symbols       *symbols
+	started       map[string]bool
+	publicImports map[string][]string
+	loadedAll     bool  // also the sources that no file imports
+	codecErr      error // see checkCodec
+
+	steps         int
+	nameBytesLeft int
+	longestList   int // of fields or enum values
 }
 
-// compile links a file. Descriptors and text with explicit map entries are first printed as ordinary text, so every form gets the
-// same validation and the same identity.
-func (l *loader) compile(path, text string, strict bool) (linker.File, error) {
+// compile links a file and adds it to the symbols. Descriptors and text with explicit map entries are first printed as ordinary text,
+// so every form gets the same validation and the same identity.
+func (l *loader) compile(path, text string, strict bool) (linker.Result, error) {
+	l.started[path] = true
+	l.nameBytesLeft += nameBytesPerByte * len(text)
 	if data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err == nil {
-		if text, err = l.descriptorText(path, data); err != nil {
+		if text, err = l.descriptorText(path, data, strict); err != nil {
 			return nil, fmt.Errorf("base64 FileDescriptorProto: %w", err)
 		}
 	} else if strings.Contains(text, "map_entry") {
@@ -44,12 +56,30 @@ func (l *loader) compile(path, text string, strict bool) (linker.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.link(parsed, &l.symbols, strict)
+	file, err := l.link(parsed, strict)
+	if err != nil {
+		return nil, err
+	}
+	l.symbols.addFile(file)
+	descriptor := file.FileDescriptorProto()
+	for _, i := range descriptor.PublicDependency {
+		l.publicImports[path] = append(l.publicImports[path], descriptor.Dependency[i])
+	}
+	if strict {
+		return file, l.symbols.conflict
+	}
+	l.codecErr = cmp.Or(l.codecErr, walk.Descriptors(file, checkCodec))
+	return file, nil
 }
 
 func (l *loader) parse(path, text string, validate bool) (parser.Result, error) {
-	if nesting(text) > l.maxDepth {
-		return nil, limit.Errorf("more than %d levels of nesting", l.maxDepth)
+	l.spend(len(text))
+	depth, tokens := measure(text)
+	if err := l.checkTokens(tokens); err != nil && path == rootPath {
+		return nil, err
+	}
+	if depth > l.MaxDepth {
+		return nil, limit.Errorf("more than %d levels of nesting", l.MaxDepth)
 	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(path, strings.NewReader(text), handler)
@@ -60,62 +90,62 @@ func (l *loader) parse(path, text string, validate bool) (parser.Result, error) 
 	if err != nil {
 		return nil, err
 	}
-	return parsed, l.checkLimits(parsed.FileDescriptorProto().ProtoReflect(), 0, l.maxDepth)
+	return parsed, l.checkLimits(parsed.FileDescriptorProto().ProtoReflect(), 0, l.MaxDepth)
 }
 
-func (l *loader) link(parsed parser.Result, symbols *linker.Symbols, strict bool) (linker.File, error) {
-	imports, err := l.imports(parsed.FileDescriptorProto())
+// link returns a file whose Imports method is meaningless; its FileDescriptorProto has the imports.
+func (l *loader) link(parsed parser.Result, strict bool) (linker.Result, error) {
+	names, err := l.resolveNames(parsed.FileDescriptorProto(), strict)
 	if err != nil {
 		return nil, err
 	}
+	imports := &mergedImports{emptyFile(), names}
+	defer func() { imports.names = nil }() // the file must not keep the loader alive
+	defer replaceImports(names.file, imports.Path())()
 	handler := reporter.NewHandler(nil)
-	file, err := linker.Link(parsed, imports, symbols, handler)
-	if err != nil {
-		return nil, err
+	declared := &linker.Symbols{}
+	for name := range names.packages {
+		if err := declared.Import(packageFile{emptyFile(), name}, handler); err != nil {
+			return nil, err
+		}
 	}
 	if !strict {
-		_, err = options.InterpretOptionsLenient(file)
-	} else if _, err = options.InterpretOptions(file, handler); err == nil {
-		err = file.ValidateOptions(handler, symbols)
+		return linkLeniently(parsed, imports, declared)
 	}
-	file.RemoveAST()
-	return file, err
+	file, err := linker.Link(parsed, linker.Files{imports}, declared, handler)
+	if err != nil {
+		return nil, err
+	}
+	defer file.RemoveAST()
+	if _, err := options.InterpretOptions(file, handler); err != nil {
+		return nil, err
+	}
+	return file, file.ValidateOptions(handler, declared)
 }
 
-func (l *loader) imports(file *descriptorpb.FileDescriptorProto) (imports linker.Files, err error) {
-	for _, path := range file.Dependency {
-		imported, started := l.files[path]
-		if path == rootPath || started && imported == nil {
-			return nil, fmt.Errorf("import cycle through %q", path)
+// linkLeniently ignores the errors that leave all fields with their types, such as unknown options.
+func linkLeniently(parsed parser.Result, imports *mergedImports, declared *linker.Symbols) (linker.Result, error) {
+	var first error
+	handler := reporter.NewHandler(reporter.NewReporter(func(err reporter.ErrorWithPos) error {
+		if first == nil {
+			first = err
 		}
-		if !started {
-			l.files[path] = nil
-			if imported, err = l.load(path); err != nil {
-				return nil, err
-			}
-			l.files[path] = imported
-			l.linked = append(l.linked, imported)
-		}
-		imports = append(imports, imported)
+		return nil
+	}, nil))
+	restore := imports.names.separateEnumValues()
+	file, err := linker.Link(parsed, linker.Files{imports}, declared, handler)
+	restore()
+	if err != nil && (file == nil || !isLinked(file)) {
+		return nil, cmp.Or(first, err)
 	}
-	return imports, nil
+	defer file.RemoveAST()
+	if _, err := options.InterpretOptionsLenient(file); err != nil {
+		return nil, err
+	}
+	return file, normalizeUnresolvedOptions(file)
 }
 
-// load prefers a reference to a built-in file, except for google/protobuf: other built-in files are linked against those.
-func (l *loader) load(path string) (linker.File, error) {
-	text, referenced := l.sources[path]
-	if file := googleFile(path); file != nil && (!referenced || strings.HasPrefix(path, "google/protobuf/")) {
-		return linker.NewFileRecursive(file)
-	}
-	if !referenced {
-		if text = confluentFiles[path]; text == "" {
-			return nil, fmt.Errorf("import %.200q is neither a reference of the schema nor built in", path)
-		}
-	}
-	return l.compile(path, text, false)
-}
-
-func (l *loader) descriptorText(path string, data []byte) (string, error) {
+func (l *loader) descriptorText(path string, data []byte, strict bool) (string, error) {
 	descriptor := &descriptorpb.FileDescriptorProto{}
 	if err := proto.Unmarshal(data, descriptor); err != nil {
 		return "", err
@@ -125,22 +155,19 @@ func (l *loader) descriptorText(path string, data []byte) (string, error) {
 	}
 	descriptor.Name = &path
 	descriptor.SourceCodeInfo = nil
-	if err := l.checkLimits(descriptor.ProtoReflect(), 0, l.maxDepth); err != nil {
+	if err := l.checkLimits(descriptor.ProtoReflect(), 0, l.MaxDepth); err != nil {
 		return "", err
 	}
-	imports, err := l.imports(descriptor)
+	if _, err := l.resolveNames(descriptor, strict); err != nil {
+		return "", err
+	}
+	restore := replaceImports(descriptor, slices.Collect(maps.Keys(l.symbols.files))...) // linked files hide their public imports
+	file, err := protodesc.NewFile(descriptor, l.symbols)
+	restore()
 	if err != nil {
 		return "", err
 	}
-	validated, err := protodesc.NewFile(descriptor, l.linked.AsResolver())
-	if err != nil {
-		return "", err
-	}
-	file, err := linker.NewFile(validated, imports)
-	if err != nil {
-		return "", err
-	}
-	return printFile(file, descriptor.GetEdition(), false)
+	return l.print(file, descriptor, false)
 }
 
 // foldMapEntries rewrites messages with `option map_entry = true` as map fields. protoc rejects that option, but clients that print
@@ -150,11 +177,11 @@ func (l *loader) foldMapEntries(path, text string, strict bool) (string, error) 
 	if err != nil || !markMapEntries(parsed.FileDescriptorProto().MessageType) {
 		return text, err
 	}
-	file, err := l.link(parser.ResultWithoutAST(parsed.FileDescriptorProto()), &linker.Symbols{}, strict)
+	file, err := l.link(parser.ResultWithoutAST(parsed.FileDescriptorProto()), strict)
 	if err != nil {
 		return "", err
 	}
-	return printFile(file, parsed.FileDescriptorProto().GetEdition(), false)
+	return l.print(file, parsed.FileDescriptorProto(), false)
 }
 
 func markMapEntries(messages []*descriptorpb.DescriptorProto) (marked bool) {

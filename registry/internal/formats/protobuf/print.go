@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/bufbuild/protocompile/linker"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -21,16 +20,20 @@ type printer struct {
 	opened     bool // the last line opened a block
 	sorted     bool
 	syntax     protoreflect.Syntax
-	resolver   linker.Resolver
+	resolver   optionResolver
 	innerNames func() map[string]bool
 	err        error
 }
 
-func printFile(file linker.File, edition descriptorpb.Edition, sorted bool) (string, error) {
-	p := &printer{sorted: sorted, syntax: file.Syntax(), resolver: newResolver(file)}
-	p.innerNames = sync.OnceValue(func() map[string]bool { return innerNames(file) })
+// print returns the text of a file, which need not be among the loader's symbols. descriptor supplies the edition and the imports.
+func (l *loader) print(file protoreflect.FileDescriptor, descriptor *descriptorpb.FileDescriptorProto, sorted bool) (string, error) {
+	p := &printer{sorted: sorted, syntax: file.Syntax(), resolver: optionResolver{newSymbols(), l}}
+	if l.symbols.files[file.Path()] == nil {
+		p.resolver.addFile(file)
+	}
+	p.innerNames = sync.OnceValue(func() map[string]bool { return l.innerNames(file, descriptor.Dependency) })
 	if p.syntax == protoreflect.Editions {
-		p.linef("edition = %q;", strings.TrimPrefix(edition.String(), "EDITION_"))
+		p.linef("edition = %q;", strings.TrimPrefix(descriptor.GetEdition().String(), "EDITION_"))
 	} else {
 		p.linef("syntax = %q;", p.syntax)
 	}
@@ -38,15 +41,16 @@ func printFile(file linker.File, edition descriptorpb.Edition, sorted bool) (str
 		p.linef("package %s;", file.Package())
 	}
 	p.blank = true
-	imports := all(file.Imports())
+	imports := descriptor.Dependency
+	public := index(descriptor.PublicDependency, func(i int32) string { return imports[i] })
 	if sorted {
-		slices.SortFunc(imports, func(a, b protoreflect.FileImport) int { return cmp.Compare(a.Path(), b.Path()) })
+		imports = slices.Sorted(slices.Values(imports))
 	}
-	for _, imported := range imports {
-		if imported.IsPublic {
-			p.linef("import public %s;", quote(imported.Path()))
+	for _, path := range imports {
+		if _, ok := public[path]; ok {
+			p.linef("import public %s;", quote(path))
 		} else {
-			p.linef("import %s;", quote(imported.Path()))
+			p.linef("import %s;", quote(path))
 		}
 	}
 	p.blank = true
@@ -59,6 +63,7 @@ func printFile(file linker.File, edition descriptorpb.Edition, sorted bool) (str
 }
 
 func (p *printer) linef(format string, args ...any) {
+	p.resolver.loader.spend(0)
 	if p.blank && !p.opened {
 		p.out.WriteByte('\n')
 	}

@@ -16,6 +16,26 @@ import (
 // maxOptionDepth bounds the messages nested in an option's value, which a descriptor carries as opaque bytes.
 const maxOptionDepth = 100
 
+// optionResolver finds the extensions of the printed file, then those of its imports.
+type optionResolver struct {
+	*symbols
+	loader *loader
+}
+
+func (r optionResolver) FindExtensionByNumber(message protoreflect.FullName, number protoreflect.FieldNumber) (protoreflect.ExtensionType, error) {
+	key := extensionKey{message, number}
+	if own := r.extensions[key]; own != nil {
+		return own, nil
+	}
+	imported := r.loader.symbols.extensions
+	if imported[key] == nil && number == metaNumber { // Confluent's descriptors do not import the file either
+		if err := r.loader.load(metaPath); err != nil {
+			return nil, err
+		}
+	}
+	return orNotFound(imported[key])
+}
+
 func (p *printer) optionStatements(d protoreflect.Descriptor) {
 	for _, option := range p.options(d.Options()) {
 		p.linef("option %s;", option)
@@ -70,6 +90,9 @@ func (p *printer) options(options proto.Message) (list []string) {
 			list = append(list, name+" = "+value)
 		}
 	}
+	for _, option := range uninterpreted(m) {
+		list = append(list, unresolvedOption(option))
+	}
 	return list
 }
 
@@ -82,7 +105,7 @@ func (p *printer) optionName(f protoreflect.FieldDescriptor) string {
 }
 
 // innerNames returns the names that a file and its imports declare below the outermost scope.
-func innerNames(file protoreflect.FileDescriptor) map[string]bool {
+func (l *loader) innerNames(file protoreflect.FileDescriptor, imports []string) map[string]bool {
 	names := map[string]bool{}
 	add := func(name protoreflect.FullName) {
 		for ; name.Parent() != ""; name = name.Parent() {
@@ -90,8 +113,10 @@ func innerNames(file protoreflect.FileDescriptor) map[string]bool {
 		}
 	}
 	add(file.Package())
-	for _, imported := range all(file.Imports()) {
-		add(imported.Package())
+	for _, path := range imports {
+		if imported := l.symbols.files[path]; imported != nil {
+			add(imported.Package())
+		}
 	}
 	_ = walk.Descriptors(file, func(d protoreflect.Descriptor) error { // fails only if this function does
 		add(d.FullName())

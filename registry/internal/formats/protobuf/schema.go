@@ -4,11 +4,11 @@
 package protobuf
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 
 	"github.com/bufbuild/protocompile/linker"
-	"github.com/bufbuild/protocompile/protoutil"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -17,28 +17,54 @@ const rootPath = "default"
 
 // Schema is an immutable, linked Protobuf file.
 type Schema struct {
-	file                              linker.File
+	file                              linker.Result
+	symbols                           *symbols
+	codecErr                          error
 	canonical, normalized, serialized string
 }
 
-// Parse parses text. imports maps import paths to texts. A stored schema may have options that do not resolve.
-func Parse(text string, imports map[string]string, maxDepth int, stored bool) (s *Schema, err error) {
+// Options control Parse.
+type Options struct {
+	MaxDepth int
+	Lenient  bool // accept what Confluent's registry accepts and protoc does not, such as unknown options
+	Stored   bool // lift the limits on tokens, lists and the size of all names
+}
+
+// Parse parses text until ctx ends. imports maps import paths to texts, which are always parsed leniently.
+func Parse(ctx context.Context, text string, imports map[string]string, o Options) (s *Schema, err error) {
 	defer func() { // protocompile's own driver guards its phases in the same way
-		if cause := recover(); cause != nil {
+		switch cause := recover().(type) {
+		case nil:
+		case abort:
+			err = cause.err
+		default:
 			err = fmt.Errorf("cannot link the schema: %v", cause)
 		}
 	}()
-	l := loader{sources: imports, maxDepth: maxDepth, stored: stored, files: map[string]linker.File{}}
-	s = &Schema{}
-	if s.file, err = l.compile(rootPath, text, !stored); err != nil {
+	l := loader{
+		Options: o, ctx: ctx, sources: imports, symbols: newSymbols(), started: map[string]bool{}, publicImports: map[string][]string{},
+		nameBytesLeft: baseNameBytes,
+	}
+	file, err := l.compile(rootPath, text, !o.Lenient)
+	if err != nil {
 		return nil, err
 	}
-	descriptor := protoutil.ProtoFromFileDescriptor(s.file)
-	if s.canonical, err = printFile(s.file, descriptor.GetEdition(), false); err != nil {
+	s = &Schema{file: file, symbols: l.symbols, codecErr: l.codecErr}
+	descriptor := file.FileDescriptorProto()
+	if s.canonical, err = l.print(file, descriptor, false); err != nil {
 		return nil, err
 	}
-	if s.normalized, err = printFile(s.file, descriptor.GetEdition(), true); err != nil {
+	_, tokens := measure(s.canonical) // once it is stored, this text is parsed without limits
+	if err := l.checkTokens(tokens); err != nil {
 		return nil, err
+	}
+	if s.normalized, err = l.print(file, descriptor, true); err != nil {
+		return nil, err
+	}
+	if o.Lenient {
+		if err := l.dropUnresolved(descriptor); err != nil {
+			return nil, err
+		}
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(descriptor)
 	if err != nil {
@@ -63,6 +89,21 @@ func (s *Schema) Name() string {
 		return ""
 	}
 	return string(s.file.Messages().Get(0).FullName())
+}
+
+// Prepare reports whether values can be converted.
+func (s *Schema) Prepare() error { return s.codecErr }
+
+// Fields returns the names of the fields that the outermost messages have outside a oneof.
+func (s *Schema) Fields() (names []string) {
+	for _, m := range all(s.file.Messages()) {
+		for _, f := range all(m.Fields()) {
+			if declaredOneof(f) == nil {
+				names = append(names, string(f.Name()))
+			}
+		}
+	}
+	return names
 }
 
 // all copies one of protoreflect's lists.

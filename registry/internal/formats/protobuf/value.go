@@ -29,6 +29,9 @@ func declared(s scope) []protoreflect.MessageDescriptor {
 
 // Encode converts Protobuf's JSON mapping to message indexes and a message. The name may omit the package; empty is the first message.
 func (s *Schema) Encode(text []byte, message string) ([]byte, error) {
+	if s.codecErr != nil {
+		return nil, s.codecErr
+	}
 	name := protoreflect.FullName(cmp.Or(message, s.Name()))
 	descriptor, ok := s.file.FindDescriptorByName(name).(protoreflect.MessageDescriptor)
 	if !ok {
@@ -38,7 +41,7 @@ func (s *Schema) Encode(text []byte, message string) ([]byte, error) {
 		return nil, fmt.Errorf("the schema has no message %q", name)
 	}
 	m := dynamicpb.NewMessage(descriptor)
-	if err := (protojson.UnmarshalOptions{Resolver: newResolver(s.file)}).Unmarshal(text, m); err != nil {
+	if err := (protojson.UnmarshalOptions{Resolver: s.symbols}).Unmarshal(text, m); err != nil {
 		return nil, err
 	}
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(messageIndexes(descriptor), m)
@@ -61,6 +64,9 @@ func messageIndexes(m protoreflect.MessageDescriptor) []byte {
 
 // Unmarshal reads message indexes and the message that follows them.
 func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
+	if s.codecErr != nil {
+		return nil, s.codecErr
+	}
 	in := bytes.NewBuffer(data)
 	count, err := binary.ReadVarint(in)
 	if err != nil || count < 0 {
@@ -83,7 +89,7 @@ func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
 		descriptor = messages[i]
 		parent = descriptor
 	}
-	size := meter{limit.NewValueBudget(), newResolver(s.file)}
+	size := meter{limit.NewValueBudget(), s.symbols}
 	if size.message(descriptor, in.Bytes()); size.Err() != nil {
 		return nil, limit.ErrValue
 	}
@@ -97,7 +103,7 @@ func (s *Schema) Decode(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := protojson.MarshalOptions{Resolver: newResolver(s.file), EmitDefaultValues: true}.Marshal(m.Interface())
+	text, err := protojson.MarshalOptions{Resolver: s.symbols, EmitDefaultValues: true}.Marshal(m.Interface())
 	if err != nil {
 		return nil, err
 	}

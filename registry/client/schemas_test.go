@@ -1,0 +1,31 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/registry/internal/formats"
+)
+
+func TestParseUsesItsPrincipalsSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer func(process *formats.Slots) { formats.ParserSlots = process }(formats.ParserSlots)
+		formats.ParserSlots = formats.NewSlots(2)
+		release, err := formats.ParserSlots.Acquire(t.Context(), "busy")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		for principal, want := range map[string]error{"busy": ErrParseTimeout, "other": nil} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			c := &Client{Principal: func(context.Context) string { return principal }}
+			if _, err := c.Parse(ctx, &Schema{Text: `"int"`}); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", principal, err, want)
+			}
+			cancel()
+		}
+	})
+}
