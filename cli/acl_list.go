@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,19 +26,32 @@ func ListACLs(ctx context.Context, t Target, s ACLSelection) (ACLList, error) {
 	return findACLs(ctx, t.requestor(client), selection)
 }
 
-// findACLs asks once for each resource in the selection. The broker compares the resources, as only it knows what MATCH selects.
+// maxDescribedResources is the number of resources beyond which one request for all ACLs is cheaper than a request for each.
+const maxDescribedResources = 16
+
+// findACLs returns the ACLs that a selection matches. The patterns MATCH and ANY are left to the broker, with one request per resource.
 func findACLs(ctx context.Context, client requestor, selection []ACL) (ACLList, error) {
 	byResource := map[ACL][]ACL{}
 	for _, a := range selection {
 		byResource[a.resource()] = append(byResource[a.resource()], a)
 	}
 	found := ACLList{}
-	for resource, wanted := range byResource {
-		acls, err := describeACLs(ctx, client, resource)
+	filters := slices.Collect(maps.Keys(byResource))
+	inexact := func(a ACL) bool { return a.PatternType != "LITERAL" && a.PatternType != "PREFIXED" }
+	describeAll := len(filters) > maxDescribedResources && !slices.ContainsFunc(filters, inexact)
+	if describeAll {
+		filters = []ACL{{}}
+	}
+	for _, filter := range filters {
+		acls, err := describeACLs(ctx, client, filter)
 		if err != nil {
 			return nil, err
 		}
+		wanted := byResource[filter]
 		for _, a := range acls {
+			if describeAll {
+				wanted = byResource[a.resource()]
+			}
 			if slices.ContainsFunc(wanted, func(w ACL) bool { return w.selects(a) }) {
 				found = append(found, a)
 			}

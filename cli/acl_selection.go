@@ -159,8 +159,9 @@ func (s *ACLSelection) operations(resourceType string) ([]string, error) {
 		normal := make([]string, len(s.Operations))
 		for i, o := range s.Operations { // Kafka writes DescribeConfigs, DESCRIBE_CONFIGS and describe-configs
 			normal[i] = o
+			bare := strings.ReplaceAll(strings.ReplaceAll(strings.TrimSpace(o), "_", ""), "-", "")
 			for _, known := range ACLOperations {
-				if strings.EqualFold(strings.ReplaceAll(known, "_", ""), strings.NewReplacer("_", "", "-", "").Replace(strings.TrimSpace(o))) {
+				if strings.EqualFold(strings.ReplaceAll(known, "_", ""), bare) {
 					normal[i] = known
 				}
 			}
