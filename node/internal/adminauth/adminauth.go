@@ -14,7 +14,6 @@ import (
 
 	"github.com/streambus/streambus/admin"
 	"github.com/streambus/streambus/admin/rpc"
-	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 )
@@ -121,7 +120,8 @@ func (a *Authenticator) report(r *http.Request, login *security.Login, err error
 		return err // no credential was checked
 	}
 	from := remoteAddress(r)
-	event := audit.Event{Event: audit.LoggedIn, Host: from.String(), Listener: broker.AdminListener, API: r.URL.Path}
+	// The audit log keeps the event, and the path shares its memory with the query.
+	event := audit.Event{Event: audit.LoggedIn, Host: from.String(), Listener: strings.ToUpper(a.o.Listener), API: strings.Clone(r.URL.Path)}
 	if err == nil {
 		if a.auditDue(security.Client{Principal: login.Principal, Address: from}) {
 			event.Principal = login.Principal.String()
