@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect/v2/connecthttp"
 
 	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/internal/fetches"
 	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
 	"github.com/streambus/streambus/admin/rest"
@@ -89,8 +90,11 @@ const (
 var limits = budget.Limits{
 	Connections:            2048,
 	Requests:               1024,
-	MemoryBytes:            96 << 20, // half of it must hold the largest decoded message
+	MemoryBytes:            64 << 20,
 	MemoryWait:             10 * time.Second,
+	Workers:                16,
+	ResponseBytes:          32 << 20,
+	StallTimeout:           5 * time.Second,
 	MessageBytes:           rest.MostBytes,
 	Timeout:                time.Minute,
 	UnauthenticatedBytes:   16 << 10,
@@ -136,7 +140,12 @@ func New(o Options) *Server {
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}
 	limiter := budget.NewLimiter(limits)
-	limiter.Protect(s.http)
+	base := fetches.WithBudget(context.Background())
+	protect := func(h *http.Server) {
+		h.BaseContext = func(net.Listener) context.Context { return base }
+		limiter.Protect(h)
+	}
+	protect(s.http)
 	if o.API != nil {
 		s.nodesHTTP = newHTTP(o, nodeCalls(o.API, o.Sessions))
 	}
@@ -147,12 +156,12 @@ func New(o Options) *Server {
 			o.RESTLogin = o.Login
 		}
 		s.proxyHTTP = newHTTP(o, &guard{login: o.RESTLogin, knownHost: o.KnownHost, refused: o.Refused, next: s.proxy})
-		limiter.Protect(s.proxyHTTP)
+		protect(s.proxyHTTP)
 	}
 	if registry != nil {
 		mux.Handle(registryPrefix+"/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: http.StripPrefix(registryPrefix, registry)})
 		s.registryHTTP = newHTTP(o, &guard{login: o.RegistryLogin, knownHost: o.KnownHost, refused: o.Refused, next: registry})
-		limiter.Protect(s.registryHTTP)
+		protect(s.registryHTTP)
 	}
 	return s
 }
@@ -175,6 +184,7 @@ func newHTTP(o Options, handler http.Handler) *http.Server {
 
 // guarded makes a handler that first asks whether the client may.
 func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User, error), handler http.HandlerFunc) http.HandlerFunc {
+	handler = withWorkSlot(handler)
 	if may == nil {
 		return handler
 	}
@@ -195,6 +205,17 @@ func guarded(may func(*http.Request) error, login func(*http.Request) (rpc.User,
 			w.Header().Set("WWW-Authenticate", `Basic realm="StreamBus", charset="UTF-8"`)
 		}
 		http.Error(w, err.Error(), status)
+	}
+}
+
+// withWorkSlot limits the concurrency of an expensive handler that may run without authentication.
+func withWorkSlot(handler http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := budget.Of(r.Context()).Work(); err != nil {
+			http.Error(w, err.Error(), http.StatusTooManyRequests)
+			return
+		}
+		handler(w, r)
 	}
 }
 

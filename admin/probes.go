@@ -24,7 +24,7 @@ func addProbes(mux *http.ServeMux, o *Options) {
 		return o.CaughtUp()
 	}))
 	if o.CheckRestart != nil {
-		mux.HandleFunc("GET /restartz", probe(func(r *http.Request) error { return o.CheckRestart(r.Context(), r.URL.Query()["ignore"]) }))
+		mux.HandleFunc("GET /restartz", withWorkSlot(probe(func(r *http.Request) error { return o.CheckRestart(r.Context(), r.URL.Query()["ignore"]) })))
 	}
 }
 

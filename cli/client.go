@@ -35,7 +35,7 @@ type Target struct {
 	Controllers bool
 
 	// Client, if it is not nil, sends all requests, and stays open. Of the other fields only Timeout has an effect then. What produces or
-	// consumes makes clients of its own, with the options of this one.
+	// consumes makes clients of its own, with the options of this one and Options.
 	Client *kgo.Client
 	// Topics, if it is not nil, returns all topics without a request, or nil if it doesn't know them. A cluster may have so many that their
 	// metadata would take most of the time of a call.
@@ -66,7 +66,7 @@ func (t Target) connect(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, erro
 		if _, own := t.Client.OptValue(kgo.WithLogger).(*retriedErrors); own { // consumers need no debug log
 			opts = append([]kgo.Opt{kgo.WithLogger(nil)}, opts...)
 		}
-		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts)...)
+		return kgo.NewClient(slices.Concat(t.Client.Opts(), opts, t.Options)...)
 	}
 	seeds, err := t.Addresses()
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/admin/internal/fetches"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/kafkaproto"
 	registryclient "github.com/streambus/streambus/registry/client"
@@ -33,11 +35,13 @@ type consumer struct {
 
 	credential security.Credential // of the latest request, or nil; guarded by consumers.mu
 
-	mu      sync.Mutex // held while a request is handled; guards the fields below
+	busy    chan struct{} // full while a request is handled; guards the fields below
 	used    time.Time
 	ended   bool // closed or deleted: no request may use it any more
 	client  *kgo.Client
-	topics  []string // of the subscription
+	memory  *fetches.Reader // of client
+	size    int             // units of Server.subscribed that client holds
+	topics  []string        // of the subscription
 	pattern string
 	given   []topicPartition // partitions that were assigned by a request
 	held    []*kgo.Record    // fetched and not yet returned
@@ -53,6 +57,14 @@ type topicPartition struct {
 	Partition int32  `json:"partition"`
 }
 
+func setOf(partitions []topicPartition) map[topicPartition]bool {
+	set := make(map[topicPartition]bool, len(partitions))
+	for _, p := range partitions {
+		set[p] = true
+	}
+	return set
+}
+
 type offsets map[string]map[int32]kgo.EpochOffset
 
 func (o offsets) set(p topicPartition, offset int64) {
@@ -62,17 +74,54 @@ func (o offsets) set(p topicPartition, offset int64) {
 	o[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: offset}
 }
 
-func (c *consumer) idleSince(t time.Time) bool {
-	if !c.mu.TryLock() {
-		return false // a request is handled
+// lock waits until no other request uses the consumer, or until ctx ends.
+func (c *consumer) lock(ctx context.Context) error {
+	if c.tryLock() {
+		return nil
 	}
-	defer c.mu.Unlock()
-	return c.used.Before(t)
+	budget.Of(ctx).Yield()
+	select {
+	case c.busy <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (c *consumer) tryLock() bool {
+	select {
+	case c.busy <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+func (c *consumer) unlock() {
+	c.releaseReturned()
+	<-c.busy
+}
+
+// releaseReturned frees the polled records once all of them have been returned.
+func (c *consumer) releaseReturned() {
+	if c.client != nil && len(c.held) == 0 {
+		c.held = nil
+		c.memory.Processed()
+	}
+}
+
+func (c *consumer) expired(now time.Time) bool {
+	if !c.tryLock() {
+		return false // a request is running
+	}
+	defer c.unlock()
+	idle := now.Sub(c.used)
+	return idle > instanceTime || idle > stallTime && c.client != nil && c.memory.BlocksOthers()
 }
 
 func (c *consumer) close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.busy <- struct{}{}
+	defer c.unlock()
 	c.ended = true
 	c.stop()
 }
@@ -91,6 +140,8 @@ func (c *consumer) stop() {
 		cancel()
 	}
 	c.client.Close()
+	c.memory.Close()
+	c.server.subscribed.Release(c.key.owner, c.size)
 	c.client, c.topics, c.pattern, c.given, c.held, c.next, c.seen = nil, nil, "", nil, nil, nil, nil
 	c.ownedMu.Lock()
 	c.owned = nil
@@ -104,8 +155,8 @@ func (c *consumer) delete(*http.Request) (any, error) {
 	return nil, nil
 }
 
-// start makes the Kafka client.
-func (c *consumer) start(ctx context.Context, opts ...kgo.Opt) error {
+// start creates the Kafka client for size topics or partitions.
+func (c *consumer) start(ctx context.Context, size int, opts ...kgo.Opt) error {
 	target, release, err := c.server.api.Target(ctx)
 	if err != nil {
 		return err
@@ -115,22 +166,36 @@ func (c *consumer) start(ctx context.Context, opts ...kgo.Opt) error {
 	if c.fromStart {
 		at = kgo.NewOffset().AtStart()
 	}
-	c.client, err = kgo.NewClient(slices.Concat(target.Client.Opts(), []kgo.Opt{
-		kgo.ConsumeResetOffset(at), kgo.FetchMaxWait(500 * time.Millisecond),
+	if !c.server.subscribed.TryAcquire(c.key.owner, size) {
+		return kafkaproto.ErrThrottlingQuotaExceeded.With("the consumers of %s have too many subscribed topics and assigned partitions", c.key.owner)
+	}
+	c.memory = fetches.NewReader(ctx, c.key.owner)
+	c.client, err = kgo.NewClient(slices.Concat(target.Client.Opts(), c.memory.Options(target.Client), []kgo.Opt{
+		kgo.ConsumeResetOffset(at), kgo.FetchMaxWait(fetchWait), kgo.FetchMaxBytes(maxFetchBytes),
 	}, opts)...)
-	c.next, c.seen = offsets{}, map[topicPartition]bool{}
-	return err
+	if err != nil {
+		c.server.subscribed.Release(c.key.owner, size)
+		return unprocessable("%v", err)
+	}
+	c.size = size
+	c.next = offsets{}
+	c.seen = map[topicPartition]bool{}
+	return nil
 }
+
+const fetchWait = 500 * time.Millisecond
 
 func illegal(text string) error {
 	return &failure{http.StatusConflict, codeState, "Illegal state: " + text}
 }
 
+type subscriptionBody struct {
+	Topics  []string
+	Pattern string `json:"topic_pattern"`
+}
+
 func (c *consumer) subscribe(r *http.Request) (any, error) {
-	var body struct {
-		Topics  []string
-		Pattern string `json:"topic_pattern"`
-	}
+	var body subscriptionBody
 	if err := readBody(r, &body, false); err != nil {
 		return nil, err
 	}
@@ -150,8 +215,8 @@ func (c *consumer) subscribe(r *http.Request) (any, error) {
 	if body.Pattern != "" {
 		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics("^(?:"+body.Pattern+")$"))
 	}
-	if err := c.start(r.Context(), opts...); err != nil {
-		return nil, unprocessable("%v", err)
+	if err := c.start(r.Context(), max(len(body.Topics), 1), opts...); err != nil {
+		return nil, err
 	}
 	c.topics, c.pattern = body.Topics, body.Pattern
 	return nil, nil
@@ -182,7 +247,7 @@ func (c *consumer) unsubscribe(*http.Request) (any, error) {
 func (c *consumer) subscription(*http.Request) (any, error) {
 	topics := append([]string{}, c.topics...)
 	for _, p := range c.ownedPartitions() {
-		if !slices.Contains(topics, p.Topic) && c.pattern != "" {
+		if c.pattern != "" && (len(topics) == 0 || topics[len(topics)-1] != p.Topic) {
 			topics = append(topics, p.Topic)
 		}
 	}
@@ -252,13 +317,21 @@ func (c *consumer) read(ctx context.Context, partitions []topicPartition, at off
 		}
 		consume[p.Topic][p.Partition] = from
 	}
-	err := c.start(ctx, kgo.ConsumePartitions(consume))
+	if err := c.start(ctx, len(partitions), kgo.ConsumePartitions(consume)); err != nil {
+		return err
+	}
 	c.given = partitions
-	return err
+	return nil
 }
 
 // maxResponseBytes limits the bytes of records in one answer, whatever the client asks for.
 const maxResponseBytes = 8 << 20
+
+// A record in a response has rowBytes of other fields, and is copied about rowCopies times until it is written.
+const (
+	rowBytes  = 96
+	rowCopies = 4
+)
 
 func (c *consumer) records(r *http.Request) (any, error) {
 	asked, err := formatOf(r.Header.Get("Accept"))
@@ -286,21 +359,30 @@ func (c *consumer) records(r *http.Request) (any, error) {
 	if schemaTypes[c.format] != "" {
 		decoder = c.server.Schemas.Client().NewDecoder()
 	}
-	list, bytes := []any{}, 0
+	request := budget.Of(ctx)
+	request.Yield()
+	list, bytes, memory := []any{}, 0, 0
 	for bytes < min(c.minBytes, most) {
 		if len(c.held) == 0 {
 			if err := c.poll(ctx); err != nil {
+				if len(list) > 0 {
+					break // these records count as returned; a lasting error recurs
+				}
 				return nil, err
 			}
 		}
 		for len(c.held) > 0 {
 			record := c.held[0]
 			row, size, err := c.row(r.Context(), decoder, record)
-			if len(list) > 0 && (err != nil || bytes+size > most) {
+			memory += rowCopies * (rowBytes + len(record.Topic) + size)
+			if len(list) > 0 && (err != nil || bytes+size > most || !request.TryReserveResponse(memory)) {
 				bytes = most // the next request gets this record, or its error
 				break
 			}
 			if _, retry := errors.AsType[retryRecord](err); retry {
+				return nil, err
+			}
+			if err := request.ReserveResponse(memory); err != nil {
 				return nil, err
 			}
 			c.held = c.held[1:]
@@ -320,8 +402,18 @@ func (c *consumer) records(r *http.Request) (any, error) {
 const pollRecords = 1000 // at a time, so that a rebalance does not wait for more
 
 func (c *consumer) poll(ctx context.Context) error {
-	fetches := c.client.PollRecords(ctx, pollRecords)
-	for _, e := range fetches.Errors() {
+	c.releaseReturned()
+	ctx, cancel := context.WithTimeout(ctx, fetchWait) // the next fetch may wait for the memory that the next call releases
+	defer cancel()
+	polled := c.client.PollRecords(ctx, pollRecords)
+	// The client has moved past these records, so they must be kept even if another partition has an error.
+	if c.held = polled.Records(); len(c.held) > 0 && len(c.held) < pollRecords {
+		c.memory.Polled()
+	}
+	for _, r := range c.held {
+		c.seen[topicPartition{r.Topic, r.Partition}] = true
+	}
+	for _, e := range polled.Errors() {
 		var group *kgo.ErrGroupSession
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
 			continue
@@ -330,10 +422,6 @@ func (c *consumer) poll(ctx context.Context) error {
 			return group.Err
 		}
 		return e.Err
-	}
-	c.held = fetches.Records()
-	for _, r := range c.held {
-		c.seen[topicPartition{r.Topic, r.Partition}] = true
 	}
 	return nil
 }
@@ -442,7 +530,12 @@ func (c *consumer) fetchCommitted(ctx context.Context, partitions []topicPartiti
 	defer release()
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Group = c.group
+	pending := setOf(partitions)
 	for _, p := range partitions {
+		if !pending[p] { // a repeated partition would repeat its metadata in the response
+			continue
+		}
+		delete(pending, p)
 		t := kmsg.NewOffsetFetchRequestTopic()
 		t.Topic, t.Partitions = p.Topic, []int32{p.Partition}
 		req.Topics = append(req.Topics, t)
@@ -515,10 +608,11 @@ func (c *consumer) seekTo(r *http.Request, where func(*cli.PartitionDescription)
 		return nil, err
 	}
 	to := offsets{}
+	wanted := setOf(body.Partitions)
 	for _, t := range list {
 		for i := range t.Partitions {
 			p := topicPartition{t.Name, t.Partitions[i].Partition}
-			if at := where(&t.Partitions[i]); at != nil && slices.Contains(body.Partitions, p) {
+			if at := where(&t.Partitions[i]); at != nil && wanted[p] {
 				to.set(p, *at)
 			}
 		}
@@ -528,10 +622,10 @@ func (c *consumer) seekTo(r *http.Request, where func(*cli.PartitionDescription)
 
 // move goes on reading at other offsets.
 func (c *consumer) move(ctx context.Context, to offsets) error {
-	own := c.ownedPartitions()
+	own := setOf(c.ownedPartitions())
 	for topic, partitions := range to {
 		for p := range partitions {
-			if !slices.Contains(own, topicPartition{topic, p}) {
+			if !own[topicPartition{topic, p}] {
 				return illegal("No current assignment for partition " + topic + "-" + strconv.Itoa(int(p)))
 			}
 		}
@@ -573,6 +667,10 @@ func (c *consumer) moveGiven(to offsets) {
 // moveOwned moves partitions that the group has assigned. kgo does so only with those of which it has returned something.
 func (c *consumer) moveOwned(ctx context.Context, to offsets) error {
 	for end := time.Now().Add(c.timeout); !c.hasSeen(to) && time.Now().Before(end); {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		budget.Of(ctx).Yield()
 		wait, cancel := context.WithDeadline(ctx, end)
 		before := c.held
 		err := c.poll(wait)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -17,8 +18,9 @@ import (
 )
 
 const (
-	maxConsumers   = 256             // of all principals
-	instanceTime   = 5 * time.Minute // after which a consumer that nobody uses is closed
+	maxConsumers   = 256              // of all principals
+	instanceTime   = 5 * time.Minute  // after which a consumer that nobody uses is closed
+	stallTime      = 30 * time.Second // the same, if its records take memory that other consumers wait for
 	sweepPeriod    = time.Second
 	defaultTimeout = time.Second // of a request for records
 	maxTimeout     = time.Minute
@@ -82,7 +84,7 @@ func (c *consumers) closeExpired() {
 	}
 	now := time.Now()
 	for key, one := range c.all {
-		if one.idleSince(now.Add(-instanceTime)) || one.credential != nil && one.credential.Check(now) != nil {
+		if one.expired(now) || one.credential != nil && one.credential.Check(now) != nil {
 			delete(c.all, key)
 			go one.close()
 		}
@@ -135,7 +137,10 @@ func (s *Server) createConsumer(r *http.Request) (any, error) {
 	if name == "" {
 		name = "rest-consumer-" + strings.ToLower(rand.Text())
 	}
-	one := &consumer{server: s, group: r.PathValue("group"), key: consumerKey{user.Principal, r.PathValue("group"), name}, format: format(strings.ToLower(body.Format)), used: time.Now(), timeout: defaultTimeout}
+	if err := cmp.Or(checkLength("group", r.PathValue("group"), maxNameBytes), checkLength("name", name, maxNameBytes)); err != nil {
+		return nil, err
+	}
+	one := &consumer{server: s, busy: make(chan struct{}, 1), group: r.PathValue("group"), key: consumerKey{user.Principal, r.PathValue("group"), name}, format: format(strings.ToLower(body.Format)), used: time.Now(), timeout: defaultTimeout}
 	if one.format == "" {
 		one.format = binaryFormat
 	}
@@ -192,8 +197,10 @@ func (s *Server) withConsumer(handle func(*consumer, *http.Request) (any, error)
 		if one == nil {
 			return nil, errNoConsumer
 		}
-		one.mu.Lock()
-		defer one.mu.Unlock()
+		if err := one.lock(r.Context()); err != nil {
+			return nil, err
+		}
+		defer one.unlock()
 		if one.ended { // while this request waited
 			return nil, errNoConsumer
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/registry/client"
 )
@@ -101,6 +102,9 @@ func (s *Server) produce(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkLength("topic", r.PathValue("topic"), budget.MaxTopicBytes); err != nil {
+		return nil, err
+	}
 	schemaType, depth := schemaTypes[f], listDepth
 	if schemaType != "" {
 		if err := s.checkFormat(f); err != nil {
@@ -185,6 +189,7 @@ func (s *Server) write(ctx context.Context, records []*kgo.Record) ([]produced, 
 		f := failureOf(p.Err)
 		offsets[p.Number] = produced{Code: &f.Code, Error: &f.Message}
 	}
+	budget.Of(ctx).Yield()
 	_, err = cli.ProduceRecords(context.WithoutCancel(ctx), target, o, cli.Each(records))
 	return offsets, err
 }

@@ -26,16 +26,17 @@ type Server struct {
 	// Schemas enables the formats avro, protobuf and jsonschema. Set it before the first request.
 	Schemas *schemas.Registry
 
-	api       *rpc.Server
-	mux       *http.ServeMux
-	consumers consumers
-	ending    context.Context
-	end       context.CancelFunc
+	api        *rpc.Server
+	mux        *http.ServeMux
+	consumers  consumers
+	subscribed *budget.Pool // topics and partitions of all consumers
+	ending     context.Context
+	end        context.CancelFunc
 }
 
 // New makes a server with the clients of an API.
 func New(api *rpc.Server) *Server {
-	s := &Server{api: api, mux: http.NewServeMux()}
+	s := &Server{api: api, mux: http.NewServeMux(), subscribed: budget.NewPool(maxSubscribed)}
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.consumers.init()
 	for path, handle := range map[string]func(*http.Request) (any, error){
@@ -206,6 +207,9 @@ func readNestedBody(r *http.Request, v any, mayBeEmpty bool, depth int) error {
 	}
 	if err := json.Unmarshal(text, v); err != nil {
 		return &failure{http.StatusBadRequest, http.StatusBadRequest, "malformed JSON: " + err.Error()}
+	}
+	if body, ok := v.(limitedBody); ok {
+		return body.checkLimits()
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/streambus/streambus/admin/api"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -23,7 +25,7 @@ type stream struct {
 	h      *handler
 	r      *http.Request
 	query  url.Values
-	lines  *bufio.Scanner
+	lines  *bufio.Reader
 	first  bool // nothing was received yet
 	events bool
 
@@ -45,10 +47,10 @@ func (h *handler) serveStream(w http.ResponseWriter, r *http.Request, query url.
 		w.Header().Set("Connection", "close")
 	}
 	s := &stream{
-		h: h, r: r, query: query, lines: bufio.NewScanner(r.Body), first: true, w: w, out: bufio.NewWriterSize(w, outBuffer),
+		h: h, r: r, query: query, lines: bufio.NewReader(r.Body), first: true, w: w, out: bufio.NewWriterSize(w, outBuffer),
 		events: strings.Contains(r.Header.Get("Accept"), "text/event-stream"),
 	}
-	s.lines.Buffer(nil, MostBytes)
+	budget.Of(r.Context()).Yield()
 	err := h.server.Call(rpc.WithFlush(r.Context(), s.flush), h.spec.Procedure, nil, s)
 	if err != nil && !s.begun {
 		writeError(w, err)
@@ -71,9 +73,12 @@ func (s *stream) Receive(msg any) error {
 	if s.h.body == noBody {
 		return io.EOF
 	}
-	for s.lines.Scan() {
-		line := s.lines.Bytes()
-		if len(strings.TrimSpace(string(line))) == 0 {
+	for {
+		line, err := s.readLine()
+		if err != nil {
+			return err
+		}
+		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
 		if err := decode(s.r, line, m); err != nil {
@@ -84,13 +89,26 @@ func (s *stream) Receive(msg any) error {
 		}
 		return s.defaults(m)
 	}
-	switch err := s.lines.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
-		return kafkaproto.ErrMessageTooLarge.With("a line is longer than %d bytes", MostBytes)
-	case err != nil:
-		return err
+}
+
+// readLine returns the next line, which is valid until the next call. Unlike bufio.Scanner, it keeps no buffer of the longest line.
+func (s *stream) readLine() ([]byte, error) {
+	var line []byte
+	for {
+		part, err := s.lines.ReadSlice('\n')
+		if err == nil && line == nil {
+			return part, nil
+		}
+		line = append(line, part...)
+		switch {
+		case len(line) > MostBytes:
+			return nil, kafkaproto.ErrMessageTooLarge.With("a line is longer than %d bytes", MostBytes)
+		case errors.Is(err, io.EOF) && len(line) > 0:
+			return line, nil
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return line, err
+		}
 	}
-	return io.EOF
 }
 
 // defaults sets the fields of the query that a line doesn't have.
@@ -145,6 +163,9 @@ func (s *stream) write(event string, m proto.Message) error {
 		s.buf = append(s.buf, '\n')
 	}
 	_, err := s.out.Write(s.buf)
+	if cap(s.buf) > 2*outBuffer { // an idle stream is not charged for it
+		s.buf = nil
+	}
 	return err
 }
 

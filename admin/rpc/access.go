@@ -86,7 +86,7 @@ func (accessService) ListUsers(ctx context.Context, req *v1.ListUsersRequest) (*
 // SetPassword implements v1.AccessServiceHandler.
 func (accessService) SetPassword(ctx context.Context, req *v1.SetPasswordRequest) (*v1.UserChanges, error) {
 	o := cli.PasswordOptions{
-		User: req.User, Mechanisms: req.Mechanisms, Iterations: req.Iterations, Password: func() (string, error) { return req.Password, nil },
+		User: req.User, Mechanisms: distinct(req.Mechanisms), Iterations: req.Iterations, Password: func() (string, error) { return req.Password, nil },
 	}
 	if len(o.Mechanisms) == 0 {
 		o.Mechanisms = cli.SCRAMMechanisms

@@ -29,7 +29,7 @@ func auditName(e **v1.AuditEvent) string {
 
 // ListAuditEvents implements v1.TelemetryServiceHandler.
 func (t telemetryService) ListAuditEvents(ctx context.Context, req *v1.ListAuditEventsRequest) (*v1.ListAuditEventsResponse, error) {
-	own := func() (*v1.ListAuditEventsResponse, error) { return t.ownAudit(req, time.Now()) }
+	own := func() (*v1.ListAuditEventsResponse, error) { return t.ownAudit(ctx, req, time.Now()) }
 	if isNode(ctx) {
 		return own()
 	}
@@ -57,7 +57,7 @@ func (t telemetryService) ListAuditEvents(ctx context.Context, req *v1.ListAudit
 }
 
 // ownAudit returns the first events of a page that this node has, and one more, so that who merges them sees whether there is a next page.
-func (t telemetryService) ownAudit(req *v1.ListAuditEventsRequest, now time.Time) (*v1.ListAuditEventsResponse, error) {
+func (t telemetryService) ownAudit(ctx context.Context, req *v1.ListAuditEventsRequest, now time.Time) (*v1.ListAuditEventsResponse, error) {
 	s, err := auditSelectionOf(req, now)
 	if err != nil {
 		return nil, err
@@ -66,9 +66,10 @@ func (t telemetryService) ownAudit(req *v1.ListAuditEventsRequest, now time.Time
 		return nil, kafkaproto.ErrResourceNotFound.With("the audit log is disabled: set audit.file")
 	}
 	resp := &v1.ListAuditEventsResponse{}
-	return resp, t.s.o.AuditLog(s.mayHave, func(e *v1.AuditEvent) bool {
+	wanted := func(line []byte) bool { return ctx.Err() != nil || s.mayHave(line) } // only a wanted line can end the search
+	err = t.s.o.AuditLog(wanted, func(e *v1.AuditEvent) bool {
 		e.Node = t.s.o.NodeID
-		if at := e.Time.AsTime(); at.Before(s.from) {
+		if at := e.Time.AsTime(); at.Before(s.from) || ctx.Err() != nil {
 			return false
 		}
 		if s.has(e) {
@@ -76,6 +77,7 @@ func (t telemetryService) ownAudit(req *v1.ListAuditEventsRequest, now time.Time
 		}
 		return len(resp.Events) <= s.size
 	})
+	return resp, cmp.Or(ctx.Err(), err)
 }
 
 // auditSelection says which events a request is about.
@@ -90,8 +92,13 @@ type auditSelection struct {
 }
 
 func auditSelectionOf(req *v1.ListAuditEventsRequest, now time.Time) (s auditSelection, err error) {
-	s.words, s.events, s.size = strings.Fields(strings.ToLower(req.Filter)), req.Events, cmp.Or(int(req.PageSize), defaultPage)
-	for _, kind := range req.Events {
+	s.words = strings.Fields(strings.ToLower(req.Filter))
+	s.events = distinct(slices.Clone(req.Events))
+	s.size = cmp.Or(int(req.PageSize), defaultPage)
+	if len(s.words) > maxConditions {
+		return s, invalid("filter: more than %d words", maxConditions)
+	}
+	for _, kind := range s.events {
 		if allowed := []string{"login", "login.failed", "denied", "changed", "validated", "omitted"}; !slices.Contains(allowed, kind) {
 			return s, invalid("events: unknown type %.40q (allowed: %s)", kind, strings.Join(allowed, ", "))
 		}

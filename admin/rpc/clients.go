@@ -7,9 +7,11 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
@@ -37,21 +39,47 @@ type clients struct {
 	inUse  *budget.Pool // a principal has a client for each of its addresses
 	topics func(context.Context, security.Client) cli.Topics
 
-	mu     sync.Mutex
-	open   map[security.Client]*client
-	sweep  *time.Timer // runs while clients are open
-	closed bool
+	mu      sync.Mutex
+	open    map[security.Client]*client
+	retired map[*client]bool // replaced, and closed by their last call
+	sweep   *time.Timer      // runs while clients are open
+	closed  bool
 }
 
 // client is a user's Kafka client. clients.mu guards the fields below it.
 type client struct {
 	*kgo.Client
+	cached   *cacheMeter
 	calls    int // that use it
 	lastCall time.Time
 }
 
+// cacheMeter estimates what a Kafka client keeps for names that requests have chosen: a coordinator for each group or transactional id, and
+// state for each topic that was produced to, even if it does not exist. kgo never drops these, so a client past maxCachedBytes is replaced.
+type cacheMeter struct{ bytes atomic.Int64 }
+
+const (
+	maxCachedBytes   = 512 << 10
+	failedTopicBytes = 512
+	coordinatorScale = 8 // of a cache entry to its name in a request
+)
+
+// OnBrokerWrite implements kgo.HookBrokerWrite.
+func (m *cacheMeter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, written int, _, _ time.Duration, _ error) {
+	if kmsg.Key(key) == kmsg.FindCoordinator {
+		m.bytes.Add(int64(written) * coordinatorScale)
+	}
+}
+
+// OnProduceRecordUnbuffered implements kgo.HookProduceRecordUnbuffered.
+func (m *cacheMeter) OnProduceRecordUnbuffered(_ *kgo.Record, err error) {
+	if err != nil {
+		m.bytes.Add(failedTopicBytes)
+	}
+}
+
 func newClients(dial Dial, topics func(context.Context, security.Client) cli.Topics) *clients {
-	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}}
+	return &clients{dial: dial, topics: topics, inUse: budget.NewPool(maxClients), open: map[security.Client]*client{}, retired: map[*client]bool{}}
 }
 
 // target returns a target for the functions of package cli that acts as a user. release must be called when the call has ended.
@@ -66,12 +94,13 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 		if len(c.open) >= maxClients && !c.closeOldest() {
 			return t, nil, limitError("too many concurrent users (%d): try again later", maxClients)
 		}
-		kafka, err := kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName),
+		cached := new(cacheMeter)
+		kafka, err := kgo.NewClient(append(cli.SharedOptions(requestTime), kgo.SeedBrokers(AnyBroker), kgo.ClientID(clientName), kgo.WithHooks(cached),
 			kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, who, address) }))...)
 		if err != nil {
 			return t, nil, fmt.Errorf("creating a client: %w", err)
 		}
-		user = &client{Client: kafka}
+		user = &client{Client: kafka, cached: cached}
 		c.open[who] = user
 		if c.sweep == nil {
 			c.sweep = time.AfterFunc(closingPeriod, c.closeIdle)
@@ -82,14 +111,22 @@ func (c *clients) target(who security.Client) (t cli.Target, release func(), err
 	}
 	user.calls++
 	topics := func(ctx context.Context) cli.Topics { return c.topics(ctx, who) }
-	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}, sync.OnceFunc(func() { c.release(who.Principal, user) }), nil
+	return cli.Target{Client: user.Client, Topics: topics, Timeout: requestTime}, sync.OnceFunc(func() { c.release(who, user) }), nil
 }
 
-func (c *clients) release(who security.Principal, user *client) {
+func (c *clients) release(who security.Client, user *client) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.open[who] == user && user.cached.bytes.Load() > maxCachedBytes {
+		delete(c.open, who)
+		c.retired[user] = true
+	}
 	if user.calls--; user.calls == 0 {
-		c.inUse.Release(who, 1)
+		c.inUse.Release(who.Principal, 1)
+		if c.retired[user] {
+			delete(c.retired, user)
+			go user.Close()
+		}
 	}
 	user.lastCall = time.Now()
 }
@@ -142,6 +179,10 @@ func (c *clients) close() {
 	for _, user := range c.open {
 		ending.Go(user.Close)
 	}
+	for user := range c.retired {
+		ending.Go(user.Close)
+	}
 	ending.Wait()
+	c.retired = nil
 	c.open = nil
 }

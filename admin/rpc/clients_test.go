@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/streambus/streambus/security"
 )
 
@@ -64,4 +66,20 @@ func TestUsersShareAClientOnlyWithThemselves(t *testing.T) {
 	if _, _, err := c.target(user("alice", 1)); !errors.Is(err, errStopping) {
 		t.Errorf("after the end: %v", err)
 	}
+}
+
+func TestClientWithTooManyCachedNamesIsReplaced(t *testing.T) {
+	c := newClients(func(context.Context, security.Client, string) (net.Conn, error) { return nil, net.ErrClosed }, nil)
+	defer c.close()
+	old, release, _ := c.target(security.Client{})
+	_, releaseLast, _ := c.target(security.Client{})
+	for range maxCachedBytes/failedTopicBytes + 1 {
+		old.Client.ProduceSync(t.Context(), &kgo.Record{}) // fails without a topic
+	}
+	release()
+	if next, _, _ := c.target(security.Client{}); next.Client == old.Client || old.Client.Context().Err() != nil {
+		t.Fatal("the client must be replaced, and stay open for its running call")
+	}
+	releaseLast()
+	<-old.Client.Context().Done()
 }

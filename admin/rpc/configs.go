@@ -11,7 +11,7 @@ type configService struct{ s *Server }
 
 // DescribeConfigs implements v1.ConfigServiceHandler.
 func (configService) DescribeConfigs(ctx context.Context, req *v1.DescribeConfigsRequest) (*v1.DescribeConfigsResponse, error) {
-	o := cli.DescribeConfigsOptions{Kind: req.Kind, Names: req.Names, Default: req.Default, All: req.All, Verbose: req.Verbose}
+	o := cli.DescribeConfigsOptions{Kind: req.Kind, Names: distinct(req.Names), Default: req.Default, All: req.All, Verbose: req.Verbose}
 	if len(o.Names) == 0 && !o.Default {
 		var err error
 		if o.Names, err = cli.ConfigNames(ctx, target(ctx), req.Kind); err != nil {
@@ -79,12 +79,12 @@ func (configService) AlterConfigs(ctx context.Context, req *v1.AlterConfigsReque
 		return nil, err
 	}
 	o.Changes = append(o.Changes, unset...)
-	for i, c := range o.Changes {
-		for _, other := range o.Changes[:i] {
-			if c.Name == other.Name {
-				return nil, invalid("property %q is given twice", c.Name)
-			}
+	seen := map[string]bool{}
+	for _, c := range o.Changes {
+		if seen[c.Name] {
+			return nil, invalid("property %q is given twice", c.Name)
 		}
+		seen[c.Name] = true
 	}
 	altered, err := cli.AlterConfigs(ctx, target(ctx), o)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/audit"
 )
 
 // Every error that leaves the API is one of Kafka's: what a broker has answered, or what comes next to the reason. The code of the call is
@@ -107,14 +108,23 @@ func DetailOf(err *connect.Error) *v1.Error {
 	return detailOf(err)
 }
 
+// maxMessageBytes limits an error message, which may repeat the request, and which gRPC sends in a trailer.
+const maxMessageBytes = 16 << 10
+
 func detailOf(err error) *v1.Error {
 	list := unjoin(err)
-	first := list[0]
-	kind, text := kindOf(first), make([]string, len(list))
+	kind := kindOf(list[0])
+	var texts []string
+	size := 0
 	for i, e := range list {
-		text[i] = textOf(e)
+		if size >= maxMessageBytes {
+			texts = append(texts, fmt.Sprintf("and %d more errors", len(list)-i))
+			break
+		}
+		texts = append(texts, audit.Truncate(textOf(e), maxMessageBytes))
+		size += len(texts[i])
 	}
-	return &v1.Error{Name: kind.Name, Number: int32(kind.Num), Retriable: kind.Retriable, Message: strings.Join(text, "; ")}
+	return &v1.Error{Name: kind.Name, Number: int32(kind.Num), Retriable: kind.Retriable, Message: strings.Join(texts, "; ")}
 }
 
 // errorsOf returns one error for each thing that failed.

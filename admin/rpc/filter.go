@@ -115,6 +115,10 @@ func (f filter) matches(r *kgo.Record) bool {
 		case "header":
 			holds = slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == c.of && bytes.Contains(h.Value, []byte(c.to)) })
 		case "field":
+			if len(r.Value) > maxDecodedValue {
+				holds = c.compare(scanField(r.Value, c.of))
+				break
+			}
 			if !decoded {
 				decoded = true
 				in := json.NewDecoder(bytes.NewReader(r.Value))
@@ -151,6 +155,47 @@ func fieldOf(v any, path string) any {
 		}
 	}
 	return v
+}
+
+// maxDecodedValue is the size up to which a value is decoded whole, which can take fifty times that memory.
+const maxDecodedValue = 32 << 10
+
+// scanField is fieldOf for JSON text. It decodes only the field, and returns a large object or array as its text.
+func scanField(value []byte, path string) (field any) {
+	in := json.NewDecoder(bytes.NewReader(value))
+	var raw json.RawMessage
+	for name := range strings.SplitSeq(path, ".") {
+		open, _ := in.Token()
+		if open != json.Delim('{') && open != json.Delim('[') {
+			return nil
+		}
+		index, notIndex := strconv.Atoi(name)
+		for i := 0; ; i++ {
+			if !in.More() {
+				return nil
+			}
+			if open == json.Delim('{') {
+				if key, _ := in.Token(); key == name {
+					break
+				}
+			} else if notIndex == nil && i == index {
+				break
+			}
+			if in.Decode(&raw) != nil {
+				return nil
+			}
+		}
+	}
+	if in.Decode(&raw) != nil {
+		return nil
+	}
+	if len(raw) > maxDecodedValue && raw[0] != '"' {
+		return string(raw)
+	}
+	in = json.NewDecoder(bytes.NewReader(raw))
+	in.UseNumber()
+	_ = in.Decode(&field) // raw is valid
+	return field
 }
 
 // compare compares numbers as numbers, and all else as text.

@@ -22,6 +22,11 @@ func TestFilters(t *testing.T) {
 			}
 			continue
 		}
+		large := *r
+		large.Value = append([]byte(strings.Repeat(" ", maxDecodedValue)), r.Value...)
+		if got := f.matches(&large); got != want {
+			t.Errorf("%q on a large value: %v, want %v", text, got, want)
+		}
 		if got := f.matches(r); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}

@@ -64,7 +64,7 @@ func (g groupService) DescribeGroups(ctx context.Context, req *v1.DescribeGroups
 	default:
 		return nil, invalid("unknown view %.40q (allowed: offsets, members, state)", req.View)
 	}
-	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: req.Groups, View: view, Topic: req.Topic})
+	list, err := cli.DescribeGroups(ctx, target(ctx), cli.DescribeGroupsOptions{Groups: distinct(req.Groups), View: view, Topic: req.Topic})
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (groupService) ResetOffsets(ctx context.Context, req *v1.ResetOffsetsReques
 	if req.AllTopics == (len(req.Topics) > 0) {
 		return nil, invalid("specify exactly one of topics, allTopics")
 	}
-	topics, err := cli.ParseSelections(req.Topics)
+	topics, err := parseSelections(req.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (groupService) DeleteOffsets(ctx context.Context, req *v1.DeleteOffsetsRequ
 	if err := errors.Join(checkNames("group", []string{req.Group}), checkNames("topics", req.Topics)); err != nil {
 		return nil, err
 	}
-	topics, err := cli.ParseSelections(req.Topics)
+	topics, err := parseSelections(req.Topics)
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func metricsOf(req *v1.ReadHistoryRequest) (names []string, err error) {
 
 func countNames(names []string) int {
 	if slices.Contains(names, everything) {
-		return countedAll
+		return countedAll + len(names) - 1
 	}
 	return len(names)
 }

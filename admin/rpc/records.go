@@ -49,6 +49,9 @@ func recordToWrite(m *v1.Record, topic string) (*kgo.Record, error) {
 	if r.Topic == "" {
 		return nil, invalid("topic: required for every record")
 	}
+	if err := checkTopicLength(r.Topic); err != nil {
+		return nil, err
+	}
 	if m.Partition != nil {
 		if r.Partition = *m.Partition; r.Partition < 0 {
 			return nil, invalid("partition %d is negative", r.Partition)

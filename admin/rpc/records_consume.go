@@ -29,7 +29,9 @@ func (recordService) Consume(ctx context.Context, stream v1.RecordServiceConsume
 	if req.ManualCommit {
 		o.Joining = func(member *kgo.Client) { go func() { cancel(commitRequests(ctx, stream, member)) }() }
 	}
-	_, err = cli.ReadAsMember(ctx, target(ctx), o, &consumeStream{ctx, stream})
+	sink := charged(ctx, &consumeStream{ctx, stream})
+	defer sink.memory.Close()
+	_, err = cli.ReadAsMember(ctx, sink.target, o, sink)
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, io.EOF) {
 		return cause
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 )
 
@@ -44,6 +45,7 @@ func (recordService) Produce(ctx context.Context, req *v1.ProduceRequest) (*v1.P
 			failed = append(failed, p.Err)
 		}
 	}
+	budget.Of(ctx).Yield()
 	_, err := cli.ProduceRecords(context.WithoutCancel(ctx), target(ctx), o, cli.Each(records))
 	if err == nil && len(failed) == len(records) {
 		err = failed[0]
@@ -98,7 +100,16 @@ func (s *produceStream[M, A]) run(next func() (*kgo.Record, error), answered fun
 	var sending sync.WaitGroup
 	sending.Go(s.acknowledge)
 	o := produceOptions("")
-	o.Input, o.PerRecord = cli.InputJSON, answered
+	o.Input = cli.InputJSON
+	failedTopics := map[string]bool{} // the Kafka client keeps state for each, even if it does not exist
+	o.PerRecord = func(p cli.ProducedRecord) {
+		answered(p)
+		if p.Err != nil {
+			if failedTopics[p.Topic] = true; len(failedTopics) > maxNames {
+				s.fail(limitError("records for more than %d topics have failed on this stream", maxNames))
+			}
+		}
+	}
 	_, err := cli.ProduceRecords(s.ctx, target(s.ctx), o, next)
 	close(s.ready)
 	sending.Wait()

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
+	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/cli"
 )
 
@@ -76,7 +77,12 @@ func read(ctx context.Context, req *v1.ReadRequest, out readSender) error {
 			r.skim(target(ctx).Client, req.Topic)
 		}
 	}
-	_, err = cli.ReadRecords(ctx, target(ctx), o, r)
+	if req.Follow {
+		budget.Of(ctx).Yield()
+	}
+	sink := charged(ctx, r)
+	defer sink.memory.Close()
+	_, err = cli.ReadRecords(ctx, sink.target, o, sink)
 	if err != nil && !errors.Is(err, errEnough) {
 		return err
 	}
@@ -126,6 +132,9 @@ type readStream struct {
 
 // Record implements cli.RecordSink.
 func (r *readStream) Record(record *kgo.Record) error {
+	if len(r.filter) > 0 && r.ctx.Err() != nil { // without a match, no failing write would end the search
+		return r.ctx.Err()
+	}
 	r.looked++
 	if r.last != nil && r.last.Partition != record.Partition {
 		r.noteLast()
@@ -156,6 +165,7 @@ func (r *readStream) noteLast() {
 
 // Flush implements cli.RecordSink.
 func (r *readStream) Flush() error {
+	r.noteLast() // the record would keep its whole fetch response in memory
 	if err := r.out.sendHeld(); err != nil {
 		return err
 	}

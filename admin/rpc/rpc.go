@@ -191,10 +191,12 @@ func (s *Server) around(next connect.ServerFunc) connect.ServerFunc {
 			receiving := &receiver{ServerStream: stream, ended: make(chan struct{})}
 			if spec.StreamType != connect.StreamTypeServer {
 				receiving.request = budget.Of(ctx)
+				receiving.request.Yield()
 			}
 			defer receiving.end(ctx)
 			stream = receiving
 		}
+		stream = limitChecker{stream, budget.Of(ctx)}
 		if checksBlanks(spec) {
 			stream = blankChecker{stream}
 		}

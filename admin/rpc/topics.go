@@ -62,7 +62,7 @@ func (topicService) DescribeTopics(ctx context.Context, req *v1.DescribeTopicsRe
 	if req.WithoutConfigs {
 		describe = cli.DescribeTopicsWithoutConfigs
 	}
-	list, err := describe(ctx, target(ctx), req.Topics)
+	list, err := describe(ctx, target(ctx), distinct(req.Topics))
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (topicService) DescribePartitions(ctx context.Context, req *v1.DescribePart
 
 // ElectLeaders implements v1.TopicServiceHandler.
 func (topicService) ElectLeaders(ctx context.Context, req *v1.ElectLeadersRequest) (*v1.ElectLeadersResponse, error) {
-	selection, err := cli.ParseSelections(req.Partitions)
+	selection, err := parseSelections(req.Partitions)
 	if err != nil {
 		return nil, err
 	}

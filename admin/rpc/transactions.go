@@ -55,7 +55,7 @@ func (transactionService) DescribeTransactions(ctx context.Context, req *v1.Desc
 	if err := checkNames("transactionalIds", req.TransactionalIds); err != nil {
 		return nil, err
 	}
-	list, err := cli.DescribeTransactions(ctx, target(ctx), req.TransactionalIds)
+	list, err := cli.DescribeTransactions(ctx, target(ctx), distinct(req.TransactionalIds))
 	if len(list) == 0 && err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (transactionService) FindHangingTransactions(ctx context.Context, req *v1.F
 	if err != nil {
 		return nil, err
 	}
-	partitions, err := cli.ParseSelections(req.Partitions)
+	partitions, err := parseSelections(req.Partitions)
 	if err != nil {
 		return nil, err
 	}

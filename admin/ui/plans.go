@@ -2,34 +2,44 @@ package ui
 
 import (
 	"crypto/rand"
+	"slices"
 	"sync"
 )
 
-// plans are those that were shown and not carried out yet. One that is sent twice, because a page was loaded again, is carried out once.
+// plans are the previews that have not run yet. Each runs once, even if its form is submitted again.
 type plans struct {
 	mu   sync.Mutex
-	open map[string]bool
+	open []plan // oldest first
 }
 
-// maxPlans is how many may wait. When there are more, the others have to be made again.
+type plan struct{ id, user string }
+
+// maxPlans limits the plans of all users. A further one replaces the oldest plan of the user who has the most.
 const maxPlans = 1000
 
-func (p *plans) new() string {
+func (p *plans) new(user string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.open) >= maxPlans || p.open == nil {
-		p.open = map[string]bool{}
+	if len(p.open) >= maxPlans {
+		counts := map[string]int{}
+		largest := 0
+		for _, one := range p.open {
+			counts[one.user]++
+			largest = max(largest, counts[one.user])
+		}
+		i := slices.IndexFunc(p.open, func(one plan) bool { return counts[one.user] == largest })
+		p.open = slices.Delete(p.open, i, i+1)
 	}
 	id := rand.Text()
-	p.open[id] = true
+	p.open = append(p.open, plan{id, user})
 	return id
 }
 
-// use tells whether a plan may be carried out, which it may be once.
+// use removes a plan, and reports whether it was open.
 func (p *plans) use(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := p.open[id]
-	delete(p.open, id)
-	return known
+	before := len(p.open)
+	p.open = slices.DeleteFunc(p.open, func(one plan) bool { return one.id == id })
+	return len(p.open) < before
 }

@@ -21,6 +21,8 @@ type recordShown struct {
 	Whole      string // address of the page with all of a long text
 }
 
+const maxShownHeaders = 1000
+
 // copied is a text to copy, and what the button says.
 type copied struct{ Name, Text string }
 
@@ -53,7 +55,11 @@ func record(v *visit) error {
 	if problem != nil {
 		shown.Remark = remark(problem)
 	}
-	for _, h := range r.Headers {
+	for i, h := range r.Headers {
+		if i == maxShownHeaders {
+			shown.Headers = append(shown.Headers, [2]string{"…", plural(len(r.Headers)-i, "more header")})
+			break
+		}
 		shown.Headers = append(shown.Headers, [2]string{readable(start(h.Key, longValue)), readable(start(h.Value, longValue))})
 	}
 	shown.About = []link{
@@ -78,7 +84,7 @@ func record(v *visit) error {
 	kcat := fmt.Sprintf("kcat -b %s -C -t %s -p %d -o %d -c 1", quoted(cmp.Or(v.Address(), "127.0.0.1:9092")), quoted(name), partition, offset)
 	shown.Copies = append(shown.Copies, copied{"curl", v.Curl}, copied{"kcat", kcat}, copied{"streambus", v.Command})
 	v.add("").Record = shown
-	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && len(r.Value) <= longestText {
+	if may.with(name, "WRITE") && isText(r.Key) && isText(r.Value) && max(len(r.Key), len(r.Value)) <= longestText && len(r.Headers) <= maxShownHeaders {
 		t, err := v.describeTopic(name)
 		if err != nil {
 			return err

@@ -199,7 +199,7 @@ func planReplay(v *visit) error {
 	for target := range known {
 		v.r.Form.Add("target", target)
 	}
-	v.r.Form.Set("plan", v.plans.new())
+	v.r.Form.Set("plan", v.plans.new(v.User))
 	v.confirm(v.add(""), "Replay "+plural(int(writes), "record"))
 	return nil
 }

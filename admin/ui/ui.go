@@ -114,9 +114,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 		if user.LoggedIn {
 			v.User = user.Principal.Name
 		}
-		if err = r.ParseForm(); err != nil {
-			err = kafkaproto.ErrInvalidRequest.With("invalid form data: %w", err)
-		} else {
+		if err = parseForm(r); err == nil {
 			err = show(v)
 		}
 	}

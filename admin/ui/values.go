@@ -37,7 +37,7 @@ func viewsOf(b []byte, known *viewOfBytes, most int) (views []viewOfBytes) {
 	add(name, decoded)
 	if isText(b) {
 		views = append(views, cutText("Text", string(b), most))
-		if name == "JSON" && depthOf(b) <= maxDepth { // each line is as long as it is deep
+		if depth := depthOf(b); name == "JSON" && depth <= maxDepth && depth*len(b) <= wholeValue { // each line is as long as it is deep
 			var out bytes.Buffer
 			if json.Indent(&out, b, "", "  ") == nil {
 				views[len(views)-1].Text = cutText("", out.String(), most).Text

@@ -66,6 +66,8 @@ var outside = map[string]string{
 	"sim/internal/modeltest": "it is tests only",
 	"docs":                   "it is tests only",
 
+	"admin/internal/amplification": "it is tests only",
+
 	"internal/testwait":        "it is for tests only",
 	"node/internal/quorumtest": "it is for tests only",
 	"internal/cmd/longtests":   "the Makefile runs it",

@@ -1,14 +1,13 @@
 package budget
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/security"
 )
 
 // body charges what is read of a request to its principal's share of memory, until the request ends or its stream reads the next message.
@@ -40,8 +39,28 @@ func (b *body) init(r *Request, hr *http.Request) {
 	}
 }
 
-// Read implements io.Reader.
+// Read implements io.Reader. A request has no work slot while it waits for its client.
 func (b *body) Read(p []byte) (int, error) {
+	if !b.complete.Load() {
+		b.request.Yield()
+	}
+	n, err := b.read(p)
+	if errors.Is(err, io.EOF) {
+		if err := b.resumeWork(); err != nil {
+			return 0, err
+		}
+	}
+	return n, err
+}
+
+func (b *body) resumeWork() error {
+	if b.stream.Load() || b.request.caller.Load() == nil {
+		return nil
+	}
+	return b.request.Work()
+}
+
+func (b *body) read(p []byte) (int, error) {
 	b.reading.Store(true)
 	n, err := b.ReadCloser.Read(p)
 	b.reading.Store(false)
@@ -60,8 +79,10 @@ func (b *body) Read(p []byte) (int, error) {
 	if b.compressed {
 		size = limits.MessageBytes // the worst case, until Decode learns the size
 	}
-	if err := b.reserve(max(size, b.reserved)); err != nil {
-		return 0, err
+	if size > b.reserved {
+		if err := b.reserve(size); err != nil {
+			return 0, err
+		}
 	}
 	return n, err
 }
@@ -76,47 +97,59 @@ func (b *body) Close() error {
 
 // reserve sets the memory that the request holds. Shrinking never fails.
 //
-// Bodies grow as they are read, so a share can fill up with partial ones that all wait for each other. A request that holds memory therefore
-// waits for an overdraft instead, with which it can complete a message of ordinary size.
+// Bodies grow as they are read, so a share can fill up with partial ones that all wait for each other. A request therefore
+// also waits for an overdraft, with which it can complete and decode its message.
 func (b *body) reserve(size int) error {
 	r := b.request
 	who := r.caller.Load()
-	if who == nil || size == b.reserved {
+	if who == nil || size == b.reserved && !b.overdrawn {
 		return nil
 	}
 	l := r.limiter
 	more := size - b.reserved
-	mayOverdraw := b.reserved > 0 && size <= 2*l.limits.MessageBytes
 	switch {
-	case more < 0:
+	case more <= 0:
 		l.memory.Release(who.principal, -more)
 		if b.overdrawn {
 			b.overdrawn = false
 			l.overdrafts.Release(who.principal, 1)
 		}
-	case mayOverdraw && b.overdrawn:
+	case b.overdrawn:
 		return nil
 	case l.memory.TryAcquire(who.principal, more):
-	case mayOverdraw:
-		err := b.wait(l.overdrafts, who.principal, 1)
-		b.overdrawn = err == nil
-		return err
 	default:
-		if err := b.wait(l.memory, who.principal, more); err != nil {
-			return err
-		}
+		return b.wait(more)
 	}
 	b.reserved = size
 	return nil
 }
 
-func (b *body) wait(pool *Pool, who security.Principal, n int) error {
-	ctx, cancel := context.WithTimeout(b.request.ctx, b.request.limiter.limits.MemoryWait)
-	defer cancel()
-	if pool.Acquire(ctx, who, n) {
-		return nil
+// retryInterval is how often a request that waits for one pool tries the other.
+const retryInterval = 100 * time.Millisecond
+
+// wait reserves more bytes or takes an overdraft, whichever is possible first.
+func (b *body) wait(more int) error {
+	r := b.request
+	l := r.limiter
+	r.Yield() // the requests that hold the memory may be waiting for a work slot
+	// A stream's buffer may already have the next message, so that nothing is reserved when it is decoded.
+	mayOverdraw := b.reserved > 0 || more > l.limits.MessageBytes
+	for deadline := time.Now().Add(l.limits.MemoryWait); ; {
+		timeout := min(retryInterval, time.Until(deadline))
+		if mayOverdraw {
+			if b.overdrawn = r.acquire(l.overdrafts, 1, timeout); b.overdrawn {
+				return nil
+			}
+			timeout = 0
+		}
+		if r.acquire(l.memory, more, timeout) {
+			b.reserved += more
+			return nil
+		}
+		if r.ctx.Err() != nil || !time.Now().Before(deadline) {
+			return r.fail(kafkaproto.ErrThrottlingQuotaExceeded.With("too much request data in flight for %s: try again later", r.principal()))
+		}
 	}
-	return b.request.fail(kafkaproto.ErrThrottlingQuotaExceeded.With("too much request data in flight for %s: try again later", who))
 }
 
 // NextMessage is called before each message of a client stream. It releases the previous one, and exempts the body from the timeout.
@@ -136,5 +169,8 @@ func (r *Request) Decode(size, elements int) error {
 	if r == nil {
 		return nil
 	}
-	return r.body.reserve(size + elements*elementBytes)
+	if err := r.body.reserve(size*decodeCopies + elements*elementBytes); err != nil {
+		return err
+	}
+	return r.body.resumeWork()
 }

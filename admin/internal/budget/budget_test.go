@@ -63,6 +63,7 @@ type testServer struct {
 func startServer(t *testing.T, timeout time.Duration) *testServer {
 	s := &testServer{t: t, began: make(chan error, 64), ended: make(chan error, 64), limiter: NewLimiter(Limits{
 		Connections: 8, Requests: 4, MemoryBytes: 300, MessageBytes: 100, UnauthenticatedBytes: 10,
+		Workers: 2, ResponseBytes: 4 << 20, StallTimeout: 50 * time.Millisecond,
 		Timeout: timeout, UnauthenticatedTimeout: timeout, CheckInterval: 10 * time.Millisecond,
 	})}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -191,4 +192,15 @@ func TestPartialBodiesThatFillAShareComplete(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestUnreadResponseIsAbortedForAWaitingOne(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, time.Hour)
+	for range 2 { // each takes the whole share
+		fmt.Fprint(s.begin("/endless?bob", "", 1, nil), lastChunk)
+	}
+	s.expect(s.ended, errWriteTimeout)
+	fmt.Fprint(s.begin("/?alice", "", 1, nil), lastChunk)
+	s.expect(s.ended, nil)
 }

@@ -12,8 +12,18 @@ const (
 	MaxElements = 200_000
 	// elementBytes estimates the memory of a decoded element.
 	elementBytes = 192
+	// decodeCopies counts a message as it was read, in the decoder's buffer, decoded, and in a Kafka request.
+	decodeCopies = 4
 	// MaxDepth is the nesting at which both decoders reject a message.
 	MaxDepth = 10_000
+)
+
+// Limits on the fields of a request, except for the keys, values and headers of records.
+const (
+	MaxListLength  = 10_000
+	MaxStringBytes = 32_767    // as in the Kafka protocol
+	MaxTextBytes   = 512 << 10 // of all strings together
+	MaxTopicBytes  = 249
 )
 
 // JSONElements counts the members of objects and arrays down to maxDepth. An empty object or array counts as having one.

@@ -19,9 +19,14 @@ type Limits struct {
 	// MemoryBytes bounds the bodies being read and decoded. A request waits at most MemoryWait for its part.
 	MemoryBytes int
 	MemoryWait  time.Duration
+	// Workers bounds the requests that are building a response, and ResponseBytes the responses being written.
+	Workers       int
+	ResponseBytes int
+	// StallTimeout is how long a request keeps a work slot. It also bounds a write for which other requests of the principal wait.
+	StallTimeout time.Duration
 	// MessageBytes is the size to which handlers limit a body or a message of a stream, after decompression.
 	MessageBytes int
-	// Timeout bounds reading a body that is not a stream, and each write of a response.
+	// Timeout bounds reading a body that is not a stream, waiting for a work slot or response memory, and each write of a response.
 	Timeout time.Duration
 	// UnauthenticatedBytes and UnauthenticatedTimeout bound the body of a request that is not admitted.
 	UnauthenticatedBytes   int
@@ -37,6 +42,8 @@ type Limiter struct {
 	requests   *Pool
 	memory     *Pool
 	overdrafts *Pool
+	workers    *Pool
+	responses  *Pool
 
 	mu      sync.Mutex
 	conns   map[net.Conn]*connection
@@ -52,7 +59,7 @@ type connection struct {
 }
 
 // maxOverdrafts is how many requests at a time may exceed MemoryBytes; see body.reserve.
-const maxOverdrafts = 4
+const maxOverdrafts = 2
 
 type connectionKey struct{}
 
@@ -60,7 +67,7 @@ type connectionKey struct{}
 func NewLimiter(limits Limits) *Limiter {
 	return &Limiter{
 		limits: limits, requests: NewPool(limits.Requests), memory: NewPool(limits.MemoryBytes), overdrafts: NewPool(maxOverdrafts),
-		conns: map[net.Conn]*connection{},
+		workers: NewPool(limits.Workers), responses: NewPool(limits.ResponseBytes), conns: map[net.Conn]*connection{},
 	}
 }
 

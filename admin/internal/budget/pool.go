@@ -1,10 +1,11 @@
-// Package budget bounds what HTTP clients can take of a node: connections, concurrent requests, time, and memory for bodies. It also ends a
+// Package budget bounds what HTTP clients can take of a node: connections, concurrent requests, time, and memory. It also ends a
 // request whose credential is no longer valid. It never authenticates or authorizes: package admin passes its servers to Limiter.Protect and
-// reports the principal. Start with pool.go, which divides a resource among principals, then request.go.
+// reports the principal. Start with pool.go, which divides a resource among principals, then request.go, body.go and work.go.
 package budget
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/streambus/streambus/security"
@@ -16,48 +17,78 @@ func WithinShare(held, n, free int) bool {
 	return n <= free && held+n <= free-n+1
 }
 
-// Pool divides a resource among principals by WithinShare.
+// Pool divides a resource among principals by WithinShare. A principal that holds nothing may take three quarters of the free units, so that a
+// large item does not have to wait for an idle pool.
 type Pool struct {
-	mu       sync.Mutex
-	free     int
-	held     map[security.Principal]int
-	released chan struct{} // closed by the next Release; nil if no acquisition has failed since the last
+	size int
+
+	mu      sync.Mutex
+	free    int
+	held    map[security.Principal]int
+	waiters map[security.Principal][]*waiter // oldest first; never empty
+}
+
+type waiter struct {
+	n       int
+	granted chan struct{}
 }
 
 // NewPool returns a pool of size units.
-func NewPool(size int) *Pool { return &Pool{free: size, held: map[security.Principal]int{}} }
-
-// TryAcquire takes n units unless that exceeds the principal's share.
-func (p *Pool) TryAcquire(who security.Principal, n int) bool { return p.acquire(who, n) == nil }
-
-// Acquire waits for n units. It returns false if ctx ends first.
-func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool {
-	for {
-		retry := p.acquire(who, n)
-		if retry == nil {
-			return true
-		}
-		select {
-		case <-retry:
-		case <-ctx.Done():
-			return false
-		}
-	}
+func NewPool(size int) *Pool {
+	return &Pool{size: size, free: size, held: map[security.Principal]int{}, waiters: map[security.Principal][]*waiter{}}
 }
 
-// acquire returns nil on success, and otherwise a channel that signals when to retry.
-func (p *Pool) acquire(who security.Principal, n int) <-chan struct{} {
+// Clamp limits n to the largest share. A principal then handles larger items one at a time.
+func (p *Pool) Clamp(n int) int { return min(n, p.size/2) }
+
+// TryAcquire takes n units unless that exceeds the principal's share.
+func (p *Pool) TryAcquire(who security.Principal, n int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if WithinShare(p.held[who], n, p.free) {
-		p.held[who] += n
-		p.free -= n
-		return nil
+	return p.takeLocked(who, n)
+}
+
+func (p *Pool) takeLocked(who security.Principal, n int) bool {
+	held := p.held[who]
+	if !WithinShare(held, n, p.free) && (held > 0 || n > p.Clamp(p.free/4*3)) {
+		return false
 	}
-	if p.released == nil {
-		p.released = make(chan struct{})
+	p.held[who] += n
+	p.free -= n
+	return true
+}
+
+// Acquire waits for n units, behind the principal's earlier calls. It returns false if ctx ends first.
+func (p *Pool) Acquire(ctx context.Context, who security.Principal, n int) bool {
+	p.mu.Lock()
+	if p.waiters[who] == nil && p.takeLocked(who, n) {
+		p.mu.Unlock()
+		return true
 	}
-	return p.released
+	w := &waiter{n, make(chan struct{})}
+	p.waiters[who] = append(p.waiters[who], w)
+	p.mu.Unlock()
+	select {
+	case <-w.granted:
+		return true
+	case <-ctx.Done():
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.Index(p.waiters[who], w)
+	if i < 0 {
+		return true // granted meanwhile
+	}
+	p.waiters[who] = slices.Delete(p.waiters[who], i, i+1)
+	p.grantLocked()
+	return false
+}
+
+// Waiting reports whether a principal is waiting for units.
+func (p *Pool) Waiting(who security.Principal) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.waiters[who] != nil
 }
 
 // Release returns n units.
@@ -68,8 +99,17 @@ func (p *Pool) Release(who security.Principal, n int) {
 	if p.held[who] -= n; p.held[who] == 0 {
 		delete(p.held, who)
 	}
-	if p.released != nil {
-		close(p.released)
-		p.released = nil
+	p.grantLocked()
+}
+
+func (p *Pool) grantLocked() {
+	for who, queue := range p.waiters {
+		for len(queue) > 0 && p.takeLocked(who, queue[0].n) {
+			close(queue[0].granted)
+			queue = queue[1:]
+		}
+		if p.waiters[who] = queue; len(queue) == 0 {
+			delete(p.waiters, who)
+		}
 	}
 }

@@ -35,6 +35,10 @@ type Request struct {
 	caller  atomic.Pointer[caller] // nil until Admit
 	writing atomic.Int64           // when the current write began, in nanoseconds since started; 0 if there is none
 
+	working  atomic.Int64 // likewise, when it got its work slot
+	response atomic.Int64 // bytes reserved for the response
+	queued   atomic.Bool  // it is waiting for such bytes
+
 	mu          sync.Mutex // held while control is used, which is invalid once the handler has returned
 	timer       *time.Timer
 	finished    bool
@@ -82,9 +86,11 @@ func (r *Request) Admit(who security.Principal, credential security.Credential) 
 	r.caller.Store(&caller{who, credential})
 	r.limiter.admit(r)
 	if r.body.inQuery {
-		return r.body.reserve(r.limiter.limits.MessageBytes)
+		if err := r.body.reserve(r.limiter.limits.MessageBytes); err != nil {
+			return err
+		}
 	}
-	return nil
+	return r.Work()
 }
 
 // Failure returns why the request was ended early, or nil. Handlers report it in place of the cancellation or I/O error that it caused.
@@ -138,9 +144,7 @@ func (r *Request) check() {
 	limits := &r.limiter.limits
 	who := r.caller.Load()
 	elapsed := time.Since(r.started)
-	if since := r.writing.Load(); since != 0 && elapsed-time.Duration(since) > limits.Timeout {
-		r.abort(errWriteTimeout)
-	}
+	r.checkStall()
 	switch {
 	case r.body.complete.Load() || r.body.stream.Load():
 	case who == nil && elapsed > limits.UnauthenticatedTimeout, r.body.reading.Load() && elapsed > limits.Timeout:
@@ -176,6 +180,8 @@ func (r *Request) finish(hr *http.Request) {
 	}
 	r.mu.Unlock()
 	r.cancel(nil)
+	r.Yield()
+	r.releaseResponse()
 	who := r.caller.Load()
 	r.limiter.end(r, who != nil)
 	if who != nil {
@@ -184,16 +190,23 @@ func (r *Request) finish(hr *http.Request) {
 	}
 }
 
-// writer times each write separately, because a stream may last for days.
+// writer charges and times each write separately, because a stream may last for days.
 type writer struct {
 	http.ResponseWriter
 	request *Request
 }
 
-func (w *writer) begin() { w.request.writing.Store(max(int64(time.Since(w.request.started)), 1)) }
+func (w *writer) begin() { w.request.writing.Store(w.request.age()) }
 
 // Write implements http.ResponseWriter.
 func (w *writer) Write(b []byte) (int, error) {
+	if len(b) > smallWriteBytes {
+		if err := w.request.ReserveResponse(len(b) * responseCopies); err != nil {
+			w.request.abort(err) // the status may have been sent
+			return 0, err
+		}
+		w.request.Yield()
+	}
 	w.begin()
 	defer w.request.writing.Store(0)
 	return w.ResponseWriter.Write(b)
@@ -204,6 +217,8 @@ func (w *writer) Flush() { _ = w.FlushError() }
 
 // FlushError is used by http.ResponseController.
 func (w *writer) FlushError() error {
+	w.request.Yield()
+	defer w.request.releaseResponse()
 	w.begin()
 	defer w.request.writing.Store(0)
 	return w.request.control.Flush()

@@ -1,0 +1,55 @@
+package proxy
+
+import "github.com/streambus/streambus/admin/internal/budget"
+
+// Limits on what a consumer instance keeps. They are documented in docs/api.md.
+const (
+	maxNameBytes  = 1024 // of a group, an instance or a pattern
+	maxTopics     = 1000 // of a subscription or a list of partitions
+	maxFetchBytes = 512 << 10
+
+	// Each subscribed topic and assigned partition takes a few kilobytes in the consumer's client.
+	maxSubscribed = 2 * budget.MaxListLength // of all consumers
+)
+
+// limitedBody is a request body with limits beyond its size. readBody checks them.
+type limitedBody interface{ checkLimits() error }
+
+func checkLength(what, name string, limit int) error {
+	if len(name) > limit {
+		return unprocessable("%s %.40q is longer than %d bytes", what, name, limit)
+	}
+	return nil
+}
+
+// checkList checks a list of n elements that each name a topic.
+func checkList(n int, topic func(i int) string) error {
+	if n > budget.MaxListLength {
+		return unprocessable("the list has more than %d elements", budget.MaxListLength)
+	}
+	topics := map[string]bool{}
+	for i := range n {
+		if err := checkLength("topic", topic(i), budget.MaxTopicBytes); err != nil {
+			return err
+		}
+		if topics[topic(i)] = true; len(topics) > maxTopics {
+			return unprocessable("the list has more than %d topics", maxTopics)
+		}
+	}
+	return nil
+}
+
+func (b *subscriptionBody) checkLimits() error {
+	if err := checkLength("topic_pattern", b.Pattern, maxNameBytes); err != nil {
+		return err
+	}
+	return checkList(len(b.Topics), func(i int) string { return b.Topics[i] })
+}
+
+func (b *partitionsBody) checkLimits() error {
+	return checkList(len(b.Partitions), func(i int) string { return b.Partitions[i].Topic })
+}
+
+func (b *offsetsBody) checkLimits() error {
+	return checkList(len(b.Offsets), func(i int) string { return b.Offsets[i].Topic })
+}
