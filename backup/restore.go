@@ -139,7 +139,7 @@ func checkEmpty(f env.FS, dirs []string) error {
 			return err
 		}
 		if names = slices.DeleteFunc(names, func(n string) bool { return n == lostAndFound }); len(names) > 0 {
-			return fmt.Errorf("%s is %w: it contains %s. A restore needs empty directories", dir, ErrNotEmpty, names[0])
+			return fmt.Errorf("%s is %w: it contains %s. A restore needs empty directories: move this one aside, because emptying it deletes any records that the backup lacks", dir, ErrNotEmpty, names[0])
 		}
 	}
 	return nil

@@ -42,13 +42,13 @@ type Check struct {
 var (
 	quorumLost = &Check{"quorum_lost", Critical, "The responding node cannot reach an active controller",
 		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters. " +
-			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node", "NoController"}
+			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks", "NoController"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
-		"Repair or replace the disk, then restart the node", "DiskFailed"}
+		"Repair or replace the disk, then restart the node. Replacing it loses the partitions that have no other replica", "DiskFailed"}
 	diskStalled = &Check{"disk_stalled", Critical, "Disks do not complete writes",
 		"Check the disk and its connection. The node resumes when the disk does", "DiskStalled"}
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
-		"Add space, lower retention or delete topics. `streambus topic list` shows topic sizes", "DiskFull"}
+		"Add space, or delete records by lowering retention or deleting topics. `streambus topic list` shows topic sizes", "DiskFull"}
 	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
 		"Start the brokers that hold their replicas, or repair their disks. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
 		"PartitionsOffline"}
@@ -75,11 +75,11 @@ var (
 	reassignmentStalled = &Check{"reassignment_stalled", Warning, "Reassignments are stalled",
 		"Start or repair the target broker, or choose other replicas with `streambus partition move`", "ReassignmentStalled"}
 	diskFilling = &Check{"disk_filling", Warning, "Disks are almost full",
-		"Add space, lower retention, or move replicas with `streambus cluster balance`", "DiskAlmostFull"}
+		"Add space, move replicas with `streambus cluster balance`, or lower retention, which deletes older records", "DiskAlmostFull"}
 	compactionBacklog = &Check{"compaction_backlog", Warning, "Compaction is not keeping up",
 		"Add space, or raise `log.cleaner.io.max.bytes.per.second` and `log.cleaner.threads`. Check the node's log for errors", "CompactionBacklog"}
 	transactionHanging = &Check{"transaction_hanging", Warning, "Hanging transactions block read_committed consumers",
-		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`", "TransactionHanging"}
+		"Confirm with `streambus txn find-hanging`, then run `streambus txn abort`, which discards the transaction's records in that partition", "TransactionHanging"}
 	groupLagging = &Check{"group_lagging", Warning, "Consumer groups are lagging",
 		"Find the stuck or slow consumers with `streambus group describe GROUP`; fix them or add more", "GroupBehind"}
 	uploadFailing = &Check{"upload_failing", Warning, "Uploads to tiered storage are failing", repairObjectStore, "StoreFails"}
@@ -92,7 +92,7 @@ var (
 		"Resolve the other findings first. Nodes of older releases report their status once they are upgraded", "HealthUnknown"}
 
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
-		"Start the consumers, or remove an abandoned group with `streambus group delete GROUP`", ""}
+		"Start the consumers, or delete an abandoned group and its offsets with `streambus group delete GROUP`", ""}
 	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
 		"Run the same release on all nodes, then raise the levels with `streambus feature upgrade`", ""}
 	singleReplica = &Check{"single_replica", Info, "Topics have a single replica",

@@ -193,7 +193,7 @@ func (s *Service) delete(ctx context.Context, r *request) (any, error) {
 	}
 	mirrors := len(mirrorsOf(s.Quorum.Image(), l.Name))
 	if mirrors > 0 && l.State == controller.LinkFollowing && !r.Force {
-		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors", l.Name, mirrors)
+		return nil, fmt.Errorf("link %s has %d mirrors: keep them with `link switch` or `link promote` first, or pass --delete-mirrors, which deletes their records", l.Name, mirrors)
 	}
 	err = s.alter(ctx, controller.AlterLink{Link: controller.Link{Name: l.Name, Version: l.Version}, ValidateOnly: r.DryRun})
 	return done(r, fmt.Sprintf("link %s is deleted, with %d mirrors", l.Name, mirrors)), err

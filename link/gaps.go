@@ -90,7 +90,7 @@ func (c *copier) verify(ctx context.Context, m *mirror, leader kmsg.Requestor) {
 	err := c.crossGap(ctx, m, leader)
 	expired := errors.Is(err, gapcheck.ErrExpired)
 	if expired {
-		err = stopped{fmt.Errorf("%w: to copy the topic again, delete %s in this cluster while all its brokers are running", err, m.Topic)}
+		err = stopped{fmt.Errorf("%w: to copy the topic again, delete %s in this cluster while all its brokers are running, which loses the records that the source no longer has", err, m.Topic)}
 	}
 	if err != nil {
 		c.failed(m, err)

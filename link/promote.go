@@ -28,7 +28,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		probe, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
 		if _, err := run.metadata(probe, []string{}); err == nil {
-			return nil, errors.New("the source is reachable: use `link switch`, which loses no records, or --force to promote anyway")
+			return nil, errors.New("the source is reachable: use `link switch`, which loses no records, or --force to promote anyway, without the records that are not copied yet")
 		}
 	}
 	all := run.gather(ctx)

@@ -122,13 +122,13 @@ func (s *source) checkTopic(image *controller.Image, t *kmsg.MetadataResponseTop
 	case exists && here.MirroredBy() == s.opened.Name:
 		return errRecreated(m.Name)
 	case exists:
-		return fmt.Errorf("topic %s exists here with other content: delete it, or use --exclude-topics or --rename", m.Name)
+		return fmt.Errorf("topic %s exists here with other content: delete it, which loses its records, or use --exclude-topics or --rename", m.Name)
 	}
 	return controller.ValidateTopicName(m.Name)
 }
 
 func errRecreated(mirror string) error {
-	return stopped{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one", mirror)}
+	return stopped{fmt.Errorf("the topic was deleted and re-created at the source: delete %s in this cluster to copy the new one, which loses the old topic's records", mirror)}
 }
 
 // add plans what a mirror lacks.

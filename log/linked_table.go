@@ -110,7 +110,7 @@ func decodeLinkTable(b []byte, directory [16]byte) (*linkTable, error) {
 
 // readLinkTable reads the table in the directory of linked files, or its copy if it is damaged.
 func readLinkTable(f env.FS, dir string, directory [16]byte) (*linkTable, error) {
-	failure := fmt.Errorf("%w: %s is missing: remove %s and import again", ErrImportUnfinished, filepath.Join(dir, tableFile), filepath.Dir(dir))
+	failure := fmt.Errorf("%w: %s is missing: remove %s and import again, which deletes any records written since the import", ErrImportUnfinished, filepath.Join(dir, tableFile), filepath.Dir(dir))
 	for _, name := range []string{tableFile, tableCopy} {
 		data, err := f.ReadFile(filepath.Join(dir, name))
 		if errors.Is(err, fs.ErrNotExist) {

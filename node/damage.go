@@ -29,7 +29,7 @@ func (n *Node) openDamaged(context.Context) error {
 func (n *Node) openDamagedDirectory(d *directory) error {
 	logs, all := log.Damaged(d.damage)
 	if name, alone := n.findOnlyReplica(logs, all); alone {
-		return n.takeOffline(d, fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records, or restore %s",
+		return n.takeOffline(d, fmt.Errorf("%w\nNo other in-sync replica has %s. Start once with --set unsafe.accept.corruption=true to serve the intact records and permanently discard the others, or restore %s",
 			d.damage, name, d.path))
 	}
 	n.log.Error("data directory is corrupt, re-replicating missing records from other brokers", "dir", d.path, "error", d.damage)

@@ -105,7 +105,7 @@ func (n *Node) openMissing(d *directory) error {
 		}
 	}
 	if len(unseen) > 0 {
-		return n.takeOffline(d, errors.New("the directory is missing and may have held replicas (create an empty directory there to continue without them)"))
+		return n.takeOffline(d, errors.New("the directory is missing and may have held replicas (create an empty directory there to continue without them, which gives up their records)"))
 	}
 	return n.openDirectory(d)
 }
@@ -173,7 +173,7 @@ func (n *Node) checkDirectories() error {
 	n.lost.directories = missing && !offline
 	if n.lost.directories {
 		n.log.Error("data directories are missing, re-replicating their replicas from other brokers. Partitions without another replica "+
-			"stay offline; start once with --set unsafe.accept.corruption=true to recreate them empty", "known", strings.Join(known, ","))
+			"stay offline; start once with --set unsafe.accept.corruption=true to recreate them empty, which gives up their records", "known", strings.Join(known, ","))
 	}
 	n.lost.records = n.lost.records || n.lost.directories
 	return nil

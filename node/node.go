@@ -166,7 +166,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	})
 	if errors.Is(err, quorum.ErrNoState) {
 		err = fmt.Errorf("%s holds records, but there is no metadata in %s: restore it, or start once with "+
-			"--set unsafe.allow.empty.metadata=true, which starts with no topics and quarantines the records", n.directoryWithRecords(), n.raftDir())
+			"--set unsafe.allow.empty.metadata=true, which starts with no topics and quarantines the records, to be deleted after 7 days", n.directoryWithRecords(), n.raftDir())
 	}
 	if err != nil {
 		_ = l.Close()

@@ -86,7 +86,7 @@ func (r *imported) WriteTable(w io.Writer) error {
 	}
 	_, err := fmt.Fprintf(w, "node %d of cluster %s %s imported into %s\n"+
 		"%d topics, %d ACLs, %d credentials; on this node %d partitions with %s in %d segments\n"+
-		"Kafka's files use disk space, regardless of retention, until you run: streambus import finish\n"+
+		"Kafka's files use disk space, regardless of retention, until you delete them, and give up the rollback, with: streambus import finish\n"+
 		"%s\n",
 		r.Node, cli.EscapeControl(r.Cluster), verb, strings.Join(r.Dirs, ", "), r.Topics, r.ACLs, r.Users, r.Partitions, cli.FormatBytes(r.Bytes), r.Segments, next)
 	return err

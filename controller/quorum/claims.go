@@ -118,7 +118,7 @@ func (c *claims) claimAtStart(address string, foreign hello) (bool, error) {
 		return false, nil
 	}
 	q.options.Logger.Error("possible split cluster: a member responds with another cluster id", "node", foreign.NodeID, "address", address,
-		"cluster", foreign.ClusterID, "fix", "restart that node with its original disk, or with an empty data directory and --join")
+		"cluster", foreign.ClusterID, "fix", "restart that node with its original disk, or with an empty data directory and --join, which discards the records that it has now")
 	return members[i].Suffrage != raft.Voter || len(votersOf(members)) > 2, nil
 }
 

@@ -70,11 +70,11 @@ func (f *fence) checkResponse(address string, response hello) {
 	if response.Refusal == rivalRefusal {
 		f.stop(fencedFile, fmt.Errorf("this voter is fenced: the quorum was recovered twice, for this node and for node %d at %s. Do not delete any data "+
 			"yet: both may have stopped. Stop all nodes, run `streambus cluster recover` again without --keep on only one of them, and start it. "+
-			"If one has served clients, choose that one. Then replace the other", response.NodeID, address))
+			"If one has served clients, choose that one. Then replace the other, which discards the records that only it has", response.NodeID, address))
 		return
 	}
 	f.stop(fencedFile, fmt.Errorf("this voter is fenced: node %d at %s reports that the quorum was recovered without it. Join the cluster with an empty "+
-		"data directory. To keep the partition logs, remove only %s and join once with --set unsafe.allow.empty.metadata=true",
+		"data directory, which discards this node's records. To keep the partition logs, remove only %s and join once with --set unsafe.allow.empty.metadata=true",
 		response.NodeID, address, f.q.options.Dir))
 }
 

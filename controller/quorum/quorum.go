@@ -279,7 +279,7 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 	}
 }
 
-const recoveryHint = "If the majority is permanently lost, run `streambus cluster recover` on a surviving node"
+const recoveryHint = "If the majority is permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks"
 
 // notReady adds to an error what this node waited for, which nodes answer, and what to do.
 func (q *Quorum) notReady(err error) error {

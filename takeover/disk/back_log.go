@@ -52,14 +52,21 @@ func (l *backLog) plan(dirs []string) error {
 		l.common = end
 	}
 	if l.ends.Local > l.ends.Start {
-		return fmt.Errorf("%s has records that exist only in tiered storage, where Kafka can't read them: disable its tiering", l.name)
+		return fmt.Errorf("%s: %w", l.name, onlyTiered(l.ends))
 	}
 	data, _ := l.fs.ReadFile(l.path(topicIDFile)) // else it is written anew
 	id, err := takeover.ReadTopicID(data)
 	if l.hasID = err == nil; l.hasID && id != l.log.ID().Topic {
-		return fmt.Errorf("%s belongs to an earlier topic with that name: remove it", l.path(""))
+		return fmt.Errorf("%s belongs to an earlier topic with that name: move it out of log.dirs; deleting it would lose that topic's records", l.path(""))
 	}
 	return nil
+}
+
+// onlyTiered is the refusal for a log whose oldest records have left the disk.
+func onlyTiered(ends log.Ends) error {
+	return fmt.Errorf("offsets %d to %d are only in tiered storage, and import back cannot write them to Kafka's directories. To keep them, copy the "+
+		"topic with a consumer or MirrorMaker first. Disabling the topic's tiering allows the rollback, but permanently deletes these records, "+
+		"including those that Kafka's own segments still hold", ends.Start, ends.Local-1)
 }
 
 func (l *backLog) stage(ctx context.Context) error {
@@ -241,6 +248,9 @@ func (r *batchReader) peek() (kafkaproto.Batch, error) {
 	for len(r.rest) == 0 {
 		if r.next = max(r.next, r.log.Ends().Start); r.next >= r.end {
 			return nil, nil
+		}
+		if ends := r.log.Ends(); r.next < ends.Local && ends.Start < ends.Local { // local retention continues during the rollback
+			return nil, onlyTiered(ends)
 		}
 		read, err := r.log.Read(log.ReadRequest{From: r.next, UpTo: r.end, MaxBytes: scanBuffer, MinOneBatch: true, Cursor: &r.cursor})
 		if err != nil {

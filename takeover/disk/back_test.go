@@ -88,3 +88,20 @@ func inKafka(t *testing.T, files kafka.Files) string {
 	l, _ := layoutWith(t, moved)
 	return imported(t, l, ImportOptions{})
 }
+
+func TestRollbackRefusesRecordsThatAreOnlyTiered(t *testing.T) {
+	l, _ := layoutWith(t, changed(killed, remove(orders)))
+	imported(t, l, ImportOptions{})
+	serve(t, l, func(im *Imported, partition *log.Log) {
+		check(t, log.Carry(partition).Adopt(log.Tiered{End: 20}, nil, nil))
+		image, err := im.Image()
+		check(t, err)
+		_, planned := im.PlanBack(image, image, func(kafkaproto.TopicPartition) *log.Log { return partition })
+		_, staged := (&batchReader{log: partition, end: 20}).peek()
+		for _, err := range []error{planned, staged} {
+			if err == nil || !strings.Contains(err.Error(), "offsets 0 to 19") || !strings.Contains(err.Error(), "permanently deletes") {
+				t.Errorf("got %v, want the offsets and a warning of their deletion", err)
+			}
+		}
+	})
+}

@@ -225,7 +225,7 @@ func (im *importer) findLogs() error {
 				continue
 			}
 			if other := found[name]; other != nil {
-				return fmt.Errorf("%s is in both %s and %s: remove the older one", name, other.dir.path, d.path)
+				return fmt.Errorf("%s is in both %s and %s: move the older one out of log.dirs, and keep it until you have checked that no records are missing", name, other.dir.path, d.path)
 			}
 			found[name] = &kafkaLog{fs: im.fs, dir: d, name: name}
 			im.logs = append(im.logs, found[name])

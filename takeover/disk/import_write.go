@@ -123,7 +123,7 @@ func (im *importer) removeEarlierImport(dir string) error {
 	}
 	if exists(im.fs, filepath.Join(own, servedFile)) {
 		aside := own + ".until-" + im.env.Clock.Now().UTC().Format("20060102T150405")
-		im.note("the directory of an earlier import is now %s: remove it when no longer needed, to free disk space", aside)
+		im.note("the directory of an earlier import is now %s: removing it frees disk space, and deletes any records that only StreamBus had", aside)
 		return rename(im.fs, own, aside)
 	}
 	if err := im.fs.RemoveAll(own + unfinishedSuffix); err != nil {
