@@ -37,7 +37,9 @@ func (c *Catalog) listTiered(ctx context.Context, l timeline.Lineage) error {
 			if err != nil {
 				return err
 			}
-			sizes[o.Name[len(root)+1:]] = o.Size
+			if !o.Archived { // else the restored cluster could not read it
+				sizes[o.Name[len(root)+1:]] = o.Size
+			}
 		}
 	}
 	c.tiered = sizes

@@ -152,6 +152,7 @@ func (a *azureStore) list(ctx context.Context, prefix, token string) ([]Object, 
 		found := Object{Name: *b.Name}
 		if p := b.Properties; p != nil && p.ContentLength != nil && p.LastModified != nil {
 			found.Size, found.Modified = *p.ContentLength, *p.LastModified
+			found.Archived = p.AccessTier != nil && *p.AccessTier == container.AccessTierArchive
 		}
 		page = append(page, found)
 	}

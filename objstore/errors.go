@@ -134,6 +134,8 @@ func (e *Error) retriable() bool {
 		return true
 	case e.Code == "BadDigest" || e.Code == "Md5Mismatch": // corrupted in transit
 		return true
+	case e.Code == "RequestTimeout" || e.Code == "IncompleteBody": // S3, with status 400: the upload stalled or was cut off
+		return true
 	case e.Status == http.StatusConflict && e.Code == "ConditionalRequestConflict": // S3: another request for the same name was under way
 		return true
 	}

@@ -48,6 +48,11 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 			lookup = minio.BucketLookupPath
 		}
 	}
+	// minio rewrites every Amazon endpoint according to this setting, so the default follows the endpoint.
+	dualstack, err := strconv.ParseBool(cmp.Or(options.Get("dualstack"), strconv.FormatBool(strings.Contains(endpoint.Host, ".dualstack."))))
+	if err != nil {
+		return nil, fmt.Errorf("dualstack=%q: must be true or false", options.Get("dualstack"))
+	}
 	chain := awsChain{
 		client: &http.Client{Transport: newTransport()},
 		region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), options.Get("region")),
@@ -64,6 +69,7 @@ func openS3(bucket string, options url.Values, clock env.Clock) (backend, error)
 	if err != nil {
 		return nil, err
 	}
+	c.SetS3EnableDualstack(dualstack)
 	return &s3Store{c: c, bucket: bucket, credentials: cache}, nil
 }
 
@@ -187,7 +193,7 @@ func (s *s3Store) list(ctx context.Context, prefix, token string) (page []Object
 		if o.Err != nil {
 			return nil, "", s3Error(o.Err)
 		}
-		page = append(page, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified})
+		page = append(page, Object{Name: o.Key, Size: o.Size, Modified: o.LastModified, Archived: o.StorageClass == "GLACIER" || o.StorageClass == "DEEP_ARCHIVE"})
 		if len(page) == maxPageSize {
 			return page, o.Key, nil
 		}

@@ -125,3 +125,57 @@ func TestCanceledListingIsNotEmpty(t *testing.T) {
 	}
 	wantError(t, last, context.Canceled)
 }
+
+func TestS3RequestTimeoutIsRetried(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	s := fakeS3(t, func(*http.Request) (int, string) {
+		return rejectIf(requests.Add(1) == 1, http.StatusBadRequest, "RequestTimeout")
+	})
+	if _, err := s.Put(t.Context(), "a", strings.NewReader("a"), Absent); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestS3ListingMarksArchivedObjects(t *testing.T) {
+	t.Parallel()
+	s := open(t, "s3://bucket?region=us-east-1&endpoint="+serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<ListBucketResult>")
+		for _, class := range []string{"DEEP_ARCHIVE", "GLACIER", "GLACIER_IR", "STANDARD"} {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><StorageClass>%[1]s</StorageClass></Contents>", class)
+		}
+		fmt.Fprint(w, "</ListBucketResult>")
+	}))
+	var archived []string
+	for o, err := range s.List(t.Context(), "") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o.Archived {
+			archived = append(archived, o.Name)
+		}
+	}
+	if got := strings.Join(archived, " "); got != "DEEP_ARCHIVE GLACIER" {
+		t.Errorf("archived: %s", got)
+	}
+}
+
+func TestS3DualStackOptionIsValidated(t *testing.T) {
+	t.Parallel()
+	address := "s3://bucket?region=us-east-1&endpoint=" + serve(t, http.NotFound) + "&dualstack="
+	open(t, address+"true")
+	if _, err := Open(address+"maybe", Options{}); err == nil || !strings.Contains(err.Error(), "true or false") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestGuardErrorIsNoConflict(t *testing.T) {
+	t.Parallel()
+	s := fakeS3(t, objectLock).Guarded(func(context.Context) error { return ErrConflict })
+	if _, err := s.Put(t.Context(), "a", strings.NewReader("a"), Absent); err == nil || errors.Is(err, ErrConflict) {
+		t.Errorf("put: %v", err)
+	}
+	if _, err := s.Get(t.Context(), "a", 0, -1, new(strings.Builder)); !errors.Is(err, ErrNotFound) {
+		t.Errorf("get: %v", err)
+	}
+}

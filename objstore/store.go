@@ -27,6 +27,8 @@ type Object struct {
 	Size     int64     // of the whole object
 	Version  Version   // of Get alone
 	Modified time.Time // by the store's clock; of List alone
+	// Archived is set by List for an object in a storage class that cannot be read without a restore request.
+	Archived bool
 }
 
 // Options of a Store. Only Env is needed.
@@ -65,6 +67,7 @@ type Store struct {
 	b      backend
 	o      Options
 	gate   *gate
+	guard  *guard // nil: all writes are permitted
 }
 
 // backend sends one request to a store, once. Its errors are of type *Error, without Store, Call and Object.
@@ -94,6 +97,16 @@ func newStore(name, prefix string, b backend, o Options) *Store {
 		name, prefix = name+"/"+prefix, prefix+"/"
 	}
 	return &Store{name: name, prefix: prefix, b: b, o: o, gate: newGate(o.MaxInFlight)}
+}
+
+type guard struct{ permit func(context.Context) error }
+
+// Guarded returns a view of the store that calls permit before each attempt of a Put or Delete, and fails the call if permit does. The error
+// has only the text of permit's, so that it is never taken for a conflict on the caller's object, or for its absence.
+func (s *Store) Guarded(permit func(context.Context) error) *Store {
+	view := *s
+	view.guard = &guard{permit}
+	return &view
 }
 
 // String is the store's URL without options: scheme://bucket/prefix.
@@ -263,6 +276,11 @@ func (s *Store) call(ctx context.Context, call, name string, kind int, bytes int
 		return failed(permanent(err))
 	}
 	for attempt := 1; ; attempt++ {
+		if s.guard != nil && kind == write {
+			if err := s.guard.permit(ctx); err != nil {
+				return failed(&Error{Text: short(err.Error()), cause: ctx.Err()})
+			}
+		}
 		err := s.attempt(ctx, call, kind, bytes, send)
 		if err == nil {
 			return nil

@@ -69,7 +69,7 @@ var kinds = map[string]struct {
 	options []string
 	open    func(bucket string, options url.Values, clock env.Clock) (backend, error)
 }{
-	"s3":     {[]string{"endpoint", "path-style", "region"}, openS3},
+	"s3":     {[]string{"dualstack", "endpoint", "path-style", "region"}, openS3},
 	"gs":     {[]string{"endpoint"}, openGCS},
 	"azblob": {[]string{"account", "endpoint"}, openAzure},
 	"file":   {nil, nil},

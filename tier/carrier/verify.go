@@ -35,10 +35,12 @@ const verifiers = 16
 func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes int64)) (Verified, error) {
 	v := verification{ctx: ctx, s: s, deep: deep, read: read}
 	logs := map[string]map[string]int64{} // object sizes by log prefix and name
+	var archived archivedObjects
 	for o, err := range s.List(ctx, "") {
 		if err != nil {
 			return v.found, err
 		}
+		archived.add(o)
 		prefix, name := path.Split(o.Name)
 		if _, ok := tier.ParseName(name); !ok && name != tier.ManifestName || !strings.Contains(prefix, "/"+tier.LogFolder) {
 			continue
@@ -48,6 +50,7 @@ func Verify(ctx context.Context, s *objstore.Store, deep bool, read func(bytes i
 		}
 		logs[prefix][name] = o.Size
 	}
+	v.found.Problems = archived.problems()
 	timelines := map[string]timeline.Descriptor{}
 	room := make(chan struct{}, verifiers)
 	var running sync.WaitGroup
