@@ -27,6 +27,7 @@ type Catalog struct {
 
 	root       string
 	unreadable sync.Map         // names of chunks whose tables are
+	chain      sync.Map         // chainedChunk by name
 	tiered     map[string]int64 // sizes of tiered objects by name below a root; see listTiered
 	store      *objstore.Store
 	key        *Key
@@ -221,6 +222,7 @@ func (c *Catalog) head(ctx context.Context, id chunkID) (chunk []byte, pieces []
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", id.name, err)
 	}
+	c.rememberLink(id, chunk, pieces)
 	return chunk, pieces, nil
 }
 

@@ -70,6 +70,7 @@ func (c *Catalog) plan(ctx context.Context, p Point, wants func(*controller.Topi
 	if err != nil {
 		return nil, err
 	}
+	pl.gaps = append(pl.gaps, c.foreignRoundsOf(pl)...)
 	causes := map[string]bool{}
 	for id, h := range pl.logs {
 		h.finish(id)

@@ -78,9 +78,9 @@ func (w *Writer) findLast(ctx context.Context, at kafkaproto.Timestamp) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range c.times {
+	for _, t := range slices.Backward(c.times) {
 		if c.rounds[t].nodes[w.o.NodeID] != nil {
-			w.last = t
+			return w.continueChain(ctx, c, t)
 		}
 	}
 	return nil

@@ -24,10 +24,12 @@ type round struct {
 	at        kafkaproto.Timestamp
 	positions map[kafkaproto.TopicPartition]position
 	chunk     builder
-	names     []string // of the uploaded chunks
-	bytes     int64    // uploaded
-	read      int64    // bytes of records
-	failures  error    // of logs that this node still leads
+	link      link
+	hash      tableHash // of the last uploaded chunk
+	names     []string  // of the uploaded chunks
+	bytes     int64     // uploaded
+	read      int64     // bytes of records
+	failures  error     // of logs that this node still leads
 }
 
 // begin is the first offset that the backup must copy. Earlier records are deleted or tiered.
@@ -277,7 +279,7 @@ func (r *round) finish(metadata kafkaproto.Timestamp) error {
 	for _, pos := range r.positions {
 		s.oldest = min(s.oldest, pos.whole, cmp.Or(pos.pinnedAt, r.at))
 	}
-	r.addPiece(s.piece(), len(r.chunk.data))
+	r.addPiece(r.link.addTo(s.piece()), len(r.chunk.data))
 	return r.put(true)
 }
 
@@ -293,13 +295,19 @@ func (r *round) put(last bool) error {
 		if err == nil {
 			break
 		}
-		if len(r.names) == 0 || errors.Is(err, errNameTaken) || !env.Sleep(r.ctx, r.w.o.Env.Clock, r.w.o.Interval) {
+		if errors.Is(err, errNameTaken) {
+			r.w.distrustUpTo(r.at)
+			return err
+		}
+		if len(r.names) == 0 || !env.Sleep(r.ctx, r.w.o.Env.Clock, r.w.o.Interval) {
 			return err
 		}
 		r.w.failed(err)
 	}
 	r.names = append(r.names, name)
 	r.bytes += int64(len(data))
+	r.hash = hashTable(r.chunk.pieces)
+	r.link.addChunk(r.hash)
 	r.chunk.pieces = nil
 	r.chunk.data = r.chunk.data[:0]
 	return nil

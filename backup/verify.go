@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -133,6 +134,7 @@ func (c *Catalog) verify(ctx context.Context, deep bool, read func(bytes int64))
 		}
 	}
 	running.Wait()
+	v.found.Problems = append(v.found.Problems, c.foreignRounds(0, math.MaxInt64)...)
 	for _, at := range c.metadata {
 		if _, err := c.image(ctx, at); err != nil {
 			v.problem("%v", err)

@@ -51,7 +51,10 @@ type Writer struct {
 	at          map[kafkaproto.TopicPartition]position
 	known       bool                 // the cluster's marker is there
 	last        kafkaproto.Timestamp // the last whole round, 0: none
+	lastHash    tableHash            // of its last chunk
+	id          uint64               // see link.writer
 
+	digest     string // controller.ContentDigest of the image that was put last
 	metadata   uint64 // index of the image that was put last
 	metadataAt kafkaproto.Timestamp
 	sweptAt    time.Time
@@ -130,6 +133,9 @@ type led struct {
 // round puts what is new since the last one.
 func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	leads := w.o.Leads()
+	if !leads {
+		w.digest = "" // another node writes the metadata meanwhile
+	}
 	image := w.o.Image()
 	var all []led
 	if w.o.Partitions != nil {
@@ -150,6 +156,10 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 		return err
 	}
 	r := round{w: w, ctx: ctx, at: at, positions: make(map[kafkaproto.TopicPartition]position, len(all))}
+	for w.id == 0 {
+		w.id = w.o.Env.Rand.Uint64()
+	}
+	r.link = link{writer: w.id, previous: w.lastHash}
 	r.chunk.previous = w.last
 	for i := range all {
 		if err := r.add(&all[i]); err != nil {
@@ -172,6 +182,7 @@ func (w *Writer) round(ctx context.Context, at kafkaproto.Timestamp) error {
 	}
 	w.at = r.positions
 	w.last = at
+	w.lastHash = r.hash
 	w.written = r.names
 	if r.failures != nil {
 		return r.failures
@@ -191,7 +202,7 @@ func (w *Writer) expires(id kafkaproto.TopicPartition, whole kafkaproto.Timestam
 }
 
 // errNameTaken: another process of this node has put something else under the same name. The next round has another one.
-var errNameTaken = errors.New("a different object with this name exists; the clock may have been set back")
+var errNameTaken = errors.New("a different object with this name exists: a clone of this node has written it, or the clock was set back")
 
 // put creates an object. One that is there may have been made by an earlier try.
 func (w *Writer) put(ctx context.Context, name string, data []byte) error {
