@@ -20,9 +20,19 @@ const metadataInterval = time.Hour
 
 // putMetadata puts the metadata if it has changed.
 func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at kafkaproto.Timestamp) error {
-	if image.LastIndex() == w.metadata && at-w.metadataAt < kafkaproto.Timestamp(metadataInterval.Milliseconds()) {
+	recent := at-w.metadataAt < millis(metadataInterval)
+	if recent && image.LastIndex() == w.metadata {
 		return nil
 	}
+	digest, err := controller.ContentDigest(image.Events())
+	if err != nil {
+		return err
+	}
+	if recent && digest == w.digest {
+		w.metadata = image.LastIndex()
+		return nil
+	}
+	w.digest = "" // a failed put may still be applied
 	data, err := encodeMetadata(image, w.o.Key)
 	if err != nil {
 		return err
@@ -34,6 +44,7 @@ func (w *Writer) putMetadata(ctx context.Context, image *controller.Image, at ka
 		return err
 	}
 	w.metadata, w.metadataAt = image.LastIndex(), at
+	w.digest = digest
 	return nil
 }
 

@@ -32,6 +32,10 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.importBack(body)
 		}
+	case call == extension.ForkTimeline && s.node.forkTimeline != nil:
+		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.node.forkTimeline(body)
+		}
 	case call == extension.Verify && s.node.replicaCheck != nil:
 		return func(s *Server, r *request, body []byte, authorize func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.replicaCheck.ServeCommand(body, authorize, func(topic string) bool { return r.may(describeTopic, topic) })

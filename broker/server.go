@@ -92,6 +92,8 @@ type Options struct {
 	CatchUp func(ctx context.Context)
 	// ImportBack answers the questions of `streambus import back`. May be nil.
 	ImportBack func(question []byte) ([]byte, error)
+	// ForkTimeline serves `streambus cluster timeline`. It may be nil.
+	ForkTimeline func(request []byte) ([]byte, error)
 	// Listeners are the options of listeners by their names. Those that are missing are PLAINTEXT.
 	Listeners map[string]*ListenerOptions
 	// NodeLogin is how other brokers authenticate, on every listener that is not ClientsOnly. nil: they don't.
@@ -150,11 +152,12 @@ type Server struct {
 
 // nodeCalls are the functions of Options by which a server asks its node.
 type nodeCalls struct {
-	clusterID  func() string
-	catchUp    func(context.Context)
-	importBack func([]byte) ([]byte, error)
-	health     healthMonitor
-	schemas    topicconfig.Validator
+	clusterID    func() string
+	catchUp      func(context.Context)
+	importBack   func([]byte) ([]byte, error)
+	forkTimeline func([]byte) ([]byte, error)
+	health       healthMonitor
+	schemas      topicconfig.Validator
 
 	replicaCheck replicaCheck
 }
@@ -217,7 +220,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.Health, o.Schemas, o.ReplicaCheck}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeCredential: nodeCredential{o.NodeLogin, o.CheckScram}, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

@@ -79,7 +79,7 @@ var ownKeys = []Key{
 	{Name: "node.memory.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "Memory budget of the node, at least 64 MiB. -1: GOMEMLIMIT if set, else 75% of the cgroup limit, else half of the machine's memory."},
 	{Name: "remote.log.delete.delay.ms", Type: Long, Default: "3600000", Valid: atLeast(0), Meaning: Own,
-		Doc: "Delay before an unreferenced object is deleted from the object store, so that reads in progress can finish."},
+		Doc: "Delay before an unreferenced object is deleted from the object store, so that reads in progress can finish and a conflict with a clone can be noticed. It also applies to deleted topics."},
 	{Name: "remote.log.storage.cache.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,
 		Doc: "Size of the local disk cache for tiered data. -1: 5% of the disk, at most 10 GiB."},
 	{Name: "remote.log.storage.read.back", Type: Boolean, Default: "true", Meaning: Own,

@@ -164,6 +164,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case BindStore:
 		bindStore(d)
 		return nil, nil
+	case SwapWriterToken:
+		c.decide(d)
+		return nil, nil
 	case SetPendingRole:
 		d.emit(c.event())
 		return nil, nil

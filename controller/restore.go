@@ -69,6 +69,10 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 	}
 	if o.ForkedAt != 0 {
 		events = append(events, forkEvents(img.Timeline(), o.ForkedAt)...)
+	} else {
+		token := img.Timeline().Token
+		token.Recovered = true
+		events = append(events, token.events(img)...)
 	}
 	out, _, err := NewImage().Replay(events)
 	return out, err

@@ -23,6 +23,9 @@ type Timeline struct {
 	ID        string
 	Ancestors []string             // the timelines that it was restored from, parent first
 	ForkedAt  kafkaproto.Timestamp // the restore point in the parent; 0 without one
+	Token     WriterToken
+	// InheritsManifests is set if the timeline was forked without a restore, so that its first manifests derive from its parent's.
+	InheritsManifests bool
 }
 
 // Timeline returns the cluster's timeline.
@@ -34,6 +37,8 @@ func (img *Image) Timeline() Timeline {
 	}
 	at, _ := strconv.ParseInt(records["forked"], 10, 64)
 	t.ForkedAt = kafkaproto.Timestamp(at)
+	t.Token = parseWriterToken(img.Config(writerTokenConfig, ""))
+	t.InheritsManifests = records["inherits"] == t.ID
 	return t
 }
 

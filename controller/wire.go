@@ -91,6 +91,7 @@ var commandCodecs = []commandCodec{
 		c.int32(&v.ID)
 		c.str((*string)(&v.Role))
 	}, nil),
+	codecOf[SwapWriterToken, none](func(c *coder, v *SwapWriterToken) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -154,6 +155,8 @@ func commandKind(c Command) uint64 {
 		return 28
 	case SetPendingRole:
 		return 29
+	case SwapWriterToken:
+		return 30
 	}
 	return 0
 }
@@ -162,7 +165,7 @@ func commandKind(c Command) uint64 {
 // sent again when it is not known whether the first attempt was committed.
 func Repeatable(c Command) bool {
 	switch c.(type) {
-	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore:
+	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken:
 		return true
 	}
 	return false

@@ -58,6 +58,9 @@ var (
 		"Confirm with `streambus cluster verify TOPIC`. Its `--repair` replaces the records of a replica that a majority contradicts", "ReplicasDiffer"}
 	tieredDataUnavailable = &Check{"tiered_data_unavailable", Critical, "Uploaded records are missing from the object store",
 		"Check the store's mount and `remote.log.storage.url`; the node's log names the partitions", "TieredDataUnavailable"}
+	timelineConflict = &Check{"timeline_conflict", Critical, "Uploads and backups have stopped, because another cluster owns the timeline in the object store",
+		"If this cluster is a clone, run `streambus cluster timeline fork`. If it is the one to keep, run `streambus cluster timeline take-over` " +
+			"before the other one deletes its tiered records. Then restart the nodes one at a time", "TimelineConflict"}
 	certificateExpired = &Check{"certificate_expired", Critical, "Certificates have expired", renewCertificate, "CertificateExpires"}
 
 	nodeUnreachable = &Check{"node_unreachable", Warning, "Nodes are unreachable",
@@ -121,7 +124,7 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, underMinISR, replicasDiffer, tieredDataUnavailable, certificateExpired,
+	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
 	notChecked,

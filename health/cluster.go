@@ -131,6 +131,8 @@ type NodeStatus struct {
 	Links               []Link           `json:"links,omitempty"`
 	// MarshalJSON adds the fields of SchemaRegistry.
 	SchemaRegistry SchemaRegistry `json:"-"`
+	// TimelineConflict says why the node may not write to the object store.
+	TimelineConflict string `json:"timelineConflict,omitempty"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
 }

@@ -162,6 +162,9 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 }
 
 func (fs *findings) checkTiering(n *NodeStatus) {
+	if n.TimelineConflict != "" {
+		fs.add(timelineConflict, n.object(), "%s", n.TimelineConflict)
+	}
 	for _, t := range n.TieredTopics {
 		if t.Unavailable > 0 {
 			fs.add(tieredDataUnavailable, n.part(KindTopic, t.Name), "partitions affected: %d", t.Unavailable)

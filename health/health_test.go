@@ -64,6 +64,8 @@ func TestFindings(t *testing.T) {
 			n.ReplicaFaults.Differing = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "replicas_differ", ""},
+		"clone": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TimelineConflict = "stale" },
+			"critical", "timeline_conflict", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },
 			"critical", "tiered_data_unavailable", ""},
 		"expired certificate": {func(c *Cluster, n *NodeStatus, _ *Partition) { n.Certificates = []Certificate{{ExpiresAt: c.Now}} },

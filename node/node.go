@@ -317,7 +317,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.quorum.Watch(replicaCheck.Apply)
 	n.running.Go(replicaCheck.Run)
 	n.server = broker.NewServer(broker.Options{
-		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID,
+		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.objects.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,

@@ -61,6 +61,7 @@ func (s shutdown) transferLeadership() error {
 	if n.http.server != nil {
 		n.http.server.EndCalls() // while the brokers can still take what they commit
 	}
+	releaseTimeline(s.ctx, n)
 	// A stalled node has withdrawn already, and could not apply the result.
 	if n.server != nil && !n.disks.Stalled() && n.session.handOver(s.ctx) {
 		n.server.Linger(s.ctx, lingerQuiet, lingerTime)

@@ -56,7 +56,7 @@ func (b *storeBinding) bind(ctx context.Context, timeout time.Duration) error {
 }
 
 func (b *storeBinding) mark(ctx context.Context) error {
-	err := timeline.MarkStore(ctx, b.n.objects.store, b.n.quorum.Image().ClusterID())
+	err := timeline.MarkStore(ctx, b.n.objects.unguarded, b.n.quorum.Image().ClusterID())
 	if err == nil {
 		b.marked.Store(true)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 )
@@ -28,9 +29,11 @@ const (
 
 // objects are what a node has of its object store.
 type objects struct {
-	store   *objstore.Store  // nil: there is none
-	carrier *carrier.Carrier // nil without tiers
-	key     *backup.Key      // of backups; nil: they are not sealed
+	store     *objstore.Store  // nil: there is none
+	guard     *ownership.Guard // of all writes to the store; nil without one
+	unguarded *objstore.Store  // only for the cluster's marker, which belongs to no timeline
+	carrier   *carrier.Carrier // nil without tiers
+	key       *backup.Key      // of backups; nil: they are not sealed
 }
 
 // openStore opens the object store, if tiers or backups need one.
@@ -65,7 +68,7 @@ func openStore(ctx context.Context, n *Node) error {
 	if err := markDirectories(n); err != nil {
 		return err
 	}
-	n.objects.store = store
+	guardStore(probe, n, store)
 	maintainStore(n)
 	return nil
 }
@@ -92,6 +95,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 	n.objects.carrier, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
 		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.dirs[0].path, BackedUp: c.Bool("backup.enable"),
+		Stale: n.objects.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true,
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),

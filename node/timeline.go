@@ -1,14 +1,19 @@
 package node
 
 import (
+	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"time"
 
 	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/ownership"
+	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -18,6 +23,8 @@ const (
 	sweepInterval = 24 * time.Hour
 	// firstSweepDelay is short, so that nodes that restart daily sweep too.
 	firstSweepDelay = 10 * time.Minute
+	// releaseTimeout limits how long a stop waits for the store.
+	releaseTimeout = time.Second
 )
 
 // whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
@@ -47,6 +54,44 @@ func markDirectories(n *Node) error {
 		}
 	}
 	return timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, id)
+}
+
+// guardStore gives the node a store that rejects writes and deletions unless the cluster owns its timeline.
+func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
+	guard := ownership.New(n.ending, ownership.Options{
+		Env: n.o.Env, Logger: n.log, Store: store, NodeID: n.settings.nodeID, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
+		ActiveController: func() bool { return isActiveController(n) },
+	})
+	n.objects.guard = guard
+	n.objects.unguarded = store
+	n.objects.store = store.Guarded(guard.Permit)
+	guard.Refresh(ctx)
+	n.running.Go(guard.Run)
+}
+
+// releaseTimeline releases the writer token when the last broker stops.
+func releaseTimeline(ctx context.Context, n *Node) {
+	if n.objects.guard == nil || ctx.Err() != nil || n.disks.Stalled() || !isActiveController(n) || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	if err := n.objects.guard.Release(ctx); err != nil {
+		n.log.Debug("writer token not released", "error", err) // only delays the first write after the next start
+	}
+}
+
+// forkTimeline serves extension.ForkTimeline.
+func (o *objects) forkTimeline(body []byte) ([]byte, error) {
+	var request cli.ForkTimelineOptions
+	if err := json.Unmarshal(body, &request); err != nil {
+		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
+	}
+	forked, err := o.guard.Fork(request.TakeOver)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(cli.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})
 }
 
 // maintainStore starts the timeline's heartbeat and the sweep.

@@ -33,7 +33,7 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -54,6 +54,12 @@ var (
 		Name: "import back", API: kmsg.DescribeLogDirs, Tag: 10040, ErrorTag: 10041, MaxRequestBytes: 64,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlterConfigs},
 		ErrUnsupported: errors.New("not a StreamBus node that supports import back"),
+	}
+	// ForkTimeline carries cli.ForkTimelineOptions.
+	ForkTimeline = &Call{
+		Name: "fork timeline", API: kmsg.DescribeCluster, Tag: 10117, MaxRequestBytes: 256,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationAlter},
+		ErrUnsupported: errors.New("the broker cannot fork a timeline: it is Apache Kafka or an older release"),
 	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
 	Verify = &Call{

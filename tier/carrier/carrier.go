@@ -27,6 +27,12 @@ type Options struct {
 	Ancestors []string
 	// CheckStore, if set, returns an error unless Store is the one that the cluster has been using.
 	CheckStore func(context.Context) error
+	// Stale, if set, reports whether another cluster has taken the timeline. Its manifests then describe another history.
+	Stale func(context.Context) (bool, error)
+	// InheritsManifests makes the first leader of each log derive its manifest from that of the nearest ancestor.
+	InheritsManifests bool
+	// DelayForget makes Forget keep objects for DeleteDelay, because this cluster may be a clone of one that needs them.
+	DelayForget bool
 	// DataDir is the data directory in which a restore has left manifests. It may be empty.
 	DataDir string
 	// BackedUp makes Forget keep objects for DeleteDelay, because restore points refer to them.

@@ -26,6 +26,10 @@ func (c *Carrier) Check(lg *log.Log, from, to kafkaproto.Offset, leads bool, don
 // CheckAs is Check for a log that is tiered under another id (see Settings.Generation).
 func (c *Carrier) CheckAs(lg *log.Log, id kafkaproto.TopicPartition, from, to kafkaproto.Offset, leads bool, done func(passed kafkaproto.Offset)) {
 	c.copiers.run(func() {
+		if stale, _ := c.stale(c.ctx); stale { // check reports an unreachable store
+			done(from) // the timeline's owner may delete the objects
+			return
+		}
 		passed, err := c.check(lg, id, from, to, leads && c.o.ReadBack)
 		if err != nil && c.ctx.Err() == nil {
 			if f := c.o.Events.Failed; f != nil {
@@ -77,11 +81,15 @@ func (c *Carrier) check(lg *log.Log, id kafkaproto.TopicPartition, from, to kafk
 
 // checkObject returns tier.ErrDamaged if the object is not there or not intact, and then the version to replace.
 func (c *Carrier) checkObject(id kafkaproto.TopicPartition, o *tier.Object, whole bool) (objstore.Version, error) {
-	path := c.path(id, o.Name.String())
+	name := tier.LogPrefix(id) + o.Name.String()
 	var data bytes.Buffer
-	found, err := c.o.Store.Get(c.ctx, path, int64(o.Size-o.Footer), int64(o.Footer), &data)
+	found, root, err := c.lineage.Get(c.ctx, c.o.Store, name, int64(o.Size-o.Footer), int64(o.Footer), &data)
+	path := c.lineage[root] + "/" + name
 	if errors.Is(err, objstore.ErrRange) { // it is too short, and the answer does not tell its version
 		found, err = c.o.Store.Get(c.ctx, path, 0, -1, io.Discard)
+	}
+	if root > 0 {
+		found.Version = objstore.Absent // a replacement goes to the own timeline
 	}
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):

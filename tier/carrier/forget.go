@@ -2,6 +2,7 @@ package carrier
 
 import (
 	"bytes"
+	"math"
 	"strings"
 
 	"github.com/streambus/streambus/internal/backoff"
@@ -47,7 +48,10 @@ func (c *Carrier) forget(id kafkaproto.TopicPartition, since kafkaproto.LeaderEp
 	})
 }
 
-// deleteLog deletes the manifest first, so that nothing is named that is not there.
+// topicDeleted is the epoch with which Forget is called for a log that no longer exists.
+const topicDeleted kafkaproto.LeaderEpoch = math.MaxInt32
+
+// deleteLog deletes a log's objects, or schedules that.
 func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
 	if err := c.checkStore(c.ctx); err != nil {
 		return err
@@ -55,6 +59,9 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 	data, version, err := c.get(c.ctx, id, tier.ManifestName)
 	if err != nil {
 		return err
+	}
+	if stale, err := c.stale(c.ctx); stale || err != nil {
+		return err // the objects belong to the timeline's owner
 	}
 	m, err := tier.DecodeManifest(data)
 	switch {
@@ -64,7 +71,37 @@ func (c *Carrier) deleteLog(id kafkaproto.TopicPartition, since kafkaproto.Leade
 		return c.dropAll(m, version, since)
 	case c.o.BackedUp:
 		return c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName))
+	case err != nil || !c.o.DelayForget || c.o.DeleteDelay == 0:
+		return c.purge(id, since)
+	case since == topicDeleted:
+		c.afterDeleteDelay(id, func() error {
+			if _, now, err := c.get(c.ctx, id, tier.ManifestName); err != nil || now != version {
+				return err // a new mirror may use the same id
+			}
+			return c.purge(id, since)
+		})
+		return nil
 	}
+	if err := c.dropAll(m, version, since); err != nil {
+		return err
+	}
+	c.afterDeleteDelay(id, func() error { return c.deleteDropped(c.ctx, objstore.Object{Name: c.path(id, tier.ManifestName)}) })
+	return nil
+}
+
+// afterDeleteDelay makes one attempt at a deletion. If it fails, or the node stops first, Sweep deletes the objects.
+func (c *Carrier) afterDeleteDelay(id kafkaproto.TopicPartition, remove func() error) {
+	c.o.Env.Clock.AfterFunc(c.o.DeleteDelay, func() {
+		c.metadataWorkers.run(func() {
+			if err := remove(); err != nil && c.ctx.Err() == nil && c.o.Events.Failed != nil {
+				c.o.Events.Failed(id, "delete the log", err)
+			}
+		})
+	})
+}
+
+// purge deletes the manifest first, so that it never lists a missing object.
+func (c *Carrier) purge(id kafkaproto.TopicPartition, since kafkaproto.LeaderEpoch) error {
 	if err := c.o.Store.Delete(c.ctx, c.path(id, tier.ManifestName)); err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ type Lead struct {
 	settings    atomic.Pointer[Settings]
 	view        atomic.Pointer[tier.Manifest] // nil until the manifest was read
 	ready       atomic.Bool
+	readOnly    atomic.Bool           // view and ready do not come from the machine; see serveReadOnly
 	unread      atomic.Pointer[error] // why the manifest could not be read so far
 	end         atomic.Int64          // of the log, when the manifest was read
 	loads       loads
@@ -76,9 +77,8 @@ type Lead struct {
 	until       kafkaproto.Timestamp // before that time; 0: whatever the time
 	start       kafkaproto.Offset    // log start offset that the machine knows
 	retained    time.Time
-	counted     time.Time // see countWaiting
-
-	dueFrom, countFrom log.Bookmark // of due and of countWaiting
+	dueFrom     log.Bookmark // of due
+	counted     waitingCount
 }
 
 // objectBytes is what an object has at most, unless a single batch is larger. Partitions divide tiered logs into segments of that size.
@@ -159,8 +159,11 @@ func (l *Lead) give(m *tier.Machine, in tier.Input) {
 		return
 	}
 	actions := m.Step(l.c.now(), in)
-	changed := l.ready.Swap(m.Ready()) != m.Ready()
-	news := l.view.Swap(m.View()) == nil && m.View() != nil || changed
+	news := false
+	if !l.readOnly.Load() {
+		changed := l.ready.Swap(m.Ready()) != m.Ready()
+		news = l.view.Swap(m.View()) == nil && m.View() != nil || changed
+	}
 	l.wake(m)
 	l.mu.Unlock()
 	l.do(m, actions)

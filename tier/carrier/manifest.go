@@ -24,6 +24,12 @@ func (l *Lead) readManifest() (tier.Input, error) {
 	if err != nil {
 		return nil, err
 	}
+	if stale, err := l.c.stale(l.ctx); err != nil {
+		return nil, err
+	} else if stale {
+		return nil, l.serveReadOnly()
+	}
+	l.readOnly.Store(false)
 	lg := l.src.Log()
 	uploaded, _ := log.Carry(lg).Tiered()
 	if data == nil && uploaded.End > uploaded.Start {
@@ -85,6 +91,9 @@ func epochBelow(local tier.Local, end kafkaproto.Offset) kafkaproto.LeaderEpoch 
 // uploaded end, or if the store lacks the objects too.
 func (l *Lead) createManifest(uploaded kafkaproto.Offset) ([]byte, objstore.Version, error) {
 	m := l.view.Load()
+	if m == nil && l.c.o.InheritsManifests {
+		return l.inheritManifest()
+	}
 	if m == nil && l.c.o.DataDir != "" {
 		seed, err := l.c.o.Env.FS.ReadFile(timeline.SeedPath(l.c.o.DataDir, l.id))
 		if err == nil {

@@ -3,10 +3,12 @@ package carrier
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/tier"
 )
 
 func TestEmptyStoreIsNotAnEmptyLog(t *testing.T) {
@@ -59,5 +61,51 @@ func TestDisabledTieringKeepsObjectsForBackup(t *testing.T) {
 			t.Errorf("after %v: want kept = %v", w.clock.Now().Sub(began), kept)
 		}
 		w.clock.Advance(8 * 24 * time.Hour)
+	}
+}
+
+func TestForgetDeletesAfterDelay(t *testing.T) {
+	t.Parallel()
+	for _, since := range []kafkaproto.LeaderEpoch{1, topicDeleted} {
+		w := newWorld(t)
+		w.fill(segmentBytes * 3 / 2)
+		w.eventually("the first segment is uploaded", func() bool { return w.tieredEnd() > 0 })
+		w.c.Close()
+		object := w.bucket.Names("")[0]
+		o := w.c.o
+		o.DelayForget = true
+		o.DeleteDelay = 10 * time.Second
+		var err error
+		w.c, err = New(o)
+		must(t, err)
+		due := w.clock.Now().Add(o.DeleteDelay)
+		must(t, w.c.deleteLog(logID, since))
+		w.eventually("the object is deleted", func() bool { return w.bucket.Peek(object) == nil })
+		if early := due.Sub(w.clock.Now()); early > 0 {
+			t.Errorf("epoch %d: the object was deleted %v early", since, early)
+		}
+	}
+}
+
+func TestDerivedManifestHasNoHoles(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.fill(segmentBytes * 5 / 2)
+	w.eventually("two segments leave the disk", func() bool {
+		must(t, w.engine.Retain())
+		m := w.lead.Manifest()
+		return m != nil && m.Count() == 2 && w.log.Ends().Local == m.Next()
+	})
+	own := w.lead.Manifest()
+	_, version, err := w.c.get(t.Context(), logID, tier.ManifestName)
+	must(t, err)
+	must(t, w.c.dropAll(own, version, w.epoch+1))
+	if m, err := w.lead.deriveManifest(); err != nil || !slices.Equal(m.Objects, own.Objects) {
+		t.Fatalf("from dropped objects: %+v, %v; want %+v", m, err, own)
+	}
+	must(t, w.c.o.Store.Delete(t.Context(), w.c.path(logID, own.Objects[0].Name.String())))
+	w.begin() // without cached footers
+	if m, err := w.lead.deriveManifest(); !errors.Is(err, ErrStoreBehind) {
+		t.Errorf("without the first object: %+v, %v", m, err)
 	}
 }

@@ -2,6 +2,7 @@ package carrier
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 
@@ -33,7 +34,13 @@ func (c *Carrier) StateAt(ctx context.Context, id kafkaproto.TopicPartition, at 
 	if err != nil {
 		return State{}, err
 	}
-	return c.stateAt(ctx, id, m, at)
+	s, err := c.stateAt(ctx, id, m, at)
+	if err == nil && s.End != at {
+		if stale, err := c.stale(ctx); stale || err != nil {
+			return State{}, cmp.Or(err, errReadOnly) // the manifest may end with another cluster's records
+		}
+	}
+	return s, err
 }
 
 // StateOf returns the state of a log at the end of a manifest.

@@ -53,6 +53,12 @@ func (l *Lead) Stock() (s Stock) {
 // countInterval is how often a Lead that is behind counts what waits, as that reads the log's index.
 const countInterval = 10 * time.Second
 
+// waitingCount is when countWaiting last ran, and where it continues.
+type waitingCount struct {
+	at   time.Time
+	from log.Bookmark
+}
+
 // countWaiting notes what waits to be uploaded.
 func (l *Lead) countWaiting() {
 	view := l.view.Load()
@@ -64,9 +70,9 @@ func (l *Lead) countWaiting() {
 		l.waiting.Store(nil)
 		return
 	}
-	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.counted) >= countInterval {
-		l.counted = now
-		if segments, bytes, err := log.Carry(l.src.Log()).Complete(from, &l.countFrom); err == nil {
+	if now := l.c.o.Env.Clock.Now(); l.waiting.Load() == nil || now.Sub(l.counted.at) >= countInterval {
+		l.counted.at = now
+		if segments, bytes, err := log.Carry(l.src.Log()).Complete(from, &l.counted.from); err == nil {
 			l.waiting.Store(&Stock{WaitingSegments: uint64(segments), WaitingBytes: uint64(bytes)})
 		}
 	}

@@ -36,6 +36,8 @@ type Sources struct {
 	Certificates func() map[string]time.Time
 	// Stalls returns the directories whose writes do not complete. It never blocks.
 	Stalls func() []health.Stall
+	// TimelineConflict returns why the node may not write to the object store, or "". It may be nil.
+	TimelineConflict func() string
 	// The rest is nil without a broker.
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
@@ -166,6 +168,9 @@ func (l *Local) collect() {
 			status.Links = append(status.Links, health.Link{Name: name, Lag: behind, Stalled: lag.Stalled, Problems: problems})
 		})
 		s.addGroups(l.ctx, &status)
+	}
+	if s.TimelineConflict != nil {
+		status.TimelineConflict = s.TimelineConflict()
 	}
 	if s.DifferingReplicas != nil {
 		status.ReplicaFaults.Differing = s.DifferingReplicas()

@@ -34,12 +34,12 @@ groups:
       - alert: StreambusDiskFull
         expr: "streambus_log_full == 1"
         annotations:
-          summary: "The disk is full and produce requests are rejected. Free disk space or lower retention"
+          summary: "The disk is full and produce requests are rejected. Add disk space, or lower retention, which deletes older records"
       - alert: StreambusDiskFillsUp
         expr: "predict_linear(streambus_directory_free_bytes[6h], 24 * 3600) < 0"
         for: 30m
         annotations:
-          summary: "At the current rate, the disk will be full within a day. Lower retention, or move partitions to other brokers"
+          summary: "At the current rate, the disk will be full within a day. Move partitions to other brokers, or lower retention, which deletes older records"
       - alert: StreambusStoreFails
         expr: "increase(streambus_tier_troubles_total[10m]) > 0"
         for: 15m
@@ -103,6 +103,11 @@ groups:
         for: 1m
         annotations:
           summary: "Replicas of a partition hold different records. Confirm with streambus cluster verify TOPIC. Its --repair replaces the records of a replica that a majority contradicts"
+      - alert: StreambusTimelineConflict
+        expr: "max(streambus_cluster_health_findings{check=\"timeline_conflict\"}) > 0"
+        for: 1m
+        annotations:
+          summary: "Uploads and backups have stopped, because another cluster owns the timeline in the object store. If this cluster is a clone, run streambus cluster timeline fork. If it is the one to keep, run streambus cluster timeline take-over before the other one deletes its tiered records. Then restart the nodes one at a time"
       - alert: StreambusQuorumDegraded
         expr: "max(streambus_cluster_health_findings{check=\"quorum_degraded\"}) > 0"
         for: 10m
@@ -127,7 +132,7 @@ groups:
         expr: "max(streambus_cluster_health_findings{check=\"disk_filling\"}) > 0"
         for: 10m
         annotations:
-          summary: "Disks are almost full. Add space, lower retention, or move replicas with streambus cluster balance"
+          summary: "Disks are almost full. Add space, move replicas with streambus cluster balance, or lower retention, which deletes older records"
       - alert: StreambusCompactionBacklog
         expr: "max(streambus_cluster_health_findings{check=\"compaction_backlog\"}) > 0"
         for: 10m
@@ -137,7 +142,7 @@ groups:
         expr: "max(streambus_cluster_health_findings{check=\"transaction_hanging\"}) > 0"
         for: 10m
         annotations:
-          summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort"
+          summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort, which discards the transaction's records in that partition"
       - alert: StreambusHealthUnknown
         expr: "max(streambus_cluster_health_findings{check=\"not_checked\"}) > 0"
         for: 10m

@@ -1,0 +1,88 @@
+package controller
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// writerTokenConfig is the resource kind of the writer token. Its only resource has no name.
+const writerTokenConfig ConfigKind = 117
+
+// WriterToken is the cluster's claim to its timeline in the object store. node/internal/ownership describes the protocol.
+type WriterToken struct {
+	Sequence uint64 // 0 before the first token
+	ID       string // random
+	Replaces string // ID of the token that the store had when this one was issued
+	IssuedAt kafkaproto.Timestamp
+	// Recovered is set after a quorum recovery or a metadata restore, which may have lost later tokens.
+	Recovered bool
+}
+
+func parseWriterToken(records map[string]string) WriterToken {
+	sequence, _ := strconv.ParseUint(records["sequence"], 10, 64)
+	issued, _ := strconv.ParseInt(records["issued"], 10, 64)
+	return WriterToken{sequence, records["id"], records["replaces"], kafkaproto.Timestamp(issued), records["recovered"] == "true"}
+}
+
+func (t WriterToken) events(img *Image) []Event {
+	return img.configEvents(ConfigResource{Kind: writerTokenConfig}, map[string]string{
+		"sequence": fmt.Sprint(t.Sequence), "id": t.ID, "replaces": t.Replaces, "issued": fmt.Sprint(int64(t.IssuedAt)), "recovered": fmt.Sprint(t.Recovered),
+	})
+}
+
+// SwapWriterToken replaces the writer token if it equals Old. Answered with nil in either case; the image shows the outcome. The zero value
+// changes nothing, and so only waits for the committed metadata.
+type SwapWriterToken struct {
+	Old, New WriterToken
+	// Fork, unless zero, is the id of a child timeline to which the cluster moves with the new token.
+	Fork uint64
+}
+
+func (SwapWriterToken) command() {}
+
+func (c SwapWriterToken) decide(d *decision) {
+	if c.Old == c.New || c.Old != d.img.Timeline().Token {
+		return
+	}
+	events := c.New.events(d.img)
+	if c.Fork != 0 {
+		id := fmt.Sprintf("%016x", c.Fork)
+		events = append(events, forkEvents(d.img.Timeline(), c.Old.IssuedAt)...)
+		events = append(events, timelineRecord("", "id", id), timelineRecord("", "inherits", id))
+	}
+	for _, e := range events {
+		d.emit(e)
+	}
+}
+
+// ContentDigest hashes the events of an image, apart from the writer token, which advances even in an idle cluster.
+func ContentDigest(events []Event) (string, error) {
+	h := sha256.New()
+	out := snapshotWriter{w: bufio.NewWriter(h), secrets: true}
+	for _, e := range events {
+		if changed, ok := e.(*ConfigChanged); !ok || changed.Resource.Kind != writerTokenConfig {
+			out.add(e)
+			out.flush(false)
+		}
+	}
+	out.flush(true)
+	err := cmp.Or(out.err, out.w.Flush())
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+func (c *SwapWriterToken) code(w *coder) {
+	for _, t := range []*WriterToken{&c.Old, &c.New} {
+		w.uvarint(&t.Sequence)
+		w.str(&t.ID)
+		w.str(&t.Replaces)
+		w.int64((*int64)(&t.IssuedAt))
+		w.bool(&t.Recovered)
+	}
+	w.uvarint(&c.Fork)
+}

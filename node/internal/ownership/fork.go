@@ -1,0 +1,58 @@
+package ownership
+
+import (
+	"context"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// revocationLead puts a revoking token ahead of any that the previous owner has issued and not yet stored.
+const revocationLead = 1 << 32
+
+// Fork moves a stale cluster to a new child timeline, on which each node writes after its next start. The cluster cannot simply resume the
+// old one, whose manifests and backup describe the other cluster's history by now.
+//
+// With revoke it first makes the other cluster stale too, so that no cluster deletes the inherited objects.
+func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
+	if g == nil {
+		return controller.Timeline{}, kafkaproto.ErrInvalidRequest.With("this broker uses no object store")
+	}
+	ctx, cancel := context.WithTimeout(g.ctx, requestTimeout)
+	defer cancel()
+	own, _, err := g.compare(ctx)
+	switch err {
+	case nil:
+		err = kafkaproto.ErrInvalidRequest.With("no other cluster owns timeline %s; run the command on the cluster that reports timeline_conflict", g.timeline)
+	case errStale, errForked:
+		err = g.syncMetadata(ctx) // an older controller must fail the command before it has any effect
+	}
+	if err == nil && revoke {
+		err = g.revoke(ctx)
+	}
+	if err == nil && !g.forked() {
+		err = g.submit(ctx, controller.SwapWriterToken{Old: own, New: g.successor(own, storedToken{}), Fork: max(g.o.Env.Rand.Uint64(), 1)})
+	}
+	if err == nil && !g.forked() {
+		err = kafkaproto.ErrInvalidRequest.With("the writer token has changed meanwhile; run the command again")
+	}
+	forked := g.o.Image().Timeline()
+	if err == nil {
+		g.o.Logger.Warn("timeline forked, restart all nodes", "timeline", forked.ID, "parent", g.timeline, "takeOver", revoke)
+	}
+	return forked, err
+}
+
+// revoke stores a token that no cluster has.
+func (g *Guard) revoke(ctx context.Context) error {
+	id := g.randomID()
+	for {
+		stored, err := g.read(ctx)
+		if err != nil || stored.ID == id {
+			return err
+		}
+		if err := g.write(ctx, stored.replacedBy(controller.WriterToken{Sequence: stored.Sequence + revocationLead, ID: id})); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package ownership
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/rounds"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/tier/timeline"
+)
+
+const (
+	// challengeTimeout is how long a running owner has to respond. It delays the first write after a crash of all nodes.
+	challengeTimeout = 5 * time.Second
+	// leaseTime is how long one read of the token permits writes. It must be shorter than challengeTimeout.
+	leaseTime = 2 * time.Second
+	// The active controller and the first few brokers look for challenges at pollInterval. The other nodes only refresh their status.
+	pollInterval     = time.Second
+	pollingBrokers   = 2
+	slowPollInterval = 15 * time.Second
+	// advanceInterval is the age at which a snapshot is stale even if the original has crashed.
+	advanceInterval = time.Minute
+	retryInterval   = 200 * time.Millisecond
+	requestTimeout  = 30 * time.Second
+)
+
+var (
+	errStale = errors.New("another cluster owns this timeline, so this one neither writes to the object store nor deletes from it; " +
+		"see `streambus cluster timeline --help`")
+	errForked    = errors.New("the cluster has moved to a new timeline; restart this node to resume its uploads and backups")
+	errUndecided = errors.New("waiting to see whether another cluster owns this timeline")
+)
+
+// Options configure a Guard. All are required.
+type Options struct {
+	Env              env.Env
+	Logger           *slog.Logger
+	Store            *objstore.Store // unguarded
+	NodeID           int32
+	Image            func() *controller.Image
+	Submit           func(context.Context, controller.Command) (any, error)
+	ActiveController func() bool
+}
+
+// Guard decides whether a node may write to the timeline on which it started.
+type Guard struct {
+	o         Options
+	ctx       context.Context
+	timeline  string
+	object    string
+	refreshes rounds.Group
+	last      atomic.Pointer[outcome]
+	stale     atomic.Bool // result of the last comparison
+
+	mu    sync.Mutex // serializes the steps of the protocol
+	claim claim
+}
+
+// outcome is the result of a refresh.
+type outcome struct {
+	err      error
+	leaseEnd time.Time
+}
+
+// New returns the guard of a node that has the committed metadata. It permits nothing after ctx has ended.
+func New(ctx context.Context, o Options) *Guard {
+	image := o.Image()
+	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID, claim: claim{initial: image.Timeline().Token.ID}}
+	g.object = folder + timeline.Root(image.ClusterID(), g.timeline)
+	g.refreshes = rounds.Group{Work: g.refresh, Go: func(f func()) { go f() }}
+	g.last.Store(&outcome{err: errUndecided})
+	return g
+}
+
+// Refresh compares the tokens now, and takes the steps that need no waiting.
+func (g *Guard) Refresh(ctx context.Context) { g.refreshes.Wait(ctx) }
+
+// Run responds to challenges and advances the token until the guard's context ends.
+func (g *Guard) Run() {
+	var refreshed time.Time
+	for env.Sleep(g.ctx, g.o.Env.Clock, pollInterval) {
+		if now := g.o.Env.Clock.Now(); g.polls() || g.last.Load().err == errUndecided || now.Sub(refreshed) >= slowPollInterval {
+			refreshed = now
+			g.Refresh(g.ctx)
+		}
+	}
+}
+
+func (g *Guard) polls() bool {
+	lower := 0
+	for b := range g.o.Image().Brokers() {
+		if b.Active() && b.ID < g.o.NodeID {
+			lower++
+		}
+	}
+	return lower < pollingBrokers || g.o.ActiveController()
+}
+
+func (g *Guard) forked() bool { return g.o.Image().Timeline().ID != g.timeline }
+
+func (g *Guard) leased() bool {
+	return g.o.Env.Clock.Now().Before(g.last.Load().leaseEnd) && !g.forked() && g.ctx.Err() == nil
+}
+
+// Permit returns nil if the node may write or delete now. It waits for the outcome of a challenge.
+func (g *Guard) Permit(ctx context.Context) error {
+	deadline := g.o.Env.Clock.Now().Add(3 * challengeTimeout)
+	for !g.leased() {
+		g.Refresh(ctx)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		err := g.last.Load().err
+		if g.ctx.Err() != nil {
+			err = errUndecided // the node is stopping, and will cancel ctx
+		}
+		if err != errUndecided || g.o.Env.Clock.Now().After(deadline) {
+			return err
+		}
+		env.Sleep(ctx, g.o.Env.Clock, retryInterval)
+	}
+	return nil
+}
+
+// Stale reports whether another cluster may have written what the node has read from its timeline so far. It never writes to the store.
+func (g *Guard) Stale(ctx context.Context) (bool, error) {
+	if g.leased() {
+		return false, nil
+	}
+	_, _, err := g.compare(ctx)
+	if err == errStale || err == errForked {
+		return true, nil
+	}
+	return false, err
+}
+
+// Conflict returns why the node needs an operator to write again, or "". A nil guard has no conflict.
+func (g *Guard) Conflict() string {
+	switch {
+	case g == nil:
+		return ""
+	case g.forked():
+		return errForked.Error()
+	case g.stale.Load():
+		return "another cluster holds the writer token of timeline " + g.timeline
+	}
+	return ""
+}

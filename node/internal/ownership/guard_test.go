@@ -1,0 +1,235 @@
+package ownership
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/objstore"
+)
+
+// cluster is a metadata quorum. A node's image lags until it submits a command.
+type cluster struct {
+	*testing.T
+	clock   *env.FakeClock
+	bucket  *objstore.Mem
+	machine *controller.Machine
+	fault   func() (applied bool, err error)
+}
+
+func noFault() (bool, error) { return true, nil }
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{T: t, clock: env.NewFakeClock(time.Unix(1e9, 0))}
+	c.bucket = objstore.NewMem(c.clock)
+	image, _, err := controller.NewImage().Replay([]controller.Event{&controller.ClusterCreated{ClusterID: "C"}})
+	c.check(err)
+	return c.from(image)
+}
+
+func (c *cluster) check(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *cluster) from(image *controller.Image) *cluster {
+	return &cluster{c.T, c.clock, c.bucket, controller.NewMachine(image, controller.Defaults{}), noFault}
+}
+
+func (c *cluster) clone() *cluster { return c.from(c.machine.Image()) }
+
+func (c *cluster) recovered() *cluster {
+	image, _, err := c.machine.Image().Recovered(controller.RecoverOptions{ID: "1.x"})
+	c.check(err)
+	return c.from(image)
+}
+
+func (c *cluster) start() *Guard {
+	e := env.System()
+	e.Clock = c.clock
+	image := c.machine.Image()
+	g := New(c.Context(), Options{
+		Env: e, Logger: slog.New(slog.DiscardHandler), Store: c.bucket.Store("", objstore.Options{Env: e, Attempts: 1}),
+		Image: func() *controller.Image { return image }, ActiveController: func() bool { return true },
+		Submit: func(_ context.Context, command controller.Command) (any, error) {
+			applied, err := c.fault()
+			if applied {
+				c.check(c.machine.Replay(c.machine.Step(c.clock.Now(), controller.Input{Ticket: 1, Command: command}).Records))
+			}
+			if err == nil {
+				image = c.machine.Image()
+			}
+			return nil, err
+		},
+	})
+	g.refresh()
+	return g
+}
+
+func (c *cluster) run(d time.Duration, nodes ...*Guard) {
+	for range d / pollInterval {
+		c.clock.Advance(pollInterval)
+		for _, g := range nodes {
+			g.refresh()
+		}
+	}
+}
+
+func (c *cluster) expect(want error, nodes ...*Guard) {
+	c.Helper()
+	for i, g := range nodes {
+		if got := g.last.Load().err; got != want || g.leased() != (want == nil) {
+			c.Fatalf("guard %d: got %v, want %v; may write: %v", i, got, want, g.leased())
+		}
+	}
+}
+
+func TestRunningOwnerKeepsTimeline(t *testing.T) {
+	for name, copyOf := range map[string]func(*cluster) *cluster{"clone": (*cluster).clone, "recovered clone": (*cluster).recovered} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			owner := c.start()
+			other := copyOf(c)
+			clone := other.start()
+			c.expect(errUndecided, clone)
+			c.run(pollInterval, owner, clone)
+			c.expect(nil, owner)
+			c.expect(errStale, clone)
+
+			clone = other.start() // while the owner is down
+			c.run(2*advanceInterval, clone)
+			c.expect(errStale, clone)
+			c.check(clone.o.Store.Delete(t.Context(), clone.object))
+			c.run(pollInterval, clone)
+			c.expect(errStale, clone)
+		})
+	}
+}
+
+func TestSnapshotIsStaleAfterIntervalOrShutdown(t *testing.T) {
+	c := newCluster(t)
+	owner := c.start()
+	snapshot := c.clone()
+	c.run(advanceInterval, owner)
+	c.expect(errStale, snapshot.start())
+	snapshot = c.clone()
+	c.check(owner.Release(t.Context()))
+	c.expect(errStale, snapshot.start())
+	c.expect(nil, c.start())
+}
+
+func TestRecoveredQuorumContinuesAfterLostTokens(t *testing.T) {
+	c := newCluster(t)
+	lost := c.start()
+	survivor := c.clone()
+	c.run(3*advanceInterval, lost)
+	survivor = survivor.recovered()
+	nodes := []*Guard{survivor.start(), survivor.start()}
+	c.run(2*challengeTimeout, nodes...)
+	c.expect(nil, nodes...)
+	c.expect(errStale, c.start())
+}
+
+func TestOlderControllerStopsOnlyStaleClusters(t *testing.T) {
+	c := newCluster(t)
+	older := func() (bool, error) { return false, kafkaproto.ErrUnsupportedVersion.With("unknown command") }
+	snapshot := c.clone()
+	for _, c.fault = range []func() (bool, error){older, noFault, older} {
+		c.expect(nil, c.start())
+	}
+	snapshot.fault = older
+	c.expect(errStale, snapshot.start())
+}
+
+func TestForkAndTakeOver(t *testing.T) {
+	for revoke, want := range map[bool]error{false: nil, true: errStale} {
+		c := newCluster(t)
+		other := c.clone()
+		owner := c.start()
+		if _, err := owner.Fork(revoke); !errors.Is(err, kafkaproto.ErrInvalidRequest) {
+			t.Fatalf("the owner forks: %v", err)
+		}
+		stale := other.start()
+		first, err := stale.Fork(revoke)
+		c.check(err)
+		if again, err := stale.Fork(revoke); err != nil || again.ID != first.ID {
+			t.Fatalf("a repeated fork gives %v after %v: %v", again, first, err)
+		}
+		c.run(pollInterval, owner, stale)
+		c.expect(want, owner)
+		c.expect(errForked, stale)
+		c.expect(nil, other.start())
+	}
+}
+
+// Requests fail, lose their response or arrive late, while nodes crash, shut down, and move one by one to a copy of the store.
+func TestOwnerNeverBecomesStale(t *testing.T) {
+	for seed := range uint64(100) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		c := newCluster(t)
+		faulty := true
+		fails := func() bool { return faulty && random.IntN(12) == 0 }
+		storeFault := func(string, string) objstore.Fault {
+			if !fails() {
+				return objstore.Fault{}
+			}
+			return []objstore.Fault{{Status: 503}, {Lost: true}, {Late: 7 * time.Second}}[random.IntN(3)]
+		}
+		c.bucket.SetFaults(storeFault)
+		c.fault = func() (bool, error) {
+			if fails() {
+				return random.IntN(2) == 0, context.DeadlineExceeded
+			}
+			return true, nil
+		}
+		nodes := []*Guard{c.start(), c.start(), c.start()}
+		for range 200 {
+			i := random.IntN(len(nodes))
+			switch random.IntN(40) {
+			case 0:
+				_ = nodes[i].Release(t.Context()) // may fail like any request
+				fallthrough
+			case 1, 2, 3:
+				nodes[i] = c.start()
+			case 4:
+				token := c.bucket.Peek(nodes[i].object)
+				c.bucket = objstore.NewMem(c.clock)
+				if token != nil && random.IntN(2) == 0 {
+					_, err := c.bucket.Store("", objstore.Options{Env: nodes[i].o.Env}).Put(t.Context(), nodes[i].object, strings.NewReader(string(token)), objstore.Absent)
+					c.check(err)
+				}
+				c.bucket.SetFaults(storeFault)
+			}
+			c.run(pollInterval, nodes[i])
+			if conflict := nodes[i].Conflict(); conflict != "" {
+				t.Fatalf("seed %d: %s", seed, conflict)
+			}
+		}
+		faulty = false
+		c.run(4*challengeTimeout, nodes...)
+		c.expect(nil, nodes...)
+	}
+}
+
+func TestContentDigestIgnoresToken(t *testing.T) {
+	c := newCluster(t)
+	digest := func(c *cluster) string {
+		d, err := controller.ContentDigest(c.machine.Image().Events())
+		c.check(err)
+		return d
+	}
+	before := digest(c)
+	c.run(advanceInterval, c.start())
+	if digest(c) != before || digest(c.recovered()) == before {
+		t.Error("the digest must change with the content, and not with the token")
+	}
+}

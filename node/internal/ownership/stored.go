@@ -1,0 +1,70 @@
+package ownership
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/objstore"
+)
+
+const (
+	// folder holds the token of each timeline. It is not part of the descriptor, which release 0.3.0 rewrites without unknown fields.
+	folder        = "writers/"
+	formatVersion = 1
+	maxTokenBytes = 4096
+)
+
+// storedToken is a timeline's token in the store. The zero value stands for a missing one.
+type storedToken struct {
+	Format    int    `json:"version"`
+	Sequence  uint64 `json:"sequence"`
+	ID        string `json:"id"`
+	Challenge string `json:"challenge,omitempty"` // random; asks the owner to advance
+	Released  bool   `json:"released,omitempty"`  // the owner has shut down, so no challenge is needed
+
+	version objstore.Version
+}
+
+func (s storedToken) exists() bool { return s.version != objstore.Absent }
+
+// supersedes reports whether the store's token is neither own nor older.
+func (s storedToken) supersedes(own controller.WriterToken) bool {
+	return s.exists() && s.ID != own.ID && s.Sequence >= own.Sequence
+}
+
+// replacedBy returns the object with which a token replaces s.
+func (s storedToken) replacedBy(t controller.WriterToken) storedToken {
+	return storedToken{Sequence: t.Sequence, ID: t.ID, version: s.version}
+}
+
+func (g *Guard) read(ctx context.Context) (s storedToken, err error) {
+	var data bytes.Buffer
+	o, err := g.o.Store.Get(ctx, g.object, 0, maxTokenBytes, &data)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return s, nil
+	case err != nil && !errors.Is(err, objstore.ErrRange):
+		return s, err
+	case json.Unmarshal(data.Bytes(), &s) != nil || s.Format != formatVersion || s.ID == "":
+		return s, fmt.Errorf("%s in %s is corrupt, or from a newer release: stop all clones of the cluster and delete that object, which holds no records", g.object, g.o.Store)
+	}
+	s.version = o.Version
+	return s, nil
+}
+
+// write replaces the version that s was derived from. A conflict is no error, because callers read the token again.
+func (g *Guard) write(ctx context.Context, s storedToken) error {
+	s.Format = formatVersion
+	data, err := json.Marshal(s)
+	if err == nil {
+		_, err = g.o.Store.Put(ctx, g.object, bytes.NewReader(data), s.version)
+	}
+	if errors.Is(err, objstore.ErrConflict) {
+		return nil
+	}
+	return err
+}
