@@ -21,10 +21,11 @@ var ErrClosed = errors.New("embedded: cluster is closed")
 
 // Cluster is a set of nodes in this process. Its methods are safe for concurrent use.
 type Cluster struct {
-	options Options
-	nodes   []*Node
-	dirLock io.Closer // nil in memory
-	wrapFS  env.FSWrapper
+	options  Options
+	nodes    []*Node
+	dirLock  io.Closer // nil in memory
+	wrapFS   env.FSWrapper
+	isolated bool // see env.WithIsolation
 
 	closed     context.Context // ends when Close begins
 	markClosed context.CancelCauseFunc
@@ -42,7 +43,7 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded: %w", err)
 	}
-	c := &Cluster{options: o, wrapFS: env.FSWrapperOf(ctx)}
+	c := &Cluster{options: o, wrapFS: env.FSWrapperOf(ctx), isolated: env.Isolated(ctx)}
 	c.closed, c.markClosed = context.WithCancelCause(context.Background())
 	c.ended, c.end = context.WithCancelCause(context.Background())
 	if err := c.start(ctx); err != nil {

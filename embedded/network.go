@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -85,6 +86,21 @@ func (n *network) close() {
 	for _, s := range sockets {
 		_ = s.Close() // the node may have closed it already
 	}
+}
+
+// isolatedNetwork refuses connections to addresses outside the cluster.
+type isolatedNetwork struct {
+	*network
+	cluster *Cluster
+}
+
+func (n isolatedNetwork) Dial(protocol, address string, timeout time.Duration) (net.Conn, error) {
+	for _, node := range n.cluster.nodes {
+		if address == node.Addr() || address == node.clusterPort.addr() {
+			return n.network.Dial(protocol, address, timeout)
+		}
+	}
+	return nil, &net.OpError{Op: "dial", Net: protocol, Err: syscall.ECONNREFUSED}
 }
 
 type trackedListener struct {

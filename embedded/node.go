@@ -128,6 +128,9 @@ func (n *Node) start(ctx context.Context) error {
 	e := env.System()
 	e.FS = n.cluster.wrapFS(n.id, n.storage.fs())
 	e.Net = p.network
+	if n.cluster.isolated {
+		e.Net = isolatedNetwork{p.network, n.cluster}
+	}
 	logger := slog.New(mutingHandler{n.cluster.options.Logger.Handler(), &p.killed}).With("node.id", n.id)
 	p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv)})
 	if err != nil {

@@ -58,6 +58,7 @@ var recoveryOperations = append([]operationKind{
 	{prototype: &offload{}, enabled: 0.7, weight: 6},
 	{prototype: &storeOutage{}, enabled: 0.5, weight: 3},
 	{prototype: &emptyStore{}, enabled: 0.3, weight: 1},
+	{prototype: &startClone{}, enabled: 0.3, weight: 2},
 
 	{prototype: &startLink{}, enabled: 0.3, weight: 3},
 	{prototype: &pauseLink{}, enabled: 0.5, weight: 1},

@@ -17,7 +17,8 @@ type site struct {
 	bounce  chan error           // result of the bounceNodes in progress, or nil
 	tiering map[[16]byte]tiering // by topic ID; links do not copy it
 
-	disks      *disks // empty unless the plan has disk operations
+	dir        string // empty in memory
+	disks      *disks // empty unless the plan has disk or recovery operations
 	resumeDisk func() // of the node that is down because its disk hangs, or nil
 }
 
@@ -39,12 +40,17 @@ func (r *run) startSite(name, dir string) *site {
 	disks := new(disks)
 	if r.hungDisks {
 		config["log.dir.stall.timeout.ms"] = "1000"
+	}
+	if r.hungDisks || r.store != nil {
 		ctx = env.WithFSWrapper(ctx, disks.wrap)
+	}
+	if name == cloneSite {
+		ctx = env.WithIsolation(ctx)
 	}
 	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
 	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger})
 	r.must("cluster starts", err)
-	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks}
+	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {
 			return // closing a broken cluster may hang, and the process exits anyway
