@@ -44,5 +44,5 @@ func RemoveImage(f env.FS, dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return err
+	return errors.Join(err, f.SyncDir(dir)) // with the file back, a broker that has registered would be rejected
 }

@@ -16,6 +16,9 @@ func (d *decision) createCluster(c CreateCluster) (string, error) {
 			d.emit(e)
 		}
 		mintTimeline(d, c)
+		if c.Restored.Timeline().Pending() {
+			d.emit(restoreIDRecord(c.ID))
+		}
 		return c.Restored.ClusterID(), nil
 	}
 	d.emit(&ClusterCreated{ClusterID: id})

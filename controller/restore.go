@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -76,6 +78,25 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 	}
 	out, _, err := NewImage().Replay(events)
 	return out, err
+}
+
+// restoreConfig is the resource kind of the record behind Timeline.RestoreID.
+const restoreConfig ConfigKind = 119
+
+func restoreIDRecord(random [16]byte) Event {
+	id := hex.EncodeToString(random[:8])
+	return &ConfigChanged{Resource: ConfigResource{Kind: restoreConfig}, Key: "id", Value: &id}
+}
+
+// Pending reports whether this is the timeline of a restored image, from which no cluster has begun yet.
+func (t Timeline) Pending() bool { return t.ID == pendingTimeline }
+
+// Fork names the restore point at which the timeline begins. It is "" without a parent.
+func (t Timeline) Fork() string {
+	if len(t.Ancestors) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s.%d", t.Ancestors[0], t.ForkedAt)
 }
 
 // Events returns the events that build the image from an empty one.

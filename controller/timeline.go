@@ -26,12 +26,14 @@ type Timeline struct {
 	Token     WriterToken
 	// InheritsManifests is set if the timeline was forked without a restore, so that its first manifests derive from its parent's.
 	InheritsManifests bool
+	// RestoreID identifies the restore from which the logs come, or is empty. Two restores of the same point have different ids.
+	RestoreID string
 }
 
 // Timeline returns the cluster's timeline.
 func (img *Image) Timeline() Timeline {
 	records := img.Config(timelineConfig, "")
-	t := Timeline{ID: records["id"], Ancestors: strings.Fields(records["ancestors"])}
+	t := Timeline{ID: records["id"], Ancestors: strings.Fields(records["ancestors"]), RestoreID: img.Config(restoreConfig, "")["id"]}
 	if t.ID == "" {
 		t.ID = InitialTimeline
 	}

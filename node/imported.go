@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/streambus/streambus/backup"
@@ -21,6 +22,12 @@ func openImport(n *Node) error {
 
 // firstImage returns the metadata of a restore or an import, if the cluster has not begun with it yet.
 func firstImage(n *Node) (*controller.Image, *quorum.KafkaEnd, error) {
+	for _, dir := range n.settings.dirs[1:] {
+		if image, _ := backup.ReadImage(n.o.Env.FS, dir); image != nil { // an unreadable directory is offline
+			return nil, nil, fmt.Errorf("%s was restored as the first of log.dirs: list the directories as in the restore. "+
+				"To replace one disk of a node, start with an empty directory in its place", dir)
+		}
+	}
 	image, err := backup.ReadImage(n.o.Env.FS, n.settings.dirs[0])
 	if image != nil || err != nil || n.kafka.imported == nil {
 		return image, nil, err

@@ -59,6 +59,7 @@ func (h hello) features() []controller.FeatureRange {
 // founding is what the node that answered a probe says to founders; not ok if its version says nothing.
 func (h hello) founding() (foundingState, bool) {
 	_, second, _ := strings.Cut(h.Wanted, "\n")
+	second, _, _ = strings.Cut(second, "\n")
 	return parseFounding(second)
 }
 

@@ -87,12 +87,16 @@ func listOf(named []founder) string {
 }
 
 // restoredAs tells nodes apart that were restored from a backup and others, which must not found a cluster together: it would begin empty if one of
-// those led first. The producer ids of each restore begin elsewhere.
+// those led first. Nor must nodes of different restore points.
 func restoredAs(img *controller.Image) string {
 	if img == nil {
 		return ""
 	}
-	return "-" + strconv.FormatInt(img.NextProducerID(), 36)
+	text := "-" + strconv.FormatInt(img.NextProducerID(), 36)
+	if t := img.Timeline(); t.Pending() && len(t.Ancestors) > 1 { // after an earlier restore, different points can have the same producer ids
+		text += "-" + t.Fork()
+	}
+	return text
 }
 
 // text is how a hello carries it.
@@ -323,6 +327,8 @@ func (f *founding) checkAddresses() error {
 	var claimed string // the server id of a member that has bootstrapped its own cluster
 	for i, a := range answers {
 		switch {
+		case errors.Is(a.err, errForeignRestore):
+			return a.err
 		case a.err == nil && a.serverID() == string(q.id):
 			if !slices.Contains(q.options.Servers, list[i]) || f.inList {
 				continue

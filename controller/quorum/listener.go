@@ -41,6 +41,7 @@ type stream struct {
 	serve     func(net.Conn, hello)          // handles the connections that are not for raft
 	serveTool atomic.Pointer[func(net.Conn)] // nil: tools are refused
 	fence     *fence                         // nil on a stream that only dials
+	restores  *restoreGuard                  // likewise
 	claims    *claims
 	addresses addressBook
 	onRetry   func(operation string, err error, attrs ...any) // Events.Retrying
@@ -62,7 +63,7 @@ func newStream(q *Quorum) *stream {
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
-		accepted: make(chan net.Conn), closing: make(chan struct{}), onRetry: o.Events.Retrying,
+		accepted: make(chan net.Conn), closing: make(chan struct{}), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
 	}
 }
 
@@ -150,7 +151,7 @@ func (s *stream) handshake(c net.Conn) {
 		answer.Refusal = answer.refusal(caller)
 		s.claims.check(caller, peer.Authenticated())
 	}
-	answer.Wanted = answerText(s.founding(), caller.Purpose)
+	answer.Wanted = answerText(s.founding(), caller.Purpose) + s.restores.describe(caller.NodeID)
 	challenge := ""
 	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
 		challenge = addChallenge(&answer)
@@ -302,6 +303,8 @@ func (s *stream) callAt(address, wanted string, purpose byte, timeout time.Durat
 		err = fmt.Errorf("%w: INCONSISTENT_CLUSTER_ID: %s belongs to cluster %s, this node to %s", errRefused, address, answer.ClusterID, me.ClusterID)
 	case wanted != "" && answer.serverID() != wanted:
 		err = fmt.Errorf("%w: %s is %s, not %s", errRefused, address, answer.serverID(), wanted)
+	default:
+		err = s.restores.checkResponse(address, answer)
 	}
 	if err != nil {
 		if errors.Is(err, errRefused) {

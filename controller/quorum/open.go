@@ -139,6 +139,9 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return fmt.Errorf("raft in %s: %w", q.options.Dir, err)
 	}
 	q.stream = newStream(q)
+	if err := q.stream.restores.load(); err != nil {
+		return err
+	}
 	q.stream.running.Go(q.stream.listen)
 	config := q.config()
 	q.progress.now = q.options.Env.Clock.Now

@@ -271,7 +271,7 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 			if err := q.feed.wait(ctx, q.fsm.image.Load().LastIndex()); err != nil {
 				return errTimeout(err)
 			}
-			return nil
+			return q.stream.restores.admit()
 		}
 		if err := q.awaitChange(ctx, changed); err != nil {
 			return q.notReady(err)

@@ -1,0 +1,120 @@
+package quorum
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"github.com/streambus/streambus/controller"
+)
+
+// A restore forks a cluster under the same cluster id, and rewrites the last transaction markers under their old offsets and leader epochs.
+// Neither Raft nor replication can tell the forks apart, so their nodes must never meet. Each hello response says which fork the node is in,
+// and the caller ends the connection in two cases:
+//
+//   - Both nodes have been in a cluster, and their Timeline.RestoreID differs. A file keeps that id, because a node that starts has no
+//     metadata until it reaches its quorum.
+//   - The caller starts from a restored directory for the first time, and the cluster has not begun at the same restore point, or this broker
+//     has registered there before. Older releases say nothing, so the node also checks the metadata once it has that.
+
+const (
+	restoreIDFile = "restore-id"
+	restorePrefix = "\nrestore="
+)
+
+var errForeignRestore = errors.New("a restored data directory can join only the cluster that its restore began")
+
+// restoreGuard keeps the forks of a restored cluster apart.
+type restoreGuard struct {
+	q        *Quorum
+	stored   string      // content of restoreIDFile at the start, or ""
+	admitted atomic.Bool // admit has succeeded
+}
+
+// load must be called before the first connection.
+func (g *restoreGuard) load() (err error) {
+	if g.q.member() || len(g.q.follower.remembered()) > 0 {
+		g.stored, _, err = readMarker(&g.q.options, restoreIDFile)
+	}
+	return err
+}
+
+// id returns the node's Timeline.RestoreID, or "" if it is unknown.
+func (g *restoreGuard) id() string {
+	if image := g.q.fsm.image.Load(); image.ClusterID() != "" {
+		return cmp.Or(image.Timeline().RestoreID, "none")
+	}
+	return g.stored
+}
+
+// restoredState is equal for a restored image and for the cluster that began from it, until a node's broker registers.
+func restoredState(image *controller.Image, node int32) string {
+	state := image.Timeline().Fork()
+	if b, ok := image.Broker(node); ok {
+		return fmt.Sprint(state, "/", b.Epoch)
+	}
+	return state + "/"
+}
+
+// describe returns the line for a hello response.
+func (g *restoreGuard) describe(caller int32) string {
+	if image := g.q.fsm.image.Load(); image.ClusterID() != "" {
+		return restorePrefix + g.id() + " " + restoredState(image, caller)
+	}
+	if g.stored == "" {
+		return ""
+	}
+	return restorePrefix + g.stored
+}
+
+// checkResponse rejects a node of another fork. A nil guard accepts all.
+func (g *restoreGuard) checkResponse(address string, response hello) error {
+	_, line, ok := strings.Cut(response.Wanted, restorePrefix)
+	if g == nil || !ok {
+		return nil
+	}
+	line, _, _ = strings.Cut(line, "\n")
+	id, state, _ := strings.Cut(line, " ")
+	if own := g.id(); own != "" && own != id {
+		return fmt.Errorf("%w: %s and this node come from different restores of the cluster (%s and %s); "+
+			"restore all nodes together, and keep the earlier ones shut down", errRefused, address, id, own)
+	}
+	if err := g.checkFirstStart(state); state != "" && err != nil {
+		return fmt.Errorf("%w: %w", errRefused, err)
+	}
+	return nil
+}
+
+// checkFirstStart compares a cluster's restoredState with this node's, if its logs have just been restored.
+func (g *restoreGuard) checkFirstStart(cluster string) error {
+	o := &g.q.options
+	if o.Restored == nil || !o.Restored.Timeline().Pending() || g.admitted.Load() || cluster == restoredState(o.Restored, o.NodeID) {
+		return nil
+	}
+	reason := "the running cluster did not begin at this restore point"
+	if strings.HasPrefix(cluster, o.Restored.Timeline().Fork()+"/") {
+		reason = fmt.Sprintf("node %d has already been part of the running cluster", o.NodeID)
+	}
+	return fmt.Errorf("%w: %s. To replace one node, start it with empty data directories, and it copies its replicas from the others. "+
+		"To restore the cluster, which discards everything after the restore point, stop all nodes and restore each with the same --timeline and --to",
+		errForeignRestore, reason)
+}
+
+// admit is called when the node has the committed metadata.
+func (g *restoreGuard) admit() error {
+	o := &g.q.options
+	if err := g.checkFirstStart(restoredState(g.q.fsm.image.Load(), o.NodeID)); err != nil {
+		return err
+	}
+	if g.admitted.Swap(true) || g.id() == g.stored {
+		return nil
+	}
+	// A node must be able to start on a full disk.
+	if err := o.Env.FS.WriteFileAtomic(filepath.Join(o.Dir, restoreIDFile), []byte(g.id())); err != nil {
+		o.Logger.Warn("cannot store the restore id, retrying at the next start", "error", err)
+	}
+	return nil
+}
