@@ -143,7 +143,7 @@ func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
 		if err != nil {
 			return Point{}, err
 		}
-		if image != nil && c.whole(at, image) {
+		if c.missingRounds(at, image) == "" {
 			return Point{timeOf(at), image}, nil
 		}
 	}
@@ -151,19 +151,6 @@ func (c *Catalog) Point(ctx context.Context, upTo time.Time) (Point, error) {
 		return Point{}, fmt.Errorf("%w: no round of %s includes every live broker; %s", ErrNoBackup, c.root, fullCopyHint)
 	}
 	return Point{}, fmt.Errorf("%w from before %s", ErrNoBackup, upTo.Format(time.RFC3339))
-}
-
-func (c *Catalog) whole(at kafkaproto.Timestamp, image *controller.Image) bool {
-	alive := 0
-	for b := range image.Brokers() {
-		if !b.Active() {
-			continue
-		}
-		if alive++; c.rounds[at].nodes[b.ID] == nil {
-			return false
-		}
-	}
-	return alive > 0
 }
 
 // image returns the metadata as it was at a time; nil if the backup begins later.

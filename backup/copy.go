@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,7 +20,11 @@ type Copied struct {
 	Objects int
 	Bytes   int64
 	Present int // objects that were there before
+	Newer   int // manifests and descriptors that were skipped, because the destination has a later version
 }
+
+// ErrDestinationNewer reports that Copy has copied everything except the objects in Copied.Newer.
+var ErrDestinationNewer = errors.New("the destination has a newer version")
 
 // copying copies what one store has to another.
 type copying struct {
@@ -31,10 +36,11 @@ type copying struct {
 	found    Copied
 	// mismatches are reported at the end, so that one corrupt object does not hold up the rest.
 	mismatches []error
+	firstNewer string
 }
 
-// Copy brings what is new in a store to another one: what tiered topics have there, and the backups. What an object refers to is copied before it, so that
-// the copy is whole at any moment. Nothing is deleted, and nothing is replaced with an older version.
+// Copy copies the new tiered objects and backups of a store to another one. An object is copied after those that it refers to, so the copy is
+// consistent at any moment. Nothing in the destination is deleted, retired, or replaced with an older version, so a cluster may be using it.
 func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64)) (Copied, error) {
 	c := &copying{ctx: ctx, from: from, to: to, there: map[string]int64{}, handled: map[string]bool{}, done: done}
 	for o, err := range to.List(ctx, "") {
@@ -72,6 +78,9 @@ func Copy(ctx context.Context, from, to *objstore.Store, done func(bytes int64))
 		if err := c.object(o); err != nil {
 			return c.found, err
 		}
+	}
+	if len(c.mismatches) == 0 && c.found.Newer > 0 {
+		return c.found, fmt.Errorf("%w of %d objects, such as %s; all others were copied", ErrDestinationNewer, c.found.Newer, c.firstNewer)
 	}
 	return c.found, errors.Join(c.mismatches...)
 }
@@ -127,36 +136,73 @@ func (c *copying) mutable(name string) error {
 			return err
 		}
 	}
-	replaces := objstore.Absent
-	if _, ok := c.there[name]; ok {
-		var old bytes.Buffer
-		o, err := c.to.Get(c.ctx, name, 0, -1, &old)
-		if err != nil {
-			return err
-		}
-		if bytes.Equal(old.Bytes(), data) {
-			c.found.Present++
+	if root, ok := strings.CutPrefix(name, timeline.Folder); ok && c.destinationHas(root) {
+		if data, err = withoutRetirement(data); err != nil {
+			c.mismatches = append(c.mismatches, fmt.Errorf("%s in %s: %w", name, c.from, err))
 			return nil
 		}
-		if err := checkReplacement(old.Bytes(), data); err != nil {
-			return fmt.Errorf("%s is not copied from %s to %s: %w", name, c.from, c.to, err)
-		}
-		replaces = o.Version
 	}
-	if _, err := c.to.Put(c.ctx, name, bytes.NewReader(data), replaces); err != nil {
+	if err := c.replace(name, data); !errors.Is(err, objstore.ErrConflict) {
+		return err
+	}
+	return c.replace(name, data) // a cluster or another copy has just written it
+}
+
+// destinationHas reports whether the destination had a timeline's backup or manifests. Without them, a retired timeline is only the objects
+// that its descendants have inherited, and stays retired.
+func (c *copying) destinationHas(root string) bool {
+	for name := range c.there {
+		if rest, ok := strings.CutPrefix(name, root); ok && (strings.HasPrefix(rest, folder) ||
+			strings.HasPrefix(rest, "/") && path.Base(rest) == tier.ManifestName) {
+			return true
+		}
+	}
+	return false
+}
+
+// withoutRetirement clears the flag in an encoded descriptor. It keeps the fields of later releases.
+func withoutRetirement(descriptor []byte) ([]byte, error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(descriptor, &fields); err != nil || fields["retired"] == nil {
+		return descriptor, err
+	}
+	delete(fields, "retired")
+	return json.Marshal(fields)
+}
+
+// replace writes a mutable object, unless the destination has the same or a later version.
+func (c *copying) replace(name string, data []byte) error {
+	var old bytes.Buffer
+	o, err := c.to.Get(c.ctx, name, 0, -1, &old)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		o.Version = objstore.Absent
+	case err != nil:
+		return err
+	case bytes.Equal(old.Bytes(), data):
+		c.found.Present++
+		return nil
+	}
+	if err := checkReplacement(old.Bytes(), data); errors.Is(err, ErrDestinationNewer) {
+		c.found.Newer++
+		c.firstNewer = cmp.Or(c.firstNewer, name)
+		return nil
+	} else if err != nil {
+		c.mismatches = append(c.mismatches, fmt.Errorf("%s is not copied from %s to %s: %w", name, c.from, c.to, err))
+		return nil
+	}
+	if _, err := c.to.Put(c.ctx, name, bytes.NewReader(data), o.Version); err != nil {
 		return err
 	}
 	c.count(len(data))
 	return nil
 }
 
-var errDestinationNewer = errors.New("the destination has a newer version; check the order of the arguments")
-
-// checkReplacement protects a manifest or descriptor in the destination, which may be a live cluster's store if the arguments are swapped.
+// checkReplacement protects a manifest or descriptor in the destination, which may be a live cluster's store.
 func checkReplacement(old, next []byte) error {
 	var was, is timeline.Descriptor
-	if json.Unmarshal(old, &was) == nil && json.Unmarshal(next, &is) == nil && was.Heartbeat.Sub(is.Heartbeat) > timeline.HeartbeatInterval {
-		return errDestinationNewer
+	if json.Unmarshal(old, &was) == nil && json.Unmarshal(next, &is) == nil && was.Heartbeat.After(is.Heartbeat) {
+		return ErrDestinationNewer
 	}
 	if have, err := tier.DecodeManifest(old); err == nil {
 		return checkSuccessor(have, next)
@@ -171,7 +217,7 @@ func checkSuccessor(have *tier.Manifest, next []byte) error {
 	}
 	// The counter restarts if tiering is disabled and enabled again, but the offsets then advance.
 	if m.Epoch < have.Epoch || m.Epoch == have.Epoch && m.Counter < have.Counter && m.Start <= have.Start && (m.Next() <= have.Next() || have.Next() == 0) {
-		return errDestinationNewer
+		return ErrDestinationNewer
 	}
 	return nil
 }

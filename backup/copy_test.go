@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"testing"
 
@@ -71,5 +72,19 @@ func TestInterruptedCopyHasNoRoundWithoutMetadata(t *testing.T) {
 	o := objstore.Options{Env: env.System(), Attempts: 1}
 	if _, err := Copy(t.Context(), from.Store("", o), to.Store("", o), func(int64) {}); err == nil || len(to.Names("")) > 0 {
 		t.Errorf("copied %q, error %v", to.Names(""), err)
+	}
+}
+
+func TestCopyContinuesAfterNewerManifest(t *testing.T) {
+	from, to := newPointStore(t), newPointStore(t)
+	const advanced, behind = "C/log/a/0/" + tier.ManifestName, "C/log/b/0/" + tier.ManifestName
+	older, newer := (&tier.Manifest{Epoch: 1}).Encode(), (&tier.Manifest{Epoch: 2}).Encode()
+	from.bucket.Poke(advanced, older)
+	to.bucket.Poke(advanced, newer)
+	from.bucket.Poke(behind, newer)
+	to.bucket.Poke(behind, older)
+	got, err := Copy(t.Context(), from.store, to.store, func(int64) {})
+	if !errors.Is(err, ErrDestinationNewer) || got.Newer != 1 || !bytes.Equal(to.bucket.Peek(advanced), newer) || !bytes.Equal(to.bucket.Peek(behind), newer) {
+		t.Errorf("%+v, %v", got, err)
 	}
 }

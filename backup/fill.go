@@ -93,7 +93,11 @@ func recordIn(gaps *[]string, accept bool) func(error) {
 	if !accept {
 		return nil
 	}
-	return func(err error) { *gaps = append(*gaps, err.Error()) }
+	return func(err error) {
+		if !slices.Contains(*gaps, err.Error()) {
+			*gaps = append(*gaps, err.Error())
+		}
+	}
 }
 
 // eachPiece reads chunks in order, prefetching the next ones.
@@ -170,6 +174,7 @@ func (r *restore) fill(ctx context.Context) error {
 	decide := func(id kafkaproto.TopicPartition, batches []byte) error {
 		return r.outcomes.addAll(id, batches, r.logs[id].end)
 	}
+	write := func(id kafkaproto.TopicPartition, batches []byte) error { return r.append(ctx, id, batches) }
 	skip := recordIn(&r.found.Gaps, r.o.AcceptGaps)
 	err := r.c.eachPiece(ctx, chunks[:last], pieceReader{
 		skip:     skip,
@@ -181,23 +186,26 @@ func (r *restore) fill(ctx context.Context) error {
 					return err
 				}
 			}
-			return r.append(id, batches)
+			return write(id, batches)
 		},
 	})
 	if err == nil {
 		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: decides, take: decide, skip: skip})
 	}
 	if err == nil {
-		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: own, take: r.append, skip: skip, progress: r.o.Progress})
+		err = r.c.eachPiece(ctx, chunks[last:], pieceReader{wants: own, take: write, skip: skip, progress: r.o.Progress})
 	}
 	return err
 }
 
 // append writes batches to a log, if this node has it.
-func (r *restore) append(id kafkaproto.TopicPartition, batches []byte) error {
+func (r *restore) append(ctx context.Context, id kafkaproto.TopicPartition, batches []byte) error {
 	l := r.open[id]
 	if l == nil {
 		return nil
+	}
+	if err := r.appendUntiered(ctx, l); err != nil {
+		return fmt.Errorf("log %s of %s: %w", id, l.topic, err)
 	}
 	n, err := l.append(r.outcomes, batches)
 	r.found.Bytes += int64(n)

@@ -52,6 +52,7 @@ type history struct {
 	from        kafkaproto.Offset      // of the oldest piece so far
 
 	newest     kafkaproto.Timestamp // round of the newest piece
+	upTo       kafkaproto.Timestamp // the pieces have all records that were committed by then
 	node       int32                // that wrote it
 	incomplete bool                 // that node could not read the log to its end
 	state      piece                // the kindState piece beside it, if any

@@ -74,6 +74,10 @@ func (c *Catalog) plan(ctx context.Context, p Point, wants func(*controller.Topi
 	causes := map[string]bool{}
 	for id, h := range pl.logs {
 		h.finish(id)
+		h.upTo = h.newest
+		if part, _ := p.image.Partition(id); part.Leader != controller.NoLeader && h.current(part) {
+			h.upTo = p.timestamp() // an idle log gets no piece
+		}
 		if b, ok := broken[h.node]; ok && h.seen && b.at >= h.newest {
 			h.gaps = append(h.gaps, fmt.Sprintf("%s: records from offset %d on may be missing", h.name(id), h.end))
 		}

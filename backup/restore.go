@@ -32,6 +32,8 @@ type Target struct {
 	Progress func(bytes int64)
 	// Planned, if set, is called with the restore point before any records are copied.
 	Planned func(at time.Time)
+	// Warn, if set, is called with a risk that does not prevent the restore.
+	Warn func(text string)
 	// AcceptGaps restores what the backup has and lists the rest in Restored.Gaps. Otherwise gaps are ErrGaps.
 	AcceptGaps bool
 	// DryRun stops after planning.
@@ -75,6 +77,8 @@ type restoredLog struct {
 	origin  controller.Origin
 	commits *commits                                       // of __consumer_offsets
 	markers map[kafkaproto.ProducerID]kafkaproto.Timestamp // the last ones
+	// untiered has the objects that are yet to be copied to the disk; see cutTier.
+	untiered tier.Manifest
 }
 
 // Restore writes the data directories of one node, as they were at a point. All nodes of the cluster are restored from the same point, then started. After an
@@ -85,6 +89,11 @@ func (c *Catalog) Restore(ctx context.Context, p Point, o Target) (Restored, err
 	}
 	if err := checkEmpty(o.Env.FS, o.Dirs); err != nil && !o.DryRun {
 		return Restored{}, err
+	}
+	if d, err := timeline.Read(ctx, c.store, c.root); err != nil && !errors.Is(err, timeline.ErrDescriptor) {
+		return Restored{}, err
+	} else if d.Retired && o.Warn != nil {
+		o.Warn("the restored cluster will delete this backup: " + retiredHint(d.ID))
 	}
 	pl, err := c.settled(ctx, p, allTopics)
 	if err != nil {
@@ -197,22 +206,32 @@ func (r *restore) run(ctx context.Context, p Point) (err error) {
 		return err
 	}
 	defer r.carrier.Close()
-	if err := r.createLogs(ctx); err != nil {
+	if err := r.createLogs(); err != nil {
+		return err
+	}
+	if err := r.cutTiers(ctx); err != nil {
+		return err
+	}
+	if err := r.eachLog(ctx, r.adopt); err != nil {
 		return err
 	}
 	if err := r.fill(ctx); err != nil {
 		return err
 	}
+	return r.eachLog(ctx, r.settle)
+}
+
+func (r *restore) eachLog(ctx context.Context, do func(context.Context, *restoredLog) error) error {
 	for _, id := range slices.SortedFunc(maps.Keys(r.open), kafkaproto.TopicPartition.Compare) {
-		if err := r.settle(r.open[id]); err != nil {
+		if err := do(ctx, r.open[id]); err != nil {
 			return fmt.Errorf("log %s of %s: %w", id, r.open[id].topic, err)
 		}
 	}
 	return nil
 }
 
-// createLogs creates the logs that this node has replicas of, and has those go on behind their objects that have any.
-func (r *restore) createLogs(ctx context.Context) error {
+// createLogs creates the logs that this node has replicas of.
+func (r *restore) createLogs() error {
 	n := 0
 	for t := range r.image.Topics() {
 		r.found.Topics++
@@ -233,9 +252,7 @@ func (r *restore) createLogs(ctx context.Context) error {
 				return err
 			}
 			for _, l := range logs {
-				if err := r.begin(ctx, l); err != nil {
-					return fmt.Errorf("log %s of %s: %w", l.ID(), t.Name, err)
-				}
+				r.addLog(l)
 			}
 		}
 	}
@@ -243,8 +260,7 @@ func (r *restore) createLogs(ctx context.Context) error {
 	return nil
 }
 
-// begin has a log begin where its parts do.
-func (r *restore) begin(ctx context.Context, l *log.Log) error {
+func (r *restore) addLog(l *log.Log) {
 	h := r.logs[l.ID()]
 	out := &restoredLog{history: h, id: l.ID(), log: l, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
 	r.open[l.ID()] = out
@@ -254,20 +270,24 @@ func (r *restore) begin(ctx context.Context, l *log.Log) error {
 	if t, _ := r.image.TopicByID(l.ID().Topic); t.Origin != nil {
 		out.origin = *t.Origin
 	}
-	if h.manifest == nil {
+}
+
+// adopt makes a log continue after its tiered objects.
+func (r *restore) adopt(ctx context.Context, l *restoredLog) error {
+	if l.manifest == nil {
 		return nil
 	}
-	s, err := r.carrier.StateOf(ctx, h.manifest)
+	s, err := r.carrier.StateOf(ctx, l.manifest)
 	if err != nil {
-		return skipCorrupt(recordIn(&r.found.Gaps, r.o.AcceptGaps), fmt.Errorf("%s: offsets %d to %d: %w", h.name(l.ID()), h.start, h.begin-1, err))
+		return skipCorrupt(recordIn(&r.found.Gaps, r.o.AcceptGaps), fmt.Errorf("%s: offsets %d to %d: %w", l.name(l.id), l.start, l.next-1, err))
 	}
-	if err := r.writeSeed(*h.manifest, s.Epochs); err != nil {
+	if err := r.writeSeed(*l.manifest, s.Epochs); err != nil {
 		return err
 	}
-	if err := log.Carry(l).Adopt(s.Tiered, s.Epochs, s.Producers); err != nil {
+	if err := log.Carry(l.log).Adopt(s.Tiered, s.Epochs, s.Producers); err != nil {
 		return err
 	}
-	out.begun = true
+	l.begun = true
 	r.found.Tiered++
 	return nil
 }
@@ -290,6 +310,15 @@ func (l *restoredLog) mirrored(b kafkaproto.Batch) bool {
 }
 
 func (l *restoredLog) place() place { return place{l.topic, int32(l.id.Partition)} }
+
+// lastMarker returns the time of a producer's last marker in the log, which is complete up to the time now. If that marker may be tiered or
+// deleted, the coordinator's records stand in for it.
+func (l *restoredLog) lastMarker(o *outcomes, id kafkaproto.ProducerID, now kafkaproto.Timestamp) kafkaproto.Timestamp {
+	if at, ok := l.markers[id]; ok || o == nil || l.begin == 0 {
+		return at
+	}
+	return o.lastCompleted(int64(id), now)
+}
 
 // append writes the batches of a part.
 func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
@@ -315,7 +344,7 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 			return 0, err
 		}
 		if b.IsControl() && !l.mirrored(b) {
-			if err := o.correct(l.place(), b, l.markers[b.ProducerID()]); err != nil {
+			if err := o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp())); err != nil {
 				return 0, err
 			}
 			l.markers[b.ProducerID()] = b.MaxTimestamp()
@@ -334,7 +363,10 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 }
 
 // settle completes a log. A mirror must stay a prefix of its source, so nothing is appended to it.
-func (r *restore) settle(l *restoredLog) error {
+func (r *restore) settle(ctx context.Context, l *restoredLog) error {
+	if err := r.appendUntiered(ctx, l); err != nil {
+		return err
+	}
 	if !l.begun && l.begin > 0 { // its records were all deleted
 		if err := l.log.AdvanceStart(l.begin); err != nil {
 			return err
@@ -367,7 +399,7 @@ func (r *restore) reconcile(l *restoredLog) error {
 		if p.TxnStart < 0 {
 			continue
 		}
-		if m := r.outcomes.marker(l.place(), p, l.markers[p.ID]); m != nil {
+		if m := r.outcomes.marker(l.place(), p, l.lastMarker(r.outcomes, p.ID, l.upTo)); m != nil {
 			if err := add(m); err != nil {
 				return err
 			}

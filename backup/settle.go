@@ -44,6 +44,13 @@ type outcome struct {
 	commit bool
 	at     kafkaproto.Timestamp
 	places map[place]bool
+	// completed is a time by which all its markers were written, or 0. previous is that of the producer's decision before.
+	completed, previous kafkaproto.Timestamp
+}
+
+// follows reports whether a decision is later than that of a marker. A marker often has the same timestamp as its own decision.
+func (d outcome) follows(marker kafkaproto.Timestamp) bool {
+	return d.at > marker || d.at == marker && d.previous >= marker
 }
 
 // remembered is how long before the restore decisions may matter: markers are written right after them, unless a partition has no leader.
@@ -87,10 +94,18 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 		return err
 	}
 	o.latest[key.TransactionalID], o.ids[v.ProducerID] = &txnState{v, from}, key.TransactionalID
+	var previous kafkaproto.Timestamp
+	if all := o.decided[v.ProducerID]; len(all) > 0 {
+		last := &all[len(all)-1]
+		if last.completed == 0 && !ends(v.State) {
+			last.completed = max(r.Timestamp, kafkaproto.Timestamp(v.LastUpdateTimestamp))
+		}
+		previous = last.completed
+	}
 	if ends(v.State) && kafkaproto.Timestamp(v.LastUpdateTimestamp) >= o.at-kafkaproto.Timestamp(remembered.Milliseconds()) {
 		o.decided[v.ProducerID] = append(o.decided[v.ProducerID], outcome{
 			epoch: v.ProducerEpoch, raises: v.ClientTransactionVersion >= 2, commit: v.State == kmsg.TransactionStatePrepareCommit,
-			at: kafkaproto.Timestamp(v.LastUpdateTimestamp), places: placesOf(v),
+			at: kafkaproto.Timestamp(v.LastUpdateTimestamp), places: placesOf(v), previous: previous,
 		})
 	}
 	return nil
@@ -110,6 +125,22 @@ func placesOf(v *kmsg.TxnMetadataValue) map[place]bool {
 	return out
 }
 
+// inDoubt reports whether a marker's decision may lie beyond the cut of __transaction_state.
+func (o *outcomes) inDoubt(marker kafkaproto.Batch) bool {
+	return marker.MaxTimestamp() > o.at-2*skewMillis
+}
+
+// lastCompleted returns the time of a producer's last decision whose markers were certainly written before a time, or 0. With version 1 of
+// transactions the epoch does not change, so such a decision would otherwise count for a later transaction.
+func (o *outcomes) lastCompleted(producer int64, before kafkaproto.Timestamp) kafkaproto.Timestamp {
+	for _, d := range slices.Backward(o.decided[producer]) {
+		if d.completed != 0 && d.completed+skewMillis < before {
+			return d.at
+		}
+	}
+	return 0
+}
+
 // correct turns a marker into an abort if nothing says that its transaction was committed. after is the time of the producer's marker before. Without
 // outcomes all markers are right.
 func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaproto.Timestamp) error {
@@ -117,12 +148,12 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaprot
 		return nil
 	}
 	kind, coordinator, err := marker.ControlType()
-	if err != nil || kind != kafkaproto.ControlCommit || marker.MaxTimestamp() <= o.at-2*skewMillis {
+	if err != nil || kind != kafkaproto.ControlCommit || !o.inDoubt(marker) {
 		return err
 	}
 	epoch := int16(marker.ProducerEpoch())
 	if slices.ContainsFunc(o.decided[int64(marker.ProducerID())], func(d outcome) bool {
-		return d.commit && d.epoch == epoch && d.places[where] && (d.raises || d.at >= after)
+		return d.commit && d.epoch == epoch && d.places[where] && (d.raises || d.follows(after))
 	}) {
 		return nil
 	}
@@ -140,7 +171,7 @@ func (o *outcomes) marker(where place, p log.ProducerState, after kafkaproto.Tim
 	now := o.latest[o.ids[id]]
 	current := now != nil && now.ProducerID == id
 	for i, d := range o.decided[id] {
-		if !d.places[where] || d.raises && d.epoch != epoch+1 || !d.raises && (d.epoch != epoch || d.at < after) {
+		if !d.places[where] || d.raises && d.epoch != epoch+1 || !d.raises && (d.epoch != epoch || !d.follows(after)) {
 			continue
 		}
 		if current && ends(now.State) && i == len(o.decided[id])-1 {

@@ -104,6 +104,7 @@ func TestMarkersThatNobodyHasDecidedAreTakenBack(t *testing.T) {
 		{7, 4, restoredAt - 1400, 0, 1, false},
 		{8, 3, restoredAt - 1400, restoredAt - 1600, 0, true},
 		{8, 3, restoredAt - 1300, restoredAt - 1400, 0, false}, // the transaction after the one that is decided
+		{8, 3, restoredAt - 900, restoredAt - 1500, 0, false},  // the marker before has the timestamp of its decision
 		{9, 0, restoredAt - 100, 0, 0, false},
 		{9, 0, restoredAt - 3000, 0, 0, true},
 	} {
@@ -175,5 +176,21 @@ func TestGroupsAheadOfTheirDataAreSetBack(t *testing.T) {
 	}
 	if len(got) != 2 || got[0] != "ahead" || got[1] != "committed" {
 		t.Errorf("set back are %q, want ahead and committed", got)
+	}
+}
+
+// With version 1 of transactions, only time tells a producer's transactions apart. Here the marker of the earlier one is tiered.
+func TestEarlierDecisionDoesNotCommitOpenTransaction(t *testing.T) {
+	o := newOutcomes(restoredAt)
+	for _, s := range []kmsg.TransactionState{kmsg.TransactionStatePrepareCommit, kmsg.TransactionStateCompleteCommit, kmsg.TransactionStateOngoing} {
+		if err := o.addAll(kafkaproto.TopicPartition{}, state{"a", 7, 3, 1, s, restoredAt - 9000, []int32{0}}.batch(t), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := &restoredLog{history: &history{topic: "t", begin: 5}}
+	for upTo, wantMarker := range map[kafkaproto.Timestamp]bool{restoredAt: false, restoredAt - 10_000: true} {
+		if m := o.marker(l.place(), log.ProducerState{ID: 7, Epoch: 3, TxnStart: 5}, l.lastMarker(o, 7, upTo)); (m != nil) != wantMarker {
+			t.Errorf("a log that ends at time %d gets a marker: %v", upTo, m != nil)
+		}
 	}
 }

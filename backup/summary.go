@@ -57,7 +57,7 @@ func (c *Catalog) retained(ctx context.Context, newest Point) ([]Point, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		if image != nil && c.whole(at, image) {
+		if c.missingRounds(at, image) == "" {
 			points = append(points, Point{timeOf(at), image})
 		}
 	}

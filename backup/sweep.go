@@ -2,15 +2,17 @@ package backup
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
 // sweepInterval is how often the active controller deletes expired rounds.
 const sweepInterval = time.Hour
 
-// sweep deletes the rounds and metadata that no restore point within the retention needs.
+// sweep deletes the rounds and metadata that no restore point within the retention needs. It keeps the newest restore point at any age.
 func (w *Writer) sweep(ctx context.Context) error {
 	now := w.o.Env.Clock.Now()
 	if !w.o.Leads() || now.Sub(w.sweptAt) < sweepInterval {
@@ -19,22 +21,17 @@ func (w *Writer) sweep(ctx context.Context) error {
 	expired := kafkaproto.Timestamp(now.Add(-w.o.Keep).UnixMilli())
 	c := newCatalog(w.o.Store, w.root, w.o.Key)
 	var chunks []chunkID
-	for _, folder := range []string{dataFolder, metadataFolder} {
-		for o, err := range w.o.Store.List(ctx, w.root+folder) {
-			if err != nil {
-				return err
-			}
-			if o.Name >= w.root+folder+timeName(expired) {
-				break // names are in the order of time
-			}
-			c.add(o)
-			if id, ok := parseChunk(w.root, o); ok {
-				chunks = append(chunks, id)
-			}
+	for o, err := range w.o.Store.List(ctx, w.root+folder) {
+		if err != nil {
+			return err
+		}
+		c.add(o)
+		if id, ok := parseChunk(w.root, o); ok && id.at < expired {
+			chunks = append(chunks, id)
 		}
 	}
 	c.dropIncomplete()
-	oldest, err := w.oldestNeeded(ctx, c)
+	oldest, err := w.oldestNeeded(ctx, c, expired)
 	for i := 0; err == nil && i < len(chunks) && chunks[i].at < oldest; i++ {
 		err = w.o.Store.Delete(ctx, chunks[i].name)
 	}
@@ -47,20 +44,38 @@ func (w *Writer) sweep(ctx context.Context) error {
 	return err
 }
 
-// oldestNeeded returns the oldest round that the last expired rounds depend on. Later rounds depend on nothing older. Counting from those
-// rounds, and not from the clock, keeps the last backup of a cluster that was down for longer than the retention.
-func (w *Writer) oldestNeeded(ctx context.Context, expired *Catalog) (kafkaproto.Timestamp, error) {
-	n := len(expired.times)
+// oldestNeeded returns the oldest round that the last expired rounds and the newest restore point depend on. Later rounds depend on nothing
+// older. It returns 0 while rounds yield no restore point, or while a partition has no leader: no round then says what that log depends on.
+func (w *Writer) oldestNeeded(ctx context.Context, c *Catalog, expired kafkaproto.Timestamp) (kafkaproto.Timestamp, error) {
+	n, _ := slices.BinarySearch(c.times, expired)
 	if n == 0 {
 		return 0, nil
 	}
-	oldest := expired.times[n-1] - millis(w.o.Whole) - millis(2*metadataInterval) // enough unless a full copy is late
-	for _, at := range expired.times[max(n-maxStep, 0):] {
-		s, _, err := expired.summaryAt(ctx, at)
+	if len(c.metadata) > 0 { // else there is no restore point to keep
+		point, err := c.newestComplete(ctx, 0)
+		if err != nil || !point.found || hasOfflinePartition(point.image) {
+			return 0, err
+		}
+		n, _ = slices.BinarySearch(c.times, min(expired, point.at+1))
+	}
+	oldest := c.times[n-1] - millis(w.o.Whole) - millis(2*metadataInterval) // enough unless a full copy is late
+	for _, at := range c.times[max(n-maxStep, 0):n] {
+		s, _, err := c.summaryAt(ctx, at)
 		if err != nil {
 			return 0, err
 		}
 		oldest = min(oldest, s.oldest)
 	}
 	return oldest, nil
+}
+
+func hasOfflinePartition(image *controller.Image) bool {
+	for t := range image.Topics() {
+		for _, p := range t.Partitions {
+			if p.Leader == controller.NoLeader {
+				return true
+			}
+		}
+	}
+	return false
 }

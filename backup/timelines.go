@@ -36,23 +36,42 @@ func OpenTimeline(ctx context.Context, s *objstore.Store, sel Selection, k *Key)
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(t listed) bool { return t.catalog == nil || t.Retired })
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%w of cluster %s: %s; if the backup is new, %s", ErrNoBackup, cluster, s, fullCopyHint)
+	if !slices.ContainsFunc(all, listed.restorable) {
+		hint := "if the backup is new, " + fullCopyHint
+		if i := slices.IndexFunc(all, func(t listed) bool { return t.catalog != nil }); i >= 0 {
+			hint = retiredHint(all[i].ID)
+		}
+		return nil, fmt.Errorf("%w of cluster %s: %s; %s", ErrNoBackup, cluster, s, hint)
 	}
-	all = slices.DeleteFunc(all, func(t listed) bool { return !sel.At.IsZero() && t.Oldest.After(sel.At) })
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%w from before %s", ErrNoBackup, sel.At.Format(time.RFC3339))
-	}
+	return chooseTimeline(ctx, all, sel.At)
+}
+
+func retiredHint(id string) string {
+	return fmt.Sprintf("timeline %s is retired, but its backup has not been deleted; to keep it, run `streambus backup retire URL %[1]s --undo`", id)
+}
+
+// chooseTimeline returns the only timeline that can be meant at a time, which is zero for the newest restore point.
+func chooseTimeline(ctx context.Context, all []listed, at time.Time) (*Catalog, error) {
+	reached := func(t time.Time) bool { return !t.IsZero() && (at.IsZero() || !t.After(at)) }
+	candidate := func(t listed) bool { return t.restorable() && reached(t.Oldest) }
 	var chosen *Catalog
 	var choices []string
 	for _, t := range all {
-		if !slices.ContainsFunc(all, func(other listed) bool { return other.supersedes(ctx, t) }) {
+		if candidate(t) && !slices.ContainsFunc(all, func(other listed) bool { return candidate(other) && other.supersedes(ctx, t) }) {
 			chosen = t.catalog
-			choices = append(choices, fmt.Sprintf("%s (%s to %s)", t.ID, t.Oldest.Format(time.RFC3339), t.Newest.Format(time.RFC3339)))
+			choices = append(choices, t.describe())
 		}
 	}
-	if len(choices) != 1 {
+	if chosen == nil {
+		return nil, fmt.Errorf("%w from before %s", ErrNoBackup, at.Format(time.RFC3339))
+	}
+	// A cluster whose backup has no round for that time may still have replaced the chosen one.
+	for _, t := range all {
+		if !candidate(t) && !t.Retired && reached(t.backupBegan) && t.Parent != "" && t.backupBegan.After(timeOf(chosen.times[0])) && !t.forksAt(ctx, chosen, at) {
+			choices = append(choices, t.describe())
+		}
+	}
+	if len(choices) > 1 {
 		return nil, fmt.Errorf("%w; choose one with --timeline: %s", ErrAmbiguous, strings.Join(choices, ", "))
 	}
 	return chosen, nil
@@ -88,24 +107,49 @@ type Timeline struct {
 // listed is a timeline with its backup, if it has one.
 type listed struct {
 	Timeline
-	catalog *Catalog
+	catalog     *Catalog
+	backupBegan time.Time // zero without backup.enable, as in a drill
+}
+
+func (t listed) restorable() bool { return t.catalog != nil && !t.Retired }
+
+func (t listed) describe() string {
+	text := "no rounds yet"
+	if t.catalog != nil {
+		text = t.Oldest.Format(time.RFC3339) + " to " + t.Newest.Format(time.RFC3339)
+	}
+	if t.Parent != "" {
+		text += fmt.Sprintf("; restored from %s at %s", t.Parent, t.ForkedAt.Local().Format(time.RFC3339))
+	}
+	return fmt.Sprintf("%s (%s)", t.ID, text)
 }
 
 // maxRoundGap is how long a running cluster may go without a round.
 const maxRoundGap = 3 * time.Minute
 
-// supersedes reports whether an operator who names no timeline cannot mean other. That is clear in two cases: other was a drill, which t ran
-// beside and outlived; or t was restored from other's last restore point, and so has all of its history.
+// supersedes reports whether t has all of another timeline's history: it was restored from the last restore point of that one, which had
+// stopped. If both have run side by side, only the operator knows which one was abandoned.
 func (t listed) supersedes(ctx context.Context, other listed) bool {
-	switch {
-	case other.Parent == t.ID && t.Newest.After(other.Newest):
-		i, _ := slices.BinarySearch(t.catalog.times, other.catalog.times[0])
-		return timeOf(t.catalog.times[i]).Sub(other.Oldest) <= maxRoundGap
-	case t.Parent == other.ID && other.Newest.Before(t.Oldest):
-		last, err := other.catalog.Point(ctx, time.Time{})
-		return err == nil && !last.At.After(t.ForkedAt)
+	return other.Newest.Before(t.Oldest) && other.Heartbeat.Before(t.Oldest) && t.forksAt(ctx, other.catalog, time.Time{})
+}
+
+// forksAt reports whether t was restored from a backup's last restore point up to a time, which is zero for any.
+func (t listed) forksAt(ctx context.Context, parent *Catalog, upTo time.Time) bool {
+	if t.Parent != parent.Timeline {
+		return false
 	}
-	return false
+	last, err := parent.Point(ctx, upTo)
+	return err == nil && !last.At.After(t.ForkedAt)
+}
+
+// backupBegan returns when a timeline's backup marker was written to this store, or zero.
+func backupBegan(ctx context.Context, s *objstore.Store, root string) (time.Time, error) {
+	for marker, err := range s.List(ctx, clustersFolder+root) {
+		if err != nil || marker.Name == clustersFolder+root {
+			return marker.Modified, err
+		}
+	}
+	return time.Time{}, nil
 }
 
 // Timelines lists the timelines of a cluster. An empty cluster stands for the only one with a backup in the store.
@@ -151,6 +195,9 @@ func listTimelines(ctx context.Context, s *objstore.Store, cluster string, k *Ke
 		if len(d.Ancestors) > 0 {
 			t.Parent = d.Ancestors[0]
 		}
+		if t.backupBegan, err = backupBegan(ctx, s, root); err != nil {
+			return nil, err
+		}
 		if t.catalog, err = openRoot(ctx, s, root, k); err == nil {
 			t.Oldest = timeOf(t.catalog.times[0])
 			t.Newest = timeOf(t.catalog.times[len(t.catalog.times)-1])
@@ -174,20 +221,7 @@ type RetireOptions struct {
 // Retire deletes a timeline's backup and tiered objects, except the objects that restored clusters still reference. Those clusters delete them
 // when they no longer do. It returns how many objects it has deleted and kept.
 func Retire(ctx context.Context, s *objstore.Store, o RetireOptions) (deleted, kept int, err error) {
-	roots, err := knownRoots(ctx, s, o.Cluster)
-	if err != nil {
-		return 0, 0, err
-	}
-	roots = slices.DeleteFunc(roots, func(root string) bool {
-		_, id := timeline.ParseRoot(root)
-		return id != o.Timeline
-	})
-	if len(roots) == 0 {
-		return 0, 0, fmt.Errorf("%s has no timeline %q: see streambus backup list", s, o.Timeline)
-	} else if len(roots) > 1 {
-		return 0, 0, fmt.Errorf("%d clusters in %s have timeline %q (%v): name one with --cluster", len(roots), s, o.Timeline, roots)
-	}
-	d, err := timeline.Read(ctx, s, roots[0])
+	d, err := o.find(ctx, s)
 	if err != nil && !errors.Is(err, timeline.ErrDescriptor) {
 		return 0, 0, err
 	}
@@ -208,6 +242,38 @@ func Retire(ctx context.Context, s *objstore.Store, o RetireOptions) (deleted, k
 	}
 	c, err := gc.Collect(ctx, s, d, o.Progress)
 	return c.Deleted, c.Kept, err
+}
+
+func (o RetireOptions) find(ctx context.Context, s *objstore.Store) (d timeline.Descriptor, err error) {
+	roots, err := knownRoots(ctx, s, o.Cluster)
+	if err != nil {
+		return d, err
+	}
+	roots = slices.DeleteFunc(roots, func(root string) bool {
+		_, id := timeline.ParseRoot(root)
+		return id != o.Timeline
+	})
+	if len(roots) == 0 {
+		return d, fmt.Errorf("%s has no timeline %q: see streambus backup list", s, o.Timeline)
+	} else if len(roots) > 1 {
+		return d, fmt.Errorf("%d clusters in %s have timeline %q (%v): name one with --cluster", len(roots), s, o.Timeline, roots)
+	}
+	return timeline.Read(ctx, s, roots[0])
+}
+
+// Unretire revokes the retirement of a timeline whose backup is still in the store, as in a copy that release 0.3.0 has made.
+func Unretire(ctx context.Context, s *objstore.Store, o RetireOptions) error {
+	d, err := o.find(ctx, s)
+	if err != nil || !d.Retired {
+		return err
+	}
+	if _, err := openRoot(ctx, s, d.Root(), nil); errors.Is(err, ErrNoBackup) {
+		return fmt.Errorf("the backup of timeline %s has been deleted from %s; a second copy may still have it", d.ID, s)
+	} else if err != nil {
+		return err
+	}
+	d.Retired = false
+	return timeline.Write(ctx, s, d)
 }
 
 // CollectAncestors deletes the unreferenced objects of a timeline's retired ancestors. With retire, it first retires the ancestors that have

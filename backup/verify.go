@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/backup/internal/gc"
+	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier"
@@ -23,8 +24,17 @@ type Verified struct {
 	Chunks   int
 	Bytes    int64
 	Problems []string
-	// Warnings name the timelines that were too short-lived for a restore point.
+	// Warnings name the timelines that were not verified, or whose restore points lag.
 	Warnings []string
+	// Newest has the newest restore point of each timeline.
+	Newest []NewestPoint
+}
+
+// NewestPoint is the latest time to which a timeline can be restored.
+type NewestPoint struct {
+	Cluster  string    `json:"cluster"`
+	Timeline string    `json:"timeline"`
+	At       time.Time `json:"at"`
 }
 
 // verification looks at the chunks of a backup.
@@ -63,6 +73,7 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 		if err != nil {
 			all.Problems = append(all.Problems, err.Error())
 		} else if d.Retired {
+			all.Warnings = append(all.Warnings, retiredHint(d.ID))
 			continue
 		}
 		c, err := listRoot(ctx, s, root, k)
@@ -74,6 +85,8 @@ func VerifyAll(ctx context.Context, s *objstore.Store, k *Key, deep bool, read f
 		all.Chunks += v.found.Chunks
 		all.Bytes += v.found.Bytes
 		all.Problems = append(all.Problems, v.found.Problems...)
+		all.Warnings = append(all.Warnings, v.found.Warnings...)
+		all.Newest = append(all.Newest, v.found.Newest...)
 		if len(v.unrestorable) == 0 {
 			restorable = true
 		} else if short, err := shortLived(ctx, s, d); err != nil {
@@ -97,10 +110,8 @@ func shortLived(ctx context.Context, s *objstore.Store, d timeline.Descriptor) (
 	if err != nil {
 		return false, err
 	}
-	for marker, err := range s.List(ctx, clustersFolder+d.Root()) {
-		return marker.Name == clustersFolder+d.Root() && last.Sub(marker.Modified) <= maxRoundGap, err
-	}
-	return false, nil
+	began, err := backupBegan(ctx, s, d.Root())
+	return !began.IsZero() && last.Sub(began) <= maxRoundGap, err
 }
 
 // Verify plans a restore to the newest and the oldest point, and checks that every chunk exists with the right size. With deep it also verifies
@@ -254,7 +265,36 @@ func (v *verification) plans() error {
 			}
 		}
 	}
-	return nil
+	if len(last.gaps) == 0 {
+		v.found.Newest = []NewestPoint{{c.Cluster, c.Timeline, last.At}}
+	}
+	return v.checkLag(newest)
+}
+
+// checkLag reports rounds that continue without yielding restore points.
+func (v *verification) checkLag(newest Point) error {
+	const tolerated = 2 // one round during a broker's failure, and one in progress
+	c := v.c
+	i, _ := slices.BinarySearch(c.times, newest.timestamp()+1)
+	later := c.times[i:]
+	if len(later) <= tolerated {
+		return nil
+	}
+	last := later[len(later)-1]
+	finished := later[len(later)-2]
+	image, err := c.image(v.ctx, finished)
+	if err != nil {
+		return err
+	}
+	s, _, err := c.summaryAt(v.ctx, last)
+	text := fmt.Sprintf("%s has no restore point after %s, although rounds continue until %s: %s",
+		c.root, newest.At.Format(time.RFC3339), timeOf(last).Format(time.RFC3339), c.missingRounds(finished, image))
+	if lag := last - newest.timestamp(); lag > millis(health.MaxBackupDelay) || s.retention > 0 && lag >= s.retention {
+		v.problem("%s", text)
+	} else {
+		v.found.Warnings = append(v.found.Warnings, text)
+	}
+	return err
 }
 
 func (v *verification) retains(id chunkID) bool {

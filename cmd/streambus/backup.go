@@ -189,11 +189,12 @@ func newBackupCopy(a *app) *cobra.Command {
 		Use:   "copy FROM TO",
 		Short: "Copy a store incrementally to another one",
 		Long: `Copies tiered topics and backups to another bucket, in another region or at another provider. Repeated runs copy only
-new objects. You can restore from the copy at any time, even while this command runs. Deletions are not copied;
-use the bucket's lifecycle rules.`,
+new objects. You can restore from the copy at any time, even while this command runs. Deletions and retirements are not
+copied. An object of which the destination has a newer version is skipped, and fails the command unless you pass --moved.`,
 		Example: "  streambus backup copy 's3://bucket/prefix?region=eu-west-1' gs://other-bucket/prefix",
 		Args:    takes(2, 2),
 	}
+	moved := c.Flags().Bool("moved", false, "the cluster has moved to the destination, so newer objects are expected there")
 	return a.show(c, func(ctx context.Context, args []string) (_ cli.Printable, err error) {
 		var stores [2]*objstore.Store
 		for i, url := range args {
@@ -204,10 +205,12 @@ use the bucket's lifecycle rules.`,
 		bar := a.progress("B", 0)
 		found, err := backup.Copy(ctx, stores[0], stores[1], bar.Add)
 		bar.Done()
-		if err != nil {
+		if newer := errors.Is(err, backup.ErrDestinationNewer); newer && !*moved {
+			return nil, fmt.Errorf("copy: %w. Check the order of the arguments, or pass --moved if the cluster now uses the destination", err)
+		} else if err != nil && !newer {
 			return nil, fmt.Errorf("copy: %w", err)
 		}
-		return &copiedStore{stores[0].String(), stores[1].String(), found.Objects, found.Bytes, found.Present}, nil
+		return &copiedStore{stores[0].String(), stores[1].String(), found.Objects, found.Bytes, found.Present, found.Newer}, nil
 	})
 }
 
@@ -217,10 +220,14 @@ type copiedStore struct {
 	Objects int    `json:"objects"`
 	Bytes   int64  `json:"bytes"`
 	Present int    `json:"present"` // that were there before
+	Newer   int    `json:"newer,omitempty"`
 }
 
-// WriteTable prints one line.
+// WriteTable prints the counts.
 func (c *copiedStore) WriteTable(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d objects (%s) copied from %s to %s, which had %d already\n", c.Objects, cli.FormatBytes(c.Bytes), c.From, c.To, c.Present)
+	if err == nil && c.Newer > 0 {
+		_, err = fmt.Fprintf(w, "%d objects were skipped, because the destination has newer versions\n", c.Newer)
+	}
 	return err
 }

@@ -46,6 +46,7 @@ func newBackupRestore(a *app) *cobra.Command {
 		Long: `Restores the data directories of one node to the newest restore point, or to --to. Run it on each node with that node's
 configuration and empty directories, then start them all. The restored cluster gets a new timeline in the store, so it never
 modifies the original's backup or tiered data. If the backup lacks any data, the restore fails and lists the gaps.
+A restored node cannot join the original cluster: to replace one node, start it with empty directories instead.
 
 With --topic it writes that topic's committed records into a new topic of a running cluster.
 With --metadata it restores only the metadata, for nodes that have their logs but have lost the raft directory.`,
@@ -138,7 +139,7 @@ func (r *restoring) directories(cfg *config.Config) ([]string, error) {
 func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, point backup.Point, cfg *config.Config, dirs []string) (cli.Printable, error) {
 	target := backup.Target{
 		Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: dirs,
-		AcceptGaps: r.acceptGaps, DryRun: r.dry,
+		AcceptGaps: r.acceptGaps, DryRun: r.dry, Warn: func(text string) { fmt.Fprintln(r.a.err, "warning:", text) },
 	}
 	result := &restoredNode{Cluster: catalog.Cluster, Timeline: catalog.Timeline, Node: target.NodeID, dry: r.dry, At: point.At, Gaps: []string{}}
 	if r.metadata {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
@@ -34,7 +35,7 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 	v := verifiedStore{
 		Store: s.String(), Logs: found.Logs, Objects: found.Objects, Bytes: found.Bytes, Unnamed: found.Unnamed,
 		BackupChunks: chunks.Chunks, BackupBytes: chunks.Bytes, Problems: slices.Concat([]string{}, found.Problems, chunks.Problems),
-		Warnings: chunks.Warnings,
+		Warnings: chunks.Warnings, Newest: chunks.Newest,
 	}
 	if v.BackupChunks == 0 && len(v.Problems) == 0 && v.Logs == 0 {
 		if err := checkInUse(ctx, s); err != nil {
@@ -53,10 +54,18 @@ func (a *app) verifyStore(ctx context.Context, url string, key *backup.Key, deep
 // checkInUse keeps a wrong URL or a missing mount from passing verification. It is called for a store in which nothing was verified.
 func checkInUse(ctx context.Context, s *objstore.Store) error {
 	roots, err := timeline.Roots(ctx, s, timeline.Folder, "")
-	if err == nil && len(roots) == 0 {
-		return errors.New("the store has no tiered topics and no backup: check the URL")
+	if err != nil {
+		return err
 	}
-	return err
+	for _, root := range roots {
+		if d, err := timeline.Read(ctx, s, root); err != nil || !d.Retired {
+			return err
+		}
+	}
+	if len(roots) > 0 {
+		return errors.New("the store has no tiered topics and no backup: all its timelines are retired")
+	}
+	return errors.New("the store has no tiered topics and no backup: check the URL")
 }
 
 type verifiedStore struct {
@@ -69,6 +78,8 @@ type verifiedStore struct {
 	BackupBytes  int64    `json:"backupBytes"`
 	Problems     []string `json:"problems"`
 	Warnings     []string `json:"warnings,omitempty"`
+
+	Newest []backup.NewestPoint `json:"newestRestorePoints,omitempty"`
 }
 
 // WriteTable prints one line for each problem, and then a summary.
@@ -78,6 +89,9 @@ func (v *verifiedStore) WriteTable(w io.Writer) error {
 	}
 	for _, warning := range v.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
+	}
+	for _, p := range v.Newest {
+		fmt.Fprintf(w, "cluster %s, timeline %s: restorable up to %s (%s ago)\n", p.Cluster, p.Timeline, p.At.Format(time.RFC3339), time.Since(p.At).Round(time.Second))
 	}
 	found := "no problems"
 	if n := len(v.Problems); n > 0 {
