@@ -40,6 +40,8 @@ type Events struct {
 	Done func(at time.Time, bytes int64)
 	// Failed: a round is not in the store, or old ones could not be deleted. The next round has what it lacks.
 	Failed func(error)
+	// RestorePoint: the cluster has no restore point after at, for a cause that may be empty. at is zero on a node that does not watch them.
+	RestorePoint func(at time.Time, cause string)
 }
 
 // Writer puts the rounds of one node.

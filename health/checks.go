@@ -89,6 +89,8 @@ var (
 	backupLate    = &Check{"backup_late", Warning, "Backups are late or failing", repairObjectStore, "BackupLate"}
 	linkLagging   = &Check{"link_lagging", Warning, "Cluster links are lagging or stalled",
 		"Run `streambus link describe` for the cause, and check the source cluster", "LinkBehind"}
+	restorePointLate = &Check{"restore_point_late", Warning, "The backup gets no new restore points",
+		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
 
 	notChecked = &Check{"not_checked", Unknown, "Some checks could not run",
@@ -126,7 +128,7 @@ const (
 var ClusterChecks = []*Check{
 	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
-	transactionHanging, groupLagging, uploadFailing, backupLate, linkLagging, certificateExpiring,
+	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	notChecked,
 	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }

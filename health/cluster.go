@@ -206,6 +206,8 @@ type Backup struct {
 	LastSuccess time.Time `json:"lastSuccess,omitzero"`
 	AgeMs       int64     `json:"ageMs"` // since LastSuccess, or else since the node started
 	Error       string    `json:"error,omitempty"`
+	// RestorePoint is set on the nodes that watch the whole backup.
+	RestorePoint *RestorePoint `json:"restorePoint,omitempty"`
 }
 
 // Tiering sums up the tiered partitions that a node leads.

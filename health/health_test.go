@@ -17,6 +17,12 @@ func healthyCluster() *Cluster {
 	return c
 }
 
+func backUpHourly(c *Cluster) {
+	for i := range c.Nodes {
+		c.Nodes[i].Backup = &Backup{IntervalMs: 3600e3, AgeMs: 3700e3}
+	}
+}
+
 func checksOf(findings []Finding) string {
 	var names []string
 	for _, f := range findings {
@@ -70,10 +76,22 @@ func TestFindings(t *testing.T) {
 			"critical", "tiered_data_unavailable", ""},
 		"expired certificate": {func(c *Cluster, n *NodeStatus, _ *Partition) { n.Certificates = []Certificate{{ExpiresAt: c.Now}} },
 			"critical", "certificate_expired", ""},
-		"hourly backup on time": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Backup = &Backup{IntervalMs: 3600e3, AgeMs: 3700e3} },
-			"healthy", "", ""},
-		"hourly backup late": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.Backup = &Backup{IntervalMs: 3600e3, AgeMs: 4000e3} },
-			"warning", "backup_late", ""},
+		"hourly backup on time": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			backUpHourly(c)
+			n.Backup.RestorePoint = &RestorePoint{AgeMs: 3700e3, MaxAgeMs: 3900e3}
+		}, "healthy", "", ""},
+		"hourly backup late": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			backUpHourly(c)
+			n.Backup.AgeMs = 4000e3
+		}, "warning", "backup_late", ""},
+		"broker without backup": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			backUpHourly(c)
+			n.Backup = nil
+		}, "warning", "restore_point_late", ""},
+		"rounds without restore points": {func(c *Cluster, n *NodeStatus, _ *Partition) {
+			backUpHourly(c)
+			n.Backup.RestorePoint = &RestorePoint{AgeMs: 4000e3, MaxAgeMs: 3900e3}
+		}, "warning", "restore_point_late", ""},
 		"reassignment in progress": {func(_ *Cluster, _ *NodeStatus, p *Partition) {
 			p.ISR = []int32{1, 3}
 			p.Adding = []int32{2}

@@ -24,12 +24,14 @@ func backUp(n *Node) {
 	if n.objects.store == nil || !c.Bool("backup.enable") {
 		return
 	}
-	backup.NewWriter(backup.Options{
+	o := backup.Options{
 		Env: n.o.Env, Store: n.objects.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
 		Leads:    func() bool { return isActiveController(n) },
 		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.objects.key,
 		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()),
-	}).Run(n.ending)
+	}
+	n.running.Go(func() { backup.WatchRestorePoints(n.ending, o) })
+	backup.NewWriter(o).Run(n.ending)
 }
 
 // deleteDelay is how long an object stays that its log has lost: a restore may need it.

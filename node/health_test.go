@@ -294,7 +294,9 @@ func TestHealthOfFailingObjectStore(t *testing.T) {
 	failOn(t, os.Symlink(store, mount))
 	n, o := startOnCall(t, env.NewMem(), "remote.log.storage.url=file://"+mount, "remote.log.storage.system.enable=true",
 		"remote.log.manager.task.retry.backoff.max.ms=500", "backup.enable=true", "backup.interval.ms=5000")
-	o.await("a backup", func(r *health.Report) bool { return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() })
+	o.await("a backup", func(r *health.Report) bool {
+		return r.Healthy && !r.Nodes[0].Backup.LastSuccess.IsZero() && r.Nodes[0].Backup.RestorePoint != nil
+	})
 	o.check(os.Remove(mount))
 	o.must("POST /v1/topics", `{"topic":"orders","configs":{"remote.storage.enable":"true","segment.ms":"1"}}`)
 	c := client(t, n)

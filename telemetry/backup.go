@@ -15,6 +15,7 @@ type backupMetrics struct {
 	bytes, failures prometheus.Counter
 	last            *atomic.Int64 // Unix time of the last whole round in seconds, 0: none
 	started         *atomic.Int64 // Unix time at which the writer started, 0: backups are off
+	point           *atomic.Int64 // Unix time of the newest restore point; not positive unless this node watches them
 }
 
 func newBackupMetrics(r *prometheus.Registry) backupMetrics {
@@ -22,13 +23,15 @@ func newBackupMetrics(r *prometheus.Registry) backupMetrics {
 		bytes:    counter(r, "streambus_backup_bytes_total", "Bytes uploaded to the backup by this node."),
 		failures: counter(r, "streambus_backup_failures_total", "Backup rounds that failed."),
 		last:     new(atomic.Int64),
+		point:    new(atomic.Int64),
 		started:  new(atomic.Int64),
 	}
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "streambus_backup_last_timestamp_seconds", Help: "Unix time up to which this node's backup is complete; 0 without a backup.",
 	}, func() float64 { return float64(m.last.Load()) }))
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "streambus_backup_age_seconds", Help: "Time since this node's last complete backup round, or since its start if there is none; 0 if backups are off.",
+		Name: "streambus_backup_age_seconds",
+		Help: "Age of the newest restore point on the active controller and the first live broker, elsewhere of the node's last round; 0 if backups are off.",
 	}, func() float64 { return m.age().Seconds() }))
 	return m
 }
@@ -38,10 +41,13 @@ func (m backupMetrics) age() time.Duration {
 	if since == 0 {
 		return 0
 	}
+	if point := m.point.Load(); point > 0 {
+		since = min(since, point)
+	}
 	return env.System().Clock.Now().Sub(time.Unix(since, 0))
 }
 
-// BackupAge returns the time since the last complete backup round, or since the start if there is none. It is 0 if backups are off.
+// BackupAge returns the value of streambus_backup_age_seconds.
 func (m *Metrics) BackupAge() time.Duration { return m.backup.age() }
 
 // BackupEvents returns the handlers of the backup's events.
@@ -52,6 +58,7 @@ func (m *Metrics) BackupEvents() backup.Events {
 			m.backup.last.Store(at.Unix())
 			m.backup.bytes.Add(float64(bytes))
 		},
+		RestorePoint: func(at time.Time, _ string) { m.backup.point.Store(at.Unix()) },
 		Failed: func(err error) {
 			m.backup.failures.Inc()
 			m.Retrying("backup", err)

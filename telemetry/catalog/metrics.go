@@ -293,7 +293,7 @@ var Sections = []Section{
 		{Name: "streambus_tier_failing_partitions", Kind: gauge,
 			Meaning: "Partitions led here with a failed object store request that is being retried"},
 		{Name: "streambus_backup_age_seconds", Kind: gauge,
-			Meaning: "Time since this node's last complete backup round, or since its start if there is none; 0 if backups are off"},
+			Meaning: "Age of the newest restore point on the active controller and the first live broker, elsewhere of the node's last round; 0 if backups are off"},
 		{Name: "streambus_tier_troubles_total", Kind: counter,
 			Meaning: "Tiered storage operations that failed and are retried. The node's log has details"},
 		{Name: "streambus_tier_replaced_objects_total", Kind: counter,

@@ -60,8 +60,10 @@ type Local struct {
 
 	progress progress
 
-	backupMu sync.Mutex
-	backup   health.Backup
+	backupMu   sync.Mutex
+	backup     health.Backup
+	pointAt    time.Time // of the newest restore point; zero unless this node watches them
+	pointCause string
 }
 
 // newLocal returns a Local that reports "starting" until Attach, and "stopping" once ctx has ended.
@@ -96,6 +98,13 @@ func (l *Local) ObserveBackup(next backup.Events) backup.Events {
 		l.backupMu.Lock()
 		defer l.backupMu.Unlock()
 		l.backup.Error = "the last round failed" // err may name topics, which ACLs can hide
+	}
+	events.RestorePoint = func(at time.Time, cause string) {
+		next.RestorePoint(at, cause)
+		l.backupMu.Lock()
+		defer l.backupMu.Unlock()
+		l.pointAt = at
+		l.pointCause = cause
 	}
 	return events
 }
@@ -201,7 +210,18 @@ func (l *Local) backupStatus(s *Sources) *health.Backup {
 	}
 	b.AgeMs = s.Env.Clock.Now().Sub(since).Milliseconds()
 	b.IntervalMs = s.Config.Duration("backup.interval.ms").Milliseconds()
+	b.RestorePoint = l.restorePoint(s)
 	return &b
+}
+
+func (l *Local) restorePoint(s *Sources) *health.RestorePoint {
+	l.backupMu.Lock()
+	defer l.backupMu.Unlock()
+	if l.pointAt.IsZero() {
+		return nil
+	}
+	maxAge := s.Config.Duration("backup.interval.ms") + min(health.MaxBackupDelay, s.Config.Duration("backup.retention.ms"))
+	return &health.RestorePoint{AgeMs: s.Env.Clock.Now().Sub(l.pointAt).Milliseconds(), MaxAgeMs: maxAge.Milliseconds(), Cause: l.pointCause}
 }
 
 func (s *Sources) addDisk(status *health.NodeStatus, dir *partition.Dir) {

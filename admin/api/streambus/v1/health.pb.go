@@ -645,7 +645,9 @@ type BackupStatus struct {
 	// The time since last_success, or else since the node started.
 	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Why the last round failed.
-	Error         *string `protobuf:"bytes,4,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	Error *string `protobuf:"bytes,4,opt,name=error,proto3,oneof" json:"error,omitempty"`
+	// Set on the active controller and on the live broker with the lowest id.
+	RestorePoint  *RestorePointStatus `protobuf:"bytes,5,opt,name=restore_point,json=restorePoint,proto3" json:"restore_point,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -708,6 +710,76 @@ func (x *BackupStatus) GetError() string {
 	return ""
 }
 
+func (x *BackupStatus) GetRestorePoint() *RestorePointStatus {
+	if x != nil {
+		return x.RestorePoint
+	}
+	return nil
+}
+
+// RestorePointStatus describes the newest time to which the whole cluster can be restored.
+type RestorePointStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	AgeMs int64                  `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// The age beyond which restore_point_late is reported.
+	MaxAgeMs int64 `protobuf:"varint,2,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
+	// Why there is no later restore point.
+	Cause         *string `protobuf:"bytes,3,opt,name=cause,proto3,oneof" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestorePointStatus) Reset() {
+	*x = RestorePointStatus{}
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestorePointStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestorePointStatus) ProtoMessage() {}
+
+func (x *RestorePointStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestorePointStatus.ProtoReflect.Descriptor instead.
+func (*RestorePointStatus) Descriptor() ([]byte, []int) {
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *RestorePointStatus) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *RestorePointStatus) GetMaxAgeMs() int64 {
+	if x != nil {
+		return x.MaxAgeMs
+	}
+	return 0
+}
+
+func (x *RestorePointStatus) GetCause() string {
+	if x != nil && x.Cause != nil {
+		return *x.Cause
+	}
+	return ""
+}
+
 // TieringStatus covers the tiered partitions that a node leads.
 type TieringStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -722,7 +794,7 @@ type TieringStatus struct {
 
 func (x *TieringStatus) Reset() {
 	*x = TieringStatus{}
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +806,7 @@ func (x *TieringStatus) String() string {
 func (*TieringStatus) ProtoMessage() {}
 
 func (x *TieringStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[8]
+	mi := &file_streambus_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +819,7 @@ func (x *TieringStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringStatus.ProtoReflect.Descriptor instead.
 func (*TieringStatus) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TieringStatus) GetRemoteBytes() int64 {
@@ -789,7 +861,7 @@ type CheckRestartRequest struct {
 
 func (x *CheckRestartRequest) Reset() {
 	*x = CheckRestartRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +873,7 @@ func (x *CheckRestartRequest) String() string {
 func (*CheckRestartRequest) ProtoMessage() {}
 
 func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[9]
+	mi := &file_streambus_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +886,7 @@ func (x *CheckRestartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartRequest.ProtoReflect.Descriptor instead.
 func (*CheckRestartRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CheckRestartRequest) GetNode() int32 {
@@ -847,7 +919,7 @@ type CheckRestartResponse struct {
 
 func (x *CheckRestartResponse) Reset() {
 	*x = CheckRestartResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +931,7 @@ func (x *CheckRestartResponse) String() string {
 func (*CheckRestartResponse) ProtoMessage() {}
 
 func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[10]
+	mi := &file_streambus_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +944,7 @@ func (x *CheckRestartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRestartResponse.ProtoReflect.Descriptor instead.
 func (*CheckRestartResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckRestartResponse) GetNode() int32 {
@@ -918,7 +990,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1002,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[11]
+	mi := &file_streambus_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1015,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 type ListLinksResponse struct {
@@ -955,7 +1027,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1039,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[12]
+	mi := &file_streambus_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1052,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -1010,7 +1082,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1094,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_streambus_v1_health_proto_msgTypes[13]
+	mi := &file_streambus_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1107,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_streambus_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_streambus_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Link) GetName() string {
@@ -1173,14 +1245,21 @@ const file_streambus_v1_health_proto_rawDesc = "" +
 	"\x13ListenerCertificate\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xaa\x01\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xf1\x01\n" +
 	"\fBackupStatus\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12=\n" +
 	"\flast_success\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vlastSuccess\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
-	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01B\b\n" +
-	"\x06_error\"\xad\x01\n" +
+	"\x05error\x18\x04 \x01(\tH\x00R\x05error\x88\x01\x01\x12E\n" +
+	"\rrestore_point\x18\x05 \x01(\v2 .streambus.v1.RestorePointStatusR\frestorePointB\b\n" +
+	"\x06_error\"n\n" +
+	"\x12RestorePointStatus\x12\x15\n" +
+	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x1c\n" +
+	"\n" +
+	"max_age_ms\x18\x02 \x01(\x03R\bmaxAgeMs\x12\x19\n" +
+	"\x05cause\x18\x03 \x01(\tH\x00R\x05cause\x88\x01\x01B\b\n" +
+	"\x06_cause\"\xad\x01\n" +
 	"\rTieringStatus\x12!\n" +
 	"\fremote_bytes\x18\x01 \x01(\x03R\vremoteBytes\x12%\n" +
 	"\x0eremote_objects\x18\x02 \x01(\x03R\rremoteObjects\x12#\n" +
@@ -1230,7 +1309,7 @@ func file_streambus_v1_health_proto_rawDescGZIP() []byte {
 	return file_streambus_v1_health_proto_rawDescData
 }
 
-var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_streambus_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_streambus_v1_health_proto_goTypes = []any{
 	(*GetHealthRequest)(nil),      // 0: streambus.v1.GetHealthRequest
 	(*GetHealthResponse)(nil),     // 1: streambus.v1.GetHealthResponse
@@ -1240,39 +1319,41 @@ var file_streambus_v1_health_proto_goTypes = []any{
 	(*Disk)(nil),                  // 5: streambus.v1.Disk
 	(*ListenerCertificate)(nil),   // 6: streambus.v1.ListenerCertificate
 	(*BackupStatus)(nil),          // 7: streambus.v1.BackupStatus
-	(*TieringStatus)(nil),         // 8: streambus.v1.TieringStatus
-	(*CheckRestartRequest)(nil),   // 9: streambus.v1.CheckRestartRequest
-	(*CheckRestartResponse)(nil),  // 10: streambus.v1.CheckRestartResponse
-	(*ListLinksRequest)(nil),      // 11: streambus.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),     // 12: streambus.v1.ListLinksResponse
-	(*Link)(nil),                  // 13: streambus.v1.Link
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*RestorePointStatus)(nil),    // 8: streambus.v1.RestorePointStatus
+	(*TieringStatus)(nil),         // 9: streambus.v1.TieringStatus
+	(*CheckRestartRequest)(nil),   // 10: streambus.v1.CheckRestartRequest
+	(*CheckRestartResponse)(nil),  // 11: streambus.v1.CheckRestartResponse
+	(*ListLinksRequest)(nil),      // 12: streambus.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),     // 13: streambus.v1.ListLinksResponse
+	(*Link)(nil),                  // 14: streambus.v1.Link
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 }
 var file_streambus_v1_health_proto_depIdxs = []int32{
-	14, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
+	15, // 0: streambus.v1.GetHealthResponse.checked_at:type_name -> google.protobuf.Timestamp
 	2,  // 1: streambus.v1.GetHealthResponse.findings:type_name -> streambus.v1.HealthFinding
 	4,  // 2: streambus.v1.GetHealthResponse.nodes:type_name -> streambus.v1.NodeHealth
 	3,  // 3: streambus.v1.HealthFinding.objects:type_name -> streambus.v1.HealthObject
-	14, // 4: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
+	15, // 4: streambus.v1.NodeHealth.started_at:type_name -> google.protobuf.Timestamp
 	5,  // 5: streambus.v1.NodeHealth.disks:type_name -> streambus.v1.Disk
 	6,  // 6: streambus.v1.NodeHealth.certificates:type_name -> streambus.v1.ListenerCertificate
 	7,  // 7: streambus.v1.NodeHealth.backup:type_name -> streambus.v1.BackupStatus
-	8,  // 8: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
-	14, // 9: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
-	14, // 10: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
-	2,  // 11: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
-	13, // 12: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
-	0,  // 13: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
-	9,  // 14: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
-	11, // 15: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
-	1,  // 16: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
-	10, // 17: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
-	12, // 18: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
-	16, // [16:19] is the sub-list for method output_type
-	13, // [13:16] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 8: streambus.v1.NodeHealth.tiering:type_name -> streambus.v1.TieringStatus
+	15, // 9: streambus.v1.ListenerCertificate.expires_at:type_name -> google.protobuf.Timestamp
+	15, // 10: streambus.v1.BackupStatus.last_success:type_name -> google.protobuf.Timestamp
+	8,  // 11: streambus.v1.BackupStatus.restore_point:type_name -> streambus.v1.RestorePointStatus
+	2,  // 12: streambus.v1.CheckRestartResponse.findings:type_name -> streambus.v1.HealthFinding
+	14, // 13: streambus.v1.ListLinksResponse.links:type_name -> streambus.v1.Link
+	0,  // 14: streambus.v1.HealthService.GetHealth:input_type -> streambus.v1.GetHealthRequest
+	10, // 15: streambus.v1.HealthService.CheckRestart:input_type -> streambus.v1.CheckRestartRequest
+	12, // 16: streambus.v1.HealthService.ListLinks:input_type -> streambus.v1.ListLinksRequest
+	1,  // 17: streambus.v1.HealthService.GetHealth:output_type -> streambus.v1.GetHealthResponse
+	11, // 18: streambus.v1.HealthService.CheckRestart:output_type -> streambus.v1.CheckRestartResponse
+	13, // 19: streambus.v1.HealthService.ListLinks:output_type -> streambus.v1.ListLinksResponse
+	17, // [17:20] is the sub-list for method output_type
+	14, // [14:17] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_streambus_v1_health_proto_init() }
@@ -1284,13 +1365,14 @@ func file_streambus_v1_health_proto_init() {
 	file_streambus_v1_health_proto_msgTypes[4].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[5].OneofWrappers = []any{}
 	file_streambus_v1_health_proto_msgTypes[7].OneofWrappers = []any{}
+	file_streambus_v1_health_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_streambus_v1_health_proto_rawDesc), len(file_streambus_v1_health_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -59,7 +59,7 @@ groups:
         expr: "streambus_backup_age_seconds > 300"
         for: 5m
         annotations:
-          summary: "The backup is behind. The node's log has the object store's error"
+          summary: "The backup is behind. The health report and the node's log have the cause"
       - alert: StreambusRecordsDamaged
         expr: "increase(streambus_log_corruptions_total[1h]) > 0"
         annotations:
