@@ -37,10 +37,14 @@ type restorePoint struct {
 
 // markRestorePoint waits for the backup's next restore point and saves the model for it. With Busy, transactions run across that time.
 type markRestorePoint struct {
-	Busy bool `json:",omitempty"`
+	Busy   bool `json:",omitempty"`
+	Tiered bool `json:",omitempty"` // their topic
 }
 
-func (op *markRestorePoint) generate(g *generator) { op.Busy = g.oneIn(3) }
+func (op *markRestorePoint) generate(g *generator) {
+	op.Busy = g.oneIn(3)
+	op.Tiered = op.Busy && g.oneIn(2)
+}
 
 func (op *markRestorePoint) apply(r *run) {
 	r.awaitBounce()
@@ -49,6 +53,9 @@ func (op *markRestorePoint) apply(r *run) {
 	}
 	if op.Busy && len(r.topic(ledgerTopic).partitions) == 1 {
 		(&addPartition{ledgerTopic, []int32{2, 3, 1}}).apply(r)
+	}
+	if op.Tiered {
+		r.setTiering(r.topic(ledgerTopic), evict)
 	}
 	r.verifyCluster()
 	earliest := time.Now().Add(commitMargin)
@@ -161,17 +168,7 @@ func (at restoreTime) restoreCopy(r *run, name string) *run {
 	manifest := fmt.Appendf(nil, `{"version":1,"logDirs":%d,"nodes":[{},{},{}]}`, logDirs) // of package embedded, with any free ports
 	r.must("restore succeeds", os.WriteFile(filepath.Join(dir, "cluster.json"), manifest, 0o600))
 	for _, id := range nodeIDs {
-		catalog, point, err := r.findPoint(want.source, want.at.Add(time.Duration(at.AfterMillis)*time.Millisecond))
-		r.must("restore succeeds", err)
-		to := backup.Target{Env: env.System(), NodeID: id, Broker: true}
-		for i := range logDirs {
-			to.Dirs = append(to.Dirs, filepath.Join(dir, fmt.Sprintf("node-%d/log-%d", id, i+1)))
-		}
-		result, err := catalog.Restore(r.t.Context(), point, to)
-		r.must("restore succeeds", err)
-		if len(result.Gaps) > 0 || !result.At.Equal(want.at) {
-			r.failf("restore is complete", "node %d is restored to %v, want %v; gaps: %q", id, result.At, want.at, result.Gaps)
-		}
+		at.restoreDisks(r, dir, id)
 	}
 	restored := r.on(r.startSite(name, dir), want.model)
 	restored.tiering = maps.Clone(want.tiering)
@@ -185,6 +182,22 @@ func (at restoreTime) restoreCopy(r *run, name string) *run {
 	restored.withEachLeader(restored.verifyReplicas)
 	restored.timeline() // before the next restore adds another
 	return restored
+}
+
+// restoreDisks restores one node of the cluster in dir.
+func (at restoreTime) restoreDisks(r *run, dir string, id int32) {
+	want := at.point(r)
+	catalog, point, err := r.findPoint(want.source, want.at.Add(time.Duration(at.AfterMillis)*time.Millisecond))
+	r.must("restore succeeds", err)
+	to := backup.Target{Env: env.System(), NodeID: id, Broker: true}
+	for i := range logDirs {
+		to.Dirs = append(to.Dirs, filepath.Join(dir, fmt.Sprintf("node-%d/log-%d", id, i+1)))
+	}
+	result, err := catalog.Restore(r.t.Context(), point, to)
+	r.must("restore succeeds", err)
+	if len(result.Gaps) > 0 || !result.At.Equal(want.at) {
+		r.failf("restore is complete", "node %d is restored to %v, want %v; gaps: %q", id, result.At, want.at, result.Gaps)
+	}
 }
 
 // restore destroys the cluster. The plan continues on one that is restored from the backup.

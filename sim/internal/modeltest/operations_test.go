@@ -69,6 +69,8 @@ var recoveryOperations = append([]operationKind{
 var backupOperations = []operationKind{
 	{prototype: &markRestorePoint{}, enabled: 0.6, weight: 3},
 	{prototype: &restore{}, enabled: 0.5, weight: 2},
+	{prototype: &restoreTwice{}, enabled: 0.25, weight: 1},
+	{prototype: &restoreNode{}, enabled: 0.25, weight: 2},
 	{prototype: &drill{}, enabled: 0.4, weight: 2},
 	{prototype: &rehearseSwitch{}, enabled: 0.15, weight: 1}, // backups keep the objects of the rehearsal's topics
 }

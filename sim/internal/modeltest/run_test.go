@@ -65,6 +65,7 @@ type environment struct {
 	store     *objectStore // nil unless the plan has recovery operations
 	backups   bool
 	hungDisks bool // the plan has disk operations
+	onDisk    bool // new clusters are not in memory, because the plan writes to their directories
 	points    []*restorePoint
 	timelines map[*site]backup.Selection
 
@@ -78,6 +79,7 @@ func newRun(t *testing.T, p plan) *run {
 		r.backups = p.count(backupOperations) > 0
 	}
 	r.hungDisks = p.count(diskOperations) > 0
+	r.onDisk = p.count([]operationKind{{prototype: &restoreNode{}}}) > 0
 	r.site = r.startSite("first", "")
 	r.createInternalTopics()
 	return r

@@ -22,8 +22,11 @@ type site struct {
 	resumeDisk func() // of the node that is down because its disk hangs, or nil
 }
 
-// startSite starts a cluster from dir, or a new one in memory if dir is empty.
+// startSite starts a cluster from dir, or a new one if dir is empty.
 func (r *run) startSite(name, dir string) *site {
+	if dir == "" && r.onDisk {
+		dir = r.t.TempDir()
+	}
 	config := maps.Clone(brokerConfig)
 	config["replica.verify.interval.ms"] = "200" // so that the check also runs during every operation
 	if r.store != nil {
