@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// What users reported of transactions in other brokers, and what must not happen here: the rows T1 to T9 of docs/compatibility.md.
+// What users reported of transactions in other brokers, and what must not happen here: the rows T1 to T9 of requirements.md.
 
 const (
 	unknownServerError        = -1

@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -16,7 +15,7 @@ import (
 	"testing"
 )
 
-// rowCounts fixes the rows of compatibility.md: every letter's rows are numbered from 1 without a gap, so that none is
+// rowCounts fixes the rows of compat-tests/requirements.md: every letter's rows are numbered from 1 without a gap, so that none is
 // lost in an edit. A new row raises its number here.
 var rowCounts = map[string]int{"H": 16, "M": 11, "P": 10, "F": 12, "O": 10, "G": 16, "T": 10, "A": 19}
 
@@ -75,7 +74,7 @@ func TestCompatibilityListsTheVersionsServed(t *testing.T) {
 	served := servedRanges(t, "../broker/apis.go")
 	pattern := regexp.MustCompile(`^\| ([0-9]+) \| [A-Za-z]+ \| [^|]+ \| ([^|]+) \|$`)
 	listed := map[int]string{}
-	for i, line := range strings.Split(readDocument(t), "\n") {
+	for i, line := range strings.Split(read(t, "compatibility.md"), "\n") {
 		m := pattern.FindStringSubmatch(line)
 		if m == nil {
 			continue
@@ -104,19 +103,10 @@ func TestCompatibilityListsTheVersionsServed(t *testing.T) {
 	}
 }
 
-func readDocument(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile("compatibility.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 func readRows(t *testing.T) []row {
 	t.Helper()
 	var rows []row
-	for i, line := range strings.Split(readDocument(t), "\n") {
+	for i, line := range strings.Split(read(t, "../compat-tests/requirements.md"), "\n") {
 		m := rowPattern.FindStringSubmatch(line)
 		if m == nil {
 			continue
@@ -135,7 +125,7 @@ func readRows(t *testing.T) []row {
 		rows = append(rows, r)
 	}
 	if len(rows) == 0 {
-		t.Fatal("no rows in compatibility.md")
+		t.Fatal("no rows in requirements.md")
 	}
 	return rows
 }
