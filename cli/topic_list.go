@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
-	"regexp"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/streambus/streambus/internal/regex"
 )
 
 // ListTopicsOptions selects the topics to list.
@@ -46,7 +48,10 @@ func (l TopicList) WriteTable(w io.Writer) error {
 
 // ListTopics lists the topics of the cluster (Metadata, key 3).
 func ListTopics(ctx context.Context, t Target, o ListTopicsOptions) (TopicList, error) {
-	pattern, err := regexp.Compile(`^(?:` + o.Pattern + `)$`)
+	pattern, err := regex.Names.CompileWhole(o.Pattern)
+	if errors.Is(err, regex.ErrTooLarge) {
+		return nil, usagef("topic pattern: %w", err)
+	}
 	if err != nil {
 		return nil, usagef("topic %q is not a regular expression", o.Pattern)
 	}

@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/internal/regex"
 )
 
 // ListTransactionsOptions selects the transactions to list. The coordinators apply all filters.
@@ -77,8 +78,8 @@ func (o ListTransactionsOptions) request() (*kmsg.ListTransactionsRequest, error
 		req.DurationFilterMillis = o.LongerThan.Milliseconds()
 	}
 	if o.Pattern != "" {
-		if _, err := regexp.Compile(o.Pattern); err != nil {
-			return nil, usagef("pattern %q: %w", o.Pattern, err)
+		if _, err := regex.Names.Check(o.Pattern); err != nil {
+			return nil, usagef("pattern %.200q: %w", o.Pattern, err)
 		}
 		req.TransactionalIDPattern = &o.Pattern
 	}

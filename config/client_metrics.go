@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/internal/regex"
 )
 
 // What a subscription to clients' metrics can choose clients by.
@@ -84,8 +86,9 @@ func matchPattern(text string) (name string, pattern *regexp.Regexp, ok bool) {
 		return "", nil, false
 	}
 	name, expression := strings.TrimSpace(parts[0]), strings.TrimSpace(parts[1])
-	if _, err := regexp.Compile(expression); err != nil || !slices.Contains(matchNames, name) {
+	whole, err := regex.Names.CompileWhole(expression)
+	if err != nil || !slices.Contains(matchNames, name) {
 		return "", nil, false
 	}
-	return name, regexp.MustCompile("^(?:" + expression + ")$"), true
+	return name, whole.Regexp, true
 }

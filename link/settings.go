@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/regex"
 	"github.com/streambus/streambus/link/wire"
 )
 
@@ -25,19 +26,21 @@ func (f filter) selects(name string) bool {
 	return (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
 }
 
+// filterLimits allow a filter to list thousands of names.
+var filterLimits = regex.Limits{Bytes: 1 << 20, Expansion: 100_000}
+
 // minBandwidth keeps the pause after a batch of 1 MB below two minutes.
 const minBandwidth = 10_000
 
 func newSettings(given wire.LinkSettings) (settings, error) {
 	var errs []error
 	compile := func(text string) *regexp.Regexp {
-		if _, err := regexp.Compile(text); err != nil || text == "" {
-			errs = append(errs, err)
+		if text == "" {
 			return nil
 		}
-		whole, err := regexp.Compile(`^(?:` + text + `)$`)
+		whole, err := filterLimits.CompileWhole(text)
 		errs = append(errs, err)
-		return whole
+		return whole.Regexp
 	}
 	s := settings{
 		LinkSettings: given,

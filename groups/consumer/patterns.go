@@ -1,13 +1,13 @@
 package consumer
 
 import (
-	"regexp"
 	"regexp/syntax"
 	"slices"
 	"time"
 
 	"github.com/streambus/streambus/groups/format"
 	"github.com/streambus/streambus/internal/machine"
+	"github.com/streambus/streambus/internal/regex"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -16,6 +16,8 @@ import (
 const (
 	// matchesPerStep is how often a name is compared with an expression in one step. Each takes 0.1 to 2 µs.
 	matchesPerStep = 5_000
+	// costPerStep ends a step earlier if the expression is large; see regex.Pattern.Cost.
+	costPerStep = 10_000_000
 	// leastRefresh is the pause before new topics are looked at, so that many new ones make few rebalances. Kafka has the same.
 	leastRefresh = 10 * time.Second
 )
@@ -25,7 +27,6 @@ type pattern struct {
 	members int
 	matches *matches // nil: the topics were not looked at yet
 
-	compiled  *regexp.Regexp
 	seen      int64     // version of the topics that were looked at
 	seenAt    time.Time // when
 	seenAllAt time.Time // when all topics were looked at, not only new ones
@@ -33,12 +34,13 @@ type pattern struct {
 
 // search is the search for the topics of an expression, which may take several steps.
 type search struct {
-	pattern string
-	found   []string
-	next    func() (string, bool)
-	version int64
-	allowed func(topic string) bool
-	at      time.Time // when it goes on
+	pattern  string
+	compiled regex.Pattern // much larger than the text, so it is kept only during a search
+	found    []string
+	next     func() (string, bool)
+	version  int64
+	allowed  func(topic string) bool
+	at       time.Time // when it goes on
 }
 
 // pattern returns what is known of an expression, and notes it if it is new.
@@ -79,15 +81,16 @@ func (g *membership) setMatches(text string, x *matches, exists bool) {
 }
 
 // compile returns the expression for whole names, or the error for the client.
-func compile(text string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(text); err != nil {
+func compile(text string) (regex.Pattern, error) {
+	p, err := regex.Names.CompileWhole(text)
+	if err != nil {
 		reason := err.Error()
 		if e, ok := err.(*syntax.Error); ok {
 			reason = e.Code.String()
 		}
-		return nil, kafkaproto.ErrInvalidRegularExpression.With("SubscribedTopicRegex `%s` is not a valid regular expression: %s.", text, reason)
+		return p, kafkaproto.ErrInvalidRegularExpression.With("SubscribedTopicRegex `%.1000s` is not a valid regular expression: %s.", text, reason)
 	}
-	return regexp.Compile(`\A(?:` + text + `)\z`)
+	return p, nil
 }
 
 // refreshDue tells whether the topics of an expression must be looked up: all of them for a new expression and after
@@ -109,17 +112,20 @@ func (g *Group) refreshPattern(s *machine.Step, text string, allowed func(string
 	if !due {
 		return false
 	}
-	if names, ok := g.cluster.Topics.CreatedSince(g.patterns[text].seen); ok && !full {
-		return g.addNewTopics(s, text, names, allowed)
+	x := &search{pattern: text, version: g.cluster.Topics.Version(), allowed: allowed}
+	x.compiled, _ = compile(text) // see matches
+	if names, ok := g.cluster.Topics.CreatedSince(g.patterns[text].seen); ok && !full && x.fitsStep(names) {
+		return g.addNewTopics(s, x, names)
 	}
-	g.search = &search{pattern: text, next: g.cluster.Topics.Names(), version: g.cluster.Topics.Version(), allowed: allowed}
+	x.next = g.cluster.Topics.Names()
+	g.search = x
 	return g.goOnSearching(s)
 }
 
 // goOnSearching is one step of a search. The last one writes what was found.
 func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
 	x := g.search
-	for range matchesPerStep {
+	for n, cost := 0, 0; n < matchesPerStep && cost < costPerStep; n++ {
 		name, ok := x.next()
 		if !ok {
 			g.search = nil
@@ -129,7 +135,8 @@ func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
 			}
 			return changed
 		}
-		if g.matches(x.pattern, name) && (x.allowed == nil || x.allowed(name)) {
+		cost += x.compiled.Cost(name)
+		if g.matches(x, name) {
 			x.found = append(x.found, name)
 		}
 	}
@@ -138,31 +145,31 @@ func (g *Group) goOnSearching(s *machine.Step) (changed bool) {
 	return false
 }
 
-// matches tells whether a topic's name matches an expression that members are subscribed to.
-func (g *membership) matches(text, name string) bool {
-	p := g.patterns[text]
-	if p == nil {
-		return false
+// matches reports whether a search selects a topic. A stored expression that this release cannot compile keeps the topics that it has.
+func (g *membership) matches(x *search, name string) bool {
+	if x.compiled.Regexp == nil {
+		return g.isMatch(x.pattern, name)
 	}
-	if p.compiled == nil {
-		re, err := compile(text)
-		if err != nil {
-			re = matchesNothing // members' expressions were checked; this one was written by another program
-		}
-		p.compiled = re
-	}
-	return p.compiled.MatchString(name)
+	return x.compiled.MatchString(name) && (x.allowed == nil || x.allowed(name))
 }
 
-var matchesNothing = regexp.MustCompile(`[^\x00-\x{10FFFF}]`)
+// fitsStep reports whether one step may match all the names.
+func (x *search) fitsStep(names []string) bool {
+	cost := 0
+	for _, name := range names {
+		cost += x.compiled.Cost(name)
+	}
+	return cost <= costPerStep
+}
 
 // addNewTopics looks at new topics only. Those that matched before stay, if they still exist.
-func (g *Group) addNewTopics(s *machine.Step, text string, names []string, allowed func(string) bool) (changed bool) {
+func (g *Group) addNewTopics(s *machine.Step, x *search, names []string) (changed bool) {
+	text := x.pattern
 	var found []string
 	for _, name := range slices.Concat(g.patterns[text].matches.topics, names) {
 		_, exists := g.cluster.Topics.Topic(name)
 		known := g.isMatch(text, name)
-		if exists && (known || g.matches(text, name) && (allowed == nil || allowed(name))) {
+		if exists && (known || g.matches(x, name)) {
 			found = append(found, name)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/streambus/streambus/internal/regex"
 	"github.com/streambus/streambus/registry/internal/formats/limit"
 )
 
@@ -17,10 +18,13 @@ type pattern struct {
 	text         string
 	instructions int
 	spend        func(steps int)
-	compiled     func() (*regexp.Regexp, error)
+	compiled     func() (regex.Pattern, error)
 }
 
 var escapeSequence = regexp.MustCompile(`\\(u[0-9a-fA-F]{4}|.)`)
+
+// patternLimits apply after the translation of escape sequences, which lengthens them.
+var patternLimits = regex.Limits{Bytes: 2 * maxPatternBytes, Expansion: maxPatternInstructions}
 
 var errLongPattern = limit.Errorf("a pattern has more than %d bytes", maxPatternBytes)
 
@@ -34,7 +38,7 @@ func parsePattern(text string, spend func(steps int)) (*pattern, error) {
 		}
 		return escape
 	})
-	tree, err := syntax.Parse(translated, syntax.Perl)
+	instructions, err := patternLimits.Check(translated)
 	if invalid, ok := errors.AsType[*syntax.Error](err); ok {
 		switch invalid.Code {
 		case syntax.ErrInvalidPerlOp, syntax.ErrInvalidNamedCapture, syntax.ErrInvalidEscape, syntax.ErrInvalidRepeatSize, syntax.ErrInvalidRepeatOp:
@@ -44,22 +48,7 @@ func parsePattern(text string, spend func(steps int)) (*pattern, error) {
 			}
 		}
 	}
-	return &pattern{text, instructions(tree), spend, sync.OnceValues(func() (*regexp.Regexp, error) { return regexp.Compile(translated) })}, nil
-}
-
-// instructions estimates the size of the compiled program, in which x{1000} has a thousand copies of x.
-func instructions(tree *syntax.Regexp) int {
-	if tree == nil {
-		return 0
-	}
-	n := 1 + len(tree.Rune)
-	if tree.Op == syntax.OpCharClass {
-		n = 1 + len(tree.Rune)/64 // copies share the ranges
-	}
-	for _, sub := range tree.Sub {
-		n += instructions(sub)
-	}
-	return n * max(1, tree.Min, tree.Max)
+	return &pattern{text, instructions, spend, sync.OnceValues(func() (regex.Pattern, error) { return patternLimits.Compile(translated) })}, nil
 }
 
 // steps is the worst-case cost of matching s.
