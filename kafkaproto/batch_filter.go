@@ -37,14 +37,15 @@ func (b Batch) AppendFiltered(dst []byte, keep []bool, horizon Timestamp) ([]byt
 		i++
 		return nil
 	}
-	if err := it.run(); err != nil {
-		return dst, err
-	}
-	if f.count == 0 {
-		return dst, errRecordCount
-	}
 	start := len(dst)
-	dst, err := Compress(b.Codec(), append(dst, b[:BatchHeaderLen]...), f.records)
+	it.finish = func() (err error) {
+		if f.count == 0 {
+			return errRecordCount
+		}
+		dst, err = Compress(b.Codec(), append(dst, b[:BatchHeaderLen]...), f.records)
+		return err
+	}
+	err := it.run()
 	if err != nil {
 		return dst[:start], err
 	}

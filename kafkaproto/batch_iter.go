@@ -11,6 +11,9 @@ var (
 // Records calls fn for each record of the batch in order, decompressed within MaxDecompressed. It stops at the first
 // error of fn and returns it; a malformed batch gives an error that wraps ErrInvalidRecord, after fn was called for the
 // records before the error. A Record's bytes are valid until fn returns.
+//
+// A large compressed batch waits for the process's decompression budget, and holds a share until Records returns. So fn must not
+// wait for the decompression of another batch.
 func Records(b Batch, fn func(Record) error) error {
 	it := iteratorOf(b, fn)
 	return it.run()
@@ -23,7 +26,30 @@ func RecordsWithoutHeaders(b Batch, fn func(Record) error) error {
 	return it.run()
 }
 
+// RecordsWithin is Records with a lower limit on the decompressed bytes.
+func RecordsWithin(b Batch, limit int, fn func(Record) error) error {
+	it := iteratorOf(b, fn)
+	it.limit = min(limit, MaxDecompressed)
+	return it.run()
+}
+
+// RecordTimestamps is Records without keys, values and headers. Its memory does not depend on the size of the records.
+func RecordTimestamps(b Batch, fn func(Record) error) error {
+	it := iteratorOf(b, fn)
+	it.withoutHeaders = true
+	it.withoutContents = true
+	return it.run()
+}
+
+// maxHeaders limits the headers that are parsed for one record. An empty header takes 40 bytes, and compresses to nothing.
+const maxHeaders = 1 << 20
+
 type recordIterator struct {
+	limit int // of decompressed bytes
+	// finish is set by callers that collect the records in memory. It runs after the last record, within the decompression budget.
+	finish          func() error
+	withoutContents bool
+
 	batch          Batch
 	fn             func(Record) error
 	base           Offset
@@ -36,7 +62,7 @@ type recordIterator struct {
 }
 
 func iteratorOf(b Batch, fn func(Record) error) recordIterator {
-	it := recordIterator{batch: b, fn: fn, base: b.BaseOffset(), baseTime: b.BaseTimestamp()}
+	it := recordIterator{limit: MaxDecompressed, batch: b, fn: fn, base: b.BaseOffset(), baseTime: b.BaseTimestamp()}
 	if b.TimestampType() == LogAppendTime {
 		it.appendTime, it.fixedTime = b.MaxTimestamp(), true
 	}
@@ -67,24 +93,38 @@ func (it *recordIterator) plain() error {
 	if len(p) != 0 {
 		return errTrailingRecords
 	}
+	if it.finish != nil {
+		return it.finish()
+	}
 	return nil
 }
 
 func (it *recordIterator) packed() error {
-	u, err := openUnpacker(it.batch.Codec(), it.batch.RecordBytes(), MaxDecompressed)
+	u, err := openUnpacker(it.batch.Codec(), it.batch.RecordBytes(), it.limit, 0)
 	if err != nil {
 		return err
 	}
 	defer u.close()
 	for range it.batch.NumRecords() {
-		if err := u.next(&it.raw); err != nil {
+		if it.withoutContents {
+			err = u.check(&it.raw)
+		} else {
+			err = u.next(&it.raw)
+		}
+		if err != nil {
 			return err
+		}
+		if it.finish != nil {
+			u.workspace.reserve(4 * u.total) // the collected records, their growth, and the output
 		}
 		if err := it.give(); err != nil {
 			return err
 		}
 	}
-	return u.finish()
+	if err := u.finish(); err != nil || it.finish == nil {
+		return err
+	}
+	return it.finish()
 }
 
 func (it *recordIterator) give() error {
@@ -100,7 +140,14 @@ func (it *recordIterator) give() error {
 	if it.fixedTime {
 		r.Timestamp = it.appendTime
 	}
+	if it.withoutContents {
+		r.Key = nil
+		r.Value = nil
+	}
 	if raw.numHeaders > 0 && !it.withoutHeaders {
+		if raw.numHeaders > maxHeaders && int(raw.numHeaders) > len(it.batch) {
+			return ErrInvalidRecord.With("a compressed record has more than %d headers", maxHeaders)
+		}
 		it.headers = parseHeaders(it.headers[:0], raw)
 		r.Headers = it.headers
 	}

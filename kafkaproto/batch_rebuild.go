@@ -2,18 +2,21 @@ package kafkaproto
 
 // Rebuild appends to dst a batch with the records of b, packed with codec. Their offset deltas count up from 0, whatever they were.
 // Producer, sequence, timestamps and the transactional bit stay; a delete horizon is removed, because the base timestamp becomes that
-// of the first record. All records are in memory meanwhile, up to MaxDecompressed.
+// of the first record. All records are in memory meanwhile, up to 16 MiB or 16 times the size of b.
 func Rebuild(dst []byte, b Batch, codec Codec) ([]byte, error) {
 	to := Builder{
 		BaseOffset: b.BaseOffset(), LeaderEpoch: b.PartitionLeaderEpoch(), Codec: codec, TimestampType: b.TimestampType(),
 		ProducerID: b.ProducerID(), ProducerEpoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence(), Transactional: b.IsTransactional(),
 	}
-	err := Records(b, func(r Record) error {
+	it := iteratorOf(b, func(r Record) error {
 		to.Append(r)
 		return nil
 	})
-	if err != nil {
-		return dst, err
+	it.limit = inMemoryLimit(len(b))
+	it.finish = func() (err error) {
+		dst, err = to.AppendBatch(dst)
+		return err
 	}
-	return to.AppendBatch(dst)
+	err := it.run()
+	return dst, err
 }

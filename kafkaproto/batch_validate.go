@@ -227,7 +227,11 @@ func (c *recordCheck) packed(b Batch) error {
 	if limit == 0 {
 		limit = MaxDecompressed
 	}
-	u, err := openUnpacker(b.Codec(), b.RecordBytes(), limit)
+	maxBuffer := inMemoryLimit(len(b))
+	if c.opts.Internal {
+		maxBuffer = limit
+	}
+	u, err := openUnpacker(b.Codec(), b.RecordBytes(), limit, maxBuffer)
 	if err != nil {
 		return err
 	}

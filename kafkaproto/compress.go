@@ -65,19 +65,26 @@ func Compress(codec Codec, dst, src []byte) ([]byte, error) {
 
 // Decompress appends what src holds to dst, at most max bytes. It allocates memory as the data arrives, not as the header of src claims.
 func Decompress(codec Codec, dst, src []byte, max int) ([]byte, error) {
+	var w workspace
+	defer w.release()
+	return w.decompress(codec, dst, src, max)
+}
+
+func (w *workspace) decompress(codec Codec, dst, src []byte, max int) ([]byte, error) {
 	if codec == CodecNone {
 		if len(src) > max {
 			return dst, errBomb
 		}
 		return append(dst, src...), nil
 	}
-	r, err := newDecompressor(codec, src, max)
+	r, err := newDecompressor(codec, src, max, w)
 	if err != nil {
 		return dst, err
 	}
 	defer r.Close()
 	start := len(dst)
 	for idle := 0; ; {
+		w.reserve(len(dst) - start)
 		dst = slices.Grow(dst, 512)
 		n, err := r.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
@@ -102,8 +109,8 @@ func Decompress(codec Codec, dst, src []byte, max int) ([]byte, error) {
 const maxIdleReads = 100
 
 // newDecompressor is a stream of what src holds. It may unpack as much as max bytes into memory, never more, and much
-// less where the codec can stream. Close gives it back to its pool.
-func newDecompressor(codec Codec, src []byte, max int) (io.ReadCloser, error) {
+// less where the codec can stream. It reserves its buffers in w. Close gives it back to its pool.
+func newDecompressor(codec Codec, src []byte, max int, w *workspace) (io.ReadCloser, error) {
 	switch codec {
 	case CodecGzip:
 		if buf, ok := gunzipInMemory(src, max); ok {
@@ -111,11 +118,12 @@ func newDecompressor(codec Codec, src []byte, max int) (io.ReadCloser, error) {
 		}
 		return newGzipReader(src)
 	case CodecSnappy:
-		return newSnappyReader(src, max)
+		return newSnappyReader(src, max, w)
 	case CodecLZ4:
+		w.reserve(lz4BufferBytes(src))
 		return newLZ4Reader(src), nil
 	case CodecZstd:
-		return newZstdReader(src, max)
+		return newZstdReader(src, max, w)
 	}
 	return nil, ErrUnsupportedCompressionType.With("unknown compression: %v", codec)
 }

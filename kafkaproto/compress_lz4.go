@@ -43,6 +43,14 @@ func compressLZ4(dst, src []byte) ([]byte, error) {
 	return compressThrough(w, dst, src)
 }
 
+// lz4BufferBytes is the memory that the reader allocates for a frame: two blocks of the size that its header declares.
+func lz4BufferBytes(frame []byte) int {
+	if lz4HeaderLen(frame) == 0 {
+		return mediumBytes // a legacy or skippable frame
+	}
+	return 2 << (8 + 2*(frame[5]>>4&7))
+}
+
 // lz4HeaderLen is the length of an lz4 frame's header, its checksum byte included, or 0 if frame doesn't start with one.
 func lz4HeaderLen(frame []byte) int {
 	const magic = 0x184D2204

@@ -23,11 +23,11 @@ var (
 )
 
 // newSnappyReader unpacks a raw block at once: snappy packs at most about 21 to 1, so the block's own size bounds it.
-func newSnappyReader(src []byte, max int) (io.ReadCloser, error) {
+func newSnappyReader(src []byte, max int, w *workspace) (io.ReadCloser, error) {
 	if len(src) >= xerialHeaderLen && bytes.HasPrefix(src, xerialMagic) {
-		return &xerialReader{src: src[xerialHeaderLen:], max: max}, nil
+		return &xerialReader{src: src[xerialHeaderLen:], max: max, workspace: w}, nil
 	}
-	buf, err := unsnap(getScratch(0), src, max)
+	buf, err := unsnap(getScratch(0), src, max, w)
 	if err != nil {
 		putScratch(buf)
 		return nil, err
@@ -36,7 +36,7 @@ func newSnappyReader(src []byte, max int) (io.ReadCloser, error) {
 }
 
 // unsnap unpacks one block into buf, which it may replace by a larger one.
-func unsnap(buf, block []byte, max int) ([]byte, error) {
+func unsnap(buf, block []byte, max int, w *workspace) ([]byte, error) {
 	n, err := snappy.DecodedLen(block)
 	if err != nil {
 		return buf, errSnappy
@@ -49,6 +49,7 @@ func unsnap(buf, block []byte, max int) ([]byte, error) {
 		return buf, errSnappyLen
 	}
 	if cap(buf) < n {
+		w.reserve(n)
 		putScratch(buf)
 		buf = getScratch(n)
 	}
@@ -65,6 +66,8 @@ type xerialReader struct {
 	max  int
 	buf  []byte
 	left []byte
+
+	workspace *workspace
 }
 
 func (x *xerialReader) Read(p []byte) (int, error) {
@@ -89,7 +92,7 @@ func (x *xerialReader) block() (err error) {
 	if n <= 0 || int64(n) > int64(len(x.src)-4) {
 		return errSnappyLen
 	}
-	x.buf, err = unsnap(x.buf, x.src[4:4+n], x.max)
+	x.buf, err = unsnap(x.buf, x.src[4:4+n], x.max, x.workspace)
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func newZstdWriter() *zstd.Encoder {
 	return w
 }
 
-func newZstdReader(src []byte, max int) (io.ReadCloser, error) {
+func newZstdReader(src []byte, max int, w *workspace) (io.ReadCloser, error) {
 	var h zstd.Header
 	if err := h.Decode(src); err != nil {
 		return nil, err
@@ -70,8 +70,9 @@ func newZstdReader(src []byte, max int) (io.ReadCloser, error) {
 		window = h.FrameContentSize
 	}
 	if small || window > maxZstdStream {
-		return newZstdMemory(src, max, &h)
+		return newZstdMemory(src, max, &h, w)
 	}
+	w.reserve(mediumBytes) // a later frame may have a larger window
 	z := zstdStreams.Get().(*zstdReader)
 	z.src.Reset(src)
 	if err := z.Reset(&z.src); err != nil {
@@ -93,14 +94,18 @@ func (z *zstdReader) Close() error {
 // newZstdMemory unpacks all of src, in a buffer of what the first frame's header says or of as many more as it turns out
 // to need. The decoder keeps to the buffer's end, but doesn't always say so: it may call a block malformed that has no
 // room.
-func newZstdMemory(src []byte, max int, h *zstd.Header) (io.ReadCloser, error) {
+func newZstdMemory(src []byte, max int, h *zstd.Header, w *workspace) (io.ReadCloser, error) {
 	d := zstdBlocks.Get().(*zstd.Decoder)
 	defer zstdBlocks.Put(d)
 	limit := min(max, zstdAllowance+len(src)*maxZstdRatio)
+	if w.maxBuffer > 0 {
+		limit = min(limit, w.maxBuffer)
+	}
 	if h.FrameContentSize > uint64(limit) { // 0 if it doesn't say
 		return nil, errBomb
 	}
 	for size := min(limit, int(h.FrameContentSize)+4*len(src)); ; size = min(limit, 2*size) {
+		w.reserve(size)
 		buf := getScratch(size)
 		out, err := d.DecodeAll(src, buf[:0:size])
 		if err == nil {

@@ -3,6 +3,7 @@ package kafkaproto
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Error is one of Kafka's error codes. The package's sentinels are the only values of it: other packages wrap them
@@ -47,7 +48,7 @@ func Code(err error) int16 {
 }
 
 // Message is the text for an error_message field: nil for no error, for a plain sentinel, and for errors that carry no
-// Kafka code, whose text is for the log and not for clients.
+// Kafka code, whose text is for the log and not for clients. A text that quotes long input is truncated to fit the field.
 func Message(err error) *string {
 	var e *Error
 	if err == nil || !errors.As(err, &e) || err == error(e) {
@@ -57,6 +58,9 @@ func Message(err error) *string {
 	var d *detailed
 	if errors.As(err, &d) {
 		text = d.detail.Error()
+	}
+	if len(text) > maxStringBytes {
+		text = strings.ToValidUTF8(text[:maxStringBytes], "")
 	}
 	return &text
 }

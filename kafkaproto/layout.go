@@ -15,10 +15,13 @@ const (
 	allowanceRatio = 48
 
 	tagCost = 64 // of an unknown tagged field, which kmsg keeps in a map
+
+	longName = 255 // see RequestShape
 )
 
-// What Kafka 4.4 accepts: elements in an array, and tagged fields in one place.
+// What Kafka 4.4 accepts: bytes in a string, elements in an array, and tagged fields in one place.
 const (
+	maxStringBytes  = 1<<15 - 1
 	maxElements     = 1_000_000
 	maxTaggedFields = 10_000
 )
@@ -53,15 +56,16 @@ type layoutField struct {
 }
 
 var (
-	errShortBody = errors.New("the body is truncated")
-	errLongBody  = errors.New("trailing bytes after a tagged field")
-	errLength    = errors.New("a negative length")
-	errArray     = errors.New("array length exceeds the remaining bytes")
-	errTagOrder  = errors.New("tagged fields are not in ascending order")
-	errVarint    = errors.New("a malformed varint")
-	errElements  = errors.New("an array has more than 1000000 elements")
-	errTagCount  = errors.New("there are more than 10000 tagged fields in one place")
-	errAmount    = errors.New("too many elements for the size of the body")
+	errShortBody  = errors.New("the body is truncated")
+	errLongBody   = errors.New("trailing bytes after a tagged field")
+	errLength     = errors.New("a negative length")
+	errArray      = errors.New("array length exceeds the remaining bytes")
+	errTagOrder   = errors.New("tagged fields are not in ascending order")
+	errVarint     = errors.New("a malformed varint")
+	errElements   = errors.New("an array has more than 1000000 elements")
+	errLongString = errors.New("a string has more than 32767 bytes")
+	errTagCount   = errors.New("there are more than 10000 tagged fields in one place")
+	errAmount     = errors.New("too many elements for the size of the body")
 )
 
 type layoutKey struct{ key, version int16 }
@@ -69,7 +73,7 @@ type layoutKey struct{ key, version int16 }
 var layouts sync.Map // layoutKey -> *layout
 
 // checkLayout walks the body of a request without allocating. The key and version must be known to kmsg.
-func checkLayout(key, version int16, body []byte) error {
+func checkLayout(key, version int16, body []byte) (RequestShape, error) {
 	l, ok := layouts.Load(layoutKey{key, version})
 	if !ok {
 		l, _ = layouts.LoadOrStore(layoutKey{key, version}, learnLayout(kmsg.RequestForKey(key), version))
@@ -77,9 +81,9 @@ func checkLayout(key, version int16, body []byte) error {
 	w := layoutWalk{left: body, budget: allowance + allowanceRatio*len(body)}
 	w.fields(l.(*layout))
 	if w.err != nil {
-		return ErrInvalidRequest.With("API key %d version %d: %w", key, version, w.err)
+		return RequestShape{}, ErrInvalidRequest.With("API key %d version %d: %w", key, version, w.err)
 	}
-	return nil
+	return w.shape, nil
 }
 
 // layoutWalk goes over a body. After an error, left is empty and every step does nothing.
@@ -87,6 +91,8 @@ type layoutWalk struct {
 	left   []byte
 	budget int // bytes that decoding may still allocate
 	err    error
+	shape  RequestShape
+	names  int // bytes of the long strings in the enclosing structs
 }
 
 func (w *layoutWalk) fail(err error) {
@@ -143,6 +149,7 @@ func (w *layoutWalk) length(compact, wide bool) int {
 }
 
 func (w *layoutWalk) fields(l *layout) {
+	names := w.names
 	for i := range l.fields {
 		if w.err != nil {
 			return
@@ -152,6 +159,7 @@ func (w *layoutWalk) fields(l *layout) {
 	if l.tags && w.err == nil {
 		w.walkTags(l)
 	}
+	w.names = names
 }
 
 func (w *layoutWalk) field(l *layout, f *layoutField) {
@@ -159,7 +167,13 @@ func (w *layoutWalk) field(l *layout, f *layoutField) {
 	case kindFixed:
 		w.skip(f.size)
 	case kindString:
-		if n := w.length(l.compact, false); n > 0 {
+		if n := w.length(l.compact, false); n > maxStringBytes {
+			w.fail(errLongString)
+		} else if n > 0 {
+			w.shape.StringBytes += int64(n)
+			if n > longName {
+				w.names += n
+			}
 			w.skip(n)
 		}
 	case kindBytes:
@@ -194,6 +208,10 @@ func (w *layoutWalk) array(elem *layout, n int) {
 		return
 	}
 	w.spend(n * elem.memory)
+	if elem.memory > 1 {
+		w.shape.Elements += int64(n)
+		w.shape.StringBytes += int64(n) * int64(w.names)
+	}
 	if len(elem.fields) == 1 && elem.fields[0].kind == kindFixed && !elem.tags {
 		w.skip(n * elem.fields[0].size)
 		return
@@ -229,6 +247,7 @@ func (w *layoutWalk) walkTags(l *layout) {
 			continue
 		}
 		w.spend(tagCost)
+		w.shape.Elements++
 		w.skip(int(size))
 	}
 }

@@ -39,7 +39,7 @@ var (
 
 // ConvertOptions bound a conversion.
 type ConvertOptions struct {
-	MaxDecompressed int // bytes that one compressed message may hold; 0: 64 MiB
+	MaxDecompressed int // bytes that one compressed message may hold; 0: 16 times the size of the set, from 16 to 64 MiB
 }
 
 // message is one message, its CRC checked.
@@ -58,7 +58,7 @@ type message struct {
 // ErrUnsupportedCompressionType.
 func ConvertMessageSet(set []byte, opts ConvertOptions) ([]byte, error) {
 	if opts.MaxDecompressed == 0 {
-		opts.MaxDecompressed = maxConverted
+		opts.MaxDecompressed = min(maxConverted, inMemoryLimit(len(set)))
 	}
 	out := NewBuilder()
 	c := upConverter{add: func(m message) { out.Append(m.record()) }, left: opts.MaxDecompressed}
@@ -112,7 +112,9 @@ func (c *upConverter) wrapper(m message) error {
 	if m.codec == CodecLZ4 && m.magic == 0 {
 		packed = fixLZ4Header(packed)
 	}
-	inner, err := Decompress(m.codec, nil, packed, c.left)
+	var w workspace
+	defer w.release()
+	inner, err := w.decompress(m.codec, nil, packed, c.left)
 	if err != nil {
 		return ErrInvalidRecord.With("%w: %w", errUnpack, err)
 	}

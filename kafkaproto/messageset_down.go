@@ -26,7 +26,7 @@ func DownConvert(batches []byte, magic int8) ([]byte, error) {
 			continue
 		}
 		next, err := downConvertBatch(out, b, magic)
-		if err != nil && len(out) > 0 && errors.Is(err, ErrUnsupportedCompressionType) {
+		if err != nil && len(out) > 0 && (errors.Is(err, ErrUnsupportedCompressionType) || errors.Is(err, errBomb)) {
 			return out, nil
 		}
 		if err != nil {
@@ -56,12 +56,8 @@ func downConvertBatch(dst []byte, b Batch, magic int8) ([]byte, error) {
 	if magic > 0 {
 		base = b.BaseOffset()
 	}
-	inner, last, err := appendMessages(nil, b, magic, base, attributes)
-	if err != nil || len(inner) == 0 {
-		return dst, err
-	}
-	packed, err := Compress(codec, nil, inner)
-	if err != nil {
+	packed, last, err := appendMessages(nil, b, magic, base, attributes)
+	if err != nil || len(packed) == 0 {
 		return dst, err
 	}
 	if codec == CodecLZ4 && magic == 0 {
@@ -72,12 +68,26 @@ func downConvertBatch(dst []byte, b Batch, magic int8) ([]byte, error) {
 }
 
 // appendMessages appends the records of b as messages, with offsets relative to base. last is the last one's own offset.
+// If b is compressed, dst must be empty, and the result is compressed too.
 func appendMessages(dst []byte, b Batch, magic int8, base Offset, attributes byte) (out []byte, last Offset, err error) {
-	err = Records(b, func(r Record) error {
+	limit := len(dst) + inMemoryLimit(len(b))
+	it := iteratorOf(b, func(r Record) error {
+		if len(dst) > limit {
+			return ErrInvalidRecord.With("%w", errBomb)
+		}
 		m := message{offset: int64(r.Offset - base), magic: magic, timestamp: r.Timestamp, key: r.Key, value: r.Value}
 		dst, last = appendMessage(dst, m, attributes), r.Offset
 		return nil
 	})
+	it.withoutHeaders = true
+	it.limit = limit
+	it.finish = func() (err error) {
+		if b.Codec() != CodecNone && len(dst) > 0 {
+			dst, err = Compress(b.Codec(), nil, dst)
+		}
+		return err
+	}
+	err = it.run()
 	return dst, last, err
 }
 

@@ -202,7 +202,7 @@ func BenchmarkDecodeProduce(b *testing.B) {
 	b.Run("layout", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if err := checkLayout(0, 9, body); err != nil {
+			if _, err := checkLayout(0, 9, body); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -294,6 +294,16 @@ func TestTaggedFieldsAreTenThousandAtMost(t *testing.T) {
 		frame := append(binary.AppendUvarint(bytes.Clone(header), uint64(count)), make([]byte, 2*count)...)
 		if _, _, err := ParseRequestHeader(frame); errors.Is(err, errTagCount) != tooMany {
 			t.Errorf("a header with %d tagged fields: %v", count, err)
+		}
+	}
+}
+
+func TestCompactStringsHaveTheClassicLimit(t *testing.T) {
+	for _, n := range []int{maxStringBytes, maxStringBytes + 1} {
+		body := binary.AppendUvarint([]byte{2}, uint64(n+1)) // one group
+		body = append(body, make([]byte, n+1)...)            // its name, and no tags
+		if _, err := DecodeRequest(int16(kmsg.DeleteGroups), 2, body); (err == nil) != (n == maxStringBytes) {
+			t.Errorf("%d bytes: %v", n, err)
 		}
 	}
 }

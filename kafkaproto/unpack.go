@@ -26,17 +26,23 @@ type unpacker struct {
 	err  error // why fill can give no more; io.EOF at the end
 
 	maxRecord int64 // how large a record may be; 0: no limit
+	total     int   // bytes decompressed so far
+	workspace workspace
 }
 
 var unpackers = sync.Pool{New: func() any { return &unpacker{win: make([]byte, windowLen)} }}
 
-// openUnpacker starts on src. max bounds the unpacked bytes.
-func openUnpacker(codec Codec, src []byte, max int) (*unpacker, error) {
-	r, err := newDecompressor(codec, src, max)
+// openUnpacker starts on src. max bounds the decompressed bytes, and maxBuffer is workspace.maxBuffer.
+func openUnpacker(codec Codec, src []byte, max, maxBuffer int) (*unpacker, error) {
+	u := unpackers.Get().(*unpacker)
+	u.workspace.maxBuffer = maxBuffer
+	r, err := newDecompressor(codec, src, max, &u.workspace)
 	if err != nil {
+		u.workspace.release()
+		unpackers.Put(u)
 		return nil, ErrInvalidRecord.With("%w: %w", errUnpack, err)
 	}
-	u := unpackers.Get().(*unpacker)
+	u.total = 0
 	u.src, u.pos, u.end, u.left, u.err, u.maxRecord = r, 0, 0, max, nil, 0
 	return u, nil
 }
@@ -44,6 +50,7 @@ func openUnpacker(codec Codec, src []byte, max int) (*unpacker, error) {
 func (u *unpacker) close() {
 	u.src.Close()
 	u.src = nil
+	u.workspace.release()
 	if len(u.win) > windowLen {
 		u.win = make([]byte, windowLen)
 	}
@@ -61,6 +68,8 @@ func (u *unpacker) fill(n int) bool {
 		m, err := u.src.Read(u.win[u.end:])
 		u.end += m
 		u.left -= m
+		u.total += m
+		u.workspace.reserve(min(u.total, mediumBytes)) // long streams also queue, which bounds their share of the CPU
 		if idle++; m > 0 {
 			idle = 0
 		}
@@ -84,6 +93,12 @@ func (u *unpacker) next(r *rawRecord) error {
 		return err
 	}
 	size := n + int(length)
+	if size > len(u.win) {
+		if size > u.left+u.end-u.pos {
+			return ErrInvalidRecord.With("%w", errBomb)
+		}
+		u.workspace.reserve(size)
+	}
 	for len(u.win) < size && u.fill(len(u.win)) {
 		grown := make([]byte, min(size, 2*len(u.win)))
 		u.end = copy(grown, u.win[u.pos:u.end])

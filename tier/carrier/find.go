@@ -72,7 +72,7 @@ func firstSince(data []byte, t kafkaproto.Timestamp, from, below kafkaproto.Offs
 		if data = rest; b.MaxTimestamp() < t || b.LastOffset() < from {
 			continue
 		}
-		err = kafkaproto.Records(b, func(r kafkaproto.Record) error {
+		err = kafkaproto.RecordTimestamps(b, func(r kafkaproto.Record) error {
 			at := r.Timestamp
 			if b.TimestampType() == kafkaproto.LogAppendTime {
 				at = b.MaxTimestamp()
