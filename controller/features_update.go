@@ -46,9 +46,13 @@ type NodeFeatures struct {
 func (UpdateFeatures) command() {}
 
 func (d *decision) updateFeatures(c UpdateFeatures) error {
+	last := map[string]int{}
+	for i, u := range c.Updates {
+		last[u.Name] = i
+	}
 	var updates []FeatureUpdate
 	for i, u := range c.Updates {
-		if !slices.ContainsFunc(c.Updates[i+1:], func(o FeatureUpdate) bool { return o.Name == u.Name }) {
+		if last[u.Name] == i {
 			updates = append(updates, u)
 		}
 	}
