@@ -41,6 +41,7 @@ type produce struct {
 	// has one of the states below instead.
 	unanswered     atomic.Int32
 	firstError     atomic.Pointer[error] // under acks=0
+	recordErrors   atomic.Int64
 	image          *controller.Image
 	imageIsCurrent bool  // image has all that was decided before the request came
 	denied         error // why no partition of the request may be written; nil if they may
@@ -86,6 +87,9 @@ type producePartition struct {
 
 // adminClient is the client id with which Kafka's own tools may write to the topics of coordinators.
 const adminClient = "__admin_client"
+
+// maxRecordErrors limits the records that one response names. Further partitions get only an error code and a message.
+const maxRecordErrors = 5000
 
 var errAcks = kafkaproto.ErrInvalidRequiredAcks
 
@@ -303,7 +307,11 @@ func (row *producePartition) fail(result *partition.AppendResult) {
 	if err != result.Err || err == p.denied || len(result.RecordErrors) > 0 || errors.Is(err, kafkaproto.ErrPolicyViolation) {
 		out.ErrorMessage = kafkaproto.Message(err)
 	}
-	out.RecordErrors = result.RecordErrors
+	if p.recordErrors.Add(int64(len(result.RecordErrors))) <= maxRecordErrors {
+		out.RecordErrors = result.RecordErrors
+	} else if len(result.RecordErrors) > 0 {
+		row.err = kafkaproto.ErrorForCode(out.ErrorCode) // the original refers to the records' errors
+	}
 	row.newLeader.LeaderID, row.newLeader.LeaderEpoch = result.LeaderID, result.LeaderEpoch
 	if event := p.s.events.PartitionError; event != nil {
 		event(0, out.ErrorCode)

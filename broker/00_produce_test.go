@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -398,18 +399,17 @@ func TestFramesAreReturnedWhateverBecomesOfTheirPartitions(t *testing.T) {
 }
 
 func TestFrameReferencesAreCounted(t *testing.T) {
-	var m memory
-	m.limit = 1 << 20
-	m.used.Store(100)
-	f := &frame{buf: getBuffer(100), memory: &m, acquired: 100}
+	m := fairshare.Pool{Limit: 1 << 20}
+	f := &frame{buf: getBuffer(100), lease: m.Lease(new(fairshare.Holder), false)}
+	f.lease.TryGrow(100)
 	f.refs.Store(1)
 	f.retain()
 	f.release()
-	if m.used.Load() != 100 || !bytes.Equal(f.buf, f.buf[:100]) {
+	if m.Used() != 100 || !bytes.Equal(f.buf, f.buf[:100]) {
 		t.Error("the frame went while somebody had it")
 	}
 	f.release()
-	if m.used.Load() != 0 || f.buf != nil {
+	if m.Used() != 0 || f.buf != nil {
 		t.Error("the frame stayed")
 	}
 	defer func() {

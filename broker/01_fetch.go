@@ -108,7 +108,7 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 			f.session = f.r.conn.takeSessionless(byTopicID, f.replica >= 0)
 		}
 		if f.session == nil {
-			f.session = newFetchSession(byTopicID, f.replica >= 0)
+			f.session = f.newSession(byTopicID)
 		}
 		f.session.renew(req)
 		return nil
@@ -131,9 +131,21 @@ func (f *fetch) openSession(req *kmsg.FetchRequest) error {
 	session.update(req)
 	if len(session.partitions) == 0 {
 		f.s.sessions.drop(session.id)
-		f.session, f.full = newFetchSession(byTopicID, f.replica >= 0), true
+		f.session, f.full = f.newSession(byTopicID), true
 	}
 	return nil
+}
+
+// newSession returns an empty session that is charged to the request's principal.
+func (f *fetch) newSession(byTopicID bool) *fetchSession {
+	s := newFetchSession(byTopicID, f.replica >= 0)
+	quota := clientSessions
+	if s.follower && f.r.may(clusterAction, theCluster) {
+		quota = followerSessions
+		s.privileged = true
+	}
+	s.charge = f.s.memory.charge(f.r.conn, quota)
+	return s
 }
 
 // renew makes the session's partitions those that a full request names, in the request's order.

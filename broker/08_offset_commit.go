@@ -24,7 +24,7 @@ import (
 
 func handleOffsetCommit(s *Server, r *request) {
 	req := r.req.(*kmsg.OffsetCommitRequest)
-	if err := r.authorize(readGroup, req.Group); err != nil {
+	if err := s.memory.groups.admit(r, req.Group, false); err != nil {
 		r.fail(err)
 		return
 	}

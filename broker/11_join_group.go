@@ -24,7 +24,7 @@ import (
 
 func handleJoinGroup(s *Server, r *request) {
 	req := r.req.(*kmsg.JoinGroupRequest)
-	if err := r.authorize(readGroup, req.Group); err != nil {
+	if err := s.memory.groups.admit(r, req.Group, req.MemberID == ""); err != nil {
 		r.reply(joinRefused("", err))
 		return
 	}

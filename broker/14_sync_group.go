@@ -19,7 +19,7 @@ import (
 
 func handleSyncGroup(s *Server, r *request) {
 	req := r.req.(*kmsg.SyncGroupRequest)
-	denied := r.authorize(readGroup, req.Group)
+	denied := s.memory.groups.admit(r, req.Group, false)
 	switch {
 	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil):
 		r.reply(syncRefused(kafkaproto.ErrInconsistentGroupProtocol))

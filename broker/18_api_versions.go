@@ -46,7 +46,8 @@ func handleAPIVersions(s *Server, r *request) {
 			r.reply(resp)
 			return
 		}
-		r.conn.software, r.conn.softwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
+		r.conn.software = truncateName(req.ClientSoftwareName)
+		r.conn.softwareVersion = truncateName(req.ClientSoftwareVersion)
 	}
 	for _, a := range s.table {
 		if a != nil {

@@ -49,7 +49,7 @@ func handleInitProducerID(s *Server, r *request) {
 
 func checkInitProducerID(r *request, req *kmsg.InitProducerIDRequest) error {
 	if req.TransactionalID != nil {
-		if err := r.authorize(writeTransactionalID, *req.TransactionalID); err != nil {
+		if err := r.conn.s.memory.transactions.admit(r, *req.TransactionalID, false); err != nil {
 			return err
 		}
 	} else if !r.mayOnAny(writeTopic) {

@@ -27,7 +27,7 @@ func handleTxnOffsetCommit(s *Server, r *request) {
 	req := r.req.(*kmsg.TxnOffsetCommitRequest)
 	err := r.authorize(writeTransactionalID, req.TransactionalID)
 	if err == nil {
-		err = r.authorize(readGroup, req.Group)
+		err = s.memory.groups.admit(r, req.Group, false)
 	}
 	if err != nil {
 		r.fail(err)

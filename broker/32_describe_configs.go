@@ -26,12 +26,20 @@ func handleDescribeConfigs(s *Server, r *request) {
 	req := r.req.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	resp.Resources = []kmsg.DescribeConfigsResponseResource{}
+	others := int64(0) // any name has the defaults of a group or a subscription, so the cluster does not bound their number
 	for i := range req.Resources {
+		if req.Resources[i].ResourceType != kmsg.ConfigResourceTypeTopic {
+			others++
+		}
 		if !describable(req.Resources[i].ResourceType) {
 			r.fail(kafkaproto.ErrInvalidRequest.With("Unexpected resource type %d for resource %s",
 				req.Resources[i].ResourceType, req.Resources[i].ResourceName))
 			return
 		}
+	}
+	if limit := s.memory.maxCost / configsCost; others > limit {
+		r.fail(kafkaproto.ErrInvalidRequest.With("a request may describe %d resources other than topics", limit))
+		return
 	}
 	image := s.quorum.Image()
 	for i := range req.Resources {

@@ -6,16 +6,17 @@ package broker
 //
 // Behaviour:
 //   - Unknown state filters are listed in the response, and match nothing.
-//   - The pattern is a regular expression of RE2 for the whole id. One that can't be read is INVALID_REGULAR_EXPRESSION.
+//   - The pattern is a regular expression of RE2 for the whole id. One that can't be read is INVALID_REGULAR_EXPRESSION, as is one
+//     that exceeds regex.Names or maxMatchCost.
 //   - Ids that the client may not describe are omitted.
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/internal/regex"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/txns"
 )
@@ -23,11 +24,16 @@ import (
 func handleListTransactions(s *Server, r *request) {
 	req := r.req.(*kmsg.ListTransactionsRequest)
 	resp := kmsg.NewPtrListTransactionsResponse()
-	input := txns.List{ProducerIDs: req.ProducerIDFilters, LongerThan: -1}
+	input := txns.List{LongerThan: -1}
+	seen := map[string]bool{}
 	for _, name := range req.StateFilters {
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
 		if txns.KnownState(name) {
 			input.States = append(input.States, name)
-		} else if !slices.Contains(resp.UnknownStateFilters, name) {
+		} else {
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
 		}
 	}
@@ -38,40 +44,67 @@ func handleListTransactions(s *Server, r *request) {
 	if req.Version >= 1 && req.DurationFilterMillis >= 0 {
 		input.LongerThan = time.Duration(min(req.DurationFilterMillis, maxRetentionMillis)) * time.Millisecond
 	}
-	if req.Version >= 2 && textOf(req.TransactionalIDPattern) != "" {
-		pattern, err := regexp.Compile("^(?:" + *req.TransactionalIDPattern + ")$")
-		if err != nil {
-			resp.ErrorCode = kafkaproto.ErrInvalidRegularExpression.Num
-			r.reply(resp)
-			return
-		}
-		input.Matches = pattern.MatchString
+	listed, err := s.listTransactions(r, input)
+	slices.Sort(req.ProducerIDFilters)
+	listed = slices.DeleteFunc(listed, func(t txns.Description) bool {
+		_, selected := slices.BinarySearch(req.ProducerIDFilters, t.Producer.ID)
+		return !selected && len(req.ProducerIDFilters) > 0 || !r.may(describeTransactionalID, t.TransactionalID)
+	})
+	if pattern := textOf(req.TransactionalIDPattern); err == nil && pattern != "" {
+		listed, err = s.memory.matchTransactions(listed, pattern)
 	}
-	s.listTransactions(r, resp, input)
+	resp.ErrorCode = kafkaproto.Code(err)
+	for _, t := range listed {
+		resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+			TransactionalID: t.TransactionalID, ProducerID: t.Producer.ID, TransactionState: t.State,
+		})
+	}
+	r.reply(resp)
 }
 
-func (s *Server) listTransactions(r *request, resp *kmsg.ListTransactionsResponse, input txns.List) {
+// listTransactions waits for all coordinators. The caller applies the expensive filters, which must not delay a coordinator.
+func (s *Server) listTransactions(r *request, input txns.List) (all []txns.Description, _ error) {
 	if _, ok := s.txns.Partitions(); !ok { // the topic does not exist, so no transactional id does
-		r.reply(resp)
-		return
+		return nil, nil
 	}
-	s.txns.Each(input, func(values []any, err error) {
-		for _, v := range values {
-			listed, listErr := answerOf[[]txns.Description](v, err)
-			if err = listErr; err != nil {
-				break
-			}
-			for _, t := range listed {
-				if r.may(describeTransactionalID, t.TransactionalID) {
-					resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
-						TransactionalID: t.TransactionalID, ProducerID: t.Producer.ID, TransactionState: t.State,
-					})
-				}
-			}
-		}
-		if err != nil {
-			resp.ErrorCode, resp.TransactionStates = kafkaproto.Code(err), nil
-		}
-		r.reply(resp)
+	var values []any
+	done := make(chan error, 1)
+	s.txns.Each(input, func(v []any, err error) {
+		values = v
+		done <- err
 	})
+	select {
+	case err := <-done:
+		if err != nil {
+			return nil, err
+		}
+	case <-r.ctx.Done():
+		return nil, kafkaproto.ErrCoordinatorNotAvailable
+	}
+	for _, v := range values {
+		listed, err := answerOf[[]txns.Description](v, nil)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, listed...)
+	}
+	return all, nil
+}
+
+// A pattern may take maxMatchCost steps, about a second, plus matchCostPerID for each transactional id.
+const maxMatchCost, matchCostPerID = 100_000_000, 20_000
+
+// matchTransactions removes the transactional ids that do not match a pattern.
+func (m *memoryPools) matchTransactions(listed []txns.Description, text string) ([]txns.Description, error) {
+	m.patterns.Lock()
+	defer m.patterns.Unlock()
+	pattern, err := regex.Names.CompileWhole(text)
+	cost := 0
+	for _, t := range listed {
+		cost += pattern.Cost(t.TransactionalID) - matchCostPerID
+	}
+	if err != nil || cost > maxMatchCost {
+		return nil, kafkaproto.ErrInvalidRegularExpression
+	}
+	return slices.DeleteFunc(listed, func(t txns.Description) bool { return !pattern.MatchString(t.TransactionalID) }), nil
 }

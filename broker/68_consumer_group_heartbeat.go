@@ -31,7 +31,7 @@ func handleConsumerGroupHeartbeat(s *Server, r *request) {
 		r.fail(kafkaproto.ErrUnsupportedVersion)
 		return
 	}
-	err := r.authorize(readGroup, req.Group)
+	err := s.memory.groups.admitHeartbeat(r, req.Group, req.MemberEpoch)
 	for _, topic := range req.SubscribedTopicNames {
 		if err == nil {
 			err = r.authorize(describeTopic, topic)

@@ -29,6 +29,9 @@ func handleShareGroupHeartbeat(server *Server, r *request) {
 			err = r.authorize(describeTopic, topic)
 		}
 	}
+	if err == nil {
+		err = s.memory.groups.admitHeartbeat(r, req.GroupID, req.MemberEpoch)
+	}
 	if err == nil && s.coordinatorTopic(kafkaproto.ShareGroupsTopic) == nil {
 		err = kafkaproto.ErrCoordinatorNotAvailable
 	}

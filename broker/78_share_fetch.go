@@ -59,10 +59,18 @@ func handleShareFetch(server *Server, r *request) {
 	}
 	f.first, f.last = req.ShareSessionEpoch == firstShareEpoch, req.ShareSessionEpoch == lastShareEpoch
 	if !f.last {
-		f.partitions = s.update(f.session, named, forgotten(req))
+		var fits bool
+		if f.partitions, fits = s.update(f.session, named, forgotten(req)); !fits {
+			s.end(f.session)
+			f.refuse()
+			return
+		}
 	}
 	if f.last || req.IsRenewAck {
 		f.partitions = nil
+	}
+	if !s.memory.mayDelay(r, int64(len(f.partitions))*elementCost) { // each waiting request has a copy of the session
+		f.wait = 0
 	}
 	r.releaseFrame()
 	f.acks = s.acknowledge(r, f.image, f.session, acks, ackRules{renews: req.Version >= 2, renewal: req.IsRenewAck}, f.partDone)

@@ -32,7 +32,7 @@ func handleStreamsGroupHeartbeat(s *Server, r *request) {
 		return
 	}
 	in := streamsHeartbeat(r, req)
-	err := r.authorize(readGroup, req.Group)
+	err := s.memory.groups.admitHeartbeat(r, req.Group, req.MemberEpoch)
 	if err == nil && in.Topology != nil {
 		err = r.checkTopology(in.Topology)
 	}

@@ -18,7 +18,11 @@ import (
 func handleAlterShareGroupOffsets(server *Server, r *request) {
 	s := &server.sharing
 	req := r.req.(*kmsg.AlterShareGroupOffsetsRequest)
-	if err := s.checkShareAdmin(r, readGroup, req.GroupID); err != nil {
+	err := s.checkShareAdmin(r, readGroup, req.GroupID)
+	if err == nil {
+		err = s.memory.groups.admit(r, req.GroupID, false)
+	}
+	if err != nil {
 		s.refuse(r, withText(err))
 		return
 	}

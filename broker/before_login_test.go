@@ -38,7 +38,7 @@ func TestRequestsThatStrangersBeginHoldNobodyUp(t *testing.T) {
 		c := b.dial()
 		go func() { _, _ = c.nc.Write(append(binary.BigEndian.AppendUint32(nil, size), make([]byte, size-1)...)) }()
 	}
-	testwait.Until(t, "their memory is used up", func() bool { return b.server.unauthenticatedMemory.waiters.Load() > 0 })
+	testwait.Until(t, "their memory is used up", func() bool { return b.server.memory.pools[loginFrames].Waiters() > 0 })
 	ask[*kmsg.ApiVersionsResponse](ready, apiVersionsRequest(3))
 	b.dial().logIn("bob")
 	if held := b.server.Stats().HeldBytes; held != 0 {

@@ -59,8 +59,8 @@ type conn struct {
 	reading     atomic.Int64                 // when the piece of a frame that is being read began, 0 between frames
 	sending     atomic.Int64                 // when the write that is going on made progress last, 0 if none is
 	mutedUntil  atomic.Int64                 // unix nanoseconds until which nothing is read, see quota.go
-	overdraft   atomic.Bool                  // may exceed the memory limit to finish its frame
-	requested   bool                         // a frame was whole already, so the peer speaks Kafka
+	memory      connMemory
+	requested   bool // a frame was whole already, so the peer speaks Kafka
 }
 
 // peer is who is at the other end of a connection. What can change belongs to the reader.
@@ -271,6 +271,7 @@ func (c *conn) awaitRoom() bool {
 		serial := c.tail != nil && !c.tail.done && !c.tail.api.pipelined
 		overBudget := c.pending > 0 && c.s.memory.responses.clients.exhausted()
 		if !serial && !overBudget && c.queued < maxQueuedRequests && c.pending < maxPendingBytes {
+			c.memory.backlog = c.queued
 			return true
 		}
 		c.startWriterLocked()
@@ -409,9 +410,8 @@ func (c *conn) finish() {
 		c.close(fmt.Errorf("internal broker error: %v", p))
 	}
 	c.close(errPeerClosed)
-	c.s.memory.requests.endOverdraft(c)
-	c.s.unauthenticatedMemory.endOverdraft(c)
-	c.s.memory.gateway.endOverdraft(c)
+	c.sessionless.Swap(nil).release()
+	c.memory.closeAccount()
 	if c.gateway != nil {
 		c.gateway.Close()
 	}

@@ -278,18 +278,6 @@ func TestAClientThatHangsUpIsNotWorthALogLine(t *testing.T) {
 	}
 }
 
-func TestAClaimedFramePinsOnlyWhatHasArrived(t *testing.T) {
-	b := startServer(t, nil)
-	for range 20 {
-		c := b.dial()
-		c.sendRaw(append(frameHeader(0, 9, 100<<20), make([]byte, 1000)...))
-	}
-	testwait.Until(t, "all frames have begun", func() bool { return b.server.Stats().HeldBytes >= 20*frameStep })
-	if held := b.server.Stats().HeldBytes; held != 20*frameStep {
-		t.Errorf("%d bytes are held for frames of which 1000 bytes each have come", held)
-	}
-}
-
 func TestALargeFrameArrivesWhole(t *testing.T) {
 	var got string
 	row := api{key: 3, name: "echo", maxVersion: 13, handle: func(_ *Server, r *request) {
@@ -302,7 +290,7 @@ func TestALargeFrameArrivesWhole(t *testing.T) {
 	for i := range 100 {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(strings.Repeat(fmt.Sprint(i%10), 30000))})
 	}
-	for range 2 { // the first frame's memory grows from frameStep, the second gets it at once
+	for range 2 { // the first frame's memory grows, the second gets it at once
 		ask[*kmsg.MetadataResponse](c, req)
 		if want := strings.Repeat("0", 30000) + "/" + strings.Repeat("9", 30000); got != want {
 			t.Fatal("the frame did not arrive as it was sent")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/security"
@@ -48,7 +49,11 @@ func (c *conn) dispatch(f *frame) bool {
 	if !served {
 		return c.unsupported(r, body)
 	}
-	if r.req, err = kafkaproto.DecodeRequest(header.Key, header.Version, body); err != nil {
+	var handling fairshare.Lease
+	defer handling.Release()
+	if err = c.s.memory.decode(r, body, &handling); err != nil {
+		handling.Release()
+		c.memory.release(r)
 		r.releaseFrame()
 		c.reject(fmt.Errorf("cannot decode %s v%d: %w", r.api.name, header.Version, err))
 		return false
@@ -57,7 +62,7 @@ func (c *conn) dispatch(f *frame) bool {
 		endFetchWait(c)
 	}
 	if !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(header.Key) {
-		c.awaitWriter() // as in Kafka it sees what the requests before did, and nothing answered waits for it
+		c.in.awaitResponses(r) // as in Kafka it sees what the requests before did, and nothing answered waits for it
 	}
 	image := c.s.quorum.Image()
 	if image.Standby() != nil && handledByStandby(r) {
@@ -86,6 +91,7 @@ func (c *conn) handle(r *request, image *controller.Image) (ok bool) {
 			c.s.logPanic(p, "api", r.api.name, "version", r.header.Version, "peer", c.remote)
 			c.close(fmt.Errorf("internal error in the %s handler", r.api.name))
 			r.releaseFrame()
+			c.memory.release(r)
 			ok = false
 		}
 	}()
@@ -123,6 +129,9 @@ func (c *conn) unsupported(r *request, body []byte) bool {
 		c.enqueue(r)
 		replyUnsupportedAPIVersions(r)
 		return true
+	}
+	if len(body) > readBufferBytes { // not admitted, so its elements are not decoded and echoed
+		body = nil
 	}
 	resp, form := unsupportedResponse(key, version, body)
 	if resp == nil {

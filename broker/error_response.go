@@ -93,10 +93,16 @@ func copyNames(to, from reflect.Value) {
 	}
 }
 
+// maxRepeatedMessages is how many elements of an array get a long error message, which may quote 32 KiB of the request.
+const maxRepeatedMessages = 10
+
 func fillElements(to, from reflect.Value, err error) bool {
 	found := false
 	to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
 	for i := range from.Len() {
+		if i == maxRepeatedMessages && len(err.Error()) > longName {
+			err = kafkaproto.ErrorForCode(kafkaproto.Code(err))
+		}
 		element := to.Index(i)
 		setDefault(element)
 		if from.Index(i).Kind() == reflect.Struct {

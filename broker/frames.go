@@ -5,15 +5,24 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/streambus/streambus/broker/internal/fairshare"
 )
 
 // frame has the bytes of one request. Code that keeps a slice of them holds a reference. The last release returns the buffer to its pool,
 // and its size to the server's limit of memory.
 type frame struct {
-	buf      []byte
-	refs     atomic.Int32
-	memory   *memory
-	acquired int64 // bytes that the frame counts towards the limit of memory
+	buf   []byte
+	refs  atomic.Int32
+	lease fairshare.Lease
+}
+
+// resize enlarges the buffer, and keeps its contents.
+func (f *frame) resize(size int) {
+	old := f.buf
+	f.buf = getBuffer(size)
+	copy(f.buf, old)
+	putBuffer(old)
 }
 
 func (f *frame) retain() { f.refs.Add(1) }
@@ -25,8 +34,7 @@ func (f *frame) release() {
 	case n < 0:
 		panic("broker: a frame was released twice")
 	}
-	f.memory.release(f.acquired)
-	f.acquired = 0
+	f.lease.Release()
 	putBuffer(f.buf)
 	f.buf = nil
 }

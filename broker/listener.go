@@ -135,14 +135,17 @@ func (s *Server) logPanic(p any, args ...any) {
 // The sweeper checks all connections once a second, so that no connection needs a timer or a deadline of its own.
 const (
 	sweepInterval = time.Second
-	// frameStall is how long a piece of a frame (frameStep bytes or fewer) may take to arrive once the frame has begun.
+	// frameStall is how long a piece of a frame may take to arrive: frameStep bytes, and then each doubling.
 	frameStall = 30 * time.Second
+	// congestedStall is how long a connection may make no progress while other requests wait for its memory.
+	congestedStall = 5 * time.Second
 )
 
 var (
-	errIdle    = errors.New("idle longer than connections.max.idle.ms")
-	errStalled = fmt.Errorf("request read stalled for %v", frameStall)
-	errNotRead = errors.New("response write timed out after connections.max.idle.ms")
+	errIdle         = errors.New("idle longer than connections.max.idle.ms")
+	errStalled      = fmt.Errorf("request read stalled for %v", frameStall)
+	errBlocksOthers = fmt.Errorf("the client stalled for %v while other requests waited for its memory", congestedStall)
+	errNotRead      = errors.New("response write timed out after connections.max.idle.ms")
 )
 
 func (s *Server) startSweeperLocked() {
@@ -159,7 +162,8 @@ func (s *Server) sweep() {
 	}
 	var victims []victim
 	var authenticated []*conn
-	pressure := s.memory.responses.takePressure()
+	s.memory.sweepAccounts()
+	pressure := s.memory.responses.takePressure() || s.memory.handlersWait()
 	handedOver := takeHandover(s.quorum)
 	s.mu.Lock()
 	for c := range s.conns {
@@ -169,6 +173,8 @@ func (s *Server) sweep() {
 			victims = append(victims, victim{c, errResponseStalled})
 		} else if handedOver {
 			victims = append(victims, victim{c, errDiskStalled})
+		} else if s.memory.blocksOthers(c, now.UnixNano()) {
+			victims = append(victims, victim{c, errBlocksOthers})
 		} else if c.credentials.present() {
 			authenticated = append(authenticated, c)
 		}

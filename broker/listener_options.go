@@ -49,7 +49,6 @@ type securityByListener struct {
 	audit                  *audit.Log
 	checkListeners         func(next *config.Config) error
 	unauthenticatedClients unauthenticatedClients
-	unauthenticatedMemory  memory // of long requests before a login: they must not hold up clients that have logged in
 
 	links Links // where a standby sends its clients
 }

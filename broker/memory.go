@@ -1,143 +1,177 @@
 package broker
 
 import (
-	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/internal/resources"
+	"github.com/streambus/streambus/security"
+)
+
+// poolID names a pool of request memory. Requests that may wait for each other use different pools.
+type poolID int
+
+const (
+	// Frames; see reader.go.
+	requestFrames  poolID = iota // queued.max.request.bytes
+	priorityFrames               // small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers
+	gatewayFrames
+	loginFrames // before authentication
+
+	// Decoded requests; see admission.go.
+	writeHandlers
+	pollHandlers
+	adminHandlers
+	gatewayHandlers
+
+	numPools
+)
+
+// quotaID names a limit on memory that clients hold for a long time.
+type quotaID int
+
+const (
+	delayedRequests quotaID = iota
+	clientSessions          // fetch and share sessions
+	followerSessions
+
+	numQuotas
 )
 
 // memoryPools are a server's shares of the node's memory budget.
 type memoryPools struct {
-	requests  memory
-	gateway   memory // requests to gateway listeners wait for forwarded requests, so sharing a pool could deadlock
-	responses responseMemory
+	pools        [numPools]fairshare.Pool
+	quotas       [numQuotas]fairshare.Quota
+	responses    responseMemory
+	groups       stateLimit
+	transactions stateLimit
+	maxCost      int64      // of one request; see requestCost
+	patterns     sync.Mutex // held while a request has a compiled regular expression
+
+	mu       sync.Mutex
+	accounts map[security.Principal]*account
 }
 
-// memory limits the bytes of all requests that are being read or handled (queued.max.request.bytes). A new frame waits until there is
-// room. If frames that have been read in part all needed more room, they would wait for each other for ever. So one connection at a
-// time may exceed the limit to finish its frame (the overdraft), and the excess is one frame at most.
-type memory struct {
-	limit   int64
-	used    atomic.Int64
-	waiters atomic.Int32 // len(growing) + len(fresh)
-	// priority is a reserve for small requests other than Produce, so that heartbeats and replica fetches do not queue behind producers.
-	// It may be nil.
-	priority *memory
-
-	mu        sync.Mutex
-	overdraft *conn // may exceed the limit
-	growing   []*memoryWaiter
-	fresh     []*memoryWaiter
+// account is the memory of one principal.
+type account struct {
+	pools  [numPools]fairshare.Holder
+	quotas [numQuotas]fairshare.Holder
+	// responseBytes is the size of recent large responses to small requests, by API key. It predicts the cost of the next one.
+	responseBytes [maxAPIKey + 1]atomic.Int32
+	connections   atomic.Int32
 }
 
-type memoryWaiter struct {
-	n       int64
-	conn    *conn
-	granted chan struct{}
+// unauthenticatedBytes limits the memory of requests before authentication.
+const unauthenticatedBytes = 32 << 20
+
+func (m *memoryPools) init(s *Server, budget resources.Memory) {
+	m.pools[requestFrames].Limit = s.limits.heldBytes
+	m.pools[priorityFrames].Limit = s.limits.heldBytes / 8
+	m.pools[gatewayFrames].Limit = s.limits.heldBytes
+	m.pools[loginFrames].Limit = min(unauthenticatedBytes, budget.Requests()/8)
+	for id := writeHandlers; id < numPools; id++ {
+		m.pools[id].Limit = budget.Handlers()
+	}
+	for id := range m.quotas {
+		m.quotas[id].Limit = budget.ClientState()
+	}
+	m.responses.clients = responsePool{limit: budget.ClientResponses(), maxSpans: maxClientSpans}
+	m.responses.replicas = responsePool{limit: budget.ReplicaResponses(), maxSpans: maxReplicaSpans}
+	m.initStateLimits(s, budget.ClientState())
+	m.maxCost = budget.RequestCost()
+	m.accounts = map[security.Principal]*account{}
 }
 
-// acquire counts n more bytes as used, and waits until they fit. growing says that they are for a frame that has some memory already. It
-// returns false if the connection was closed meanwhile.
-func (m *memory) acquire(c *conn, n int64, growing bool) bool {
-	if m.waiters.Load() == 0 {
-		if used := m.used.Add(n); used <= m.limit || used == n {
+// connMemory is the accounting of one connection.
+type connMemory struct {
+	account   atomic.Pointer[account]
+	principal *security.Principal // of account; only the reader uses it
+	backlog   int                 // unsent responses when the reader last looked; only the reader uses it
+	leases    atomic.Int32        // requests that hold memory of a handler pool until their response is sent
+	received  atomic.Int64        // when a frame that waits for its client last made progress, in unix nanoseconds; 0 if there is none
+}
+
+// accountOf returns the account of the connection's current principal. Only the reader may call it.
+func (m *memoryPools) accountOf(c *conn) *account {
+	if c.memory.principal != c.principal {
+		c.memory.closeAccount()
+		m.mu.Lock()
+		a := m.accounts[*c.principal]
+		if a == nil {
+			a = &account{}
+			m.accounts[*c.principal] = a
+		}
+		a.connections.Add(1)
+		m.mu.Unlock()
+		c.memory.principal = c.principal
+		c.memory.account.Store(a)
+	}
+	return c.memory.account.Load()
+}
+
+func (c *connMemory) closeAccount() {
+	if a := c.account.Load(); a != nil {
+		a.connections.Add(-1)
+	}
+}
+
+func (m *memoryPools) lease(c *conn, id poolID, partial bool) fairshare.Lease {
+	return m.pools[id].Lease(&m.accountOf(c).pools[id], partial)
+}
+
+func (m *memoryPools) charge(c *conn, id quotaID) fairshare.Charge {
+	return m.quotas[id].Charge(&m.accountOf(c).quotas[id])
+}
+
+// sweepAccounts removes unused accounts, and lets the predictions of response sizes decay.
+func (m *memoryPools) sweepAccounts() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for principal, a := range m.accounts {
+		if a.unused() {
+			delete(m.accounts, principal)
+		}
+		for key := range a.responseBytes {
+			if n := a.responseBytes[key].Load(); n > 0 {
+				a.responseBytes[key].CompareAndSwap(n, n/16*15)
+			}
+		}
+	}
+}
+
+func (a *account) unused() bool {
+	held := int64(a.connections.Load())
+	for i := range a.pools {
+		held += a.pools[i].Bytes()
+	}
+	for i := range a.quotas {
+		held += a.quotas[i].Bytes()
+	}
+	return held == 0
+}
+
+// blocksOthers reports whether a connection has stalled while it holds memory that other requests are waiting for.
+func (m *memoryPools) blocksOthers(c *conn, now int64) bool {
+	stalled := func(since int64) bool { return since != 0 && now-since > int64(congestedStall) }
+	if stalled(c.memory.received.Load()) && m.pools[c.in.pool()].Congested() {
+		return true
+	}
+	return c.memory.leases.Load() > 0 && stalled(c.sending.Load()) && m.handlersWait()
+}
+
+// handlersWait reports whether any request is waiting for admission.
+func (m *memoryPools) handlersWait() bool {
+	for id := writeHandlers; id < numPools; id++ {
+		if m.pools[id].Waiters() > 0 {
 			return true
 		}
-		m.used.Add(-n)
 	}
-	w := &memoryWaiter{n: n, conn: c, granted: make(chan struct{})}
-	m.mu.Lock()
-	if growing {
-		m.growing = append(m.growing, w)
-	} else {
-		m.fresh = append(m.fresh, w)
-	}
-	m.grant()
-	m.mu.Unlock()
-	select {
-	case <-w.granted:
-		return true
-	case <-c.ctx.Done():
-		m.abandon(w)
-		return false
-	}
-}
-
-// tryAcquire counts n more bytes as used if they fit at once.
-func (m *memory) tryAcquire(n int64) bool {
-	if m.used.Add(n) <= m.limit {
-		return true
-	}
-	m.release(n)
 	return false
 }
 
-// abandon removes a waiter whose connection was closed. If its bytes were granted in the meantime, it returns them.
-func (m *memory) abandon(w *memoryWaiter) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	same := func(x *memoryWaiter) bool { return x == w }
-	before := len(m.growing) + len(m.fresh)
-	m.growing = slices.DeleteFunc(m.growing, same)
-	m.fresh = slices.DeleteFunc(m.fresh, same)
-	if len(m.growing)+len(m.fresh) == before {
-		m.used.Add(-w.n)
-	}
-	m.grant()
-}
+// longName is the longest name that a connection keeps without a charge. No topic name is longer.
+const longName = 255
 
-func (m *memory) release(n int64) {
-	m.used.Add(-n)
-	if m.waiters.Load() > 0 {
-		m.mu.Lock()
-		m.grant()
-		m.mu.Unlock()
-	}
-}
-
-// endOverdraft is called when the connection that may exceed the limit has read its frame, or was closed.
-func (m *memory) endOverdraft(c *conn) {
-	m.mu.Lock()
-	if m.overdraft == c {
-		m.overdraft = nil
-		c.overdraft.Store(false)
-		m.grant()
-	}
-	m.mu.Unlock()
-}
-
-// grant grants memory to the waiters that fit, in the order of their arrival. Frames that have begun come before new ones. The caller holds
-// mu.
-func (m *memory) grant() {
-	// waiters must be stored before used is read. A release that still reads 0 waiters, and so does not call grant, has reduced used
-	// before, and the checks below see that.
-	m.waiters.Store(int32(len(m.growing) + len(m.fresh)))
-	m.growing = slices.DeleteFunc(m.growing, func(w *memoryWaiter) bool {
-		if !m.fits(w) {
-			if m.overdraft != nil && m.overdraft != w.conn {
-				return false
-			}
-			m.overdraft = w.conn
-			w.conn.overdraft.Store(true)
-		}
-		m.give(w)
-		return true
-	})
-	n := 0
-	for len(m.growing) == 0 && n < len(m.fresh) && m.fits(m.fresh[n]) {
-		m.give(m.fresh[n])
-		n++
-	}
-	m.fresh = slices.Delete(m.fresh, 0, n)
-	m.waiters.Store(int32(len(m.growing) + len(m.fresh)))
-}
-
-func (m *memory) fits(w *memoryWaiter) bool {
-	used := m.used.Load()
-	return used+w.n <= m.limit || used == 0
-}
-
-func (m *memory) give(w *memoryWaiter) {
-	m.used.Add(w.n)
-	close(w.granted)
-}
+func truncateName(name string) string { return strings.Clone(name[:min(len(name), longName)]) }

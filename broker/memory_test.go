@@ -1,131 +1,153 @@
 package broker
 
 import (
-	"context"
-	"sync"
+	"fmt"
+	"net"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security"
 )
 
-// memoryConn is a connection for calls of acquire only.
-func memoryConn(t *testing.T) *conn {
-	c := &conn{}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
-	t.Cleanup(c.cancel)
-	return c
+// pipeTo returns both ends of an unbuffered connection: when a write returns, the broker has read it.
+func pipeTo(t *testing.T, b *testBroker) (net.Conn, *conn) {
+	client, server := net.Pipe()
+	t.Cleanup(func() { client.Close() })
+	c := newConn(b.server, server, "PLAINTEXT", "127.0.0.1")
+	c.secure()
+	startConn(c)
+	return client, c
 }
 
-// waitingFor calls acquire for n bytes on another goroutine, and returns when that goroutine waits.
-func waitingFor(t *testing.T, m *memory, c *conn, n int64, growing bool) chan bool {
-	t.Helper()
-	got := make(chan bool, 1)
-	before := m.waiters.Load()
-	go func() { got <- m.acquire(c, n, growing) }()
-	testwait.Until(t, "it waits", func() bool { return m.waiters.Load() > before })
-	return got
-}
-
-func (m *memory) mustHold(t *testing.T, want int64) {
-	t.Helper()
-	if got := m.used.Load(); got != want {
-		t.Errorf("%d bytes are taken, want %d", got, want)
+func writePieces(t *testing.T, nc net.Conn, pieces ...[]byte) {
+	for _, piece := range pieces {
+		_, err := nc.Write(piece)
+		must(t, err)
 	}
 }
 
-func TestMemoryIsGivenInOrder(t *testing.T) {
-	m := &memory{limit: 100}
-	a, b, c := memoryConn(t), memoryConn(t), memoryConn(t)
-	if !m.acquire(a, 90, false) {
-		t.Fatal("there was room")
+func TestFrameIsChargedForReceivedBytes(t *testing.T) {
+	b := startServer(t, nil)
+	client, _ := pipeTo(t, b)
+	writePieces(t, client, frameHeader(0, 9, 100<<20), make([]byte, 1000))
+	if held := b.server.Stats().HeldBytes; held != 0 {
+		t.Errorf("1000 bytes hold %d", held)
 	}
-	large := waitingFor(t, m, b, 50, false)
-	small := waitingFor(t, m, c, 5, false) // would fit, but must wait for the earlier one
-	m.release(40)
-	if !<-large {
-		t.Error("the first was not served")
+	writePieces(t, client, make([]byte, 100_000))
+	if held := b.server.Stats().HeldBytes; held < 100_000 || held > 200_000 {
+		t.Errorf("101,000 bytes hold %d", held)
 	}
-	m.mustHold(t, 100)
-	m.release(50)
-	if !<-small {
-		t.Error("the second was not served")
-	}
-	m.mustHold(t, 55)
 }
 
-func TestAFrameLargerThanTheLimitIsTakenWhenNothingElseIsHeld(t *testing.T) {
-	m := &memory{limit: 100}
-	a, b := memoryConn(t), memoryConn(t)
-	m.acquire(a, 60, false)
-	got := waitingFor(t, m, b, 500, false)
-	m.release(60)
-	if !<-got {
-		t.Error("it waits for ever")
+func TestStalledFrameIsClosedEarlyWhenOthersWait(t *testing.T) {
+	clock := env.NewFakeClock(sessionTime)
+	b := startServer(t, nil, withClock(clock), withConfig("queued.max.request.bytes=40000"))
+	client, stalled := pipeTo(t, b)
+	writePieces(t, client, frameHeader(0, 9, 1<<20), make([]byte, 20_000))
+	advance(t, clock, 2*congestedStall)
+	if b.server.sweep(); stalled.ctx.Err() != nil {
+		t.Fatal("closed although no request waits")
 	}
-	m.mustHold(t, 500)
+	b.dial().sendRaw(append(frameHeader(0, 9, 1<<20), make([]byte, 10_000)...))
+	testwait.Until(t, "the connection is closed", func() bool {
+		b.server.sweep()
+		return stalled.ctx.Err() != nil
+	})
 }
 
-func TestHalfReadFramesDoNotBlockOneAnother(t *testing.T) {
-	m := &memory{limit: 100}
-	a, b := memoryConn(t), memoryConn(t)
-	m.acquire(a, 50, false)
-	m.acquire(b, 50, false)
-	if !m.acquire(a, 50, true) { // a may now exceed the limit
-		t.Fatal("the first to grow must not wait")
+func TestUnreadResponseHoldsItsAdmission(t *testing.T) {
+	clock := env.NewFakeClock(sessionTime)
+	b := startServer(t, []api{{key: 3, name: "empty", maxVersion: 13, handle: func(_ *Server, r *request) { answerHeld(r) }}}, withClock(clock))
+	pool := &b.server.memory.pools[adminHandlers]
+	pool.Limit = freeCost
+	req := metadataRequest()
+	for range 200 {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("t")})
 	}
-	other := waitingFor(t, m, b, 50, true)
-	if !m.acquire(a, 100, true) { // a still may, although another connection waits
-		t.Fatal("who has the turn must not wait")
-	}
-	m.mustHold(t, 250)
-	m.endOverdraft(a) // a has read its frame, so the other connection may exceed the limit
-	if !<-other {
-		t.Error("the turn was not passed on")
-	}
-	m.mustHold(t, 300)
-	m.release(200)
-	m.release(100)
-	m.endOverdraft(b)
-	m.mustHold(t, 0)
+	client, stalled := pipeTo(t, b)
+	writePieces(t, client, frameOf(req, 1))
+	testwait.Until(t, "the response is being sent", func() bool { return stalled.sending.Load() != 0 })
+	next := b.dial()
+	sent := next.send(req)
+	testwait.Until(t, "the next large request waits", func() bool { return pool.Waiters() == 1 })
+	ask[*kmsg.MetadataResponse](b.dial(), metadataRequest())
+	stalled.sending.Add(-int64(2 * congestedStall))
+	b.server.sweep()
+	next.receive(sent, req)
+	testwait.Until(t, "the memory is released", func() bool { return pool.Used() == 0 })
 }
 
-func TestAConnectionThatEndsGivesUpItsPlace(t *testing.T) {
-	m := &memory{limit: 100}
-	a, b, c := memoryConn(t), memoryConn(t), memoryConn(t)
-	m.acquire(a, 100, false)
-	gone := waitingFor(t, m, b, 80, false)
-	next := waitingFor(t, m, c, 30, false)
-	b.cancel()
-	if <-gone {
-		t.Error("memory for a connection that has gone")
+func TestFetchAboveItsQuotasNeitherWaitsNorKeepsASession(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t)
+	b.createTopic("t", 1)
+	b.server.memory.quotas[delayedRequests].Limit = freeCost
+	b.server.memory.quotas[clientSessions].Limit = freeCost
+	c := b.dial()
+	req := fetchRequest("t", 0, 0)
+	req.SessionEpoch = initialEpoch
+	req.MaxWaitMillis = 0
+	if req.SessionID = ask[*kmsg.FetchResponse](c, req).SessionID; req.SessionID == noSession {
+		t.Fatal("a small session was rejected")
 	}
-	m.release(100)
-	if !<-next {
-		t.Error("who came behind it was forgotten")
+	for i := range int32(200) {
+		addFetch(req, "missing", kafkaproto.TopicID{}, i, 0)
 	}
-	m.mustHold(t, 30)
+	req.MinBytes = 1
+	req.MaxWaitMillis = int32(time.Hour.Milliseconds())
+	for _, req.SessionEpoch = range []int32{1, initialEpoch} {
+		if ask[*kmsg.FetchResponse](c, req); b.server.Stats().FetchSessions != 0 {
+			t.Errorf("epoch %d: the session was kept", req.SessionEpoch)
+		}
+	}
+	c.nc.Close()
+	m := &b.server.memory
+	testwait.Until(t, "nothing is charged", func() bool {
+		m.sweepAccounts()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return len(m.accounts) == 0
+	})
 }
 
-func TestMemoryIsExactUnderContention(t *testing.T) {
-	m := &memory{limit: 1000}
-	var wg sync.WaitGroup
-	for i := range 20 {
-		c := memoryConn(t)
-		wg.Go(func() {
-			for n := range int64(500) {
-				size := (n*37+int64(i)*11)%300 + 1
-				m.acquire(c, size, false)
-				m.acquire(c, size, true)
-				if c.overdraft.Load() {
-					m.endOverdraft(c)
-				}
-				m.release(2 * size)
-			}
-		})
+func TestPrincipalYieldsHalfOfTheSessionSlots(t *testing.T) {
+	cache, _ := cacheOf(10)
+	quota := fairshare.Quota{Limit: 1 << 20}
+	var alice, bob fairshare.Holder
+	for _, h := range []*fairshare.Holder{&alice, &bob} {
+		for range 20 {
+			s := newFetchSession(true, false)
+			s.charge = quota.Charge(h)
+			s.put(sessionKey{})
+			cache.add(s, sessionTime)
+		}
+		if cache.size() != 10 {
+			t.Fatalf("%d sessions", cache.size())
+		}
 	}
-	wg.Wait()
-	m.mustHold(t, 0)
-	if m.waiters.Load() != 0 || m.overdraft != nil {
-		t.Error("somebody still waits")
+	if cache.slots[&alice] != 5 || cache.slots[&bob] != 5 {
+		t.Errorf("%d and %d sessions", cache.slots[&alice], cache.slots[&bob])
+	}
+}
+
+func TestQuotaMeasurementsAreBounded(t *testing.T) {
+	q := newQuotaUse(2, time.Second)
+	for i := range maxMeasured + 10 {
+		key := sharedQuota{who: security.QuotaEntity{ClientID: security.Named(fmt.Sprint(i))}}
+		q.rate(q.bound(key, "alice", sessionTime), sessionTime)
+	}
+	if len(q.rates) != maxMeasured+1 {
+		t.Errorf("%d measurements", len(q.rates))
+	}
+	long := sharedQuota{who: security.QuotaEntity{ClientID: security.Named(strings.Repeat("x", 30_000))}}
+	if id := q.bound(long, "alice", sessionTime.Add(time.Minute)).who.ClientID.Name; len(q.rates) != 0 || id == "" || len(id) > longName {
+		t.Errorf("%d idle measurements, and a key of %d bytes", len(q.rates), len(id))
 	}
 }

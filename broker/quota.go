@@ -12,6 +12,7 @@ package broker
 //     as the bucket isn't empty. Newer clients are refused then (THROTTLING_QUOTA_EXCEEDED), older ones have to wait.
 
 import (
+	"crypto/sha256"
 	"sync"
 	"time"
 
@@ -57,9 +58,24 @@ func newQuotaUse(windows int, size time.Duration) *quotaUse {
 	return &quotaUse{windows: windows, size: size, rates: map[sharedQuota]*usedRate{}, buckets: map[sharedQuota]*usedBucket{}}
 }
 
+// maxMeasured limits the measurements. Under a default quota for client ids, every request can begin one.
+const maxMeasured = 32768
+
+// bound returns the key under which a client is measured. Beyond maxMeasured, a user's new client ids share one. mu is held.
+func (q *quotaUse) bound(key sharedQuota, user string, now time.Time) sharedQuota {
+	q.sweep(now)
+	if id := &key.who.ClientID.Name; len(*id) > longName {
+		sum := sha256.Sum256([]byte(*id))
+		*id = string(sum[:])
+	}
+	if len(q.rates)+len(q.buckets) >= maxMeasured && q.rates[key] == nil && q.buckets[key] == nil {
+		key.who = security.QuotaEntity{User: security.Named(user)}
+	}
+	return key
+}
+
 // rate finds or makes what measures a quota. mu is held.
 func (q *quotaUse) rate(key sharedQuota, now time.Time) *usedRate {
-	q.sweep(now)
 	r := q.rates[key]
 	if r == nil {
 		r = &usedRate{Rate: security.NewRate(q.windows, q.size)}
@@ -71,17 +87,21 @@ func (q *quotaUse) rate(key sharedQuota, now time.Time) *usedRate {
 
 // sweep forgets who has used nothing for long, now and then. mu is held.
 func (q *quotaUse) sweep(now time.Time) {
-	if now.Sub(q.swept) < forgetUse/10 {
+	maxIdle := forgetUse
+	if len(q.rates)+len(q.buckets) >= maxMeasured {
+		maxIdle = 2 * time.Duration(q.windows) * q.size
+	}
+	if now.Sub(q.swept) < maxIdle/10 {
 		return
 	}
 	q.swept = now
 	for key, r := range q.rates {
-		if now.Sub(r.last) > forgetUse {
+		if now.Sub(r.last) > maxIdle {
 			delete(q.rates, key)
 		}
 	}
 	for key, b := range q.buckets {
-		if now.Sub(b.last) > forgetUse {
+		if now.Sub(b.last) > maxIdle {
 			delete(q.buckets, key)
 		}
 	}
@@ -106,7 +126,7 @@ func (r *request) measure(kind security.QuotaKind, count func(rate *usedRate, no
 	q, now := r.conn.s.quotas, r.conn.s.env.Clock.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return count(q.rate(shared, now), now, limit)
+	return count(q.rate(q.bound(shared, r.principal.Name, now), now), now, limit)
 }
 
 // use counts what a request has used of a quota, and returns how long the client has to wait.
@@ -183,7 +203,7 @@ func (r *request) change(partitions int, strictSince int16) error {
 	q, now, strict := r.conn.s.quotas, r.conn.s.env.Clock.Now(), r.header.Version >= strictSince
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.sweep(now)
+	shared = q.bound(shared, r.principal.Name, now)
 	b := q.buckets[shared]
 	if b == nil {
 		b = &usedBucket{}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -16,8 +17,7 @@ type frameReader struct {
 	c    *conn
 	buf  []byte
 	r, w int
-	// largest is the size of the largest frame that has arrived as a whole. The next frame gets so much memory at once. If it says that
-	// it is larger, its memory grows as its bytes arrive, because a client can claim any size.
+	// largest is the size of the largest frame that has arrived whole; see reserve.
 	largest int
 	// bytesLimit is the largest frame that is read.
 	bytesLimit int32
@@ -25,11 +25,10 @@ type frameReader struct {
 
 const (
 	readBufferBytes = 8 << 10
-	// frameStep is the memory that the first frame of a connection gets at once, however large it says it is.
+	// frameStep is the first piece of a frame (see frameStall), and the largest frame that may use priorityFrames.
 	frameStep = 128 << 10
-	// unauthenticatedStep is the same before the client has logged in, since anybody can begin requests and say no more. So much is not counted:
-	// whoever has a short login need not wait for others.
-	unauthenticatedStep = 4 << 10
+	// progressBytes must arrive within congestedStall.
+	progressBytes = 64 << 10
 )
 
 func (fr *frameReader) init(c *conn) {
@@ -116,78 +115,131 @@ func (fr *frameReader) next() (*frame, error) {
 	return f, nil
 }
 
-// body reads a frame of size bytes. Its memory grows as the bytes arrive, and counts towards the server's limit; see largest.
+// pool returns the pool of the connection's frames.
+func (fr *frameReader) pool() poolID {
+	switch {
+	case fr.c.loginUntil.Load() != 0:
+		return loginFrames
+	case fr.c.options.Gateway != nil:
+		return gatewayFrames
+	}
+	return requestFrames
+}
+
+// body reads a frame of size bytes.
 func (fr *frameReader) body(size int) (*frame, error) {
-	c := fr.c
-	m := &c.s.memory.requests
-	if c.options.Gateway != nil {
-		m = &c.s.memory.gateway
-	}
-	step := min(size, max(frameStep, fr.largest))
-	counted := int64(step)
-	if c.loginUntil.Load() != 0 {
-		m, step, counted = &c.s.unauthenticatedMemory, min(size, unauthenticatedStep), 0
-	}
-	f := &frame{memory: m}
+	f := &frame{}
 	f.refs.Store(1)
-	if m.priority != nil && fr.hasPriority(size) && m.priority.tryAcquire(counted) {
-		f.memory = m.priority
-	} else if counted > 0 && !m.acquire(c, counted, false) {
-		return nil, errServerClosed
-	}
-	f.buf, f.acquired = getBuffer(step), counted
-	read := 0
-	for {
-		if read < len(f.buf) && fr.w-fr.r < len(f.buf)-read {
-			fr.noteProgress()
-		}
-		n, err := io.ReadFull(fr, f.buf[read:])
-		if read += n; err != nil {
-			f.release()
-			return nil, err
-		}
-		if read == size {
+	err := fr.reserve(f, size)
+	for read := 0; err == nil; {
+		if err = fr.receive(f.buf, read); err != nil {
 			break
 		}
-		c.reading.Store(0) // the time that the frame waits for memory must not count as the client's
-		if !fr.grow(f, min(size, 2*read)) {
-			f.release()
-			return nil, errServerClosed
+		if read = len(f.buf); read == size {
+			f.lease.Complete()
+			return f, nil
 		}
+		err = fr.grow(f, 2*read, size)
 	}
-	if c.overdraft.Load() {
-		m.endOverdraft(c)
-	}
-	return f, nil
+	f.release()
+	return nil, err
 }
 
-// hasPriority reports whether the frame at the start of the buffer may use memory.priority.
-func (fr *frameReader) hasPriority(size int) bool {
-	const keyBytes = 2
-	if size < keyBytes || size > frameStep {
-		return false
-	}
-	if fr.w-fr.r < keyBytes { // some clients write the size separately
+// reserve gives a frame its first buffer. A client can claim any size, so the frame gets nothing until it has filled the connection's own
+// buffer, and then twice what has arrived. The exception saves busy producers a copy: while the pool has room to spare, a connection
+// gets up to twice the size of a frame that it has sent before.
+func (fr *frameReader) reserve(f *frame, size int) error {
+	c, m, pool := fr.c, &fr.c.s.memory, fr.pool()
+	arrived := fr.w - fr.r
+	if arrived < size {
+		if size <= 2*fr.largest {
+			if f.lease = m.lease(c, pool, true); f.lease.TryGrow(int64(size)) {
+				f.resize(size)
+				return nil
+			}
+		}
 		fr.noteProgress()
-		defer fr.c.reading.Store(0)
-		if fr.fill(keyBytes) != nil {
-			return false // reading the body fails in the same way
+		if err := fr.fill(min(size, len(fr.buf))); err != nil {
+			return err
+		}
+		if arrived = fr.w - fr.r; arrived < size {
+			arrived += unreadInSocket(c.raw)
 		}
 	}
-	return kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
+	if pool == loginFrames && size <= len(fr.buf) { // a short login never waits for others
+		f.resize(size)
+		return nil
+	}
+	if pool == requestFrames && fr.hasPriority(size) {
+		if f.lease = m.lease(c, priorityFrames, arrived < size); f.lease.TryGrow(int64(size)) {
+			f.resize(size)
+			return nil
+		}
+	}
+	f.lease = m.lease(c, pool, arrived < size)
+	return fr.grow(f, 2*arrived, size)
 }
 
-func (fr *frameReader) grow(f *frame, size int) bool {
-	more := int64(size) - f.acquired
-	if !f.memory.acquire(fr.c, more, true) {
-		return false
+// hasPriority reports whether the frame at the start of the buffer may use priorityFrames.
+func (fr *frameReader) hasPriority(size int) bool {
+	return size >= shortestHeader && size <= frameStep && kmsg.Key(binary.BigEndian.Uint16(fr.buf[fr.r:])) != kmsg.Produce
+}
+
+// grow enlarges a frame's buffer to step bytes. If the pool is short of memory, it waits for the full size instead.
+func (fr *frameReader) grow(f *frame, step, size int) error {
+	if step = min(step, size); !f.lease.TryGrow(int64(step)) {
+		step = size
+		if !fr.await(&f.lease, int64(size)) {
+			return errServerClosed
+		}
 	}
-	f.acquired += more
-	bigger := getBuffer(size)
-	copy(bigger, f.buf)
-	putBuffer(f.buf)
-	f.buf = bigger
-	return true
+	f.resize(step)
+	return nil
+}
+
+// await blocks the reader until a lease has size bytes. It returns false if the connection was closed.
+func (fr *frameReader) await(lease *fairshare.Lease, size int64) bool {
+	c := fr.c
+	c.reading.Store(0) // the client is not the cause of this wait
+	c.mu.Lock()
+	c.startWriterLocked()
+	c.mu.Unlock()
+	return lease.Await(c.ctx, size)
+}
+
+// awaitResponses blocks the reader until the earlier responses have been sent. The client decides how long that takes, so a large frame
+// counts as stalled meanwhile.
+func (fr *frameReader) awaitResponses(r *request) {
+	if r.bytesIn > frameStep {
+		fr.c.memory.received.Store(fr.c.s.env.Clock.Now().UnixNano())
+		defer fr.c.memory.received.Store(0)
+	}
+	fr.c.awaitWriter()
+}
+
+// receive fills buf[read:], and records the progress for the sweeper.
+func (fr *frameReader) receive(buf []byte, read int) error {
+	n := copy(buf[read:], fr.buf[fr.r:fr.w])
+	fr.r += n
+	if read += n; read == len(buf) {
+		return nil
+	}
+	c := fr.c
+	defer c.memory.received.Store(0)
+	for pieceEnd := 0; read < len(buf); {
+		now := c.s.env.Clock.Now().UnixNano()
+		c.memory.received.Store(now)
+		if read >= pieceEnd {
+			c.reading.Store(now)
+			pieceEnd = max(2*read, frameStep)
+		}
+		n, err := io.ReadAtLeast(c.nc, buf[read:], min(len(buf)-read, progressBytes))
+		if err != nil {
+			return err
+		}
+		read += n
+	}
+	return nil
 }
 
 // foreignProtocol names the protocol to which a connection's first bytes belong, "" if they may be a Kafka request.

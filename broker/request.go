@@ -22,7 +22,8 @@ type request struct {
 	subject   *subject        // see authorizer; nil without one
 	ctx       context.Context // ends when the connection does
 	received  time.Time
-	frame     atomic.Pointer[frame] // nil once releaseFrame was called
+	frame     atomic.Pointer[frame]     // nil once releaseFrame was called
+	admission atomic.Pointer[admission] // nil for cheap requests
 	bytesIn   int
 	trace     *Trace        // nil unless the request is traced
 	delay     time.Duration // for which a quota makes the client wait, see quota.go

@@ -229,6 +229,7 @@ func (r *request) discard() {
 		r.responsePool().release(r.charged)
 		r.charged = 0
 	}
+	r.conn.memory.release(r)
 	r.chunks, r.resp = nil, nil
 }
 
@@ -301,6 +302,9 @@ func (w *responseWriter) send(batch *request) error {
 		if failed == nil {
 			failed = w.add(r)
 		}
+		if failed == nil && r.admission.Load() != nil { // the decoded request stays in memory until its batch is sent
+			failed = w.flush()
+		}
 		r.discard()
 	}
 	if err := w.flush(); err != nil && failed == nil {
@@ -335,11 +339,14 @@ func (w *responseWriter) addResponse(r *request) error {
 	start := len(w.buf)
 	b := append(w.buf, 0, 0, 0, 0)
 	b = kafkaproto.AppendResponseHeader(b, r.header.Key, r.headerFor, r.header.CorrelationID)
-	b = r.resp.AppendTo(b)
+	if b = r.resp.AppendTo(b); b == nil {
+		return fmt.Errorf("cannot encode the %s response: a string is longer than %d bytes", r.api.name, math.MaxInt16)
+	}
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	w.buf = b
 	w.chargeBuffer(r, cap(b))
 	r.sent = len(b) - start
+	w.c.memory.noteResponse(r)
 	if len(b) >= writeBatchBytes {
 		return w.flush()
 	}
@@ -478,6 +485,9 @@ func (w *responseWriter) flush() error {
 	}
 	err := w.write(w.buf)
 	w.buf = w.buf[:0]
+	if cap(w.buf) > gatherBufferBytes { // must not outlive the admission of its response
+		w.buf = nil
+	}
 	return err
 }
 

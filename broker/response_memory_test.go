@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -106,9 +107,13 @@ func TestFetchDoesNotWaitForProducersMemory(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t)
 	req := fillInterleaved(b, 1, 1)
-	b.server.memory.requests.used.Add(b.server.memory.requests.limit)
+	pool := &b.server.memory.pools[requestFrames]
+	for range 2 {
+		lease := pool.Lease(new(fairshare.Holder), false)
+		lease.TryGrow(pool.Limit / 2)
+	}
 	b.dial().send(produceRequest("t", 0, batchOf("waits")))
-	testwait.Until(t, "the producer waits", func() bool { return b.server.memory.requests.waiters.Load() == 1 })
+	testwait.Until(t, "the producer waits", func() bool { return pool.Waiters() == 1 })
 	if got := valuesIn(t, b.dial().fetch(req).RecordBatches); len(got) != 1 {
 		t.Errorf("got %q", got)
 	}

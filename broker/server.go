@@ -194,9 +194,6 @@ type limits struct {
 	traced         uint64        // trace.sample.ratio, as chosen needs it
 }
 
-// unauthenticatedBytes limits the memory of requests before authentication.
-const unauthenticatedBytes = 32 << 20
-
 func readLimits(c *config.Config, budget resources.Memory) limits {
 	l := limits{
 		connections:    budget.Connections(),
@@ -245,12 +242,7 @@ func NewServer(o Options) *Server {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.memory.requests.limit = s.limits.heldBytes
-	s.memory.requests.priority = &memory{limit: s.limits.heldBytes / 8}
-	s.unauthenticatedMemory.limit = min(unauthenticatedBytes, budget.Requests()/8)
-	s.memory.responses.clients = responsePool{limit: budget.ClientResponses(), maxSpans: maxClientSpans}
-	s.memory.responses.replicas = responsePool{limit: budget.ReplicaResponses(), maxSpans: maxReplicaSpans}
-	s.memory.gateway.limit = s.limits.heldBytes
+	s.memory.init(s, budget)
 	s.sessions.init(s.limits.fetchSessions, s.env.Rand)
 	for i := range apis {
 		s.table[apis[i].key] = &apis[i]
@@ -360,7 +352,7 @@ func (s *Server) Stats() Stats {
 	n := len(s.conns)
 	s.mu.Unlock()
 	return Stats{
-		Connections: n, HeldBytes: s.memory.requests.used.Load() + s.memory.requests.priority.used.Load() + s.memory.gateway.used.Load(),
+		Connections: n, HeldBytes: s.memory.pools[requestFrames].Used() + s.memory.pools[priorityFrames].Used() + s.memory.pools[gatewayFrames].Used(),
 		ResponseBytes: s.memory.responses.clients.used.Load() + s.memory.responses.replicas.used.Load(),
 		FetchSessions: s.sessions.size(), EvictedSessions: s.sessions.evicted.Load(),
 		Requests: s.counters.requests.Load(), BytesIn: s.counters.bytesIn.Load(), BytesOut: s.counters.bytesOut.Load(),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -18,7 +19,8 @@ const (
 
 // sessionCache holds the sessions of all clients. If it is full, a new session replaces the one that was unused for the longest time, if
 // that is more than sessionIdle. Otherwise it replaces a less valuable one that is at least sessionIdle old: a client's for a broker's, or
-// a smaller one for a larger one. If there is none, the client gets no session.
+// a smaller one for a larger one. If there is none, the client gets no session. A principal with more than half of the slots
+// yields them to others at once, and each principal's sessions have a memory quota.
 type sessionCache struct {
 	max  int
 	rand env.Rand
@@ -26,6 +28,8 @@ type sessionCache struct {
 	evicted  atomic.Uint64
 	mu       sync.RWMutex // fetches of existing sessions share it
 	sessions map[int32]*fetchSession
+	slots    fairshare.Slots // of clients
+	expired  time.Time       // when idle sessions were last removed
 
 	// A client without a session asks for one in every fetch. So after a scan that evicted nothing, sessions that are no more valuable
 	// are rejected without a scan for rescanInterval.
@@ -41,6 +45,7 @@ const rescanInterval = time.Second
 func (c *sessionCache) init(max int, rand env.Rand) {
 	c.max, c.rand = max, rand
 	c.sessions = map[int32]*fetchSession{}
+	c.slots = fairshare.Slots{}
 }
 
 func (c *sessionCache) size() int {
@@ -60,6 +65,10 @@ func (c *sessionCache) drop(id int32) {
 
 func (c *sessionCache) remove(s *fetchSession) {
 	delete(c.sessions, s.id)
+	if !s.privileged {
+		c.slots.Add(s.charge.Holder(), -1)
+	}
+	s.release()
 	s.parking.close()
 }
 
@@ -86,8 +95,14 @@ func (c *sessionCache) beginFetch(id, epoch int32, byTopicID bool, now time.Time
 	return s, previous, nil
 }
 
-// endFetch is called when a fetch does not use its session any more. It notes the number of the session's partitions.
+// endFetch is called when a fetch does not use its session any more. It ends a session that has outgrown its quota.
 func (c *sessionCache) endFetch(s *fetchSession, f *fetch) {
+	if !c.resize(s, f) {
+		c.drop(s.id)
+	}
+}
+
+func (c *sessionCache) resize(s *fetchSession, f *fetch) (fits bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	s.mu.Lock()
@@ -96,6 +111,7 @@ func (c *sessionCache) endFetch(s *fetchSession, f *fetch) {
 		s.fetching = nil
 	}
 	s.size = len(s.partitions)
+	return c.sessions[s.id] != s || s.charge.Resize(s.footprint.bytes())
 }
 
 // add adds a new session if there is room, and sets its id and epoch. If there is none, the id stays 0, which tells the client that it has
@@ -107,8 +123,15 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 	if s.size == 0 || c.max <= 0 {
 		return
 	}
+	if !s.charge.Resize(s.footprint.bytes()) {
+		c.expire(now) // for the client's next attempt
+		return
+	}
 	if len(c.sessions) >= c.max && !c.evict(s, now) {
 		return
+	}
+	if !s.privileged {
+		c.slots.Add(s.charge.Holder(), 1)
 	}
 	for s.id == noSession || c.sessions[s.id] != nil {
 		s.id = int32(c.rand.Uint64() & 0x7fffffff)
@@ -118,13 +141,31 @@ func (c *sessionCache) add(s *fetchSession, now time.Time) {
 	c.sessions[s.id] = s
 }
 
+// expire removes idle sessions, whose clients may have gone without closing them.
+func (c *sessionCache) expire(now time.Time) {
+	if now.Sub(c.expired) < rescanInterval {
+		return
+	}
+	c.expired = now
+	for _, s := range c.sessions {
+		if now.Sub(s.used) > sessionIdle {
+			c.remove(s)
+			c.evicted.Add(1)
+		}
+	}
+}
+
 // evict removes a session to make room for s. It returns false if none may be removed.
 func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
-	if now.Before(c.rejectedUntil) && !c.rejected.less(s.value()) {
+	dominant := c.slots.Dominant(s.charge.Holder(), c.max)
+	if dominant == nil && now.Before(c.rejectedUntil) && !c.rejected.less(s.value()) {
 		return false
 	}
-	var longestIdle, leastValuable *fetchSession
+	var longestIdle, leastValuable, excess *fetchSession
 	for _, x := range c.sessions {
+		if dominant != nil && x.charge.Holder() == dominant && (excess == nil || x.used.Before(excess.used)) {
+			excess = x
+		}
 		if longestIdle == nil || x.used.Before(longestIdle.used) {
 			longestIdle = x
 		}
@@ -135,6 +176,8 @@ func (c *sessionCache) evict(s *fetchSession, now time.Time) bool {
 	switch {
 	case longestIdle != nil && now.Sub(longestIdle.used) > sessionIdle:
 		c.remove(longestIdle)
+	case excess != nil:
+		c.remove(excess)
 	case leastValuable != nil && leastValuable.value().less(s.value()):
 		c.remove(leastValuable)
 	default:
@@ -151,7 +194,7 @@ type sessionValue struct {
 	size     int
 }
 
-func (f *fetchSession) value() sessionValue { return sessionValue{f.follower, f.size} }
+func (f *fetchSession) value() sessionValue { return sessionValue{f.privileged, f.size} }
 
 func (v sessionValue) less(other sessionValue) bool {
 	if v.follower != other.follower {

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -80,6 +81,7 @@ type fetchSession struct {
 	id          int32 // 0: not in the cache
 	byTopicID   bool
 	follower    bool
+	privileged  bool // a follower with the right to replicate
 	partitions  map[sessionKey]*sessionPartition
 	first       *sessionPartition
 	last        *sessionPartition
@@ -91,6 +93,7 @@ type fetchSession struct {
 	backlogged  int               // partitions whose last read reached its limit of spans
 	sentRecords bool              // the last response had records
 	parking     parking
+	footprint   footprint
 
 	// Guarded by sessionCache.mu, or by its read lock together with mu.
 	mu       sync.Mutex
@@ -99,6 +102,7 @@ type fetchSession struct {
 	created  time.Time
 	used     time.Time
 	fetching *fetch
+	charge   fairshare.Charge
 }
 
 func newFetchSession(byTopicID, follower bool) *fetchSession {
@@ -118,6 +122,7 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 	p := &sessionPartition{key: key, knownHigh: kafkaproto.AnyHighWatermark}
 	p.forgetSent()
 	f.partitions[key] = p
+	f.footprint.add(key, len(f.partitions))
 	f.link(p)
 	return p
 }
@@ -125,6 +130,7 @@ func (f *fetchSession) put(key sessionKey) *sessionPartition {
 func (f *fetchSession) remove(key sessionKey) {
 	if p := f.partitions[key]; p != nil {
 		delete(f.partitions, key)
+		f.footprint.remove(key)
 		p.endWatch()
 		f.unpark(p)
 		f.unlink(p)
@@ -163,6 +169,7 @@ const maxSessionlessPartitions = 1000
 func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 	s := c.sessionless.Swap(nil)
 	if s == nil || s.byTopicID != byTopicID || s.follower != follower {
+		s.release()
 		return nil
 	}
 	return s
@@ -170,10 +177,39 @@ func (c *conn) takeSessionless(byTopicID, follower bool) *fetchSession {
 
 // storeSessionless stores the fetchSession of a fetch without a session for the next one. The caller must not use it any more.
 func (c *conn) storeSessionless(s *fetchSession) {
-	if len(s.partitions) <= maxSessionlessPartitions {
-		c.sessionless.Store(s)
+	if len(s.partitions) > maxSessionlessPartitions || !s.charge.Resize(s.footprint.bytes()) {
+		s.release()
+		return
+	}
+	c.sessionless.Swap(s).release()
+	if c.ctx.Err() != nil { // conn.finish may have run already
+		c.sessionless.Swap(nil).release()
 	}
 }
+
+// release ends the charge of a session that is no longer kept. f may be nil.
+func (f *fetchSession) release() {
+	if f != nil {
+		f.charge.Release()
+	}
+}
+
+// footprint estimates the memory of a fetch or share session.
+type footprint struct {
+	entries int64 // bytes of the current partitions
+	peak    int   // the most partitions that it has had: a map does not shrink
+}
+
+const sessionEntryCost, sessionSlotCost = 512, 96
+
+func (f *footprint) add(key sessionKey, partitions int) {
+	f.entries += sessionEntryCost + int64(len(key.name))
+	f.peak = max(f.peak, partitions)
+}
+
+func (f *footprint) remove(key sessionKey) { f.entries -= sessionEntryCost + int64(len(key.name)) }
+
+func (f *footprint) bytes() int64 { return f.entries + int64(f.peak)*sessionSlotCost }
 
 // moveToEnd makes p the last to be read next time.
 func (f *fetchSession) moveToEnd(p *sessionPartition) {

@@ -15,6 +15,7 @@ func cacheOf(max int) (*sessionCache, func(at time.Time, follower bool, size int
 	c.init(max, env.System().Rand)
 	return c, func(at time.Time, follower bool, size int) *fetchSession {
 		s := newFetchSession(true, follower)
+		s.privileged = follower
 		for i := range size {
 			s.put(sessionKey{name: "t", partition: int32(i)})
 		}

@@ -213,16 +213,20 @@ func (f *shareFetch) answer() {
 	resp := kmsg.NewPtrShareFetchResponse()
 	resp.AcquisitionLockTimeoutMillis = int32(f.s.deliveries.LockTime(f.session.group).Milliseconds())
 	var records [][][]env.Span // by their place in the response
+	topicIndex := map[kafkaproto.TopicID]int{}
+	partitionIndex := map[sessionKey]int{}
 	place := func(at sessionKey) (*kmsg.ShareFetchResponseTopicPartition, *[]env.Span) {
-		i := slices.IndexFunc(resp.Topics, func(t kmsg.ShareFetchResponseTopic) bool { return t.TopicID == at.id })
-		if i < 0 {
+		i, ok := topicIndex[at.id]
+		if !ok {
 			i = len(resp.Topics)
+			topicIndex[at.id] = i
 			resp.Topics, records = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: at.id}), append(records, nil)
 		}
 		t := &resp.Topics[i]
-		j := slices.IndexFunc(t.Partitions, func(p kmsg.ShareFetchResponseTopicPartition) bool { return p.Partition == at.partition })
-		if j < 0 {
+		j, ok := partitionIndex[at]
+		if !ok {
 			j = len(t.Partitions)
+			partitionIndex[at] = j
 			t.Partitions, records[i] = append(t.Partitions, kmsg.ShareFetchResponseTopicPartition{Partition: at.partition}), append(records[i], nil)
 		}
 		return &t.Partitions[j], &records[i][j]

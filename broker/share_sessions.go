@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/streambus/streambus/broker/internal/fairshare"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/shares/leader"
 	"github.com/streambus/streambus/shares/persister"
@@ -26,6 +27,8 @@ type shareSession struct {
 	partitions []sessionKey // those that were fetched from last are at the end
 	has        map[sessionKey]struct{}
 	over       bool
+	footprint  footprint
+	charge     fairshare.Charge
 }
 
 // sharing is the part of a server that serves share groups.
@@ -36,6 +39,7 @@ type sharing struct {
 
 	mu       sync.Mutex
 	sessions map[shareSessionKey]*shareSession
+	slots    fairshare.Slots
 }
 
 // The epochs that begin and end a session, as in requests.
@@ -46,24 +50,59 @@ const (
 
 // begin starts a session, in the place of an older one of the member. false: there are too many.
 func (s *sharing) begin(c *conn, key shareSessionKey) (*shareSession, bool) {
+	charge := s.memory.charge(c, clientSessions)
+	limit := s.config.Int("group.share.max.share.sessions")
+	var evicted *shareSession
+	defer func() { // after the unlock
+		if evicted != nil {
+			s.deliveries.Leave(evicted.group, evicted.member)
+		}
+	}()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.sessions[key]
-	if old == nil && len(s.sessions) >= s.config.Int("group.share.max.share.sessions") {
-		return nil, false
+	if old == nil && len(s.sessions) >= limit {
+		if evicted = lastSessionOf(s.sessions, s.slots.Dominant(charge.Holder(), limit)); evicted == nil {
+			return nil, false
+		}
+		evicted.removeFrom(s)
 	}
-	next := &shareSession{shareSessionKey: key, conn: c, epoch: 1, has: map[sessionKey]struct{}{}}
+	next := &shareSession{shareSessionKey: key, conn: c, epoch: 1, has: map[sessionKey]struct{}{}, charge: charge}
+	next.footprint.entries = int64(len(key.group))
 	if s.sessions == nil {
 		s.sessions = map[shareSessionKey]*shareSession{}
+		s.slots = fairshare.Slots{}
 	}
-	s.sessions[key] = next
 	c.sharing.Store(true)
 	if old == nil {
 		s.deliveries.Join(key.group)
 	} else {
-		old.over = true
+		old.removeFrom(s)
 	}
+	s.sessions[key] = next
+	s.slots.Add(charge.Holder(), 1)
 	return next, true
+}
+
+// lastSessionOf returns the principal's session with the greatest member id, or nil.
+func lastSessionOf(sessions map[shareSessionKey]*shareSession, principal *fairshare.Holder) (last *shareSession) {
+	if principal == nil {
+		return nil
+	}
+	for _, s := range sessions {
+		if s.charge.Holder() == principal && (last == nil || s.member > last.member) {
+			last = s
+		}
+	}
+	return last
+}
+
+// removeFrom ends a current session. The caller holds sharing.mu.
+func (s *shareSession) removeFrom(all *sharing) {
+	delete(all.sessions, s.shareSessionKey)
+	all.slots.Add(s.charge.Holder(), -1)
+	s.charge.Release()
+	s.over = true
 }
 
 // next finds the session of a request, and checks its epoch. A node gets only some of the requests that a client sends to a gateway.
@@ -85,23 +124,28 @@ func (s *sharing) next(c *conn, key shareSessionKey, epoch int32) (*shareSession
 	return session, nil
 }
 
-// update adds partitions to a session, and removes others. It returns all, in the order in which they are to be read.
-func (s *sharing) update(session *shareSession, added, removed []sessionKey) []sessionKey {
+// update adds partitions to a session, and removes others. It returns all, in the order in which they are to be read, and
+// whether the session is within its quota.
+func (s *sharing) update(session *shareSession, added, removed []sessionKey) (all []sessionKey, fits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range added {
 		if !session.contains(p) {
 			session.partitions = append(session.partitions, p)
 			session.has[p] = struct{}{}
+			session.footprint.add(p, len(session.has))
 		}
 	}
 	for _, p := range removed {
-		delete(session.has, p)
+		if session.contains(p) {
+			delete(session.has, p)
+			session.footprint.remove(p)
+		}
 	}
 	if len(removed) > 0 {
 		session.partitions = slices.DeleteFunc(session.partitions, func(p sessionKey) bool { return !session.contains(p) })
 	}
-	return slices.Clone(session.partitions)
+	return slices.Clone(session.partitions), session.over || session.charge.Resize(session.footprint.bytes())
 }
 
 func (s *shareSession) contains(p sessionKey) bool {
@@ -130,8 +174,7 @@ func (s *sharing) end(session *shareSession) {
 	s.mu.Lock()
 	ends := s.sessions[session.shareSessionKey] == session
 	if ends {
-		delete(s.sessions, session.shareSessionKey)
-		session.over = true
+		session.removeFrom(s)
 	}
 	s.mu.Unlock()
 	if ends {

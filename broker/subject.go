@@ -31,7 +31,7 @@ func (s *subject) allows(need right, resource string) bool {
 		return known.allowed
 	}
 	allowed := s.Allows(s.address, need.operation, need.resource, resource)
-	if known == nil { // a slot keeps its first decision, so that a client of many topics costs no memory for each request
+	if known == nil && len(resource) <= longName { // a slot keeps its first decision, so that a client of many topics costs no memory for each request
 		slot.Store(&decision{need, strings.Clone(resource), allowed})
 	}
 	return allowed

@@ -34,6 +34,9 @@ func chosen(share uint64, number int64) bool {
 // tracedRecords is how many records are looked at for a traceparent. Clients put one into all or none.
 const tracedRecords = 8
 
+// tracedBytes limits the decompression for that, which precedes authorization.
+const tracedBytes = 1 << 20
+
 var errSeen = errors.New("seen")
 
 // noteRecords notes which trace the first records of a Produce request belong to. It must be called before the log gets them.
@@ -50,7 +53,7 @@ func (t *Trace) noteRecords(req *kmsg.ProduceRequest) {
 		return
 	}
 	left := tracedRecords
-	_ = kafkaproto.Records(b, func(r kafkaproto.Record) error { // a batch that can't be read is refused when it is appended
+	_ = kafkaproto.RecordsWithin(b, tracedBytes, func(r kafkaproto.Record) error { // a batch that can't be read is refused when it is appended
 		for _, h := range r.Headers {
 			if string(h.Key) == "traceparent" {
 				t.Parent = string(h.Value)

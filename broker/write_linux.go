@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -150,4 +151,12 @@ func isSocketError(err error) bool {
 		unix.EPIPE, unix.ECONNRESET, unix.ECONNABORTED, unix.ECONNREFUSED, unix.ENOTCONN, unix.ETIMEDOUT, unix.ENOBUFS,
 		unix.EHOSTUNREACH, unix.EHOSTDOWN, unix.ENETUNREACH, unix.ENETDOWN, unix.ENETRESET,
 	}, errno)
+}
+
+// unreadInSocket returns the bytes that a read would get at once, or 0 if that is unknown. With TLS it includes the record overhead.
+func unreadInSocket(raw syscall.RawConn) (n int) {
+	if raw != nil {
+		_ = raw.Control(func(socket uintptr) { n, _ = unix.IoctlGetInt(int(socket), unix.SIOCINQ) })
+	}
+	return n
 }

@@ -4,6 +4,7 @@ package broker
 
 import (
 	"errors"
+	"syscall"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -22,3 +23,5 @@ func (c *conn) cork(bool) {}
 func (c *conn) sendsFile(env.Span, bool) bool { return false }
 
 func (c *conn) sendfile(env.Span) error { return errors.ErrUnsupported }
+
+func unreadInSocket(syscall.RawConn) int { return 0 }

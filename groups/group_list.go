@@ -9,17 +9,30 @@ import (
 // GroupMetadataManager.listGroups.
 func (m *Machine) listGroups(in ListGroups) []ListedGroup {
 	out := []ListedGroup{}
+	states := filter{in.States, map[string]bool{}}
+	types := filter{in.Types, map[string]bool{}}
 	for _, g := range m.sortedGroups() {
 		row := ListedGroup{Group: g.id, ProtocolType: g.kind.ProtocolType(), State: g.kind.State(), Type: g.kind.Type()}
-		if passes(in.States, row.State) && passes(in.Types, row.Type) {
+		if states.passes(row.State) && types.passes(row.Type) {
 			out = append(out, row)
 		}
 	}
 	return out
 }
 
-func passes(filter []string, what string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool {
-		return strings.EqualFold(strings.TrimSpace(f), what)
-	})
+// filter caches its results, so that a long list of names is not searched for every group.
+type filter struct {
+	names   []string
+	results map[string]bool
+}
+
+func (f filter) passes(value string) bool {
+	result, ok := f.results[value]
+	if !ok {
+		result = len(f.names) == 0 || slices.ContainsFunc(f.names, func(name string) bool {
+			return strings.EqualFold(strings.TrimSpace(name), value)
+		})
+		f.results[value] = result
+	}
+	return result
 }

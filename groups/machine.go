@@ -105,6 +105,8 @@ func (m *Machine) administer(t machine.Ticket, input any) {
 		m.step.Answer(t, m.listGroups(in), nil)
 	case Overview:
 		m.step.Answer(t, m.overview(), nil)
+	case Usage:
+		m.step.Answer(t, in.measure(m), nil)
 	case LimitOffsets:
 		in.decide(m, t)
 	case DeleteGroup:

@@ -50,6 +50,8 @@ func (m *Machine) take(w waiter) {
 	switch in := w.input.(type) {
 	case InitProducerID:
 		m.initProducerID(w, &in)
+	case Usage:
+		m.answer(w.ticket, m.usage(), nil)
 	case AddPartitions:
 		m.addPartitions(w, &in)
 	case VerifyPartitions:

@@ -36,13 +36,18 @@ func (g *Group) AlterOffsets(s *machine.Step, t machine.Ticket, in *AlterOffsets
 	}
 	g.updateStates(s, next)
 	g.tell(s, messages, func(s *machine.Step, outcomes []changed) {
+		failed := map[StateChange]error{} // by topic and partition: a request may name a topic more than once
 		for _, o := range outcomes {
-			if o.err == nil {
-				continue
+			if o.err != nil {
+				failed[StateChange{Topic: o.Topic, Partition: o.Partition}] = o.err
 			}
-			i := slices.IndexFunc(out, func(t AlteredTopic) bool { return t.ID == o.Topic })
-			j := slices.IndexFunc(out[i].Partitions, func(p AlteredPartition) bool { return p.Partition == o.Partition })
-			out[i].Partitions[j].Err = o.err
+		}
+		for _, topic := range out {
+			for i, p := range topic.Partitions {
+				if err := failed[StateChange{Topic: topic.ID, Partition: p.Partition}]; err != nil {
+					topic.Partitions[i].Err = err
+				}
+			}
 		}
 		g.begun(s, outcomes, func(o *changed) bool { return o.err == nil })
 		s.Answer(t, out, nil)

@@ -54,7 +54,7 @@ func TestTypesStaySmall(t *testing.T) {
 // are counted. Like the exceptions above, each number may only go down.
 var (
 	effectiveFields = map[string]int{
-		"broker.Server":     49,
+		"broker.Server":     48,
 		"broker.conn":       53,
 		"log.Log":           35,
 		"partition.Manager": 34,

@@ -28,6 +28,15 @@ const (
 // Requests is the share of requests that are being read or handled.
 func (m Memory) Requests() int64 { return min(int64(m)/8, 256<<20) }
 
+// RequestCost is the most memory that decoding and handling one request may take.
+func (m Memory) RequestCost() int64 { return max(int64(m)/8, 32<<20) }
+
+// Handlers is the share of large decoded requests, for each of the broker's three request classes.
+func (m Memory) Handlers() int64 { return int64(m) / 16 }
+
+// ClientState is the limit for each kind of state that clients make a node keep. A node that is sized as documented stays below it.
+func (m Memory) ClientState() int64 { return max(int64(m)/4, 32<<20) }
+
 // ClientResponses is the share of unsent responses to clients.
 func (m Memory) ClientResponses() int64 { return int64(m) / 8 }
 

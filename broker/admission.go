@@ -1,0 +1,221 @@
+package broker
+
+// Admission of large requests.
+//
+// A frame's size says little about the memory that it takes to handle it: one byte can be an array element that gets a map entry, a
+// coordinator input and an error message. So each request's cost is estimated from its shape, before it is decoded. Cheap requests
+// proceed at once. The others wait for a lease from the handler pool of their class:
+//
+//   - Admin requests keep it until the response has been sent.
+//   - Writes and polls can wait for followers, records or other members, so they return it when the handler returns. Until the response
+//     has been sent they count towards the principal's delayedRequests quota. If that is used up, they keep the lease, and fetches
+//     do not wait for records.
+
+import (
+	"fmt"
+	"math"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/broker/gateway"
+	"github.com/streambus/streambus/broker/internal/fairshare"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/security/nodes"
+)
+
+const (
+	// freeCost is covered by the connection's own share of the budget.
+	freeCost = 64 << 10
+	// elementCost is the estimate for an array element and its part of the response.
+	elementCost = 512
+	// copies is how often a string or a response is in memory at once: decoded, in messages or records, and in a growing buffer.
+	copies = 6
+	// configsCost is the estimate for one resource in a DescribeConfigs response.
+	configsCost = 16 << 10
+	// lookupCost is the estimate for a lookup by timestamp, which reads a batch.
+	lookupCost = 1 << 20
+)
+
+// handlerPool returns the class of an API.
+func handlerPool(key kmsg.Key) poolID {
+	switch key {
+	case kmsg.Produce, kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.DeleteRecords:
+		return writeHandlers
+	case kmsg.Fetch, kmsg.ShareFetch, kmsg.ShareAcknowledge, kmsg.OffsetForLeaderEpoch, kmsg.JoinGroup, kmsg.SyncGroup,
+		kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
+		kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
+		kmsg.ReadShareGroupStateSummary:
+		return pollHandlers
+	}
+	return adminHandlers
+}
+
+// requestCost estimates the memory that the contents of a request take, besides its frame.
+func requestCost(key kmsg.Key, frameBytes int, shape kafkaproto.RequestShape) int64 {
+	cost := shape.Elements*elementCost + shape.StringBytes*copies
+	switch key {
+	case kmsg.Produce, kmsg.DescribeCluster, kmsg.PushTelemetry: // records, private calls and metrics have their own limits
+		return cost
+	case kmsg.AlterShareGroupOffsets, kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,
+		kmsg.DeleteShareGroupState, kmsg.WriteTxnMarkers: // each element can be a separate write
+		cost += 3 * shape.Elements * elementCost
+	}
+	return max(cost, 3*int64(frameBytes))
+}
+
+// admission is the memory that a request holds until its response is sent or dropped.
+type admission struct {
+	lease   fairshare.Lease
+	leased  bool
+	delayed fairshare.Charge
+}
+
+var admissions = sync.Pool{New: func() any { return new(admission) }}
+
+// decode admits and decodes a request. The caller must release handling when the handler has returned.
+func (m *memoryPools) decode(r *request, body []byte, handling *fairshare.Lease) (err error) {
+	r.req, err = kafkaproto.DecodeAdmittedRequest(r.header.Key, r.header.Version, body, func(shape kafkaproto.RequestShape) error {
+		return m.admit(r, shape, handling)
+	})
+	if err != nil {
+		return err
+	}
+	a := r.admission.Load()
+	switch req := r.req.(type) {
+	case *kmsg.ProduceRequest:
+	case *kmsg.FetchRequest:
+		if a != nil && a.leased {
+			req.MaxWaitMillis = 0
+		}
+	case *kmsg.ShareFetchRequest:
+		if a != nil && a.leased {
+			req.MaxWaitMillis = 0
+		}
+	case *kmsg.ListOffsetsRequest:
+		if a == nil && searchesRecords(req) {
+			return m.acquire(r, lookupCost, handling)
+		}
+	default:
+		dropRepeats(req)
+	}
+	return nil
+}
+
+func searchesRecords(req *kmsg.ListOffsetsRequest) bool {
+	const maxTimestamp = -3
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			if p.Timestamp >= 0 || p.Timestamp == maxTimestamp {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m *memoryPools) admit(r *request, shape kafkaproto.RequestShape, handling *fairshare.Lease) error {
+	if r.principal.Type == nodes.PrincipalType {
+		return nil
+	}
+	c, key := r.conn, kmsg.Key(r.header.Key)
+	cost := requestCost(key, r.bytesIn, shape)
+	if cost > m.maxCost {
+		return fmt.Errorf("%d bytes with %d array elements need about %d bytes of memory, and the limit is %d: split the request, or raise node.memory.bytes",
+			r.bytesIn, shape.Elements, cost, m.maxCost)
+	}
+	free := int64(freeCost)
+	switch {
+	case key == kmsg.Produce, key == kmsg.DescribeCluster: // a private call may wait for admin requests of its own
+	case key == kmsg.Fetch || key == kmsg.ShareFetch:
+		free = c.memory.freeFetchCost()
+	case key == kmsg.DescribeConfigs:
+		cost += shape.Elements * configsCost
+	case key == kmsg.ListOffsets && cost > free:
+		cost += lookupCost
+	case key == kmsg.Metadata && shape.Elements > 0: // must not wait because another client lists all topics
+	default:
+		cost += copies * int64(m.accountOf(c).responseBytes[key].Load())
+	}
+	if cost <= free {
+		return nil
+	}
+	return m.acquire(r, cost, handling)
+}
+
+// freeFetchCost is freeCost for a fetch. A client can pipeline hundreds, and make each wait for days.
+func (c *connMemory) freeFetchCost() int64 { return freeCost >> min(c.backlog, 6) }
+
+func (m *memoryPools) admissionOf(r *request) *admission {
+	a := r.admission.Load()
+	if a == nil {
+		a = admissions.Get().(*admission)
+		a.delayed = m.charge(r.conn, delayedRequests)
+		r.admission.Store(a)
+	}
+	return a
+}
+
+// mayDelay reports whether a fetch may wait with so much memory, and charges it. Only the fetch's handler may call it.
+func (m *memoryPools) mayDelay(r *request, cost int64) bool {
+	if cost <= r.conn.memory.freeFetchCost() {
+		return true
+	}
+	delayed := &m.admissionOf(r).delayed
+	return delayed.Resize(max(cost, delayed.Bytes()))
+}
+
+func (m *memoryPools) acquire(r *request, cost int64, handling *fairshare.Lease) error {
+	c := r.conn
+	id := handlerPool(kmsg.Key(r.header.Key))
+	a := m.admissionOf(r)
+	delayed := id != adminHandlers && a.delayed.Resize(cost)
+	lease := handling
+	if !delayed && !r.inCrowd() { // a rebalance waits for other requests of this pool; the group's memory has its own limit
+		a.leased = true
+		c.memory.leases.Add(1)
+		lease = &a.lease
+	}
+	if a.leased || !r.api.pipelined || c.options.Gateway != nil && gateway.Serial(r.header.Key) { // the lease must not be held behind earlier responses
+		endFetchWait(c)
+		c.in.awaitResponses(r)
+	}
+	if c.loginUntil.Load() != 0 {
+		return nil // loginFrames bounds these
+	}
+	if c.options.Gateway != nil {
+		id = gatewayHandlers
+	}
+	*lease = m.lease(c, id, false)
+	if !lease.TryGrow(cost) && !c.in.await(lease, cost) {
+		return errServerClosed
+	}
+	return nil
+}
+
+// release ends a request's admission, if it has one. It may be called more than once.
+func (c *connMemory) release(r *request) {
+	if r.admission.Load() == nil {
+		return
+	}
+	if a := r.admission.Swap(nil); a != nil {
+		if a.leased {
+			c.leases.Add(-1)
+		}
+		a.lease.Release()
+		a.delayed.Release()
+		*a = admission{}
+		admissions.Put(a)
+	}
+}
+
+// noteResponse records the size of a response that reflects the cluster's state more than its request.
+func (c *connMemory) noteResponse(r *request) {
+	if r.sent < maxBufferBytes || r.sent < 64*r.bytesIn || r.api.key < 0 || handlerPool(kmsg.Key(r.api.key)) != adminHandlers {
+		return
+	}
+	if a := c.account.Load(); a != nil {
+		recent := &a.responseBytes[r.api.key]
+		recent.Store(max(recent.Load(), int32(min(r.sent, math.MaxInt32))))
+	}
+}

@@ -1,0 +1,227 @@
+// Package fairshare divides a broker's memory among principals. A Pool makes callers wait, a Quota rejects them, and a Ledger limits
+// state that coordinators own. The package only counts: package broker allocates, and closes stalled connections. Start with pool.go.
+package fairshare
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// Holder counts one principal's bytes in one Pool or Quota.
+type Holder struct{ bytes atomic.Int64 }
+
+// Bytes returns the count.
+func (h *Holder) Bytes() int64 { return h.bytes.Load() }
+
+// Pool limits the memory of requests. A request is complete if it no longer depends on its client, and partial while it is arriving.
+//
+//   - The last eighth of the pool is for complete requests, and a principal leaves a further eighth to the others.
+//   - Partial requests grow step by step only within the first quarter. Beyond it they wait once, for their full size.
+//   - A request of more than half of the pool takes the only oversize slot instead.
+//
+// So waiters hold at most a quarter, need at most a half, and may use three quarters: they cannot deadlock. The waiter whose principal
+// holds least goes first.
+type Pool struct {
+	Limit int64
+
+	used     atomic.Int64
+	partial  atomic.Int64 // the part of used that partial requests hold
+	oversize atomic.Int64 // in addition to used
+	waiters  atomic.Int32
+
+	mu                                         sync.Mutex
+	completeQueue, partialQueue, oversizeQueue queue
+	partialsTurn                               bool
+}
+
+// Lease is the memory of one request. It is not safe for concurrent use.
+type Lease struct {
+	pool     *Pool
+	holder   *Holder
+	bytes    int64
+	partial  bool
+	oversize bool
+}
+
+// Lease returns an empty lease.
+func (p *Pool) Lease(h *Holder, partial bool) Lease {
+	return Lease{pool: p, holder: h, partial: partial}
+}
+
+// Used returns the bytes of all leases.
+func (p *Pool) Used() int64 { return p.used.Load() + p.oversize.Load() }
+
+// Waiters returns the number of waiting requests.
+func (p *Pool) Waiters() int { return int(p.waiters.Load()) }
+
+// Congested reports whether requests are waiting, and partial ones may be the reason.
+func (p *Pool) Congested() bool {
+	return p.Waiters() > 0 && (p.partial.Load() > p.Limit/4 || p.oversize.Load() > 0)
+}
+
+func (l *Lease) add(n int64) {
+	l.bytes += n
+	l.pool.used.Add(n)
+	l.holder.bytes.Add(n)
+	if l.partial {
+		l.pool.partial.Add(n)
+	}
+}
+
+// fits reports whether the pool has room for n more bytes of the lease.
+func (l *Lease) fits(n int64) bool {
+	limit, eighth := l.pool.Limit, l.pool.Limit/8
+	if l.partial {
+		limit -= eighth
+	}
+	return l.pool.used.Load()+n <= limit && l.holder.Bytes()+n <= limit-eighth
+}
+
+// TryGrow raises the lease to size bytes, if that needs no wait.
+func (l *Lease) TryGrow(size int64) bool {
+	p, n := l.pool, size-l.bytes
+	if p.Waiters() > 0 || size > p.Limit/2 {
+		return false
+	}
+	l.add(n)
+	if l.fits(0) && (!l.partial || p.partial.Load() <= p.Limit/4) {
+		return true
+	}
+	l.add(-n)
+	p.wake()
+	return false
+}
+
+// Await raises the lease to its final size. It returns false if ctx ends first. The caller must release the lease in either case.
+func (l *Lease) Await(ctx context.Context, size int64) bool {
+	p := l.pool
+	q := &p.completeQueue
+	if size > p.Limit/2 {
+		q = &p.oversizeQueue
+	} else if l.partial {
+		q = &p.partialQueue
+	}
+	w := &waiter{Lease: *l, size: size, granted: make(chan struct{})}
+	defer func() { *l = w.Lease }()
+	p.mu.Lock()
+	q.waiters = append(q.waiters, w)
+	p.waiters.Add(1) // before grant reads the counts: a concurrent release either is seen there, or sees this waiter
+	p.grant()
+	p.mu.Unlock()
+	select {
+	case <-w.granted:
+		return true
+	case <-ctx.Done():
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.remove(q, w)
+		p.grant()
+		return false
+	}
+}
+
+// Complete records that the request has arrived.
+func (l *Lease) Complete() {
+	if l.partial {
+		l.partial = false
+		l.pool.partial.Add(-l.bytes)
+	}
+}
+
+// Release returns the memory. It does nothing for the zero value.
+func (l *Lease) Release() {
+	if l.pool == nil {
+		return
+	}
+	l.add(-l.bytes)
+	if l.oversize {
+		l.pool.oversize.Store(0)
+	}
+	l.pool.wake()
+	*l = Lease{}
+}
+
+func (p *Pool) wake() {
+	if p.Waiters() > 0 {
+		p.mu.Lock()
+		p.grant()
+		p.mu.Unlock()
+	}
+}
+
+// grant serves the waiters that fit. Complete requests never wait behind a partial one that is waiting for other clients' bytes.
+// Otherwise the two kinds alternate, so that small requests cannot starve large ones.
+func (p *Pool) grant() {
+	if w := p.oversizeQueue.next(); w != nil && p.oversize.Load() == 0 {
+		w.add(-w.bytes)
+		w.oversize = true
+		p.oversize.Store(w.size)
+		p.admit(&p.oversizeQueue, w)
+	}
+	for {
+		q := &p.completeQueue
+		w := q.next()
+		if x := p.partialQueue.next(); x != nil {
+			onlyWaitsForHandlers := x.fits(x.missing()) || p.partial.Load()+x.missing() <= p.Limit/4*3
+			if w == nil || p.partialsTurn && onlyWaitsForHandlers && (x.holder == w.holder || x.holder.Bytes() <= w.holder.Bytes()) {
+				q = &p.partialQueue
+				w = x
+			}
+		}
+		if w == nil || !w.fits(w.missing()) {
+			return
+		}
+		w.add(w.missing())
+		p.partialsTurn = !w.partial
+		p.admit(q, w)
+	}
+}
+
+func (p *Pool) admit(q *queue, w *waiter) {
+	q.newestNext = w.partial && !q.newestNext
+	q.last = w.holder
+	p.remove(q, w)
+	close(w.granted)
+}
+
+func (p *Pool) remove(q *queue, w *waiter) {
+	if i := slices.Index(q.waiters, w); i >= 0 {
+		q.waiters = slices.Delete(q.waiters, i, i+1)
+		p.waiters.Add(-1)
+	}
+}
+
+type waiter struct {
+	Lease
+	size    int64
+	granted chan struct{}
+}
+
+func (w *waiter) missing() int64 { return w.size - w.bytes }
+
+// queue holds waiters in order of arrival. Partial requests are taken from both ends in turn: if a network fault has stalled a
+// thousand clients, a new one need not wait until each of them has been granted memory and timed out.
+type queue struct {
+	waiters    []*waiter
+	newestNext bool
+	last       *Holder // was served last, and loses a tie
+}
+
+// next returns the waiter to serve, or nil.
+func (q *queue) next() (best *waiter) {
+	for _, w := range q.waiters {
+		switch {
+		case best == nil:
+			best = w
+		case w.holder == best.holder:
+			if q.newestNext {
+				best = w
+			}
+		case w.holder.Bytes() < best.holder.Bytes(), w.holder.Bytes() == best.holder.Bytes() && best.holder == q.last:
+			best = w
+		}
+	}
+	return best
+}
