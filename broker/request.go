@@ -31,19 +31,19 @@ type request struct {
 
 	// All below belongs to conn.mu until done is set, and to the writer after that.
 	next       *request
-	done       bool
 	answered   time.Time
 	returned   time.Time // when the handler returned, if the answer was not ready; else zero
 	resp       appender
 	respLimit  int // maxEncodedSize of resp
 	chunks     []kafkaproto.Chunk
-	bulk       bool   // chunks have at least bulkBytes of records; set before files are lent
 	size       int    // bytes of chunks
 	onReleased func() // called when the answer was written or dropped; may be nil
 	err        error  // the connection is closed in place of an answer
 	wake       func() // set while the request waits; called if it must be answered now, because the connection ends
 	sent       int
-	charged    int   // to the response pool
+	charged    int // to the response pool
+	done       bool
+	bulk       bool  // chunks have at least bulkBytes of records; set before files are lent
 	headerFor  int16 // version in which the response header is written
 }
 
