@@ -34,6 +34,7 @@ type dirtyPart struct {
 	l           *Log
 	cfg         LogConfig
 	incarnation uint64
+	truncations uint32
 	start       offset
 	runs        []run  // from the log's start up to bound
 	from        offset // first offset that is not cleaned
@@ -94,7 +95,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 		l.mu.Unlock()
 		return nil, nil
 	}
-	d := &dirtyPart{l: l}
+	d := &dirtyPart{l: l, truncations: l.truncations}
 	d.cfg, d.incarnation, d.start = *l.cfg, l.incarnation, l.start
 	usable := l.dead == nil && !l.deleting && l.created && l.quarantined == 0 && len(l.rare().holes) == 0
 	high, sealed, end := l.high, l.sealed, l.written
@@ -228,6 +229,9 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
 	pass := newCleanPass(m, rules)
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
+		if d.truncated() {
+			return nil, errStop
+		}
 		out, err := pass.batch(b)
 		if err == nil {
 			j.e.counts.cleaned.Add(int64(len(b)))
@@ -236,6 +240,13 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 		return out, d.unlessOutdated(err)
 	}
 	return d.moves(end, filter), nil
+}
+
+// truncated reports whether the log was truncated since the pass began. The map may then have keys of records that no longer exist.
+func (d *dirtyPart) truncated() bool {
+	d.l.mu.Lock()
+	defer d.l.mu.Unlock()
+	return d.l.truncations != d.truncations
 }
 
 // unlessOutdated returns the error of a pass, or errStop if the log start has moved since the pass began. The pass may then have missed

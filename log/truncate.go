@@ -289,6 +289,7 @@ func (l *Log) applyTruncate(to offset) error {
 
 // reopened returns the aborted transactions whose marker is removed by a truncation: they are open again. Committed transactions are
 // not remembered, so they can't be reopened. This affects only the last stable offset, until their marker is written again.
+// If another marker may take its place, see Rollback.
 func (l *Log) reopened(to offset) ([]AbortedTxn, error) {
 	var out []AbortedTxn
 	bound := l.unsealed.indexedUpTo(l.sealed)
