@@ -279,6 +279,9 @@ func (f *following) cut(now time.Time, a replication.Action) {
 	}
 	err := f.change(func() error {
 		if a.Do == replication.DoTruncate {
+			if f.mayHaveOtherHistory() {
+				return f.rollBack(a.To)
+			}
 			return f.truncate(a.To)
 		}
 		if err := f.truncate(p.log().Ends().Local); err != nil {

@@ -5,6 +5,7 @@ package partition
 
 import (
 	"math"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -168,20 +169,22 @@ func (m Mirror) CommonEnd(source replication.EpochEnd) kafkaproto.Offset {
 	return to
 }
 
-// Cut removes the records from an offset on, committed ones too. Followers cut theirs at their next fetch. The caller appends nothing before the
-// next leader epoch: a fetch that is under way may still report an end of before the cut.
-func (m Mirror) Cut(to kafkaproto.Offset) error {
-	p, manager := m.P, m.P.manager
-	manager.applying.Lock()
-	defer manager.applying.Unlock()
-	part, ok := manager.image.Partition(p.id)
-	if err := p.snapshot(m.Epoch).err; err != nil || !ok || !p.topic.Load().mirror {
-		return errOver
+// RecentTransactions returns the first local offset that was written within a margin before the last transaction, or the log end offset.
+func (m Mirror) RecentTransactions(margin time.Duration) (kafkaproto.Offset, error) {
+	l := m.P.log()
+	end := l.Ends().Written
+	last := kafkaproto.NoTimestamp
+	for _, producer := range l.Producers() {
+		if producer.CoordinatorEpoch >= 0 {
+			last = max(last, producer.LastTimestamp)
+		}
 	}
-	p.retire(notLeader, leaderHint{manager.nodeID, m.Epoch})
-	p.role.RLock()
-	err := p.truncate(to)
-	p.role.RUnlock()
-	p.lead(decidedOf(part))
-	return err
+	if last < 0 {
+		return end, nil
+	}
+	found, ok, err := l.FindTimestamp(max(0, last-kafkaproto.Timestamp(margin.Milliseconds())), end)
+	if !ok {
+		return end, err
+	}
+	return found.Offset, err
 }
