@@ -1,15 +1,11 @@
 package controller
 
-import (
-	"strings"
+import "github.com/streambus/streambus/kafkaproto"
 
-	"github.com/streambus/streambus/kafkaproto"
-)
-
-// checkMirrorDeletion rejects deleting a compacted mirror while one of its brokers is fenced. The link creates the topic again with the same
-// id, offsets and leader epochs. So that broker would take its old log for a prefix of the new one, and keep keys that the source has deleted.
+// checkMirrorDeletion rejects deleting a mirror while one of its brokers is fenced. The link creates the topic again with the same id, offsets
+// and leader epochs. So that broker would take its old log for a prefix of the new one, and keep the fault that the deletion should remove.
 func (d linkDecision) checkMirrorDeletion(t *Topic, row DeleteTopic) error {
-	if t.MirroredBy() == "" || !strings.Contains(d.img.Config(TopicConfig, t.Name)["cleanup.policy"], "compact") {
+	if t.MirroredBy() == "" {
 		return nil
 	}
 	if t.Name == kafkaproto.TransactionsTopic && row.ID == t.ID { // the link drops it after a promotion, and its successor has another id
@@ -19,7 +15,7 @@ func (d linkDecision) checkMirrorDeletion(t *Topic, row DeleteTopic) error {
 		for _, id := range p.Replicas {
 			if b, ok := d.img.Broker(id); ok && b.Fenced {
 				return kafkaproto.ErrPolicyViolation.With(
-					"broker %d is down and would keep a stale replica of the compacted mirror %s: start or unregister it first", id, t.Name)
+					"broker %d is down and would keep a stale replica of the mirror %s: start or unregister it first", id, t.Name)
 			}
 		}
 	}

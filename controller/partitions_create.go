@@ -79,7 +79,12 @@ func (d *decision) addPartitions(c CreatePartitionsTopic, ring *ring) error {
 		return err
 	}
 	for i, r := range replicas {
-		d.emit(&PartitionChanged{Topic: t.ID, Partition: newPartition(d.img, kafkaproto.PartitionID(have+i), r)})
+		p := newPartition(d.img, kafkaproto.PartitionID(have+i), r)
+		if t.Origin != nil {
+			// The former source may have added the same partition. And a transaction in a lower epoch would count as open at the promotion.
+			p.LeaderEpoch = t.Origin.PromotedAt
+		}
+		d.emit(&PartitionChanged{Topic: t.ID, Partition: p})
 	}
 	return nil
 }
