@@ -19,6 +19,10 @@ const idleTime = time.Second
 
 // switchFromIdle is the switch from a source that can't be made to wait. It is a promotion after the proof that nothing is missing.
 func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *request, within time.Duration) (any, error) {
+	registryNotes, err := registryCheck{s}.beforeSwitch(ctx, r.Force)
+	if err != nil {
+		return nil, err
+	}
 	ends, err := s.listOffsets(ctx, partition.LatestTimestamp)
 	if err != nil {
 		return nil, err
@@ -38,6 +42,7 @@ func (s *source) switchFromIdle(ctx context.Context, l *controller.Link, r *requ
 		return nil, err
 	}
 	notes := []string{fmt.Sprintf("%d partitions of link %s are writable here and have all records; copying has ended", len(ends), l.Name)}
+	notes = append(notes, registryNotes...)
 	if l.Standby {
 		notes = append(notes, lines(s.checkUsers(ctx))...)
 	}

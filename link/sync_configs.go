@@ -46,6 +46,9 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 		}
 		mirror := s.Rename + r.ResourceName
 		all[mirror] = copiedConfigs(r.Configs, defaults)
+		if !s.opened.Paired { // the source stays writable after a switch, so its registry could continue
+			delete(all[mirror], topicconfig.OwnerKey)
+		}
 		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String("schema.registry.listener") != "")
 	}
 	return all, nil

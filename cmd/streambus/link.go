@@ -137,11 +137,12 @@ func newLinkSwitch(a *app) *cobra.Command {
 		Short: "Move the writes to this cluster without losing a record",
 		Long: `Makes this cluster the active one. A paired source (link create --back) pauses client requests until all records are copied,
 then becomes the standby. To switch back, run the same command on the other cluster.
-With an unpaired source, such as Apache Kafka, stop its producers and consumers first.`,
+With an unpaired source, such as Apache Kafka, stop its producers, consumers and schema registry first.`,
 		Example: `  streambus link switch regions -b west-1:9092`,
 	}
 	r := &cli.LinkRequest{}
 	c.Flags().Int64Var(&r.MaxLag, "max-lag", 100_000, "reject the switch if the lag exceeds this many records")
+	c.Flags().BoolVar(&r.Force, "force", false, "switch a one-way link even if a schema registry can still write at the source")
 	hold := c.Flags().Duration("hold", 5*time.Second, "give up if the last records are not copied in this time; at most 20s")
 	return a.changeLink(c, r, func() error {
 		r.HoldMillis = hold.Milliseconds()

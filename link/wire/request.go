@@ -8,7 +8,8 @@ type LinkRequest struct {
 	Op     string `json:"op"` // the name of the command
 	Name   string `json:"name,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
-	// Force has create and users replace what is there, promote continue although the source answers, and delete remove the mirrors.
+	// Force has create and users replace what is there, promote continue although the source answers, switch although a schema
+	// registry writes there, and delete remove the mirrors.
 	Force bool `json:"force,omitempty"`
 
 	Settings LinkSettings `json:"settings,omitzero"`

@@ -33,6 +33,11 @@ func Reserved(topic string, node *config.Config) bool {
 	return topic == Topic && node.String("schema.registry.listener") != ""
 }
 
+// IsRunningRegistry reports whether a group is one in which Confluent's registry or Karapace elects its writer, and has members.
+func IsRunningRegistry(protocolType, state string) bool {
+	return protocolType == "sr" && state != "Empty" && state != "Dead"
+}
+
 // Compacted reports whether a topic's configs exempt it from retention, whatever the broker's defaults are.
 func Compacted(configs map[string]string) bool {
 	return strings.TrimSpace(configs["cleanup.policy"]) == "compact"

@@ -33,9 +33,6 @@ func getOwner(c *call) (any, error) {
 	})(c)
 }
 
-// electionProtocol is the protocol type of the group in which Confluent's registry and Karapace elect their writer.
-const electionProtocol = "sr"
-
 func adopt(c *call) (any, error) {
 	if p := onCluster(state.Describe); !c.access.has(p) { // without it, the list of groups would be incomplete
 		return nil, c.access.deny(p)
@@ -46,7 +43,7 @@ func adopt(c *call) (any, error) {
 			return state.StoreFailed.With("Cannot check whether another registry is running: %v", err)
 		}
 		for _, g := range groups {
-			if g.ProtocolType == electionProtocol && g.GroupState != "Empty" && g.GroupState != "Dead" {
+			if topicconfig.IsRunningRegistry(g.ProtocolType, g.GroupState) {
 				return state.NotPermitted.With("Another registry is running: group %q has members. Stop it, then try again.", g.Group)
 			}
 		}

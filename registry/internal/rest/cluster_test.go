@@ -171,7 +171,7 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 		})
 	}
 	awaitID(standby, "1")
-	standby.run("POST /subjects/new/versions {$string} => 42205 link")
+	standby.run("POST /subjects/new/versions {$string} => 50301 link")
 	source.run(`
 		POST /subjects/gone/versions {$long} => 200 "id":2,
 		DELETE /subjects/gone => 200
@@ -182,7 +182,7 @@ func TestIDsSurviveLinkSwitch(t *testing.T) {
 		return err == nil && status.Links[0].State == "leading"
 	})
 	standby.run(`POST /subjects/new/versions {$string} => 200 "id":3,`)
-	source.run("POST /subjects/other/versions {$bytes} => 42205 link")
+	source.run("POST /subjects/other/versions {$bytes} => 50301 link")
 	awaitID(source, "3")
 }
 

@@ -41,6 +41,7 @@ const (
 	StoreFailed           Code = 50001
 	Timeout               Code = 50002
 	NoLeader              Code = 50004
+	Standby               Code = 50301
 )
 
 // Status returns the HTTP status, which is the code's first three digits.

@@ -87,6 +87,8 @@ func (s *Store) writableTopic(ctx context.Context) (id kafkaproto.TopicID, err e
 	image := s.o.Controller.Image()
 	topic, exists := image.Topic(topicconfig.Topic)
 	switch o := ownershipOf(image); {
+	case o.Mirror && image.Standby() != nil: // clients try their next URL after a 503
+		return id, state.Standby.With("This cluster is the standby of a link: send changes to the registry of the active cluster.")
 	case o.Mirror:
 		return id, errMirror
 	case !exists:
