@@ -31,10 +31,11 @@ type copier struct {
 	fetchers map[int32]*fetcher
 	all      sync.WaitGroup
 
-	mu        sync.Mutex
-	mirrors   map[kafkaproto.TopicPartition]*mirror
-	events    []string
-	nextFetch time.Time // see pace
+	mu         sync.Mutex
+	mirrors    map[kafkaproto.TopicPartition]*mirror
+	events     []string
+	nextFetch  time.Time // see pace
+	checkRound int       // incremented when a switch asks the fetchers to confirm their comparisons
 }
 
 // mirror is a partition in one leader epoch of this cluster.
@@ -52,6 +53,7 @@ type mirror struct {
 	sourceEnd  kafkaproto.Offset
 	completeAt time.Time // what the source had committed by then is here
 	caughtUp   bool      // so each response of its fetcher that leaves it out moves completeAt
+	missing    string    // see describeMissing
 
 	// Owned by the goroutine that has the mirror.
 	sourceEpoch int32
@@ -59,7 +61,10 @@ type mirror struct {
 	lastEpoch   kafkaproto.LeaderEpoch // of the record before
 	sourceStart kafkaproto.Offset
 	lease       gapLease
-	atGap       bool // it needs verification before the next append
+	overlap     overlap
+	unverified  bool // it needs verification before the next append
+	verified    bool // it has just passed verification, which replaces the next comparison
+	kept        keptTail
 }
 
 var (
@@ -211,7 +216,7 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	case t.TopicID != m.sourceID:
 		return errRecreated(m.Topic)
 	case int(m.Partition) >= len(t.Partitions):
-		return stopped{fmt.Errorf("the topic has only %d partitions at the source", len(t.Partitions))}
+		return stopped{fmt.Errorf("the topic has only %d partitions at the source: add this one there to continue", len(t.Partitions))}
 	}
 	p := &t.Partitions[m.Partition]
 	switch {
@@ -223,6 +228,18 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	if err := m.fromEnd(); err != nil {
 		return err
 	}
+	newLeader := m.sourceEpoch != p.LeaderEpoch
+	m.sourceEpoch = p.LeaderEpoch
+	m.sourceStart = kafkaproto.NoOffset
+	if newLeader { // each replica of the source compacts by itself
+		m.lease = gapLease{}
+	}
+	if m.verified && !newLeader {
+		m.overlap = overlap{}
+	} else if err := m.beginComparison(); err != nil {
+		return err
+	}
+	m.verified = false
 	l := c.fetchers[p.Leader]
 	if l == nil {
 		l = newFetcher(c, p.Leader)
@@ -231,13 +248,12 @@ func (c *copier) assignOne(ctx context.Context, m *mirror, t *kmsg.MetadataRespo
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if m.sourceEpoch != p.LeaderEpoch || m.failures >= maxLeaseFailures { // each replica of the source compacts by itself
+	if m.failures >= maxLeaseFailures {
 		m.lease = gapLease{}
 	}
-	m.sourceEpoch = p.LeaderEpoch
-	if m.atGap {
+	if m.unverified {
 		m.verifying = true
-		c.all.Go(func() { c.verify(ctx, m, l.broker) })
+		c.all.Go(func() { remote{c, m, l.broker}.runVerification(ctx) })
 		return nil
 	}
 	m.fetcher = l
@@ -259,13 +275,15 @@ func (c *copier) failed(m *mirror, err error) {
 	if errors.As(err, &stopped{}) && !errors.As(m.err, &stopped{}) {
 		c.Logger.Warn("mirror stopped", "link", c.opened.Name, "partition", m.String(), "error", err)
 	}
-	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, context.Canceled) {
+	if c.Retrying != nil && err != nil && !errors.Is(err, errTruncated) && !errors.Is(err, errVerifying) && !errors.Is(err, errComparing) &&
+		!errors.Is(err, context.Canceled) {
 		c.Retrying("link_fetch", err, "link", c.opened.Name, "partition", m.String())
 	}
 	m.completeAt = m.complete()
 	m.fetcher, m.err, m.caughtUp = nil, err, false
 	m.retryAt = c.now().Add(backoff.Delay(minBackoff, maxBackoff, m.failures))
 	m.failures++
+	m.verified = false
 	signal(c.wake)
 }
 

@@ -26,6 +26,9 @@ type partitionReport struct {
 	LastEpoch int32             `json:"last_epoch"`
 	LogStart  *int64            `json:"log_start,omitempty"` // nil from earlier releases
 	Open      []openTransaction `json:"open,omitempty"`
+	Missing   string            `json:"missing,omitempty"` // see describeMissing
+	// Unconfirmed: the source has not responded since the last request.Confirm.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 type openTransaction struct {
@@ -60,6 +63,16 @@ func (r *report) stoppedNotes() (notes []string) {
 	return firstLines(notes)
 }
 
+// incompleteNotes names the partitions that lack records below their log start offsets.
+func (r *report) incompleteNotes() (notes []string) {
+	for _, p := range r.Partitions {
+		if p.Missing != "" {
+			notes = append(notes, fmt.Sprintf("mirror %s is incomplete: %s: delete them there too, or %s", p.place(), p.Missing, copyAgain(p.Topic)))
+		}
+	}
+	return firstLines(notes)
+}
+
 // reported returns the topics that reports are about: the mirrors, which during a promotion are topics like all others.
 func reported(image *controller.Image, link string) []*controller.Topic {
 	if l := image.Link(link); l != nil && l.State == controller.LinkPromoting {
@@ -79,6 +92,11 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 	l, run, err := s.find(ctx, r.Name)
 	if err != nil {
 		return nil, err
+	}
+	if r.Confirm {
+		run.copier.mu.Lock()
+		run.copier.checkRound++
+		run.copier.mu.Unlock()
 	}
 	return run.ownReport(l), nil
 }
@@ -100,16 +118,17 @@ func (r *running) ownReport(l *controller.Link) report {
 		for _, open := range m.OpenTransactions() {
 			p.Open = append(p.Open, openTransaction{int64(open.ID), int64(open.TxnStart)})
 		}
-		r.copier.addProgress(m, &p.LinkPartition)
+		r.copier.addProgress(m, &p)
 		out.Partitions = append(out.Partitions, p)
 	})
+	out.Problems = append(out.Problems, out.incompleteNotes()...)
 	r.copier.mu.Lock()
 	defer r.copier.mu.Unlock()
 	out.Events = slices.Clone(r.copier.events)
 	return out
 }
 
-func (c *copier) addProgress(led partition.Mirror, p *wire.LinkPartition) {
+func (c *copier) addProgress(led partition.Mirror, p *partitionReport) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.mirrors[led.P.ID()]
@@ -120,6 +139,8 @@ func (c *copier) addProgress(led partition.Mirror, p *wire.LinkPartition) {
 	if at := m.complete(); !at.IsZero() {
 		p.SecondsBehind = float64(c.now().Sub(at).Milliseconds()+1) / 1000
 	}
+	p.Missing = m.missing
+	p.Unconfirmed = m.fetcher == nil || m.fetcher.confirmedRound != c.checkRound
 	if m.err == nil {
 		p.State, p.Error = wire.LinkCopying, ""
 	} else if p.Error = summary(lines(m.err)); errors.As(m.err, &stopped{}) {

@@ -2,7 +2,7 @@
 // consumer does, and writes there only what clients send just after a switch (relay.go). It keeps no state of its own: links are in the metadata
 // (controller.Link), and a copy continues where its log ends.
 //
-// Every broker copies the partitions of mirrors that it leads (copier.go, fetcher.go, gaps.go).
+// Every broker copies the partitions of mirrors that it leads (copier.go, fetcher.go), and checks them against the source (compare.go, verify.go, gaps.go).
 // The active broker with the lowest id also follows the source's
 // topics, configs, ACLs, quotas and committed offsets (sync.go). Two brokers may do that at once for a moment; the controller rejects what is out of
 // date.

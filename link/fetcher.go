@@ -23,11 +23,13 @@ type fetcher struct {
 	// copier.mu guards these.
 	joining, leaving []*mirror
 	sentAt           time.Time // when the last request was sent whose response is in the logs
+	confirmedRound   int       // copier.checkRound before that request
 
 	// Owned by the goroutine in run, by the ids at the source.
 	members, changed, removed map[kafkaproto.TopicPartition]*mirror
 	starting                  map[kafkaproto.TopicPartition]*mirror // whose log start offset is below the source's
 	session, sessionEpoch     int32
+	round                     int // the last copier.checkRound that it has seen
 }
 
 // The size of a fetch, and how long the source may wait for records.
@@ -54,6 +56,7 @@ func (m *mirror) key() kafkaproto.TopicPartition {
 
 func (l *fetcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
+		l.recompare()
 		if l.updateMembers(); len(l.members) == 0 {
 			l.sessionEpoch = 0
 			l.wait(ctx, time.Hour, l.wake)
@@ -68,7 +71,27 @@ func (l *fetcher) run(ctx context.Context) {
 	}
 }
 
+// recompare prepares for a switch. The next response confirms the comparisons that were made in its session. Without a session, or with
+// different log start offsets, a mirror is compared again.
+func (l *fetcher) recompare() {
+	l.mu.Lock()
+	round := l.checkRound
+	l.mu.Unlock()
+	if round == l.round {
+		return
+	}
+	l.round = round
+	for _, m := range l.members {
+		if !m.overlap.pending && (l.sessionEpoch == 0 || m.startsLate()) {
+			l.releaseMirror(m, errComparing)
+		}
+	}
+}
+
 func (l *fetcher) updateMembers() {
+	if len(l.removed) > 0 && len(l.members) > 0 {
+		return // the source must forget a partition before it rejoins, or it may omit it from the response as unchanged
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.joining {
@@ -114,7 +137,7 @@ func (l *fetcher) request() *kmsg.FetchRequest {
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes = m.Partition, m.sourceEpoch, partitionBytes
-		p.FetchOffset, p.LastFetchedEpoch = int64(m.from), int32(m.lastEpoch)
+		p.FetchOffset, p.LastFetchedEpoch = int64(m.fetchOffset()), int32(m.lastEpoch)
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions, p)
 	}
 	for _, m := range l.removed {
@@ -160,6 +183,7 @@ func (l *fetcher) fetch(ctx context.Context) error {
 	if resp.ThrottleMillis == 0 { // else the response is empty whatever there is
 		l.mu.Lock()
 		l.sentAt = sentAt
+		l.confirmedRound = l.round
 		l.mu.Unlock()
 	}
 	if pause := l.pace(bytes, sentAt); pause > 0 {

@@ -2,29 +2,37 @@ package link
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/replication"
 )
 
-// take does what the response for a mirror asks for.
+// take applies the response for one mirror.
 func (l *fetcher) take(ctx context.Context, f *fetched, sentAt time.Time) error {
-	m, diverging := f.m, f.DivergingEpoch
+	m := f.m
+	source := remote{l.copier, m, l.broker}
 	switch {
 	case f.ErrorCode == kafkaproto.ErrOffsetOutOfRange.Num:
 		return l.outOfRange(ctx, m)
 	case f.ErrorCode != 0:
 		return l.sourceError(f.ErrorCode, "Read", "--topic "+l.sourceName(m.Topic))
-	case diverging.Epoch >= 0 && diverging.EndOffset >= 0:
-		return l.diverged(ctx, m, m.CommonEnd(replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(diverging.Epoch), End: kafkaproto.Offset(diverging.EndOffset)}))
+	case diverges(f.FetchResponseTopicPartition):
+		return source.rollBack(ctx, f.FetchResponseTopicPartition)
 	case len(f.RecordBatches) >= kafkaproto.PrefixLen && kafkaproto.Batch(f.RecordBatches).Magic() < 2:
 		return stopped{fmt.Errorf("offset %d uses a message format older than Kafka 0.11, which links do not support", m.from)}
+	}
+	if m.overlap.pending {
+		if err := m.compareOverlap(f.FetchResponseTopicPartition); err != nil || m.overlap.pending {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			m.sourceEnd = kafkaproto.Offset(f.HighWatermark)
+			return err
+		}
+	}
+	if err := source.compareStarts(ctx, kafkaproto.Offset(f.LogStartOffset)); err != nil {
+		return err
 	}
 	if err := l.admitGaps(m, f.RecordBatches, sentAt); err != nil {
 		l.mu.Lock()
@@ -39,7 +47,6 @@ func (l *fetcher) take(ctx context.Context, f *fetched, sentAt time.Time) error 
 	if err != nil {
 		return err
 	}
-	m.sourceStart = kafkaproto.Offset(f.LogStartOffset)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m.completeAt = m.complete()
@@ -85,7 +92,7 @@ func (l *fetcher) followStarts() {
 // outOfRange continues at the source's log start offset, if that is the reason. The mirror first drops what it has, as the source did: it must not
 // keep a transaction open whose marker lies in the gap.
 func (l *fetcher) outOfRange(ctx context.Context, m *mirror) error {
-	start, err := l.readStart(ctx, m)
+	start, err := remote{l.copier, m, l.broker}.listOffset(ctx, partition.EarliestTimestamp)
 	if err != nil {
 		return err
 	}
@@ -93,8 +100,12 @@ func (l *fetcher) outOfRange(ctx context.Context, m *mirror) error {
 	switch {
 	case err != nil:
 		return err
+	case m.overlap.pending && start > m.overlap.from:
+		m.overlap = overlap{pending: start < m.from, from: start}
+		return nil
 	case start <= m.from:
-		return stopped{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, and the source reports no diverging epoch", m.from, m.lastEpoch)}
+		return stopped{fmt.Errorf("the source's log does not reach offset %d of leader epoch %d, so this mirror may have the only copy of its last records: "+
+			"save them, then %s", m.from, m.lastEpoch, copyAgain(m.Topic))}
 	case ends.Local < ends.Next:
 		if err := m.Cut(ends.Local); err != nil {
 			return err
@@ -104,20 +115,4 @@ func (l *fetcher) outOfRange(ctx context.Context, m *mirror) error {
 	}
 	m.from, m.lastEpoch = start, kafkaproto.NoLeaderEpoch
 	return m.AdvanceStart(ends.Next) // an object store may have more
-}
-
-func (l *fetcher) readStart(ctx context.Context, m *mirror) (kafkaproto.Offset, error) {
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = m.Partition, m.sourceEpoch, partition.EarliestTimestamp
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.sourceName(m.Topic), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, l.broker)
-	if err != nil {
-		return 0, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the source returned no log start offset")
-	}
-	row := resp.Topics[0].Partitions[0]
-	return kafkaproto.Offset(row.Offset), l.sourceError(row.ErrorCode, "Describe", "--topic "+l.sourceName(m.Topic))
 }

@@ -35,9 +35,12 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, nodes int) *cluster {
-	c := &cluster{t: t, Cluster: streambustest.Start(t, embedded.Options{
-		Nodes: nodes, Config: map[string]string{"log.cleaner.backoff.ms": "100", "log.retention.check.interval.ms": "100"},
-	})}
+	return startWith(t, embedded.Options{Nodes: nodes})
+}
+
+func startWith(t *testing.T, o embedded.Options) *cluster {
+	o.Config = map[string]string{"log.cleaner.backoff.ms": "100", "log.retention.check.interval.ms": "100"}
+	c := &cluster{t: t, Cluster: streambustest.Start(t, o)}
 	c.local = c.client(kgo.ClientID(kafkaproto.CommandLineClient))
 	c.admin = kadm.NewClient(c.local)
 	return c

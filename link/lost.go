@@ -1,7 +1,7 @@
 package link
 
 // A mirror has records that its source lacks after an unclean election there, or when it was the source itself and the other cluster was promoted.
-// They were acknowledged, so they go to the same partition of TOPIC.lost before the mirror is truncated.
+// They were acknowledged, so they go to the same partition of TOPIC.lost before the mirror is truncated or stopped.
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/internal/gapcheck"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
 )
@@ -32,58 +33,44 @@ type lostBatches struct {
 	Batches []byte `json:"batches"`
 }
 
-// diverged keeps the records from an offset on, and cuts them off.
-func (c *copier) diverged(ctx context.Context, m *mirror, from kafkaproto.Offset) error {
-	ends, err := m.Ends()
-	switch {
-	case err != nil:
-		return err
-	case from < ends.Local || from >= ends.Next || ends.Next-from > math.MaxInt32:
-		return stopped{fmt.Errorf("the source diverges at offset %d, where this log (%d to %d on disk) cannot be truncated: delete %s in this cluster to copy it again",
-			from, ends.Local, ends.Next, m.Topic)}
-	}
-	kept := 0
-	if !kafkaproto.InternalTopic(m.Topic) {
-		if kept, err = c.keep(ctx, m, from, ends.Next); err != nil {
-			return fmt.Errorf("keeping offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
-		}
-	}
-	if err := m.Cut(from); err != nil {
-		return err
-	}
-	if kept > 0 {
-		c.note(m, fmt.Sprintf("the source lacks offsets %d to %d; their %d records are in %s", from, ends.Next-1, kept, m.Topic+lostSuffix))
-	}
-	return errTruncated
+// keptTail is a range of offsets whose records are in TOPIC.lost. A stopped mirror does not send them again with each retry.
+type keptTail struct {
+	from, to kafkaproto.Offset
+	records  int
 }
 
-// keep returns when the records between two offsets are committed in TOPIC.lost.
-func (c *copier) keep(ctx context.Context, m *mirror, from, to kafkaproto.Offset) (records int, err error) {
+// keepFrom returns when the mirror's records from an offset on are committed in TOPIC.lost.
+func (r remote) keepFrom(ctx context.Context, from kafkaproto.Offset) (records int, err error) {
+	m := r.mirror
+	ends, err := m.Ends()
+	from = max(from, ends.Start)
+	switch {
+	case err != nil || kafkaproto.InternalTopic(m.Topic):
+		return 0, err
+	case m.kept.from <= from && m.kept.to == ends.Next:
+		return m.kept.records, nil
+	case ends.Next-from > math.MaxInt32:
+		return 0, stopped{fmt.Errorf("the source lacks offsets %d to %d, too many for %s: save them, then %s", from, ends.Next-1, m.Topic+lostSuffix, copyAgain(m.Topic))}
+	}
 	t := tail{topic: m.sourceID, from: from}
-	for at := from; at < to; {
-		read, err := m.P.ReadLog(m.Epoch, at, lostBytes, nil)
-		if err != nil {
-			return 0, err
-		}
-		batches, err := read.AppendVerified(nil)
-		next := read.Next
-		read.Release()
-		if err == nil && next <= at {
-			err = fmt.Errorf("nothing can be read at offset %d", at)
-		}
-		if err == nil {
-			t.aborted, err = m.Aborted(at, next)
-		}
+	for at := from; at != kafkaproto.NoOffset; {
+		var batches []byte
+		err := r.awaitLoaded(ctx, func() (err error) {
+			batches, t.aborted, err = m.read(at, lostBytes)
+			return err
+		})
+		at = gapcheck.End(batches)
 		if err == nil {
 			batches, err = t.rewrite(batches)
 		}
 		if err == nil && len(batches) > 0 {
-			err = c.sendLost(ctx, m, batches)
+			err = r.copier.sendLost(ctx, m, batches)
 		}
-		if at = next; err != nil {
-			return 0, err
+		if err != nil {
+			return 0, fmt.Errorf("keeping offsets %d to %d, which the source lacks, in %s: %w", from, ends.Next-1, m.Topic+lostSuffix, err)
 		}
 	}
+	m.kept = keptTail{from, ends.Next, t.records}
 	return t.records, nil
 }
 
@@ -105,7 +92,7 @@ func (t *tail) rewrite(batches []byte) (out []byte, err error) {
 		}
 		if t.producer == 0 {
 			t.from = min(t.from, b.BaseOffset()) // a cut takes whole batches
-			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch()) | 1<<62)
+			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch(), b.CRC()) | 1<<62)
 		}
 		if !inTransactions(b, t.aborted) && !b.IsControl() && b.NumRecords() > 0 {
 			out, err = t.appendBatch(out, b)

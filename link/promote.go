@@ -39,6 +39,9 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		if p.SecondsBehind < 0 {
 			unknown++
 		}
+		if p.Missing != "" && len(notes) < maxLines {
+			notes = append(notes, fmt.Sprintf("%s is incomplete: %s", p.place(), p.Missing))
+		}
 	}
 	if unknown < lag.Partitions {
 		notes = append(notes, fmt.Sprintf("they lack %d records that the source had reported, and may lack its writes of the last %.1f s", lag.RecordsBehind, lag.SecondsBehind))
@@ -49,6 +52,7 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 	if lag.Stopped > 0 {
 		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their last consistent state", lag.Stopped))
 	}
+	notes = append(notes, registryCheck{run.source}.notes()...)
 	return done(r, append(notes, all.abortedNotes()...)...), run.takeWrites(ctx, r.DryRun)
 }
 

@@ -30,6 +30,7 @@ type request struct {
 	Offsets map[string][]offset `json:"offsets,omitempty"` // by group
 	Ends    []offset            `json:"ends,omitempty"`
 	Lost    *lostBatches        `json:"lost,omitempty"`
+	Confirm bool                `json:"confirm,omitempty"` // of opReport: see fetcher.recompare
 }
 
 // place names a partition as this cluster does.

@@ -11,6 +11,7 @@ package link
 // request to hand over is rejected. After 3 another broker does step 4 (syncState). At no time do both take writes.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,20 +81,28 @@ func (s *Service) switchHere(ctx context.Context, r *request) (any, error) {
 	return done(r, fmt.Sprintf("%s; requests were held for %v", note, took)), nil
 }
 
-// checkReady rejects a switch while something is not copied, or the copy is far behind.
+// checkReady rejects a switch while something is not copied, a mirror does not match its source, or the copy is far behind.
 func (s *source) checkReady(ctx context.Context, l *controller.Link, maxLag int64) error {
 	if err := s.syncMetadata(ctx, l); err != nil {
 		return err
+	}
+	for _, id := range unfencedBrokers(s.Quorum.Image()) {
+		if _, err := callNode[report](ctx, s, id, opReport, request{Confirm: true}); err != nil {
+			return err
+		}
 	}
 	var lag wire.LinkLag
 	err := s.retry(ctx, settleTimeout, func() error {
 		all := s.gather(ctx)
 		lag = all.lag()
-		if stops := all.stoppedNotes(); len(stops) > 0 {
+		if stops := append(all.stoppedNotes(), all.incompleteNotes()...); len(stops) > 0 {
 			return errors.New(summary(stops))
 		}
 		if i := slices.IndexFunc(all.Partitions, func(p partitionReport) bool { return p.State != wire.LinkCopying }); i >= 0 {
 			return fmt.Errorf("%d partitions are not being copied, such as %s: %s", lag.Stalled, all.Partitions[i].place(), all.Partitions[i].Error)
+		}
+		if i := slices.IndexFunc(all.Partitions, func(p partitionReport) bool { return p.Unconfirmed }); i >= 0 {
+			return fmt.Errorf("timed out comparing %s with the source", all.Partitions[i].place())
 		}
 		return nil
 	})
@@ -170,6 +179,8 @@ func (s *source) awaitEnds(ctx context.Context, ends []offset, within time.Durat
 				return fmt.Errorf("timed out after %v: %s still has offsets %d to %d, which the source has deleted", within, end.place, *p.LogStart, end.LogStart-1)
 			case p.LastEpoch != end.Epoch && p.LastEpoch >= 0 && end.Epoch >= 0:
 				return fmt.Errorf("%s has diverged from the source: the last leader epochs differ", end.place)
+			case p.State != wire.LinkCopying || p.Missing != "":
+				return fmt.Errorf("%s is not known to match the source: %s", end.place, cmp.Or(p.Error, p.Missing))
 			}
 		}
 		return nil

@@ -83,7 +83,7 @@ var (
 		"groups/share.Group":       68,
 		"groups/streams.Group":     71,
 		"link.Service":             97,
-		"link.source":              95,
+		"link.source":              89,
 		"log.Engine":               71,
 		"log.Log":                  95,
 		"node.Node":                102,

@@ -24,6 +24,18 @@ func HasGap(batches []byte, from kafkaproto.Offset) bool {
 	return false
 }
 
+// End returns the offset after the last whole batch of a fetch response, or NoOffset.
+func End(batches []byte) kafkaproto.Offset {
+	for end := kafkaproto.NoOffset; ; {
+		b, rest, err := kafkaproto.NextBatch(batches)
+		if err != nil {
+			return end
+		}
+		end = b.NextOffset()
+		batches = rest
+	}
+}
+
 func leavesGap(b kafkaproto.Batch, from kafkaproto.Offset) bool {
 	return b.BaseOffset() > from || b.NumRecords() <= b.LastOffsetDelta()
 }
@@ -37,6 +49,7 @@ type cursor struct {
 	offset   kafkaproto.Offset
 	end      kafkaproto.Offset
 	buffered []byte
+	current  kafkaproto.Batch // see seek
 }
 
 // next returns nil at the end of the log.
@@ -60,4 +73,13 @@ func (c *cursor) next() (kafkaproto.Batch, error) {
 		}
 	}
 	return nil, nil
+}
+
+// seek returns the first batch that ends after an offset, or nil. Offsets must not decrease.
+func (c *cursor) seek(offset kafkaproto.Offset) (_ kafkaproto.Batch, err error) {
+	if c.current == nil || c.current.NextOffset() <= offset {
+		c.offset = max(c.offset, offset)
+		c.current, err = c.next()
+	}
+	return c.current, err
 }

@@ -8,5 +8,8 @@
 // when its log was copied. So Check compares the two logs. Every record that only the mirror still has needs an explanation at the
 // source, which is a later committed record with the same key, or the marker that aborts it.
 //
+// Two more checks apply when the logs may have different histories. Compare finds different records at the same offset, and CheckComplete
+// finds records that the mirror has compacted away although the source needs them.
+//
 // The package does no I/O of its own. link drives it; read check.go first.
 package gapcheck
