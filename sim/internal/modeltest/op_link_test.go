@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/cli"
@@ -16,6 +18,7 @@ import (
 type link struct {
 	standby *site
 	paired  bool
+	mayStop map[string]bool // after a failover: the topics that the standby may have to copy again
 }
 
 // linkCommand runs a `streambus link` command. All its errors are retriable.
@@ -78,7 +81,7 @@ func (r *run) createLink(standby *site, paired bool) {
 		req.Back = &cli.LinkAccess{Bootstrap: standby.addrs}
 	}
 	r.awaitLink("link is created", standby, "following", func(cli.LinkStatus) cli.LinkRequest { return req })
-	r.link = &link{standby, paired}
+	r.link = &link{standby: standby, paired: paired}
 }
 
 func (r *run) deleteLink(s *site) {
@@ -176,32 +179,34 @@ func (r *run) switchToStandby() {
 	})
 }
 
-// deleteStaleMirrors applies the documented remedy to the mirrors that may stop: those of deleted topics, and those that may have missed a
-// tombstone or a marker. Any other stopped mirror fails the switch.
+// deleteStaleMirrors applies the documented remedy to the mirrors that may stop: those of deleted topics, those that may have missed a
+// tombstone or a marker, and those that were cleaned while their cluster was active. Any other stopped mirror fails the switch.
 func (r *run) deleteStaleMirrors(operator *client, status cli.LinkStatus) error {
-	mirrors, err := operator.userTopics(anyBroker{})
+	mirrors, err := send[*kmsg.MetadataResponse](operator, anyBroker{}, &kmsg.MetadataRequest{Version: 12})
 	if err != nil {
 		return err
 	}
 	topics := sortedValues(r.topics)
-	for _, m := range mirrors {
+	for _, m := range mirrors.Topics {
 		i := slices.IndexFunc(topics, func(t *topic) bool { return t.id == m.TopicID })
 		stopped := slices.ContainsFunc(status.Details, func(p cli.LinkPartition) bool { return p.Topic == *m.Topic && p.State == cli.LinkStopped })
-		if i >= 0 && !(stopped && topics[i].tombstonesMayExpire()) {
+		incomplete := slices.ContainsFunc(status.Problems, func(text string) bool { return strings.HasPrefix(text, "mirror "+*m.Topic+"-") })
+		stale := !m.IsInternal && (i < 0 || topics[i].hasRecord(func(rec *record) bool {
+			return stopped && rec.tombstonesExpire || incomplete && r.link.paired && rec.expiresAt != never
+		}))
+		if abandoned := (stopped || incomplete) && r.link.mayStop[*m.Topic]; !stale && !abandoned {
 			continue
 		}
 		r.log.Info("deleting mirror", "topic", *m.Topic)
 		req := &kmsg.DeleteTopicsRequest{Version: 6, TimeoutMillis: requestTimeoutMillis, Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: m.TopicID}}}
 		if err := call(operator, anyBroker{}, req, func(resp *kmsg.DeleteTopicsResponse) int16 { return resp.Topics[0].ErrorCode }); err != nil {
-			return fmt.Errorf("%s: %w", *m.Topic, err)
+			return fmt.Errorf("%s: %w", *m.Topic, retryOn(err, kerr.PolicyViolation)) // a restarted broker may still be fenced
 		}
 		delete(r.link.standby.tiering, m.TopicID)
 	}
 	return nil
 }
 
-func (t *topic) tombstonesMayExpire() bool {
-	return slices.ContainsFunc(t.partitions, func(p *partition) bool {
-		return slices.ContainsFunc(p.records, func(rec *record) bool { return rec.tombstonesExpire })
-	})
+func (t *topic) hasRecord(matches func(*record) bool) bool {
+	return slices.ContainsFunc(t.partitions, func(p *partition) bool { return slices.ContainsFunc(p.records, matches) })
 }

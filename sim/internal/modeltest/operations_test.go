@@ -63,6 +63,7 @@ var recoveryOperations = append([]operationKind{
 	{prototype: &startLink{}, enabled: 0.3, weight: 3},
 	{prototype: &pauseLink{}, enabled: 0.5, weight: 1},
 	{prototype: &switchLink{}, enabled: 0.25, weight: 2},
+	{prototype: &failOver{}, enabled: 0.3, weight: 2},
 }, backupOperations...)
 
 // backupOperations switch backups on for the whole plan.
