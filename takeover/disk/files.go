@@ -41,7 +41,7 @@ func rename(f env.FS, from, to string) error {
 	return f.SyncDir(filepath.Dir(to))
 }
 
-// copyMode closes a new directory to the users who can't enter Kafka's: it has the same records and credentials.
+// copyMode gives the group of a new directory no more access than it has to Kafka's, and other users none.
 func copyMode(f env.FS, from, to string) error {
 	info, err := f.VFS().Stat(from)
 	if err != nil {
@@ -50,7 +50,7 @@ func copyMode(f env.FS, from, to string) error {
 	if _, onDisk := info.Sys().(*syscall.Stat_t); !onDisk {
 		return nil
 	}
-	return os.Chmod(to, info.Mode().Perm()&0o755|0o700)
+	return os.Chmod(to, info.Mode().Perm()&0o750|0o700)
 }
 
 func checkRoom(f env.FS, dir string, bytes int64) error {
