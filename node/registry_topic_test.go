@@ -28,7 +28,7 @@ func TestRegistryTopicNeedsClusterPermission(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	req := &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new(topicconfig.Topic)}, {Topic: new("orders")}}}
+	req := &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new(topicconfig.Topic)}, {Topic: new(".schemas")}, {Topic: new("orders")}}}
 	if _, err := req.RequestWith(t.Context(), as("bob")); err != nil {
 		t.Fatal(err)
 	}

@@ -28,9 +28,10 @@ func IsKey(name string) bool { return name == OwnerKey || strings.HasPrefix(name
 func Owned(configs map[string]string) bool { return strings.TrimSpace(configs[OwnerKey]) == Owner }
 
 // Reserved reports whether a topic is Topic on a node that serves the registry. Control of that topic is control of every subject, so it
-// is never created on demand, and creating or configuring it requires ALTER_CONFIGS on the cluster.
+// is never created on demand, and creating or configuring it requires ALTER_CONFIGS on the cluster. The same holds for the name that
+// collides with it, which would keep the registry from creating its topic.
 func Reserved(topic string, node *config.Config) bool {
-	return topic == Topic && node.String("schema.registry.listener") != ""
+	return strings.ReplaceAll(topic, ".", "_") == Topic && node.String("schema.registry.listener") != ""
 }
 
 // IsRunningRegistry reports whether a group is one in which Confluent's registry or Karapace elects its writer, and has members.
