@@ -24,12 +24,12 @@ import (
 
 func handleAlterUserSCRAMCredentials(s *Server, r *request) {
 	answers := map[string]error{} // by user
-	command := readAlterScram(r.req.(*kmsg.AlterUserSCRAMCredentialsRequest), func(user controller.ScramUser, remove bool) bool {
+	command := readAlterScram(r.req.(*kmsg.AlterUserSCRAMCredentialsRequest), func(user controller.ScramUser, next *security.ScramCredential) bool {
 		if answers[user.Name] == nil {
 			answers[user.Name] = r.mayAlterCredentialsOf(user.Name)
 		}
 		if answers[user.Name] == nil {
-			answers[user.Name] = s.nodeCredential.checkChange(user, remove)
+			answers[user.Name] = s.nodeCredential.checkChange(user, next)
 		}
 		return answers[user.Name] == nil
 	})
@@ -57,15 +57,16 @@ func handleAlterUserSCRAMCredentials(s *Server, r *request) {
 }
 
 // readAlterScram reads the changes to the users that are allowed.
-func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(user controller.ScramUser, remove bool) bool) (c controller.AlterScramCredentials) {
+func readAlterScram(req *kmsg.AlterUserSCRAMCredentialsRequest, allowed func(user controller.ScramUser, next *security.ScramCredential) bool) (c controller.AlterScramCredentials) {
 	for _, d := range req.Deletions {
-		if user := (controller.ScramUser{Name: d.Name, Mechanism: security.ScramMechanism(d.Mechanism)}); allowed(user, true) {
+		if user := (controller.ScramUser{Name: d.Name, Mechanism: security.ScramMechanism(d.Mechanism)}); allowed(user, nil) {
 			c.Remove = append(c.Remove, user)
 		}
 	}
 	for _, u := range req.Upsertions {
-		if user := (controller.ScramUser{Name: u.Name, Mechanism: security.ScramMechanism(u.Mechanism)}); allowed(user, false) {
-			credential := security.ScramCredentialOf(user.Mechanism, u.SaltedPassword, slices.Clone(u.Salt), u.Iterations)
+		user := controller.ScramUser{Name: u.Name, Mechanism: security.ScramMechanism(u.Mechanism)}
+		credential := security.ScramCredentialOf(user.Mechanism, u.SaltedPassword, slices.Clone(u.Salt), u.Iterations)
+		if allowed(user, &credential) {
 			c.Set = append(c.Set, controller.ScramSet{User: user, Credential: credential})
 		}
 	}

@@ -56,13 +56,13 @@ type securityByListener struct {
 // nodeCredential is how other brokers authenticate. Both fields may be nil.
 type nodeCredential struct {
 	mechanism  *LoginMechanism
-	checkScram func(user controller.ScramUser, remove bool) error
+	checkScram func(user controller.ScramUser, next *security.ScramCredential) error
 }
 
 // checkChange returns an error if the credential depends on a SCRAM user that is to be changed.
-func (c nodeCredential) checkChange(user controller.ScramUser, remove bool) error {
+func (c nodeCredential) checkChange(user controller.ScramUser, next *security.ScramCredential) error {
 	if c.checkScram != nil {
-		if err := c.checkScram(user, remove); err != nil {
+		if err := c.checkScram(user, next); err != nil {
 			return kafkaproto.ErrPolicyViolation.With("%w", err)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/streambus/streambus/internal/resources"
 	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/registry/topicconfig"
+	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/shares/leader"
 	"github.com/streambus/streambus/shares/persister"
@@ -98,8 +99,8 @@ type Options struct {
 	Listeners map[string]*ListenerOptions
 	// NodeLogin is how other brokers authenticate, on every listener that is not ClientsOnly. nil: they don't.
 	NodeLogin *LoginMechanism
-	// CheckScram returns an error if NodeLogin depends on a SCRAM credential that a client wants to set or remove. May be nil.
-	CheckScram func(user controller.ScramUser, remove bool) error
+	// CheckScram returns an error if NodeLogin depends on a SCRAM credential that a client wants to replace, or to remove if next is nil. May be nil.
+	CheckScram func(user controller.ScramUser, next *security.ScramCredential) error
 	// AnyoneMayBeANode: requests that only nodes send are taken from clients, too, although there is a NodeLogin.
 	AnyoneMayBeANode bool
 	// Audit is told who logs in, is refused, and changes what. nil: nobody is.

@@ -69,10 +69,10 @@ func TestReplacedNodePasswordIsRevokedOrRejected(t *testing.T) {
 			return results[0].Err
 		}
 	}
-	setScram := func(user string) func(*testing.T, *Node) error {
+	setScram := func(user, password string) func(*testing.T, *Node) error {
 		return func(t *testing.T, n *Node) error {
 			admin := kadm.NewClient(client(t, n, kgo.SASL(scram.Auth{User: "admin", Pass: "old"}.AsSha256Mechanism())))
-			results, err := admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "new"}})
+			results, err := admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,8 +92,9 @@ func TestReplacedNodePasswordIsRevokedOrRejected(t *testing.T) {
 		"PLAIN login":      {nil, setJAAS(brokersJAAS("new")), true},
 		"PLAIN user":       {nil, setJAAS(module + `user_admin="new";`), true},
 		"other PLAIN user": {nil, setJAAS(module + `user_admin="old" user_bob="new";`), false},
-		"SCRAM user":       {withScram, setScram("admin"), true},
-		"other SCRAM user": {withScram, setScram("bob"), false},
+		"SCRAM user":       {withScram, setScram("admin", "new"), true},
+		"same password":    {withScram, setScram("admin", "old"), false},
+		"other SCRAM user": {withScram, setScram("bob", "new"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

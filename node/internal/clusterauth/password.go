@@ -89,6 +89,9 @@ func (p *Password) scramUser() controller.ScramUser {
 }
 
 func (p *Password) matches(c *security.ScramCredential) bool {
+	if c.Iterations > security.MaxScramIterations { // the controller has not yet checked a requested credential
+		return false
+	}
 	own, err := security.NewScramCredential(p.scramUser().Mechanism, p.password, c.Salt, c.Iterations)
 	return err == nil && own.StoredKey.Equal(c.StoredKey)
 }
@@ -101,13 +104,13 @@ func (p *Password) CheckConfig(next *config.Config) error {
 	return p.inUse()
 }
 
-// CheckScram rejects a change of the password's SCRAM credential in a cluster. A single node rejects only its removal, after which it
-// could not tell that the password is revoked.
-func (p *Password) CheckScram(user controller.ScramUser, remove bool) error {
+// CheckScram rejects a SCRAM credential that replaces the password in a cluster. A single node rejects only the removal (next is nil), after
+// which it could not tell that the password is revoked.
+func (p *Password) CheckScram(user controller.ScramUser, next *security.ScramCredential) error {
 	if p == nil || user != p.scramUser() {
 		return nil
 	}
-	if p.scram.Load() != nil && (remove || !p.o.Alone() && !p.replaced.Load()) {
+	if p.scram.Load() != nil && (next == nil || !p.o.Alone() && !p.replaced.Load() && !p.matches(next)) {
 		return p.inUse()
 	}
 	return nil
