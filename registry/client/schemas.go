@@ -117,7 +117,7 @@ func (c *Client) Parse(ctx context.Context, s *Schema) (*formats.Schema, error) 
 	key := parsedKey{s.ID, s.Type, s.Text, fmt.Sprintf("%#v", source.References)}
 	cached, ok := c.parsed.get(key)
 	if !ok {
-		release, err := formats.ParserSlots.Acquire(ctx, c.principal(ctx))
+		release, err := formats.ParserSlots().Acquire(ctx, c.principal(ctx))
 		if err != nil {
 			return nil, ErrParseTimeout
 		}

@@ -12,9 +12,10 @@ import (
 
 func TestParseUsesItsPrincipalsSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		defer func(process *formats.Slots) { formats.ParserSlots = process }(formats.ParserSlots)
-		formats.ParserSlots = formats.NewSlots(2)
-		release, err := formats.ParserSlots.Acquire(t.Context(), "busy")
+		defer func(process func() *formats.Slots) { formats.ParserSlots = process }(formats.ParserSlots)
+		slots := formats.NewSlots(2)
+		formats.ParserSlots = func() *formats.Slots { return slots }
+		release, err := slots.Acquire(t.Context(), "busy")
 		if err != nil {
 			t.Fatal(err)
 		}

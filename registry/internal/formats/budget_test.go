@@ -30,6 +30,8 @@ func TestProtobufWorkIsBounded(t *testing.T) {
 		"qualified names":    "package " + strings.Repeat("p", 500) + "; message M{" + fields + "}",
 		"tokens":             "option o={a:[" + strings.Repeat("1,", 130_000) + "1]};",
 		"counting qualified": "package " + strings.Repeat("p.", 30) + "p; message M{" + fields + "}",
+		"times as long":      "package " + strings.Repeat("p", 500) + "; message " + strings.Repeat("M", 400) + "{" + strings.ReplaceAll(fields, " M ", " bool ") + "}" + strings.Repeat(" ", 800_000),
+		"250000 tokens":      strings.Repeat("IgAiACIA", 90_000), // a descriptor of empty messages
 		"options":            "option o={" + strings.Repeat("a", 900_000) + ":[" + strings.Repeat("1,", 10_000) + "1]};",
 		"steps":              "package " + strings.Repeat("pppp.", 100) + "p;" + strings.Repeat("option ("+strings.Repeat("x", 40)+")=1;", 10_000),
 	} {
@@ -93,4 +95,29 @@ func TestOnePrincipalGetsHalfOfTheSlots(t *testing.T) {
 			t.Errorf("%d slots and %d shares remain", len(slots.taken), len(slots.shares))
 		}
 	})
+}
+
+func TestSlotsFitTheMemoryLimit(t *testing.T) {
+	for memory, want := range map[int64]int{256 << 20: 2, 4 << 30: 8, 1 << 40: 32} {
+		if got := slotCount(64, memory); got != want {
+			t.Errorf("%d slots for %d bytes, want %d", got, memory, want)
+		}
+	}
+}
+
+func TestJSONMetaSchemaViolationsAreBounded(t *testing.T) {
+	numbers := "[" + repeat(11_000, func(i int) string { return fmt.Sprint(i, ",") }) + "-1]"
+	for _, member := range []string{
+		`"required":` + numbers,
+		`"type":` + numbers,
+		`"anyOf":` + numbers,
+		`"dependencies":{"a":` + numbers + `}`,
+		`"properties":{` + repeat(11_000, func(i int) string { return fmt.Sprintf(`"%d":0,`, i) }) + `"a":0}`,
+		`"allOf":[` + strings.Repeat(`{"if":0,"not":[]},`, 4000) + `{}]`,
+	} {
+		if _, err := parse(JSON, "{"+member+"}", Options{}); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("%.30s: %v", member, err)
+		}
+	}
+	mustParse(t, JSON, `{"enum":`+numbers+`}`)
 }

@@ -51,6 +51,7 @@ func TestProtobufFilesThatProtocRejects(t *testing.T) {
 		{`import "validate.proto"; message M{int32 a=1 [(v.rules).int32={gt:0 in:[1,-2.5] m<s:'x'> [e.x]:Y}];}`, `[(v.rules).int32 = {gt: 0, in: [1, -2.5], m: {s: "x"}, [e.x]: Y}]`, `{"a":1}`},
 		{`option (o)=""; message M{option (p)=-1; int32 a=1 [(confluent.field_meta)={later:1}];}`, `option (o) = "";`, `{"a":1}`},
 		{`message M{E a=1; enum E{NONE=0; X=1;} enum F{NONE=0; X=1; a=2;}}`, "    NONE = 0;\n    X = 1;\n    a = 2;", `{"a":"X"}`},
+		{`package shop-db.t; /* " */ message M{int32 a=1 [(x)="a-b",(y)=1e-3]; M b=2;}`, ".shop-db.t.M b", `{"a":1}`},
 		{`import "b.proto"; message M{int32 a=1; A b=2;}`, ".A b", `{"a":1}`},
 		{`message M{int32 a=1; A b=2;}`, ".A b", `{"a":1}`},
 		{`import "a.proto"; import "again.proto"; message M{int32 a=1; A b=2;}`, ".A b", `{"a":1}`},
@@ -138,4 +139,22 @@ func TestJSONIdentityIgnoresTheSpellingOfNumbers(t *testing.T) {
 	if len(identities) != len(groups) {
 		t.Errorf("equal numbers differ: %q", identities)
 	}
+}
+
+func TestProtobufHyphenOutsideAPackageIsRejected(t *testing.T) {
+	if s, err := parse(Protobuf, `package a-b; message M{optional int32 c-d=1;}`, Options{Lenient: true}); err == nil {
+		t.Errorf("parsed as %s", s.Canonical())
+	}
+}
+
+func TestProtobufPartlyQualifiedExtensionInOptionValue(t *testing.T) {
+	references := []string{"o", `package acme.opts; message R{repeated R r=1; extensions 10;} extend R{optional int32 x=10;}
+		extend google.protobuf.MessageOptions{optional R rule=5000;}`}
+	const text = `package acme.app; import "o"; message M{option (%s)={r:[{[%s]:1}]};}`
+	s := mustParse(t, Protobuf, fmt.Sprintf(text, "opts.rule", "opts.x"), references...)
+	equal(t, "canonical", s.Canonical(), mustParse(t, Protobuf, fmt.Sprintf(text, "opts.rule", "acme.opts.x"), references...).Canonical())
+	checkStable(t, s, references...)
+
+	s = parseLeniently(t, Protobuf, fmt.Sprintf(text, "unknown", "opts.x"), references...)
+	equal(t, "in an unknown option", parseLeniently(t, Protobuf, s.Canonical(), references...).Canonical(), s.Canonical())
 }

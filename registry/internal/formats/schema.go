@@ -76,6 +76,8 @@ type Options struct {
 	Limits Limits
 	// Lenient skips the checks that decoding and comparing do not need.
 	Lenient bool
+	// LongText exempts the text, but not its references, from Limits.Bytes.
+	LongText bool
 	// Stored marks a schema that a registry has already accepted. It implies Lenient, and Limits do not apply.
 	Stored bool
 }
@@ -124,7 +126,7 @@ func Parse(ctx context.Context, src Source, resolve Resolver, o Options) (*Schem
 	limits := o.limits()
 	text := trimBOM(src.Text)
 	switch {
-	case len(text) > limits.Bytes:
+	case len(text) > limits.Bytes && !o.LongText:
 		return nil, limit.Errorf("%d bytes, more than %d", len(text), limits.Bytes)
 	case strings.TrimSpace(text) == "":
 		return nil, errors.New("the schema is empty")

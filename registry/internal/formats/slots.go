@@ -3,12 +3,20 @@ package formats
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"sync"
 )
 
 // ParserSlots bounds the processors and memory that the process uses for parsing and comparing. The registry, the REST proxy and the console
-// all take their slots from it.
-var ParserSlots = NewSlots(max(2, runtime.GOMAXPROCS(0)/2))
+// all take their slots from it. It is sized on first use, after the node has set the runtime's memory limit.
+var ParserSlots = sync.OnceValue(func() *Slots { return NewSlots(slotCount(runtime.GOMAXPROCS(0), debug.SetMemoryLimit(-1))) })
+
+// memoryPerSlot is several times what the largest new schema needs.
+const memoryPerSlot = 512 << 20
+
+func slotCount(processors int, memoryLimit int64) int {
+	return int(max(2, min(int64(processors/2), memoryLimit/memoryPerSlot)))
+}
 
 // Slots is a semaphore of which one principal gets at most half. A principal's other requests wait in a queue of their own, so they do not
 // delay other principals.

@@ -111,3 +111,13 @@ func TestLimitsDoNotHideImportedSchemas(t *testing.T) {
 		POST /subjects/s/versions {%s} => 200 "id":7,
 		POST /subjects/s/versions {%s} => 42209`, schemaField(text), schemaField(text+" "), schemaField(strings.ReplaceAll(text, "N", "M"))))
 }
+
+func TestLongPrintedTextLiftsNoOtherLimit(t *testing.T) {
+	field := func(text string) string { return `"schemaType":"PROTOBUF",` + schemaField(text) }
+	text := "package " + strings.Repeat("p", 400) + "; message M{optional M a=1; optional M b=2;}"
+	start(t, embedded.Options{Config: map[string]string{"schema.registry.max.schema.bytes": "1000"}}).run(fmt.Sprintf(`
+		POST /subjects/s/versions {%s} => 200
+		POST /subjects/s {%s} => 200
+		POST /subjects/s {%s} => 42209 nesting`,
+		field(text), field(text+strings.Repeat(" ", 1000)), field("option (o)="+strings.Repeat("{a:", 200)+"1"+strings.Repeat("}", 200)+";")))
+}

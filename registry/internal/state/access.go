@@ -51,21 +51,31 @@ func (v View) authorizeAlias(s Subject, alias string) error {
 
 // authorizeReferences checks that the caller may read all direct and indirect references. Parsing reports the missing ones.
 func (v View) authorizeReferences(c *Content, in Context) error {
-	seen := map[formats.Reference]bool{}
-	for queue := c.source(in).References; len(queue) > 0; queue = queue[1:] {
-		r := formats.Reference{Subject: queue[0].Subject, Version: queue[0].Version}
-		if seen[r] {
-			continue
-		}
-		seen[r] = true
-		if err := v.Access.Require(Describe, Subject(r.Subject)); err != nil {
+	for subject := range v.index.allReferences(c, in) {
+		if err := v.Access.Require(Describe, subject); err != nil {
 			return err
-		}
-		if target, err := v.index.resolve(r); err == nil {
-			queue = append(queue, target.References...)
 		}
 	}
 	return nil
+}
+
+// allReferences iterates once over each direct and indirect reference. The source of a missing one is empty.
+func (x *index) allReferences(c *Content, in Context) iter.Seq2[Subject, formats.Source] {
+	return func(yield func(Subject, formats.Source) bool) {
+		seen := map[formats.Reference]bool{}
+		for queue := c.source(in).References; len(queue) > 0; queue = queue[1:] {
+			r := formats.Reference{Subject: queue[0].Subject, Version: queue[0].Version}
+			if seen[r] {
+				continue
+			}
+			seen[r] = true
+			target, _ := x.resolve(r)
+			if !yield(Subject(r.Subject), target) {
+				return
+			}
+			queue = append(queue, target.References...)
+		}
+	}
 }
 
 // seesContext reports whether the caller may know a context's name and settings.

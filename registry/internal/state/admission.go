@@ -21,9 +21,11 @@ func (t *task) parseCandidate(c *candidate) (err error) {
 	if err = c.rejection; hasCode(err, InvalidSchema) || hasCode(err, TooLarge) {
 		c.parsed, err = t.parse(&c.Content, in, formats.Options{Lenient: true})
 	}
-	if hasCode(err, TooLarge) && t.hasOversizedPeer(c) {
-		c.rejection = err
-		c.parsed, err = t.parse(&c.Content, in, formats.Options{Stored: true})
+	if hasCode(err, TooLarge) {
+		if o, ok := t.oversizedPeer(c); ok {
+			c.rejection = err
+			c.parsed, err = t.parse(&c.Content, in, o)
+		}
 	}
 	if err == nil {
 		c.summary = summarize(c.parsed)
@@ -34,16 +36,19 @@ func (t *task) parseCandidate(c *candidate) (err error) {
 // maxRespelling is how many times longer white space and comments can make an oversized schema that is looked up.
 const maxRespelling = 4
 
-// hasOversizedPeer reports whether a candidate that exceeds the limits may equal a migrated version that does too.
-func (t *task) hasOversizedPeer(c *candidate) bool {
+// oversizedPeer reports whether a candidate that exceeds the limits may equal a version that does too, and how to parse it. Any client can
+// register a schema whose printed text is too long, so such a version lifts only the limit on bytes.
+func (t *task) oversizedPeer(c *candidate) (o formats.Options, found bool) {
+	o = formats.Options{Lenient: true, LongText: true}
 	for version := range t.index.newestFirst(c.subject, IncludeDeleted) {
 		if version.Type == c.Type && len(c.Text) <= maxRespelling*len(version.Text) && slices.Equal(sortedReferences(c.References), sortedReferences(version.References)) {
-			if _, err := t.parse(&version.Content, version.Context, formats.Options{Lenient: true}); hasCode(err, TooLarge) {
-				return true
+			if _, err := t.parse(&version.Content, version.Context, o); hasCode(err, TooLarge) {
+				return formats.Options{Stored: true}, true
 			}
+			found = found || len(version.Text) > t.Parser.limits.Schema.Bytes
 		}
 	}
-	return false
+	return o, found
 }
 
 // admit checks a parsed candidate on its own.

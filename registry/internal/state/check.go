@@ -3,6 +3,7 @@ package state
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 
 	"github.com/streambus/streambus/registry/internal/formats"
 )
@@ -29,7 +30,7 @@ func (m *Image) CheckSchemas(ctx context.Context) error {
 }
 
 func (x *index) check(ctx context.Context, s *Schema) error {
-	release, err := formats.ParserSlots.Acquire(ctx, brokerPrincipal)
+	release, err := formats.ParserSlots().Acquire(ctx, brokerPrincipal)
 	if err != nil {
 		return err
 	}
@@ -56,12 +57,33 @@ func (x *index) prepare(ctx context.Context, s *Schema) (err error) {
 			err = fmt.Errorf("the parser failed: %v", cause)
 		}
 	}()
+	if err := x.checkParseMemory(s, debug.SetMemoryLimit(-1)); err != nil {
+		return err
+	}
 	parsed, err := x.parse(ctx, s)
 	if err != nil {
 		return err
 	}
 	s.summary.Store(summarize(parsed))
 	return parsed.Prepare()
+}
+
+const (
+	alwaysCheckedBytes = 4 << 20 // more than the default limits admit
+	parseMemoryFactor  = 128     // the peak memory of a parse for each byte of dense text
+)
+
+// checkParseMemory rejects a schema that is too large for the background check. No limit applies to imported schemas, and one that exhausted
+// the memory would do so on every broker at each start. The verdict is not final, so requests can still parse the schema.
+func (x *index) checkParseMemory(s *Schema, memoryLimit int64) error {
+	size := int64(len(s.Text))
+	for _, source := range x.allReferences(&s.Content, s.Context) {
+		size += int64(len(source.Text))
+	}
+	if size > max(alwaysCheckedBytes, memoryLimit/parseMemoryFactor) {
+		return InvalidSchema.With("not checked: parsing its %d bytes, including references, may exceed node.memory.bytes", size)
+	}
+	return nil
 }
 
 // Invalid is a version whose schema cannot be decoded with or compared. Its text is still served.

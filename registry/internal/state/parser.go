@@ -54,7 +54,7 @@ func (t *task) end() {
 // proceed precedes each expensive step.
 func (t *task) proceed() error {
 	if t.release == nil {
-		slots := formats.ParserSlots
+		slots := formats.ParserSlots()
 		if t.Repeated {
 			slots = t.Parser.repeats
 		}
@@ -201,7 +201,7 @@ func (p *Parser) summaryOf(ctx context.Context, m *Image, s *Schema) *summary {
 func (p *Parser) recordName(m *Image, s *Schema) string {
 	ctx := context.Background() // giving up would reject valid records
 	if s.summary.Load() == nil {
-		release, _ := formats.ParserSlots.Acquire(ctx, brokerPrincipal) // fails only when ctx ends
+		release, _ := formats.ParserSlots().Acquire(ctx, brokerPrincipal) // fails only when ctx ends
 		defer release()
 	}
 	return p.summaryOf(ctx, m, s).name

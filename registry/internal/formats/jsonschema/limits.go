@@ -62,9 +62,48 @@ func (u *usage) add(tree any, pathBytes, base int) (err error) {
 		}
 		for i := 0; i < len(v) && err == nil; i++ {
 			err = u.add(v[i].Value, pathBytes+1+len(v[i].Key), base)
+			for n := malformedValues(v[i]); n > 0 && err == nil; n-- {
+				err = u.addSubschema(pathBytes)
+			}
 		}
 	}
 	return err
+}
+
+// malformedValues counts the values of a keyword that should be subschemas or names, but are not. They count as subschemas, because the
+// library collects all violations of the meta-schema, with up to several kilobytes for each.
+func malformedValues(m jsontree.Member) (n int) {
+	list, _ := m.Value.([]any)
+	switch m.Key {
+	case "type":
+		return max(0, len(list)-len(typeNames))
+	case "required":
+		return countInvalid(is[string], list...)
+	case "items", "prefixItems", "allOf", "anyOf", "oneOf", "not", "if", "then", "else", "contains", "contentSchema", "propertyNames",
+		"additionalProperties", "additionalItems", "unevaluatedProperties", "unevaluatedItems":
+		if len(list) == 0 {
+			return countInvalid(isSubschema, m.Value)
+		}
+		return countInvalid(isSubschema, list...)
+	case "properties", "patternProperties", "definitions", "$defs", "dependentSchemas", "dependencies", "dependentRequired", "$vocabulary":
+		members, _ := m.Value.(jsontree.Object)
+		for _, member := range members {
+			names, _ := member.Value.([]any)
+			n += countInvalid(isSubschema, member.Value) + countInvalid(is[string], names...)
+		}
+	}
+	return n
+}
+
+func isSubschema(value any) bool { return is[bool](value) || is[jsontree.Object](value) }
+
+func countInvalid(valid func(any) bool, values ...any) (n int) {
+	for _, value := range values {
+		if !valid(value) {
+			n++
+		}
+	}
+	return n
 }
 
 func (u *usage) addSubschema(pathBytes int) error {

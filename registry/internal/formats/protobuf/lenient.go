@@ -90,7 +90,7 @@ func normalizeUnresolvedOptions(file linker.Result) error {
 func literalFields(fields []*ast.MessageFieldNode) string {
 	texts := make([]string, len(fields))
 	for i, f := range fields {
-		texts[i] = f.Name.Value() + ": " + literal(f.Val.Value())
+		texts[i] = strings.Replace(f.Name.Value(), "[.", "[", 1) + ": " + literal(f.Val.Value()) // see qualifyLiterals
 	}
 	return strings.Join(texts, ", ")
 }

@@ -3,6 +3,7 @@ package protobuf
 import (
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
 
@@ -55,6 +56,24 @@ func (l *loader) checkTokens(tokens int) error {
 		return limit.Errorf("more than %d tokens, counting qualified names", maxTokens)
 	}
 	return nil
+}
+
+// countMessages returns how many messages the decoding of data allocates. Each takes two bytes to encode, and as much memory as a token.
+func countMessages(data []byte, typ protoreflect.MessageDescriptor, levelsLeft int) int {
+	count := 1
+	for len(data) > 0 && levelsLeft > 0 {
+		number, wireType, size := protowire.ConsumeField(data)
+		if size < 0 {
+			break // the decoder reports it
+		}
+		if f := typ.Fields().ByNumber(number); f != nil && f.Message() != nil && wireType == protowire.BytesType {
+			_, _, tagSize := protowire.ConsumeTag(data)
+			nested, _ := protowire.ConsumeBytes(data[tagSize:])
+			count += countMessages(nested, f.Message(), levelsLeft-1)
+		}
+		data = data[size:]
+	}
+	return count
 }
 
 // spendOnLiteral charges for an option's message value in advance, because protocompile cannot be interrupted within one. For each member,

@@ -15,6 +15,7 @@ import (
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
 	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -81,22 +82,34 @@ func (l *loader) parse(path, text string, validate bool) (parser.Result, error) 
 	if depth > l.MaxDepth {
 		return nil, limit.Errorf("more than %d levels of nesting", l.MaxDepth)
 	}
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(path, strings.NewReader(text), handler)
-	if err != nil {
-		return nil, err
+	parsed, err := parseText(path, text, validate)
+	if err != nil && !validate {
+		if hyphenated, ok := parseHyphenated(path, text); ok {
+			parsed, err = hyphenated, nil
+		}
 	}
-	parsed, err := parser.ResultFromAST(tree, validate, handler)
 	if err != nil {
 		return nil, err
 	}
 	return parsed, l.checkLimits(parsed.FileDescriptorProto().ProtoReflect(), 0, l.MaxDepth)
 }
 
+func parseText(path, text string, validate bool) (parser.Result, error) {
+	handler := reporter.NewHandler(nil)
+	tree, err := parser.Parse(path, strings.NewReader(text), handler)
+	if err != nil {
+		return nil, err
+	}
+	return parser.ResultFromAST(tree, validate, handler)
+}
+
 // link returns a file whose Imports method is meaningless; its FileDescriptorProto has the imports.
 func (l *loader) link(parsed parser.Result, strict bool) (linker.Result, error) {
 	names, err := l.resolveNames(parsed.FileDescriptorProto(), strict)
 	if err != nil {
+		return nil, err
+	}
+	if err := names.qualifyLiterals(parsed.AST()); err != nil {
 		return nil, err
 	}
 	imports := &mergedImports{emptyFile(), names}
@@ -147,6 +160,9 @@ func linkLeniently(parsed parser.Result, imports *mergedImports, declared *linke
 
 func (l *loader) descriptorText(path string, data []byte, strict bool) (string, error) {
 	descriptor := &descriptorpb.FileDescriptorProto{}
+	if err := l.checkTokens(countMessages(data, descriptor.ProtoReflect().Descriptor(), protowire.DefaultRecursionLimit)); err != nil && path == rootPath {
+		return "", err
+	}
 	if err := proto.Unmarshal(data, descriptor); err != nil {
 		return "", err
 	}

@@ -4,6 +4,7 @@
 package protobuf
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -55,7 +56,9 @@ func Parse(ctx context.Context, text string, imports map[string]string, o Option
 		return nil, err
 	}
 	_, tokens := measure(s.canonical) // once it is stored, this text is parsed without limits
-	if err := l.checkTokens(tokens); err != nil {
+
+	l.nameBytesLeft -= nameBytesPerByte * max(0, len(text)-len(s.canonical)) // comments are not stored
+	if err := cmp.Or(l.checkTokens(tokens), l.countName("")); err != nil {
 		return nil, err
 	}
 	if s.normalized, err = l.print(file, descriptor, true); err != nil {
