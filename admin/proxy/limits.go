@@ -1,6 +1,9 @@
 package proxy
 
-import "github.com/streambus/streambus/admin/internal/budget"
+import (
+	"github.com/streambus/streambus/admin/internal/budget"
+	"github.com/streambus/streambus/internal/regex"
+)
 
 // Limits on what a consumer instance keeps. They are documented in docs/api.md.
 const (
@@ -42,6 +45,9 @@ func checkList(n int, topic func(i int) string) error {
 func (b *subscriptionBody) checkLimits() error {
 	if err := checkLength("topic_pattern", b.Pattern, maxNameBytes); err != nil {
 		return err
+	}
+	if _, err := regex.Names.Check(b.Pattern); err != nil { // kgo compiles it without limits
+		return unprocessable("topic_pattern: %v", err)
 	}
 	return checkList(len(b.Topics), func(i int) string { return b.Topics[i] })
 }

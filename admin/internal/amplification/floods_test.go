@@ -156,6 +156,7 @@ func TestInputBeyondALimitIsRejected(t *testing.T) {
 		{"ADMIN PATCH /v1/quotas", object{"user": repeat("x", 32_768)}, "longer than 32767"},
 		{"ADMIN POST /v1/acls", object{"users": repeat("x", 32_767), "allowPrincipals": "u"}, "longer than 32762"},
 		{"ADMIN POST /v1/records", object{"topic": long}, "longer than 249"},
+		{"REST POST " + consumer + "/subscription", object{"topic_pattern": repeat("a{1000}", 1024)}, "too large"},
 		{"REST POST /consumers/g", object{"name": long}, "longer than 1024"},
 		{"REST POST " + consumer + "/subscription", object{"topic_pattern": long}, "longer than 1024"},
 		{"REST POST " + consumer + "/subscription", object{"topics": numbered("t", 1001)}, "more than 1000 topics"},
