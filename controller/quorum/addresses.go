@@ -75,10 +75,13 @@ func (m membership) stored() ([]raft.Server, error) {
 	return newest.Configuration.Servers, nil
 }
 
-// foundAt notes the address of a member if it differs from the stored one.
+// foundAt notes the address of a member if it differs from the stored one, and the member no longer responds there.
 func (m membership) foundAt(server, address string) {
 	s, member := m.find(raft.ServerID(server))
 	if !member || string(s.Address) == address || m.q.stream.addresses.lookup(server) == address {
+		return
+	}
+	if (identities{m.q}).checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
 		return
 	}
 	m.q.stream.addresses.set(server, address)

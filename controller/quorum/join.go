@@ -189,6 +189,12 @@ func (q *Quorum) addMember(ctx context.Context, id raft.ServerID, address raft.S
 	defer c.end()
 	node, _ := nodeOf(id)
 	old, known := c.memberOf(node)
+	if known {
+		err := identities{q}.checkTakeover(old, raft.Server{ID: id, Address: address})
+		if err != nil && (err != errHolderUncertain || !q.isSilent(old.ID)) {
+			return err
+		}
+	}
 	if known && old.ID == id {
 		if old.Address == address {
 			return nil

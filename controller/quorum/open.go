@@ -3,6 +3,7 @@ package quorum
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -56,6 +57,9 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 		fatal: newFatal(o.OnFatal, o.Logger), closing: make(chan struct{}), changed: make(chan struct{}),
 		served: map[*served]bool{}, changes: newChangeQueue(),
 	}
+	var process [8]byte
+	o.Env.Rand.Read(process[:])
+	q.options.process = binary.BigEndian.Uint64(process[:]) | 1
 	q.follower.q = q
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
 	q.commandLinks = &links{q: q, purpose: purposeAsk}
@@ -149,12 +153,16 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		last, _ := q.store.LastIndex() // it has no error
 		return last
 	}
-	q.transport = newTransport(q.stream, &q.progress, config.Logger, q.options.Timeouts.withDefaults().Request)
+	votes := &voteGuard{q: q, active: q.member()}
+	q.transport = newTransport(q.stream, &q.progress, votes, config.Logger, q.options.Timeouts.withDefaults().Request)
 	q.store.synced = q.transport.election.observeSync
 	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
 	}
 	if err := q.bootstrap(ctx); err != nil {
+		return err
+	}
+	if err := (identities{q}).checkStart(); err != nil {
 		return err
 	}
 	r, err := raft.NewRaft(config, q.fsm, q.store, q.store, q.snapshots, q.transport)
@@ -166,6 +174,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	r.RegisterObserver(raft.NewObserver(q.driver.observed, false, nil))
 	q.running.Add(1)
 	go q.driver.run()
+	q.spawn(votes.run)
 	q.spawn(membership{q}.stay)
 	q.spawn(membership{q}.discover)
 	q.spawn(membership{q}.finishRoleChanges)

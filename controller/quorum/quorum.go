@@ -72,6 +72,7 @@ type Options struct {
 	// OnFenced is called once if this node must stop because its metadata is not the cluster's (fence.go). It may be nil.
 	OnFenced func(error)
 
+	process       uint64             // nodeStatus.Process, which Open chooses
 	configureRaft func(*raft.Config) // lets a test disable a timer of raft, to show that nothing waits for it
 }
 
@@ -200,6 +201,10 @@ func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 	switch command := c.command.(type) {
 	case controller.AlterQuorum:
 		return outcome{err: membership{q}.alter(ctx, command)}
+	case controller.RegisterBroker:
+		if err := (identities{q}).checkRegistration(command); err != nil {
+			return outcome{err: err}
+		}
 	case controller.UpdateFeatures:
 		c.command = askFeatures(q, command)
 	}
@@ -289,6 +294,9 @@ func (q *Quorum) notReady(err error) error {
 	}
 	if q.follower.view.Load() != nil {
 		return fmt.Errorf("%w. This node has joined, but has not received the metadata from any of %v", err, q.follower.remembered())
+	}
+	if q.transport.votes.isRolledBack() {
+		err = fmt.Errorf("%w: %s", err, rolledBackHint)
 	}
 	var voters []founder
 	for _, s := range members.Configuration().Servers {

@@ -34,6 +34,9 @@ func (m membership) rejoin() {
 		if address := m.whoRemovedThis(); address != "" {
 			q.options.Logger.Warn("this node was removed from the cluster, rejoining", "member", address)
 			q.stream.retrying("quorum_join", m.askToJoin([]string{address}), "member", address)
+		} else if address := (identities{q}).displacedAt(); address != "" {
+			q.options.Logger.Warn("the quorum has another address for this node, asking to correct it", "member", address)
+			q.stream.retrying("quorum_join", m.askToJoin([]string{address}), "member", address)
 		}
 	}
 }

@@ -117,6 +117,8 @@ func (s *served) handle(ctx context.Context, f frame) frame {
 			return frame{id: f.id, kind: answerNotHere}
 		}
 		return answerFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
+	case askStatus:
+		return s.status(f)
 	case askJoin, askPlace:
 		return s.q.serveJoin(ctx, f, s.caller)
 	}

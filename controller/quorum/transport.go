@@ -11,12 +11,13 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// transport is raft's network transport with three additions: it tells the stream which server must be at an address, it records how much
+// transport is raft's network transport with four additions: it applies the voteGuard, it tells the stream which server must be at an address, it records how much
 // of the log the other members have (progress), and it can send this node a message from itself (campaign).
 type transport struct {
 	*raft.NetworkTransport
 	stream   *stream
 	progress *progress
+	votes    *voteGuard
 	election electionTimeout
 	messages chan raft.RPC
 	closing  chan struct{}
@@ -29,11 +30,12 @@ type transport struct {
 
 const connectionsPeer = 3
 
-func newTransport(s *stream, p *progress, log hclog.Logger, timeout time.Duration) *transport {
+func newTransport(s *stream, p *progress, votes *voteGuard, log hclog.Logger, timeout time.Duration) *transport {
 	t := &transport{
 		NetworkTransport: networkTransport(s, log, timeout),
 		stream:           s,
 		progress:         p,
+		votes:            votes,
 		messages:         make(chan raft.RPC),
 		closing:          make(chan struct{}),
 		done:             make(chan struct{}),
@@ -53,6 +55,7 @@ func (t *transport) forward() {
 	for {
 		select {
 		case m := <-t.NetworkTransport.Consumer():
+			t.votes.filter(m)
 			select {
 			case t.messages <- m:
 			case <-t.closing:
@@ -141,12 +144,15 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	if err == nil {
 		t.election.observeVote(time.Since(sent))
 	}
+	resp.Granted = resp.Granted && t.votes.allows(id, logPosition{args.LastLogTerm, args.LastLogIndex})
 	return err
 }
 
 // RequestPreVote is as raft.WithPreVote says.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.NetworkTransport.RequestPreVote(id, addressFor(id, target), args, resp)
+	err := t.NetworkTransport.RequestPreVote(id, addressFor(id, target), args, resp)
+	resp.Granted = resp.Granted && t.votes.allows(id, logPosition{args.LastLogTerm, args.LastLogIndex})
+	return err
 }
 
 // InstallSnapshot is as raft.Transport says.
