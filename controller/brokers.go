@@ -40,11 +40,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	e := d.election()
 	e.leaving = c.ID
 	e.registering = c.ID
-	var before [][16]byte
-	if known {
-		before = old.Directories
-	}
-	d.electForDirectories(e, before, c.Directories, c.Clean)
+	d.electForDirectories(e, old, c)
 	d.renewSession(c.ID, b.Epoch)
 	return RegisterBrokerAnswer{Epoch: b.Epoch}, nil
 }
@@ -65,8 +61,8 @@ func (d *decision) supportsFinalized(c RegisterBroker) error {
 	return nil
 }
 
-// shareDirectory says whether two incarnations of a broker use the same data directory. The process that uses a directory locks it. So if they
-// do, the older process is dead, and its session need not run out first.
+// shareDirectory reports whether two incarnations of a broker have a data directory in common. The newer one then need not wait for the
+// session to expire: either it holds the directory's lock, or it has a copy, which the quorum rejects while the original responds.
 func shareDirectory(a, b [][16]byte) bool {
 	return slices.ContainsFunc(a, func(dir [16]byte) bool { return slices.Contains(b, dir) })
 }
@@ -158,7 +154,7 @@ func (d *decision) unregisterBroker(c UnregisterBroker) error {
 	// Its directory ids go with the registration, so a successor with an empty disk could not be recognized later.
 	e := d.election()
 	e.leaving = c.ID
-	d.electForDirectories(e, b.Directories, nil, true)
+	d.electForDirectories(e, b, RegisterBroker{ID: c.ID, Clean: true})
 	return nil
 }
 

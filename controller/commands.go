@@ -48,6 +48,8 @@ type RegisterBroker struct {
 	Features []FeatureRange
 	// Site must be empty unless Image.KnowsSites.
 	Site Site
+	// Previous proves that the directories are current (unproven.go). It is nil if the broker or the controller runs an older release.
+	Previous *PreviousRun
 }
 
 // RegisterBrokerAnswer answers RegisterBroker.

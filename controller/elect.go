@@ -17,6 +17,9 @@ type election struct {
 	actives   map[int32]bool // of img, looked up once for all partitions
 	drained   map[int32]bool // brokers that should not be elected
 	resigning map[int32]bool // those of them that should also give up what they lead
+	alive     func(*Broker) bool
+	reports   logReports
+	forced    bool // an operator has requested an unclean election, which waits for no comparison of the logs
 
 	// One broker may be in several of these roles; NoLeader stands for none.
 	leaving     int32 // may no longer lead, and leaves each ISR that has other members
@@ -27,6 +30,8 @@ type election struct {
 	leavingServes bool // it still serves, so it keeps leading what nobody else can lead
 	lostData      bool // it may lack acknowledged records, so it leaves each ELR as well
 	emptyDisk     bool // its data directories are new: only an unclean election can make it the leader (lost_replicas.go)
+
+	mark replicaMark // of the registering broker's replica (unproven.go)
 }
 
 func (d *decision) election() election {
@@ -37,7 +42,8 @@ func (d *decision) election() election {
 	return election{
 		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
-		leaving:   NoLeader, registering: NoLeader, unfenced: NoLeader,
+		alive:     d.alive, reports: d.reports,
+		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
 
@@ -182,29 +188,19 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	for _, eligible := range [][]int32{p.ISR, p.ELR} {
 		for _, drained := range []bool{false, true} {
 			for _, r := range p.Replicas {
-				if e.drained[r] == drained && slices.Contains(eligible, r) && e.active(r) {
+				if e.drained[r] == drained && slices.Contains(eligible, r) && e.active(r) && !e.unproven(rules.topic, p, r) {
 					return r
 				}
 			}
 		}
 	}
-	nobody := len(p.ISR) == 0 && len(p.ELR) == 0
-	lastKnown := nobody && len(p.LastKnownELR) > 0
-	if b := e.registering; b != NoLeader && (slices.Contains(p.ISR, b) || slices.Contains(p.ELR, b) ||
-		lastKnown && p.LastKnownELR[0] == b) {
-		return b
-	}
-	if lastKnown && e.active(p.LastKnownELR[0]) {
-		return p.LastKnownELR[0]
+	for _, r := range p.candidates() { // the last known leader, or the registering broker
+		if (r == e.registering || e.active(r)) && !e.unproven(rules.topic, p, r) {
+			return r
+		}
 	}
 	if rules.unclean {
-		for _, lost := range []bool{false, true} { // an out-of-sync replica has more records than a lost one
-			for _, r := range p.Replicas {
-				if e.active(r) && e.img.replicaEmpty(rules.topic, p, r) == lost {
-					return r
-				}
-			}
-		}
+		return e.uncleanLeader(p, rules.topic)
 	}
 	return NoLeader
 }

@@ -104,6 +104,7 @@ func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool)
 	if next == nil {
 		rules := rulesOf(d.img, d.defaults, t)
 		rules.unclean = unclean
+		e.forced = unclean
 		next = e.changed(p, rules)
 	}
 	if next == nil || next.Leader == p.Leader {
@@ -114,14 +115,14 @@ func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool)
 }
 
 // preferred is the partition led by its first replica, or nil where that may not lead. If a resigning broker leads, any other replica in the
-// ISR is better than that.
+// ISR is better than that. A partition without a leader is left to chooseLeader, because its ISR may be unproven.
 func (e election) preferred(p *Partition) *Partition {
 	first := p.Replicas[0]
 	may := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
 	if i := slices.IndexFunc(p.Replicas, may); i > 0 && e.resigning[p.Leader] {
 		first = p.Replicas[i]
 	}
-	if p.Leader == first || !may(first) {
+	if p.Leader == first || p.Leader == NoLeader || !may(first) {
 		return nil
 	}
 	n := *p

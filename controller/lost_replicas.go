@@ -86,10 +86,16 @@ func (img *Image) replicaEmpty(topic kafkaproto.TopicID, p *Partition, broker in
 	return lost
 }
 
-// electForDirectories emits the partition changes for broker e.leaving, whose data directories change from before to now, and updates
-// its lost replicas. clean is RegisterBroker.Clean.
-func (d *decision) electForDirectories(e election, before, now [][16]byte, clean bool) {
-	broker := e.leaving
+// electForDirectories emits the partition changes for a broker whose registration c replaces latest, which may be nil. It also updates the
+// broker's lost replicas and marks.
+func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBroker) {
+	broker := c.ID
+	now := c.Directories
+	var before [][16]byte
+	if latest != nil {
+		before = latest.Directories
+	}
+	marks := map[string]string{}
 	replaced := len(before) > 0 && !shareDirectory(before, now)
 	records := map[string]string{}
 	for t := range d.img.Topics() {
@@ -101,7 +107,8 @@ func (d *decision) electForDirectories(e election, before, now [][16]byte, clean
 			record, lost := d.img.lostReplica(t.ID, p, broker)
 			found := lost && record.foundIn(now)
 			e.emptyDisk = replaced && !found
-			e.lostData = e.emptyDisk || !clean
+			e.lostData = e.emptyDisk || !c.Clean
+			e.mark = e.markAtRegistration(t.ID, p, c, latest)
 			var next *Partition
 			switch {
 			case found && record.couldLead():
@@ -117,6 +124,9 @@ func (d *decision) electForDirectories(e election, before, now [][16]byte, clean
 			} else {
 				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
+			if mark := e.markToStore(p, next); mark != unmarked {
+				marks[lostReplicaKey(t.ID, p)] = string(mark)
+			}
 			if e.emptyDisk && next.Leader == NoLeader {
 				records[lostReplicaKey(t.ID, p)] = lostReplica{
 					leaderEpoch: next.LeaderEpoch,
@@ -128,7 +138,7 @@ func (d *decision) electForDirectories(e election, before, now [][16]byte, clean
 		}
 	}
 	resource := ConfigResource{lostReplicasConfig, strconv.Itoa(int(broker))}
-	for _, event := range d.img.configEvents(resource, records) {
+	for _, event := range append(d.img.configEvents(resource, records), d.img.configEvents(marksOf(broker), marks)...) {
 		d.emit(event)
 	}
 }

@@ -22,11 +22,13 @@ type Machine struct {
 	defaults        Defaults
 	sessions        map[int32]session
 	sessionTimerSet bool // a session timer is set
+	activeSince     time.Time
+	reports         logReports
 }
 
 // NewMachine starts from an image.
 func NewMachine(img *Image, d Defaults) *Machine {
-	return &Machine{img: img, defaults: d, sessions: map[int32]session{}}
+	return &Machine{img: img, defaults: d, sessions: map[int32]session{}, reports: logReports{}}
 }
 
 // Image is what the next Step decides on.
@@ -50,6 +52,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		if d.unsupported != nil {
 			d.events = nil
 		}
+		d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
 		return machine.Result[Event]{Records: d.events, Timers: d.timers}
 	}
 	value, err := d.decide(in.Command)
@@ -62,6 +65,7 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 	if err != nil {
 		d.events = nil
 	}
+	d.events = append(d.events, UnprovenReplicas{m.img}.obsoleteMarks(d.events)...)
 	reply := machine.Reply{Ticket: in.Ticket, Value: value, Err: err}
 	return machine.Result[Event]{Records: d.events, Replies: []machine.Reply{reply}, Timers: d.timers}
 }
@@ -75,6 +79,7 @@ func (m *Machine) Replay(events []Event) error {
 	if err != nil {
 		return err
 	}
+	m.reports.forget(m.img, events)
 	m.img = next
 	return nil
 }
@@ -135,6 +140,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, d.fenceBroker(c)
 	case ReplicasDamaged:
 		return nil, d.replicasDamaged(c)
+	case ReportLogs:
+		return nil, c.decide(d)
 	case BrokerHeartbeat:
 		return d.brokerHeartbeat(c)
 	case UnregisterBroker:

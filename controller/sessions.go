@@ -51,6 +51,7 @@ func (d *decision) alive(b *Broker) bool {
 }
 
 func (d *decision) takeOver() error {
+	d.activeSince = d.now
 	for b := range d.img.Brokers() {
 		if !b.Fenced {
 			d.sessions[b.ID] = session{epoch: b.Epoch, last: d.now}
@@ -76,6 +77,9 @@ func (d *decision) sessionTimer() error {
 	for _, id := range ids {
 		s := d.sessions[id]
 		b, ok := d.img.Broker(id)
+		if ok && b.Fenced && d.alive(b) {
+			continue // it is starting, and a comparison of logs may wait for it
+		}
 		if !ok || b.Epoch != s.epoch || b.Fenced {
 			delete(d.sessions, id)
 			continue

@@ -26,11 +26,14 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 // versionOf returns the version in which a command is sent: the oldest version that has all fields that are set, because the active
 // controller may run the release before.
 func versionOf(c Command) uint64 {
-	if r, ok := c.(RegisterBroker); ok && r.Site.Address == "" {
-		if r.Features == nil {
-			return 0
+	if r, ok := c.(RegisterBroker); ok && r.Previous == nil {
+		switch {
+		case r.Site.Address != "":
+			return 2
+		case r.Features != nil:
+			return 1
 		}
-		return 1
+		return 0
 	}
 	return commandCodecs[commandKind(c)].newest
 }
@@ -61,7 +64,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 2),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 3),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatAnswer),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),
@@ -92,6 +95,7 @@ var commandCodecs = []commandCodec{
 		c.str((*string)(&v.Role))
 	}, nil),
 	codecOf[SwapWriterToken, none](func(c *coder, v *SwapWriterToken) { v.code(c) }, nil),
+	codecOf[ReportLogs, none](func(c *coder, v *ReportLogs) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -157,6 +161,8 @@ func commandKind(c Command) uint64 {
 		return 29
 	case SwapWriterToken:
 		return 30
+	case ReportLogs:
+		return 31
 	}
 	return 0
 }
@@ -165,7 +171,8 @@ func commandKind(c Command) uint64 {
 // sent again when it is not known whether the first attempt was committed.
 func Repeatable(c Command) bool {
 	switch c.(type) {
-	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken:
+	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
+		ReportLogs:
 		return true
 	}
 	return false

@@ -17,6 +17,13 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 	if c.version >= 2 {
 		codeSite(c, &v.Site)
 	}
+	if c.version >= 3 {
+		if c.reading {
+			v.Previous = &PreviousRun{}
+		}
+		c.int64(&v.Previous.Epoch)
+		c.bool(&v.Previous.CleanShutdown)
+	}
 }
 
 func codeListeners(c *coder, v *[]Listener) {

@@ -26,6 +26,8 @@ var exchanges = []struct {
 	{RegisterBroker{ID: 3, Incarnation: [16]byte{4}, Rack: ptr("r"), Listeners: []Listener{{"A", "SSL", "h", 1}}, Directories: [][16]byte{{5}}, Clean: true},
 		RegisterBrokerAnswer{Epoch: 1 << 40}},
 	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerAnswer{Epoch: 1}},
+	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerAnswer{Epoch: 8}},
+	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
 	{ReplicasDamaged{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},
@@ -164,7 +166,7 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 }
 
 func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
-	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 3}, {13, 0}, {0, 0}} {
+	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 4}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
 		}

@@ -52,6 +52,9 @@ var (
 	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
 		"Start the brokers that hold their replicas, or repair their disks. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
 		"PartitionsOffline"}
+	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restored disk snapshot",
+		"Start the other brokers that hold their replicas. If those are permanently lost, `streambus partition elect TOPIC:PARTITION --type unclean` " +
+			"elects the most complete running replica, and loses any records that only the lost brokers have", "PartitionsOffline"}
 	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
 	replicasDiffer = &Check{"replicas_differ", Critical, "Replicas of a partition hold different records",
@@ -126,7 +129,7 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
+	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	notChecked,

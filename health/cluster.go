@@ -36,6 +36,8 @@ type Topic struct {
 type Partition struct {
 	ID, Leader                      int32
 	Replicas, ISR, Adding, Removing []int32
+	// Unproven are the replicas of a leaderless partition that may lead only after a comparison with other replicas.
+	Unproven []int32
 }
 
 // minISR is capped by the replica count, as it is for producers.

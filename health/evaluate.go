@@ -257,6 +257,9 @@ func (fs *findings) checkPartitions(c *Cluster) {
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
 			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)
+			if len(p.Unproven) > 0 {
+				fs.add(replicaUnproven, t.partitionObject(p), "replicas %v, of which %v may be out of date", p.Replicas, p.Unproven)
+			}
 			continue
 		}
 		if reason, ok := unserved[replica{t.Name, p.ID, p.Leader}]; ok {

@@ -62,6 +62,11 @@ func TestFindings(t *testing.T) {
 			c.Nodes[0].ReplicaFaults.Unserved = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "partition_offline", ""},
+		"unproven replica": {func(_ *Cluster, _ *NodeStatus, p *Partition) {
+			p.Leader = NoNode
+			p.Unproven = []int32{1}
+		},
+			"critical", "partition_offline replica_unproven", ""},
 		"former leader cannot serve": {func(_ *Cluster, n *NodeStatus, _ *Partition) {
 			n.ReplicaFaults.Unserved = []PartitionIssue{{Topic: "orders"}}
 		},

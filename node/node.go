@@ -257,9 +257,10 @@ func (n *Node) register(ctx context.Context) error {
 	if err := openCarrier(ctx, n); err != nil {
 		return err
 	}
+	previous, current := n.session.previousRun()
 	manager := partition.NewManager(partition.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
-		Events: n.metrics.PartitionEvents(),
+		Events: n.metrics.PartitionEvents(), Unproven: !current,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Verifier: n.courier, Carrier: n.objects.carrier,
 	})
 	n.dirsMu.Lock()
@@ -271,7 +272,7 @@ func (n *Node) register(ctx context.Context) error {
 	// Clean must be false if records that were acknowledged may be missing: the controller would otherwise elect this broker as the leader
 	// of partitions whose last records it has lost. Under log.flush.policy=always that can be so too, for a topic with its own flush.ms.
 	clean := !slices.ContainsFunc(n.dirs, func(d *directory) bool { return !d.clean })
-	cmd := n.session.registration((clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records)
+	cmd := n.session.registration((clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records, previous)
 	succeedKafka(n, &cmd)
 	if err := n.session.register(ctx, cmd); err != nil {
 		return fmt.Errorf("registering broker %d: %w", n.settings.nodeID, err)

@@ -25,11 +25,12 @@ func (s *brokerSession) servingEpoch() (int64, bool) {
 }
 
 // registration returns the command that registers a new incarnation of the broker.
-func (s *brokerSession) registration(clean bool) controller.RegisterBroker {
+func (s *brokerSession) registration(clean bool, previous controller.PreviousRun) controller.RegisterBroker {
 	n := s.node
 	image := n.quorum.Image()
 	cmd := controller.RegisterBroker{
 		ID: n.settings.nodeID, Rack: n.settings.rack, Directories: n.directoryIDs(), Clean: clean, Features: image.FeaturesToRegister(),
+		Previous: &previous,
 	}
 	if image.KnowsSites() {
 		cmd.Site = n.quorum.Site()
@@ -56,8 +57,19 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 	end := clock.Now().Add(n.settings.defaults.Session() + time.Second)
 	for {
 		answer, err := n.quorum.Submit(ctx, c)
+		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // a controller of an older release compares no logs
+			latest, known := n.quorum.Image().Broker(c.ID)
+			c.Clean = c.Clean && !(known && c.Previous.Stale(latest))
+			c.Previous = nil
+			continue
+		}
 		if err == nil {
 			s.epoch.Store(answer.(controller.RegisterBrokerAnswer).Epoch)
+			for _, d := range n.dirs {
+				if d.engine != nil && d.engine.Failed() == nil {
+					s.storeEpoch(d, false)
+				}
+			}
 		}
 		if !errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || clock.Now().After(end) || !env.Sleep(ctx, clock, registerPause) {
 			return err
@@ -125,7 +137,7 @@ func (s *brokerSession) mayReturn() bool {
 // After a timeout the epoch is unknown, so it repeats the same incarnation until the controller has decided.
 func (s *brokerSession) registerAgain() error {
 	n := s.node
-	cmd := s.registration(true)
+	cmd := s.registration(true, controller.PreviousRun{Epoch: s.epoch.Load(), CleanShutdown: true})
 	for {
 		ctx, cancel := context.WithTimeout(n.ending, startTimeout)
 		err := s.register(ctx, cmd)

@@ -104,8 +104,14 @@ func (s shutdown) closePartitions() error {
 
 func (s shutdown) closeEngines() error {
 	var errs []error
-	for e := range s.node.engines {
-		if err := e.Close(); e.Failed() == nil || s.node.alive() != nil {
+	for _, d := range s.node.dirs {
+		if d.engine == nil {
+			continue
+		}
+		switch err := d.engine.Close(); {
+		case err == nil && d.engine.Failed() == nil:
+			s.node.session.storeEpoch(d, true)
+		case d.engine.Failed() == nil || s.node.alive() != nil:
 			errs = append(errs, err) // an engine that failed while others went on has already been logged
 		}
 	}

@@ -43,6 +43,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		m.resumeMoves()
 	}
 	m.applied = true
+	m.proposals.logs.metadataChanged()
 }
 
 // step is the work of one Apply. It is collected first, so that the engine opens many logs with one call.
@@ -305,7 +306,11 @@ func (s *step) follow() {
 			if p == nil || i < len(told) && told[i] == t.Partitions[i] || s.retireFailed(p, t.Partitions[i]) {
 				continue
 			}
-			if part := t.Partitions[i]; part.Leader == s.m.nodeID {
+			part := t.Partitions[i]
+			if part.Leader != controller.NoLeader && slices.Contains(part.ISR, s.m.nodeID) {
+				p.unproven.Store(false)
+			}
+			if part.Leader == s.m.nodeID {
 				p.lead(decidedOf(part))
 			} else {
 				p.follow(leaderHint{part.Leader, part.LeaderEpoch}, slices.Contains(part.ISR, s.m.nodeID))

@@ -22,8 +22,9 @@ const maxSuspects = 1000
 // replica from the ISR, and to elect another leader if this node leads. That begins a new leader epoch, in which this node is a
 // follower: it truncates the log before the damage and fetches the rest again (following.start).
 type suspects struct {
-	m         *Manager
-	refetches sync.Map // *Partition to *refetch
+	m             *Manager
+	refetches     sync.Map // *Partition to *refetch
+	unprovenStart bool     // Options.Unproven
 
 	mu      sync.Mutex
 	waiting map[*Partition]kafkaproto.Offset

@@ -26,8 +26,9 @@ type appending struct {
 
 // truncating is a partition whose log must be truncated or replaced.
 type truncating struct {
-	f      *following
-	action replication.Action
+	f       *following
+	action  replication.Action
+	discard bool // replace the log by an empty one, instead of the action
 }
 
 // answered handles the answer to a request. When it returns, the records are written to the logs. The next request tells the leader
@@ -112,6 +113,11 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 	})
 	switch do.Do {
 	case replication.DoAppend:
+		if f.missesTombstones(records, answer.HighWatermark, now) {
+			f.report(errMissesTombstones)
+			*cuts = append(*cuts, truncating{f: f, discard: true})
+			return
+		}
 		if f.throttled() {
 			r.m.incoming.took(len(records), now)
 		}
@@ -131,7 +137,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 		f.p.topic.Load().traffic.replicationBytesIn.Add(uint64(len(records)))
 		*appends = append(*appends, t)
 	case replication.DoTruncate, replication.DoReset, replication.DoAskOffsets, replication.DoAdopt:
-		*cuts = append(*cuts, truncating{f, do})
+		*cuts = append(*cuts, truncating{f: f, action: do})
 	default:
 		if failed {
 			f.report(answer.Err)
@@ -288,6 +294,10 @@ func (r *round) finishCuts(cuts []truncating) {
 }
 
 func (r *round) cut(now time.Time, c truncating) {
+	if c.discard {
+		r.m.replaceLog(c.f, 0)
+		return
+	}
 	do := c.action
 	if do.Do == replication.DoAdopt {
 		r.adopt(now, c.f)

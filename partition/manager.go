@@ -23,9 +23,11 @@ type Options struct {
 	Dirs []Dir
 	// Lost is set if a directory with replicas is lost. Replicas that no directory has are then created again, except those that may have
 	// been the only ones with all acknowledged records.
-	Lost   bool
-	Config *config.Config // defaults of topics, and the flush policy the engines were opened with
-	Events Events
+	Lost bool
+	// Unproven is set if a directory may be an older copy: the last process did not close it cleanly (rollback.go).
+	Unproven bool
+	Config   *config.Config // defaults of topics, and the flush policy the engines were opened with
+	Events   Events
 	// Verifier asks transaction coordinators. Without one, the first batch of each transaction is refused with INVALID_TXN_STATE.
 	Verifier Verifier
 	// Quorum receives proposed ISRs, Peers fetches from other leaders. Both are nil on a node without a cluster: it never changes an ISR,
@@ -117,6 +119,8 @@ func NewManager(o Options) *Manager {
 	m.quorum, m.peers, m.lease, m.replica = o.Quorum, o.Peers, o.Lease, readReplicaSettings(o.Config)
 	m.ctx, m.end = context.WithCancel(context.Background())
 	m.proposals.m, m.fetchers.m, m.suspects.m, m.movers.m = m, m, m, m
+	m.proposals.logs.m = m
+	m.suspects.unprovenStart = o.Unproven
 	m.setThrottles()
 	if m.quorum != nil {
 		m.applying.Lock()
@@ -180,6 +184,7 @@ func (m *Manager) Close() {
 	m.fetchers.close()
 	m.proposals.close()
 	m.suspects.close()
+	m.proposals.logs.close()
 	m.movers.close()
 	m.applying.Lock()
 	defer m.applying.Unlock()

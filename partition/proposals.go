@@ -21,6 +21,7 @@ const proposalPause = 50 * time.Millisecond
 // proposals sends the proposed changes of ISRs to the controller, those of many partitions in one command. One command is in flight at a
 // time. A goroutine runs while there are proposals.
 type proposals struct {
+	logs     logReporter // proposes leaders, as the rest proposes ISRs
 	m        *Manager
 	counters isrCounters
 

@@ -55,6 +55,7 @@ func (m *Manager) newPartition(id kafkaproto.TopicPartition, at stored, t *topic
 		metadataLeader: leaderHint{controller.NoLeader, kafkaproto.NoLeaderEpoch},
 	}
 	p.verifications.p = p
+	p.unproven.Store(m.suspects.unprovenStart && ends.Start < ends.Written)
 	p.at.Store(&at)
 	p.topic.Store(t)
 	at.log.SetListener(p.logMoved)

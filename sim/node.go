@@ -24,18 +24,19 @@ import (
 
 // node is a computer with its disk, and the process that runs on it.
 type node struct {
-	s       *Sim
-	id      int32
-	disk    *disk
-	process *process // nil: no process
-	starts  int
-	powered bool // the computer runs, so that connections to a dead process are refused
-	paused  bool
-	absent  bool     // it has not joined or has left, so nothing starts it
-	older   bool     // its next process is of the release before
-	stash   []*event // that wait until the process is resumed
-	drift   float64
-	jump    time.Duration
+	s        *Sim
+	id       int32
+	disk     *disk
+	process  *process // nil: no process
+	starts   int
+	previous controller.PreviousRun // stands for the broker epoch in meta.properties
+	powered  bool                   // the computer runs, so that connections to a dead process are refused
+	paused   bool
+	absent   bool     // it has not joined or has left, so nothing starts it
+	older    bool     // its next process is of the release before
+	stash    []*event // that wait until the process is resumed
+	drift    float64
+	jump     time.Duration
 }
 
 // process is one process of a node, from its start to its end. What its goroutines do after that has no effect.
@@ -199,7 +200,7 @@ func (l *process) open(d *disk) (err error) {
 	l.fetches = newFetchServer(l)
 	l.courier = l.newCourier()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier, Carrier: l.carrier,
+		Verifier: l.courier, Carrier: l.carrier, Unproven: !l.clean,
 		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
@@ -229,6 +230,9 @@ func (l *process) register() {
 	c := controller.RegisterBroker{ID: l.n.id, Clean: l.clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id)}
 	c.Incarnation[0], c.Incarnation[1], c.Incarnation[2] = byte(l.n.id), byte(l.no), 1
 	c.Features = l.features()
+	if !l.older {
+		c.Previous = new(l.n.previous)
+	}
 	id := l.dir.ID()
 	c.Directories = [][16]byte{id}
 	c.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}}
@@ -238,6 +242,7 @@ func (l *process) register() {
 			return
 		}
 		l.epoch = v.(controller.RegisterBrokerAnswer).Epoch
+		l.n.previous = controller.PreviousRun{Epoch: l.epoch}
 		l.queueMu.Lock()
 		l.watching = true
 		l.queueMu.Unlock()
@@ -336,6 +341,7 @@ func (n *node) shutDown() {
 // stopped is called when a process has stopped cleanly.
 func (l *process) stopped() {
 	l.s.note(l.n.name(), "has stopped")
+	l.n.previous.CleanShutdown = true
 	l.alive, l.n.process = false, nil
 	old := l.n.disk
 	old.abandon()

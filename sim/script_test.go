@@ -47,6 +47,33 @@ func TestABrokerThatLostWhatATopicDidNotFlushIsNotElected(t *testing.T) {
 	}
 }
 
+// All nodes lose power, and one returns with a snapshot of its running process. It starts last, so it is the last to leave each ISR.
+func TestDiskSnapshotDoesNotTruncateIntactReplicas(t *testing.T) {
+	for seed := range uint64(max(2, few(4))) {
+		topic := topicPlan{own: true, rules: topicRules{policy: always, minISR: 1 + int(seed%2)}}
+		r := scripted(3100+seed, always, topic, func(s *Sim) {
+			restored := s.nodes[1+seed%3]
+			var snapshot *disk
+			s.later(2*time.Second, "snapshot", func() { snapshot = restored.disk.clone(true, 0, dice{s, streamCrash, restored.id}) })
+			s.later(6*time.Second, "power failure", func() {
+				for _, n := range s.nodes[1:4] {
+					s.check.crashed(true)
+					n.kill(true)
+					if n != restored {
+						s.later(100*time.Millisecond, "restart", n.start)
+					}
+				}
+				restored.disk = snapshot
+				s.later(2*time.Second, "restart", restored.start)
+			})
+		})
+		if len(r.Findings) > 0 {
+			t.Fatalf("seed %d: %v\n%s%s", r.Seed, r.Findings, r.Plan, r.Log)
+		}
+		collect()
+	}
+}
+
 // cut cuts a link in both directions, until the end of all faults.
 func cut(s *Sim, a, b int32) {
 	s.net.setCut(a, b, true)

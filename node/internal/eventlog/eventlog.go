@@ -156,6 +156,8 @@ func (d *diff) leaderEvent(c change) event {
 	case leader == controller.NoLeader:
 		_, reason := d.removal(c, old)
 		return event{slog.LevelWarn, "partition has no leader", reason, old}
+	case d.compared(c):
+		return event{slog.LevelWarn, changed, "most complete running replica after an unclean shutdown", leader}
 	case !slices.Contains(c.before.ISR, leader) && !slices.Contains(c.before.ELR, leader) && len(c.after.ISR) == 1 && len(c.before.Adding) == 0:
 		if slices.Contains(c.before.LastKnownELR, leader) {
 			return event{slog.LevelWarn, changed, "last known leader returned after an unclean shutdown", leader}
@@ -170,6 +172,16 @@ func (d *diff) leaderEvent(c change) event {
 		return event{slog.LevelInfo, changed, "broker drained", old}
 	}
 	return event{slog.LevelInfo, changed, "preferred leader election", leader}
+}
+
+// compared reports whether the partition was waiting for a comparison of its logs, which has now chosen the leader.
+func (d *diff) compared(c change) bool {
+	t, ok := d.before.Topic(c.topic)
+	if !ok {
+		return false
+	}
+	unproven := controller.UnprovenReplicas{Image: d.before}.Of(t.ID, c.before)
+	return slices.Contains(unproven, c.after.Leader) || slices.ContainsFunc(unproven, d.after.Active) && !slices.Contains(c.before.ELR, c.after.Leader)
 }
 
 // removal explains why a broker has left a partition's ISR or leadership.

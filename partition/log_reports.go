@@ -1,0 +1,142 @@
+package partition
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+const (
+	maxLogsPerReport = 2000
+
+	minReportInterval = 50 * time.Millisecond
+	maxReportInterval = time.Second
+)
+
+// logReporter sends controller.ReportLogs while a partition of this node waits for a comparison of its logs. Manager.applying guards
+// its fields.
+type logReporter struct {
+	m       *Manager
+	running bool
+	changed bool // the metadata has changed since the last report
+	repeats int
+	timer   env.Timer
+	ended   sync.WaitGroup
+}
+
+// metadataChanged requires Manager.applying.
+func (r *logReporter) metadataChanged() {
+	r.repeats = 0
+	r.changed = true
+	r.start()
+}
+
+// close is called after Manager.ctx has ended.
+func (r *logReporter) close() {
+	r.m.applying.Lock()
+	r.stopTimer()
+	r.m.applying.Unlock()
+	r.ended.Wait()
+}
+
+func (r *logReporter) stopTimer() {
+	if r.timer != nil {
+		r.timer.Stop()
+		r.timer = nil
+	}
+}
+
+func (r *logReporter) start() {
+	r.stopTimer()
+	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && (controller.UnprovenReplicas{Image: m.image}).Exist() {
+		r.running = true
+		r.ended.Go(r.run)
+	}
+}
+
+func (r *logReporter) run() {
+	m := r.m
+	m.applying.Lock()
+	r.changed = false
+	self, registered := m.image.Broker(m.nodeID)
+	logs, waiting := r.collect()
+	m.applying.Unlock()
+
+	if registered {
+		m.retrying("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
+	}
+
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	r.running = false
+	if r.changed {
+		r.start()
+	} else if waiting && m.ctx.Err() == nil {
+		r.timer = m.env.Clock.AfterFunc(backoff.Delay(minReportInterval, maxReportInterval, r.repeats), func() {
+			m.applying.Lock()
+			defer m.applying.Unlock()
+			r.repeats++
+			r.start()
+		})
+	}
+}
+
+func (r *logReporter) send(brokerEpoch int64, logs []controller.LogReport) error {
+	m := r.m
+	for chunk := range slices.Chunk(logs, maxLogsPerReport) {
+		ctx, cancel := context.WithTimeout(m.ctx, m.replica.lag)
+		_, err := m.quorum.Submit(ctx, controller.ReportLogs{BrokerID: m.nodeID, BrokerEpoch: brokerEpoch, Logs: chunk})
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// collect returns the reports that are ready, and whether any partition waits for one.
+func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
+	m := r.m
+	unproven := controller.UnprovenReplicas{Image: m.image}
+	for t := range m.image.Topics() {
+		for _, p := range t.Partitions {
+			if len(unproven.Of(t.ID, p)) == 0 || !hosts(p, m.nodeID) {
+				continue
+			}
+			waiting = true
+			if report, ready := r.describe(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, p.LeaderEpoch); ready {
+				logs = append(logs, report)
+			}
+		}
+	}
+	return logs, waiting
+}
+
+// describe returns false while the log is still writing appends from the last leader epoch.
+func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkaproto.LeaderEpoch) (controller.LogReport, bool) {
+	report := controller.LogReport{ID: id, LeaderEpoch: leaderEpoch, Unusable: true}
+	p, err := r.m.Partition(id)
+	if err != nil || p.Dir().Failed() != nil {
+		return report, true
+	}
+	if _, _, corrupt := r.m.suspects.firstDamaged(p); corrupt {
+		return report, true
+	}
+	l := p.log()
+	ends := l.Ends()
+	report.Unusable = false
+	report.Start = ends.Start
+	report.End = max(ends.Start, ends.Written)
+	epoch, end := l.LastRecordEpoch(), report.End
+	for epoch >= 0 && end > ends.Start && len(report.Epochs) < controller.MaxReportedEpochs {
+		report.Epochs = append(report.Epochs, controller.EpochEnd{Epoch: epoch, End: end})
+		epoch, end = l.EndOfEpoch(epoch - 1)
+	}
+	return report, ends.Next == ends.Written
+}
