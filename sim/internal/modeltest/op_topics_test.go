@@ -168,6 +168,9 @@ func (op *alterConfig) generate(g *generator) { *op = alterConfig{g.topic(), g.t
 func (op *alterConfig) apply(r *run)          { r.configure(r.topic(op.Topic), op.topicConfig) }
 
 func (r *run) configure(t *topic, c topicConfig) {
+	if t.config.compacts() && !t.config.KeepTombstones && (!c.compacts() || c.KeepTombstones) {
+		r.volumes.snapshot = nil // unsupported: a replica judges by the current config whether it has missed tombstones
+	}
 	if r.tiering[t.id] != notTiered || r.link != nil && r.link.standby.tiering[t.id] != notTiered {
 		c.Policy = "delete" // tiered topics can't be compacted
 	}

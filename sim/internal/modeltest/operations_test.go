@@ -79,7 +79,10 @@ var backupOperations = []operationKind{
 // diskOperations wait for the stall timeout and for a probation that grows with each stall, so a plan gets only a few.
 var diskOperations = []operationKind{{prototype: &hangDisk{}}}
 
-var allOperations = slices.Concat(operations, recoveryOperations, diskOperations)
+// snapshotOperations are inserted in this order, so that a rollback has a snapshot.
+var snapshotOperations = []operationKind{{prototype: &snapshotNode{}}, {prototype: &rollBackNode{}}, {prototype: &cloneNode{}}}
+
+var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations)
 
 type operationKind struct {
 	prototype operation

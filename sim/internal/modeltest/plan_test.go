@@ -108,6 +108,11 @@ func hasRecovery(seed uint64) bool { return seed%10 < 5 }
 // hasHungDisks selects a fifth of the seeds, none of which has recovery operations.
 func hasHungDisks(seed uint64) bool { return seed%10 == 7 || seed%10 == 9 }
 
+// hasSnapshots selects another fifth, without the fixed seeds, which must stay quick.
+func hasSnapshots(seed uint64) bool {
+	return (seed%10 == 5 || seed%10 == 8) && !slices.Contains(fixedSeeds, seed)
+}
+
 func generatePlan(seed uint64) plan {
 	g := newGenerator(seed)
 	kinds := g.enable(operations)
@@ -130,6 +135,16 @@ func generatePlan(seed uint64) plan {
 	if hasHungDisks(seed) {
 		for range 1 + g.IntN(3) {
 			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(diskOperations))
+		}
+	}
+	if hasSnapshots(seed) {
+		for range 1 + g.IntN(2) {
+			at := g.topics
+			for _, kind := range snapshotOperations {
+				at += g.IntN(len(p) - at + 1)
+				p = slices.Insert(p, at, g.operation([]operationKind{kind}))
+				at++
+			}
 		}
 	}
 	return p

@@ -17,9 +17,10 @@ type site struct {
 	bounce  chan error           // result of the bounceNodes in progress, or nil
 	tiering map[[16]byte]tiering // by topic ID; links do not copy it
 
-	dir        string // empty in memory
-	disks      *disks // empty unless the plan has disk or recovery operations
-	resumeDisk func() // of the node that is down because its disk hangs, or nil
+	dir        string   // empty in memory
+	disks      *disks   // empty unless the plan has disk or recovery operations
+	resumeDisk func()   // of the node that is down because its disk hangs, or nil
+	volumes    *volumes // empty with those operations
 }
 
 // startSite starts a cluster from dir, or a new one if dir is empty.
@@ -41,6 +42,8 @@ func (r *run) startSite(name, dir string) *site {
 	ctx, cancel := context.WithTimeout(r.t.Context(), *waitTimeout)
 	defer cancel()
 	disks := new(disks)
+	volumes := new(volumes)
+	ctx = env.WithFSWrapper(ctx, volumes.wrap)
 	if r.hungDisks {
 		config["log.dir.stall.timeout.ms"] = "1000"
 	}
@@ -53,7 +56,7 @@ func (r *run) startSite(name, dir string) *site {
 	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
 	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger})
 	r.must("cluster starts", err)
-	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir}
+	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {
 			return // closing a broken cluster may hang, and the process exits anyway
