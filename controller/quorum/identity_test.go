@@ -28,7 +28,7 @@ func (n *testNode) reopen(closed *Quorum) *Quorum {
 func TestCopyDoesNotTakeOverARunningNode(t *testing.T) {
 	t.Parallel()
 	nodes, quorums := openThreeNodes(t)
-	leader, original := leaderOf(t, quorums), followerOf(t, quorums)
+	leader, original := leaderOf(t, quorums), ready(t, followerOf(t, quorums))
 	id := original.options.NodeID
 	wantRejection := func(path string, err error) {
 		t.Helper()
@@ -72,7 +72,7 @@ func TestCopyDoesNotTakeOverARunningNode(t *testing.T) {
 func TestMemberCorrectsItsStoredAddress(t *testing.T) {
 	t.Parallel()
 	nodes, quorums := openThreeNodes(t)
-	leader, original := leaderOf(t, quorums), followerOf(t, quorums)
+	leader, original := leaderOf(t, quorums), ready(t, followerOf(t, quorums))
 	n := nodes[original.options.NodeID-1]
 	_ = original.Close()
 	clone := newTestNode(t, n.diskSnapshot())
@@ -90,8 +90,9 @@ func TestMemberCorrectsItsStoredAddress(t *testing.T) {
 // rollBackVoter commits the topic "late" on nodes 1 and 2 only, and restarts nodes 1 and 3 with an older disk on node 1.
 func rollBackVoter(t *testing.T, snapshotBeforeRegistration bool) ([]*testNode, []*Quorum) {
 	nodes, quorums := openThreeNodes(t)
+	ready(t, quorums[0])
 	snapshot := nodes[0].diskSnapshot()
-	register(t, ready(t, quorums[0]), 1)
+	register(t, quorums[0], 1)
 	if !snapshotBeforeRegistration {
 		snapshot = nodes[0].diskSnapshot()
 	}
