@@ -106,3 +106,20 @@ func TestCallsEndWhateverANodeDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsentAcknowledgementsAreRejectedOnce(t *testing.T) {
+	a, b := [16]byte{1}, [16]byte{2}
+	resp := &kmsg.ShareFetchResponse{Topics: []kmsg.ShareFetchResponseTopic{
+		{TopicID: a, Partitions: []kmsg.ShareFetchResponseTopicPartition{{Partition: 0}, {Partition: 1}}},
+	}}
+	rejectAcknowledgements(resp, []item{{topicID: b}, {topicID: a, partition: 1}, {topicID: a, partition: 2}, {topicID: b}})
+	rejected := make([][]bool, len(resp.Topics))
+	for i, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			rejected[i] = append(rejected[i], p.AcknowledgeErrorCode == kafkaproto.ErrInvalidRecordState.Num)
+		}
+	}
+	if !reflect.DeepEqual(rejected, [][]bool{{false, true, true}, {true}}) {
+		t.Errorf("rejected: %v", rejected)
+	}
+}

@@ -217,9 +217,8 @@ func (f *shareFetch) answer() *kmsg.ShareFetchResponse {
 	}
 	resp := division{parts: f.parts}.join(partitionLists).(*kmsg.ShareFetchResponse)
 	resp.AcquisitionLockTimeoutMillis, resp.NodeEndpoints = lockMillis, nil
-	for _, it := range f.unsent {
-		out := entryFor(resp, it)
-		out.AcknowledgeErrorCode = kafkaproto.ErrInvalidRecordState.Num
+	if len(f.unsent) > 0 {
+		rejectAcknowledgements(resp, f.unsent)
 	}
 	return resp
 }
@@ -244,16 +243,33 @@ func (f *shareFetch) finish(resp *kmsg.ShareFetchResponse, lost bool) {
 	}
 }
 
-// entryFor finds or adds a partition in an answer.
-func entryFor(resp *kmsg.ShareFetchResponse, it item) *kmsg.ShareFetchResponseTopicPartition {
-	i := slices.IndexFunc(resp.Topics, func(t kmsg.ShareFetchResponseTopic) bool { return t.TopicID == it.topicID })
-	if i < 0 {
-		i, resp.Topics = len(resp.Topics), append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: it.topicID})
+// rejectAcknowledgements reports INVALID_RECORD_STATE for partitions, and adds those that the response lacks.
+func rejectAcknowledgements(resp *kmsg.ShareFetchResponse, items []item) {
+	code := kafkaproto.ErrInvalidRecordState.Num
+	missing := make(map[item]bool, len(items))
+	for _, it := range items {
+		missing[it] = true
 	}
-	t := &resp.Topics[i]
-	j := slices.IndexFunc(t.Partitions, func(p kmsg.ShareFetchResponseTopicPartition) bool { return p.Partition == it.partition })
-	if j < 0 {
-		j, t.Partitions = len(t.Partitions), append(t.Partitions, kmsg.ShareFetchResponseTopicPartition{Partition: it.partition, Records: []byte{}})
+	topics := map[[16]byte]int{}
+	for i, t := range resp.Topics {
+		topics[t.TopicID] = i
+		for j := range t.Partitions {
+			if it := (item{topicID: t.TopicID, partition: t.Partitions[j].Partition}); missing[it] {
+				t.Partitions[j].AcknowledgeErrorCode = code
+				delete(missing, it)
+			}
+		}
 	}
-	return &t.Partitions[j]
+	for _, it := range items {
+		if !missing[it] {
+			continue
+		}
+		delete(missing, it)
+		if _, ok := topics[it.topicID]; !ok {
+			topics[it.topicID] = len(resp.Topics)
+			resp.Topics = append(resp.Topics, kmsg.ShareFetchResponseTopic{TopicID: it.topicID})
+		}
+		t := &resp.Topics[topics[it.topicID]]
+		t.Partitions = append(t.Partitions, kmsg.ShareFetchResponseTopicPartition{Partition: it.partition, Records: []byte{}, AcknowledgeErrorCode: code})
+	}
 }
