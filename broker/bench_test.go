@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -87,6 +88,7 @@ func BenchmarkFetch(b *testing.B) {
 			for range max(size/100_000, 1) {
 				c.mustProduce("t", 0, string(bytes.Repeat([]byte{'x'}, min(size, 100_000)-100)))
 			}
+			must(b, c.nc.SetReadDeadline(time.Time{})) // that of the last Produce would end a long run
 			frame := frameOf(fetchRequest("t", 0, 0), 1)
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
