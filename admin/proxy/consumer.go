@@ -396,7 +396,28 @@ func (c *consumer) records(r *http.Request) (any, error) {
 			break
 		}
 	}
+	if len(list) > 0 && c.memory.BlocksOthers() {
+		c.discardPrefetched(r.Context())
+	}
 	return typed{typeStart + string(c.format) + typeEnd, list}, nil
+}
+
+// discardPrefetched gives the consumer's memory to those that wait, and fetches its records again after them. A client that reads a few
+// records at a time would otherwise keep that memory for minutes.
+func (c *consumer) discardPrefetched(ctx context.Context) {
+	if len(c.held) == 0 && c.client.BufferedFetchRecords() > 0 {
+		_ = c.poll(ctx) // a lasting error recurs
+	}
+	if len(c.held) == 0 {
+		return
+	}
+	first := offsets{}
+	for _, r := range slices.Backward(c.held) {
+		first.set(topicPartition{r.Topic, r.Partition}, r.Offset)
+	}
+	c.held = nil
+	c.memory.Polled()
+	c.client.SetOffsets(first) // also discards the client's buffers of other partitions, without advancing them
 }
 
 const pollRecords = 1000 // at a time, so that a rebalance does not wait for more

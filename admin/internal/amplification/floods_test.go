@@ -1,11 +1,13 @@
 package amplification
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -209,4 +211,33 @@ func TestLoginsAreAuditedWithTheirListener(t *testing.T) {
 			return strings.Contains(readFile(t, s.auditFile), `"login","principal":"User:alice","host":"127.0.0.1","listener":"`+listener+`"`)
 		})
 	}
+}
+
+func TestSlowProxyConsumersTakeTurns(t *testing.T) {
+	s := start(t)
+	s.produce(t, "backlog", kgo.ZstdCompression(), 1, 20_000, 400) // two copies fit a principal's share
+	var next [4]int64
+	for i := range next {
+		group := fmt.Sprint("REST POST /consumers/slow", i)
+		s.must(t, group, `{"name":"one","auto.offset.reset":"earliest"}`)
+		if i%2 == 0 {
+			s.must(t, group+"/instances/one/subscription", `{"topics":["backlog"]}`)
+		} else {
+			s.must(t, group+"/instances/one/assignments", `{"partitions":[{"topic":"backlog","partition":0}]}`)
+		}
+	}
+	testwait.Until(t, "every consumer has had several turns", func() bool {
+		for i := range next {
+			var records []struct{ Offset int64 }
+			response := s.must(t, fmt.Sprintf("REST GET /consumers/slow%d/instances/one/records?max_bytes=1000&timeout=100", i), "")
+			check(t, json.Unmarshal([]byte(response), &records))
+			for _, r := range records {
+				if r.Offset != next[i] {
+					t.Fatalf("consumer %d got offset %d, want %d", i, r.Offset, next[i])
+				}
+				next[i]++
+			}
+		}
+		return slices.Min(next[:]) >= 6
+	})
 }

@@ -93,7 +93,11 @@ func (c *conn) receive(version int16) ([]byte, error) {
 	if err := resp.ReadFrom(body.Src); err != nil {
 		return nil, err
 	}
-	cost, shortened, err := r.measure(c.ctx, &resp)
+	limit := fullBytes
+	if r.budget.decoded.Waiting(r.who) { // smaller responses serve more consumers
+		limit = min(limit, max(size, contendedBytes))
+	}
+	cost, shortened, err := r.measure(c.ctx, &resp, limit)
 	if err != nil {
 		return nil, err
 	}

@@ -20,9 +20,9 @@ const (
 
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// measure returns the memory that decoding a response allocates. It removes the batches beyond fullBytes, which the consumer then fetches
+// measure returns the memory that decoding a response allocates. It removes the batches beyond limit, which the consumer then fetches
 // again, and replaces a partition's first batch with an error if that is too large.
-func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse) (total int, shortened bool, err error) {
+func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse, limit int) (total int, shortened bool, err error) {
 	var partitions []*kmsg.FetchResponseTopicPartition
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
@@ -33,7 +33,7 @@ func (r *Reader) measure(ctx context.Context, resp *kmsg.FetchResponse) (total i
 	rand.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
 	for _, p := range partitions {
 		rest := p.RecordBatches
-		for len(rest) > 0 && total < fullBytes {
+		for len(rest) > 0 && total < limit {
 			batch, after, err := kafkaproto.NextBatch(rest)
 			if err != nil { // the consumer ignores a partial batch, and reports a corrupt one
 				rest = nil

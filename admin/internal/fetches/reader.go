@@ -18,12 +18,13 @@ import (
 
 // These limits are documented in docs/api.md.
 const (
-	decodedBytes  = 64 << 20
-	receivedBytes = 16 << 20
-	maxBatchBytes = decodedBytes / 2 // decoded size of a compressed batch
-	fullBytes     = 4 << 20          // decoded size after which the other batches of a response are left for the next fetch
-	smallBytes    = 16 << 10         // not charged, so that idle consumers and live tails never wait
-	decompressors = 2
+	decodedBytes   = 64 << 20
+	receivedBytes  = 16 << 20
+	maxBatchBytes  = decodedBytes / 2 // decoded size of a compressed batch
+	fullBytes      = 4 << 20          // decoded size after which the other batches of a response are left for the next fetch
+	contendedBytes = 256 << 10        // the least value of that size while consumers wait for memory
+	smallBytes     = 16 << 10         // not charged, so that idle consumers and live tails never wait
+	decompressors  = 2
 )
 
 // pools are shared by all consumers of a node. They are acquired in the order of the fields.
