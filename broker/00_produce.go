@@ -249,6 +249,7 @@ func (p *produce) append(row *producePartition, records []byte, frame *frame, in
 	req := partition.AppendRequest{
 		Records: records, Acks: p.req.Acks, Timeout: time.Duration(p.req.TimeoutMillis) * time.Millisecond,
 		CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch, Client: true, Version: p.req.Version, Done: p.onePartitionDone, Schemas: p.s.node.schemas,
+		AdmitProducer: p.s.memory.producerAdmission(p.r, records),
 	}
 	if row != &p.onePartition[0] {
 		req.Done = row.done

@@ -103,7 +103,7 @@ type addition struct {
 func (a *addition) start(s *Server, done func([]kmsg.AddPartitionsToTxnResponseTransactionTopic)) {
 	version := a.r.header.Version
 	if version < batchedTransactions {
-		if err := a.r.authorize(writeTransactionalID, a.asked.TransactionalID); err != nil {
+		if err := s.memory.transactions.admit(a.r, a.asked.TransactionalID, false); err != nil {
 			a.layOut(func(string, int32) error { return err })
 			done(a.rows)
 			return

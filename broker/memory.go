@@ -47,6 +47,7 @@ type memoryPools struct {
 	responses    responseMemory
 	groups       stateLimit
 	transactions stateLimit
+	producers    fairshare.Ceiling
 	maxCost      int64      // of one request; see requestCost
 	patterns     sync.Mutex // held while a request has a compiled regular expression
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net"
 	"strings"
@@ -150,4 +151,71 @@ func TestQuotaMeasurementsAreBounded(t *testing.T) {
 	if id := q.bound(long, "alice", sessionTime.Add(time.Minute)).who.ClientID.Name; len(q.rates) != 0 || id == "" || len(id) > longName {
 		t.Errorf("%d idle measurements, and a key of %d bytes", len(q.rates), len(id))
 	}
+}
+
+func TestProducerIDsAreLimited(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t)
+	b.createTopic("t", 1)
+	b.server.memory.producers.Limit = 16 * newProducerCost
+	c := b.dial()
+	produce := func(id kafkaproto.ProducerID, sequence int32) int16 {
+		batch := buildBatch(func(b *kafkaproto.Builder) { b.ProducerID, b.ProducerEpoch, b.BaseSequence = id, 0, sequence }, "x")
+		return c.produce(produceRequest("t", 0, batch)).ErrorCode
+	}
+	for id := range kafkaproto.ProducerID(18) {
+		if code := produce(id, 0); code != 0 {
+			t.Fatalf("producer %d: error %d", id, code)
+		}
+	}
+	wantCode(t, "a new producer", produce(18, 0), kafkaproto.ErrPolicyViolation)
+	if code := produce(0, 1); code != 0 {
+		t.Errorf("a known producer: error %d", code)
+	}
+	c.mustProduce("t", 0, "not idempotent")
+}
+
+func TestPartitionsOfTransactionsAreLimited(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t)
+	b.createTopic("t", 1)
+	ledger := &b.server.memory.transactions.ledger
+	ledger.Limit = 100
+	ledger.Measure = func() (map[string]int64, bool) { return map[string]int64{"large": 200}, true }
+	req := &kmsg.AddPartitionsToTxnRequest{
+		Version: 3, TransactionalID: "large", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+	}
+	c := b.dial()
+	ask[*kmsg.AddPartitionsToTxnResponse](c, req) // its estimate triggers the measurement
+	wantCode(t, "above the limit", ask[*kmsg.AddPartitionsToTxnResponse](c, req).Topics[0].Partitions[0].ErrorCode, kafkaproto.ErrPolicyViolation)
+}
+
+// gatheringConn keeps what is written once pending is set.
+type gatheringConn struct {
+	net.Conn
+	pending []byte
+}
+
+func (c *gatheringConn) Write(p []byte) (int, error) {
+	if c.pending == nil {
+		return c.Conn.Write(p)
+	}
+	c.pending = append(c.pending, p...)
+	return len(p), nil
+}
+
+func TestTLSOverheadDoesNotHideAStalledFrame(t *testing.T) {
+	b := startServer(t, nil, withTLS(), withClock(env.NewFakeClock(sessionTime)), withConfig("queued.max.request.bytes=24000"))
+	for range 3 {
+		raw := &gatheringConn{Conn: b.raw().nc}
+		client := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
+		must(t, client.Handshake())
+		raw.pending = []byte{}
+		writePieces(t, client, frameHeader(0, 9, 10_000), make([]byte, readBufferBytes))
+		for range 1000 {
+			writePieces(t, client, []byte{0})
+		}
+		writePieces(t, raw.Conn, raw.pending)
+	}
+	testwait.Until(t, "the frames count as stalled", b.server.memory.pools[requestFrames].Congested)
 }

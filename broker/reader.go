@@ -131,6 +131,9 @@ func (fr *frameReader) body(size int) (*frame, error) {
 	f := &frame{}
 	f.refs.Store(1)
 	err := fr.reserve(f, size)
+	if fr.c.tls != nil && fr.w-fr.r < size { // the socket's byte count includes TLS overhead, so the frame may only have looked complete
+		f.lease.Incomplete()
+	}
 	for read := 0; err == nil; {
 		if err = fr.receive(f.buf, read); err != nil {
 			break

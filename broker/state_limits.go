@@ -21,6 +21,8 @@ type stateLimit struct {
 const (
 	// newMemberCost is generous, because a small subscription can get a large assignment. An estimate only triggers a measurement.
 	newMemberCost = 32 << 10
+	// newProducerCost is the state of a producer id in one partition.
+	newProducerCost = 400
 	// plainHeartbeatBytes is the size up to which the heartbeat of an existing member is never rejected.
 	plainHeartbeatBytes = 512
 	// measureTimeout bounds the wait for coordinators, whose responses wait for replication.
@@ -34,6 +36,15 @@ func (m *memoryPools) initStateLimits(s *Server, limit int64) {
 	m.transactions = stateLimit{"transactional ids", writeTransactionalID, fairshare.Ledger{Limit: limit, Measure: func() (map[string]int64, bool) {
 		return measureState(s.txns, txns.Usage{}, s)
 	}}}
+	m.producers.Limit = limit
+	m.producers.Measure = func() (bytes int64) {
+		for _, d := range s.partitions.Dirs() {
+			if d.Failed() == nil {
+				bytes += d.Engine.Stats().ProducerBytes
+			}
+		}
+		return bytes
+	}
 }
 
 func measureState(coordinators Coordinators, input any, s *Server) (map[string]int64, bool) {
@@ -87,4 +98,34 @@ func (l *stateLimit) admitHeartbeat(r *request, group string, epoch int32) error
 		return r.authorize(l.right, group)
 	}
 	return l.admit(r, group, epoch == 0)
+}
+
+var errProducerLimit = kafkaproto.ErrPolicyViolation.With("producer ids have reached their memory limit on this broker; " +
+	"see producer.id.expiration.ms and node.memory.bytes")
+
+// producerAdmission returns partition.AppendRequest.AdmitProducer for one partition's records. It is nil below the limit.
+func (m *memoryPools) producerAdmission(r *request, records []byte) func() error {
+	var cost int64
+	for len(records) > 0 { // several batches before version 3
+		b, rest, err := kafkaproto.NextBatch(records)
+		if err != nil {
+			break // the partition reports it
+		}
+		if records = rest; b.ProducerID() >= 0 {
+			cost += newProducerCost
+		}
+	}
+	if cost == 0 || !m.producers.Reached(r.received, cost) || r.principal.Type == nodes.PrincipalType {
+		return nil
+	}
+	return func() error {
+		if m.producers.Admit(*r.principal, newProducerCost) {
+			return nil
+		}
+		if s := r.conn.s; s.unauthenticatedClients.mayLog("producer ids"+r.principal.Name, r.received) {
+			s.log.Warn("producer id memory limit reached", "principal", r.principal.String(), "limit_bytes", m.producers.Limit,
+				"fix", "reuse producers, lower producer.id.expiration.ms, or raise node.memory.bytes")
+		}
+		return errProducerLimit
+	}
 }

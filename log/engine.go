@@ -350,6 +350,9 @@ func (e *Engine) Stats() Stats {
 	for _, l := range logs {
 		l.mu.Lock()
 		s.Logs++
+		if l.state != nil {
+			s.ProducerBytes += l.state.producers().memory()
+		}
 		s.MemoryEntries += len(l.unsealed.entries)
 		s.Size += payloadBytes(l.unsealed.entries)
 		if l.quarantined != 0 {

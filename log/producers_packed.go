@@ -114,6 +114,12 @@ func (t *producerTable) pack() {
 // size returns the number of producers.
 func (t *producerTable) size() int { return len(t.byID) + t.packed.count }
 
+// memory estimates the bytes of the producers.
+func (t *producerTable) memory() int64 {
+	const unpackedBytes, slotBytes = 400, 16
+	return int64(len(t.byID))*unpackedBytes + int64(len(t.packed.slots))*slotBytes + int64(len(t.packed.data))
+}
+
 // find returns a producer for reading, or nil if it is unknown.
 func (t *producerTable) find(id kafkaproto.ProducerID) *producer {
 	if p := t.byID[id]; p != nil {

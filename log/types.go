@@ -276,6 +276,7 @@ type Stats struct {
 	Size                                         int64 // of all logs together: see Log.Size
 	Appends, AppendedBytes, Frames, WrittenBytes int64
 	Writes, Syncs, Seals, Unlinks                int64
+	ProducerBytes                                int64 // estimated memory of the loaded producer state
 	Scrubbed                                     int64 // bytes that Engine.Scrub has read
 	Compacted                                    int64 // bytes of batches that compaction copied
 	CompactionBacklog                            int64 // Backlog.Reclaim plus Backlog.Sort
@@ -309,6 +310,7 @@ func (s *Stats) Add(o Stats) {
 	s.Writes, s.Syncs, s.Seals, s.Unlinks = s.Writes+o.Writes, s.Syncs+o.Syncs, s.Seals+o.Seals, s.Unlinks+o.Unlinks
 	s.Scrubbed, s.MemoryEntries = s.Scrubbed+o.Scrubbed, s.MemoryEntries+o.MemoryEntries
 	s.Compacted, s.CompactionBacklog, s.SortedFiles = s.Compacted+o.Compacted, s.CompactionBacklog+o.CompactionBacklog, s.SortedFiles+o.SortedFiles
+	s.ProducerBytes += o.ProducerBytes
 	s.Backlog.Reclaim += o.Backlog.Reclaim
 	s.Backlog.Sort += o.Backlog.Sort
 	s.Backlog.Clean += o.Backlog.Clean

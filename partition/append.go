@@ -34,6 +34,9 @@ type AppendRequest struct {
 	Schemas   topicconfig.Validator
 	inspector kafkaproto.RecordInspector
 
+	// AdmitProducer is called for each batch whose producer id the partition does not know. An error rejects the append. May be nil.
+	AdmitProducer func() error
+
 	// Times is set for an append that is traced.
 	Times *AppendTimes
 
@@ -80,6 +83,9 @@ func (p *Partition) Append(r AppendRequest) {
 		return
 	}
 	data, err := t.validateWithSchemas(p, &r, kafkaproto.Timestamp(now.UnixMilli()))
+	if err == nil && r.AdmitProducer != nil {
+		err = admitProducers(data, p.log(), r.AdmitProducer)
+	}
 	if err != nil {
 		if errors.Is(err, kafkaproto.ErrMessageTooLarge) || errors.Is(err, kafkaproto.ErrRecordListTooLarge) {
 			t.traffic.bytesRejected.Add(uint64(len(r.Records)))

@@ -152,3 +152,26 @@ func TestLedgerRejectsOnlyMeasuredState(t *testing.T) {
 		t.Error("expired state still counts")
 	}
 }
+
+func TestCeilingStopsOnlyThePrincipalsThatKeepAdding(t *testing.T) {
+	var size int64
+	c := Ceiling{Limit: 800, Measure: func() int64 { return size }}
+	now := time.Unix(1000, 0)
+	fill := func(user string) int64 {
+		before := size
+		for range 2000 {
+			if now = now.Add(time.Second); !c.Reached(now, 1) || c.Admit(security.Principal{Name: user}, 1) {
+				size++
+			}
+		}
+		return size - before
+	}
+	for i, want := range []int64{900, 100, 100, 100, 0} {
+		if got := fill(fmt.Sprint(i)); got != want {
+			t.Errorf("principal %d added %d, want %d", i, got, want)
+		}
+	}
+	if size = 500; fill("0") != 400 {
+		t.Errorf("after an expiry the state grew to %d", size)
+	}
+}

@@ -1,5 +1,7 @@
-// Package fairshare divides a broker's memory among principals. A Pool makes callers wait, a Quota rejects them, and a Ledger limits
-// state that coordinators own. The package only counts: package broker allocates, and closes stalled connections. Start with pool.go.
+// Package fairshare divides a broker's memory among principals. A Pool makes callers wait, a Quota rejects them, a Ledger limits
+// state that coordinators own, and a Ceiling state that partitions own.
+//
+// The package only counts: package broker allocates, and closes stalled connections. Start with pool.go.
 package fairshare
 
 import (
@@ -119,6 +121,14 @@ func (l *Lease) Await(ctx context.Context, size int64) bool {
 		p.remove(q, w)
 		p.grant()
 		return false
+	}
+}
+
+// Incomplete records that a request with its final size depends on its client.
+func (l *Lease) Incomplete() {
+	if !l.partial && l.pool != nil {
+		l.partial = true
+		l.pool.partial.Add(l.bytes)
 	}
 }
 
