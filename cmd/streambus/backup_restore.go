@@ -111,7 +111,7 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if r.topic != "" {
 		result, err = r.restoreTopic(ctx, catalog, point)
 	} else {
-		result, err = r.restoreNode(ctx, catalog, point, cfg, dirs)
+		result, err = r.restoreNode(ctx, args[0], catalog, point, cfg, dirs)
 	}
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -136,7 +136,7 @@ func (r *restoring) directories(cfg *config.Config) ([]string, error) {
 	return dirs, err
 }
 
-func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, point backup.Point, cfg *config.Config, dirs []string) (cli.Printable, error) {
+func (r *restoring) restoreNode(ctx context.Context, url string, catalog *backup.Catalog, point backup.Point, cfg *config.Config, dirs []string) (cli.Printable, error) {
 	target := backup.Target{
 		Env: env.System(), NodeID: int32(cfg.Int("node.id")), Broker: slices.Contains(cfg.List("process.roles"), "broker"), Dirs: dirs,
 		AcceptGaps: r.acceptGaps, DryRun: r.dry, Warn: func(text string) { fmt.Fprintln(r.a.err, "warning:", text) },
@@ -165,7 +165,22 @@ func (r *restoring) restoreNode(ctx context.Context, catalog *backup.Catalog, po
 	bar.Done()
 	result.At, result.Topics, result.Partitions, result.Bytes, result.Tiered = found.At, found.Topics, found.Partitions, found.Bytes, found.Tiered
 	result.Gaps, result.took = append(result.Gaps, found.Gaps...), time.Since(began)
+	if err == nil && found.Tiered > 0 && isOtherStore(cfg.String("remote.log.storage.url"), url) {
+		target.Warn(fmt.Sprintf("tiered records stay in %s, which is not this node's remote.log.storage.url: "+
+			"set the property to it, or copy it to the node's store with `streambus backup copy`", storeLocation(url)))
+	}
 	return result, err
+}
+
+// isOtherStore reports whether a node is configured with a store, and it is not the one at url.
+func isOtherStore(configured, url string) bool {
+	return configured != "" && storeLocation(configured) != storeLocation(url)
+}
+
+// storeLocation returns a store's URL without its options.
+func storeLocation(url string) string {
+	location, _, _ := strings.Cut(url, "?")
+	return strings.TrimRight(location, "/")
 }
 
 // restoreTopic writes a topic's records into a new topic.
