@@ -167,6 +167,20 @@ func TestDefaultTimelineIsNeverGuessed(t *testing.T) {
 	}
 }
 
+func TestRestoreAsksDuringTakeOver(t *testing.T) {
+	t.Parallel()
+	s := newPointStore(t)
+	s.rounds("C", 1, 5, 1, 2)
+	s.check(timeline.Write(t.Context(), s.store, timeline.Descriptor{
+		Cluster: "C", ID: "0123456789abcdef", Ancestors: []string{timeline.Initial}, ForkedAt: timeOf(onDay(3)), Heartbeat: timeOf(onDay(6)), TakingOver: true,
+	}))
+	if _, err := OpenTimeline(t.Context(), s.store, Selection{}, nil); !errors.Is(err, ErrAmbiguous) {
+		t.Errorf("the other cluster's rounds are the default: %v", err)
+	}
+	_, err := OpenTimeline(t.Context(), s.store, Selection{At: timeOf(onDay(3))}, nil)
+	s.check(err)
+}
+
 func TestRetirementIsLocalToAStore(t *testing.T) {
 	t.Parallel()
 	first, second := newPointStore(t), newPointStore(t)

@@ -15,7 +15,7 @@ const sweepInterval = time.Hour
 // sweep deletes the rounds and metadata that no restore point within the retention needs. It keeps the newest restore point at any age.
 func (w *Writer) sweep(ctx context.Context) error {
 	now := w.o.Env.Clock.Now()
-	if !w.o.Leads() || now.Sub(w.sweptAt) < sweepInterval {
+	if !w.o.Leads() || now.Before(w.o.DeleteFrom) || now.Sub(w.sweptAt) < sweepInterval {
 		return nil
 	}
 	expired := kafkaproto.Timestamp(now.Add(-w.o.Keep).UnixMilli())

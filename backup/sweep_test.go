@@ -28,6 +28,11 @@ func TestSweepKeepsBaseOfLateFullCopy(t *testing.T) {
 		Env: env.System(), Store: bucket.Store("", objstore.Options{Env: env.System()}), Leads: func() bool { return true }, Whole: day, Keep: day,
 	})
 	w.root = "C"
+	w.o.DeleteFrom = time.Now().Add(day)
+	if err := w.sweep(t.Context()); err != nil || !slices.Equal(bucket.Names(""), names) {
+		t.Errorf("%q are left before DeleteFrom, %v", bucket.Names(""), err)
+	}
+	w.o.DeleteFrom = time.Time{}
 	if err := w.sweep(t.Context()); err != nil || !slices.Equal(bucket.Names(""), names[3:]) {
 		t.Errorf("%q are left, %v", bucket.Names(""), err)
 	}

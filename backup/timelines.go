@@ -198,6 +198,9 @@ func listTimelines(ctx context.Context, s *objstore.Store, cluster string, k *Ke
 		if t.backupBegan, err = backupBegan(ctx, s, root); err != nil {
 			return nil, err
 		}
+		if d.TakingOver && t.backupBegan.IsZero() {
+			t.backupBegan = d.Heartbeat // its rounds only await the restart
+		}
 		if t.catalog, err = openRoot(ctx, s, root, k); err == nil {
 			t.Oldest = timeOf(t.catalog.times[0])
 			t.Newest = timeOf(t.catalog.times[len(t.catalog.times)-1])

@@ -17,7 +17,7 @@ import (
 	"github.com/streambus/streambus/tier/timeline"
 )
 
-// Options of a Writer. All but Partitions, Key and Events are required.
+// Options of a Writer. All but Partitions, DeleteFrom, Key and Events are required.
 type Options struct {
 	Env        env.Env
 	Store      *objstore.Store
@@ -28,6 +28,7 @@ type Options struct {
 	Interval   time.Duration // from one round to the next
 	Whole      time.Duration // how old what a restore needs of a log may become, before the log is put anew
 	Keep       time.Duration // how far back a restore may go
+	DeleteFrom time.Time     // no round is deleted earlier
 	Key        *Key
 	Events     Events
 }

@@ -28,7 +28,7 @@ func backUp(n *Node) {
 		Env: n.o.Env, Store: n.objects.store, NodeID: n.settings.nodeID, Partitions: n.manager, Image: n.quorum.Image,
 		Leads:    func() bool { return isActiveController(n) },
 		Interval: c.Duration("backup.interval.ms"), Whole: c.Duration("backup.full.interval.ms"), Keep: c.Duration("backup.retention.ms"), Key: n.objects.key,
-		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()),
+		Events: n.monitor.Local.ObserveBackup(n.metrics.BackupEvents()), DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 	}
 	n.running.Go(func() { backup.WatchRestorePoints(n.ending, o) })
 	backup.NewWriter(o).Run(n.ending)

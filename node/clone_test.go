@@ -39,11 +39,15 @@ func (b *backupTest) offload(value string) {
 	b.awaitTiered("the records leave the disk", func(s partition.Span) bool { return s.Local == s.High })
 }
 
-func (b *backupTest) forkAndRestart(disk env.FS, takeOver bool) {
+func (b *backupTest) fork(takeOver bool) {
 	var to cli.Target
 	to.Bootstrap = []string{b.node.Addr()}
 	_, err := cli.ForkTimeline(b.Context(), to, cli.ForkTimelineOptions{TakeOver: takeOver})
 	b.check(err)
+}
+
+func (b *backupTest) forkAndRestart(disk env.FS, takeOver bool) {
+	b.fork(takeOver)
 	stopNode(b, b.node)
 	b.startTiering(disk)
 }
@@ -115,6 +119,27 @@ func TestOriginalTakesOverFromCloneThatStartedFirst(t *testing.T) {
 			onCallAt(t, clone.node).finds("timeline_conflict another cluster")
 		})
 	}
+}
+
+func TestParentIsRetiredBeforeTheForkRestarts(t *testing.T) {
+	b := newBackupTest(t)
+	disk := env.NewMem()
+	b.startTiering(disk)
+	b.createTiered()
+	b.offload("a")
+	stopNode(t, b.node)
+	snapshot := snapshotOf(disk)
+	b.startTiering(disk)
+	b.upload("b")
+	stopNode(t, b.node)
+
+	b.startTiering(snapshot)
+	b.fork(true)
+	_, _, err := backup.Retire(t.Context(), b.node.objects.unguarded, backup.RetireOptions{Timeline: "initial", SilentSince: time.Now().Add(time.Hour)})
+	b.check(err)
+	stopNode(t, b.node)
+	b.startTiering(snapshot)
+	b.expectServed("tiered", "a.")
 }
 
 // The test's writers have no guard, like those of an older release.

@@ -34,6 +34,8 @@ type objects struct {
 	unguarded *objstore.Store  // only for the cluster's marker, which belongs to no timeline
 	carrier   *carrier.Carrier // nil without tiers
 	key       *backup.Key      // of backups; nil: they are not sealed
+
+	describeFork func(takeOver bool) error // writes the descriptor of the timeline to which the cluster has just moved
 }
 
 // openStore opens the object store, if tiers or backups need one.
@@ -95,7 +97,7 @@ func openCarrier(ctx context.Context, n *Node) error {
 	n.objects.carrier, err = carrier.New(carrier.Options{
 		Env: n.o.Env, Store: store, ClusterID: n.quorum.Image().ClusterID(), Dir: dir, CacheBytes: cache, IndexCacheBytes: n.settings.budget.memory.TierCache(),
 		Timeline: own.ID, Ancestors: own.Ancestors, DataDir: n.dirs[0].path, BackedUp: c.Bool("backup.enable"),
-		Stale: n.objects.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true,
+		Stale: n.objects.guard.Stale, InheritsManifests: own.InheritsManifests, DelayForget: true, DeleteFrom: n.o.Env.Clock.Now().Add(deletePause(c)),
 		Limits: storeLimits(c), EvenRate: int64(evenRate * max(runtime.GOMAXPROCS(0)/2, 1)),
 		RetryPause: c.Duration("remote.log.manager.task.retry.backoff.ms"), LongestPause: c.Duration("remote.log.manager.task.retry.backoff.max.ms"),
 		DeleteDelay: deleteDelay(n), RetentionInterval: c.Duration("log.retention.check.interval.ms"),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
@@ -25,6 +26,10 @@ const (
 	firstSweepDelay = 10 * time.Minute
 	// releaseTimeout limits how long a stop waits for the store.
 	releaseTimeout = time.Second
+	// describeTimeout limits how long a fork waits for the store to accept the new descriptor.
+	describeTimeout = 30 * time.Second
+	// maxDeletePause keeps a long delete delay and daily restarts from stopping all deletions.
+	maxDeletePause = time.Hour
 )
 
 // whileActiveController runs a task at an interval while this node is the active controller. A failed task is retried after a tenth of it.
@@ -65,6 +70,13 @@ func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
 	n.objects.guard = guard
 	n.objects.unguarded = store
 	n.objects.store = store.Guarded(guard.Permit)
+	n.objects.describeFork = func(takeOver bool) error {
+		d := describeTimeline(n, n.quorum.LatestImage())
+		d.TakingOver = takeOver
+		ctx, cancel := context.WithTimeout(n.ending, describeTimeout)
+		defer cancel()
+		return timeline.Write(ctx, store, d) // no other cluster has the new timeline
+	}
 	guard.Refresh(ctx)
 	n.running.Go(guard.Run)
 }
@@ -91,18 +103,28 @@ func (o *objects) forkTimeline(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Heartbeats begin only after the restart. Without a descriptor, retiring the parent would delete the inherited objects.
+	if err := o.describeFork(request.TakeOver); err != nil {
+		return nil, kafkaproto.ErrInvalidRequest.With("the cluster is on timeline %s, but the store has no record of it; run the command again: %w", forked.ID, err)
+	}
 	return json.Marshal(cli.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})
+}
+
+// deletePause is how long a node deletes nothing from the store after its start. It may be a clone with a shorter retention, or without
+// backups, to which the objects of the original's restore points look expired.
+func deletePause(c *config.Config) time.Duration {
+	return min(c.Duration("remote.log.delete.delay.ms"), maxDeletePause)
 }
 
 // maintainStore starts the timeline's heartbeat and the sweep.
 func maintainStore(n *Node) {
 	n.running.Go(func() {
 		whileActiveController(n, "tiered_storage", time.Millisecond, timeline.HeartbeatInterval, func() error {
-			return timeline.Write(n.ending, n.objects.store, describeTimeline(n))
+			return timeline.Write(n.ending, n.objects.store, describeTimeline(n, n.quorum.Image()))
 		})
 	})
 	n.running.Go(func() {
-		whileActiveController(n, "tiered_storage", firstSweepDelay, sweepInterval, func() error { return sweepStore(n) })
+		whileActiveController(n, "tiered_storage", max(firstSweepDelay, deletePause(n.o.Config)), sweepInterval, func() error { return sweepStore(n) })
 	})
 }
 
@@ -116,11 +138,10 @@ func isTiered(n *Node, image *controller.Image, t *controller.Topic) bool {
 	return err != nil || c.Tiering.Enable
 }
 
-func describeTimeline(n *Node) timeline.Descriptor {
-	image := n.quorum.Image()
+func describeTimeline(n *Node, image *controller.Image) timeline.Descriptor {
 	own := image.Timeline()
 	d := timeline.Descriptor{
-		Cluster: image.ClusterID(), ID: own.ID, Ancestors: own.Ancestors,
+		Cluster: image.ClusterID(), ID: own.ID, Ancestors: own.Ancestors, InheritsManifests: own.InheritsManifests,
 		Heartbeat: n.o.Env.Clock.Now().UTC(), RetentionMs: n.o.Config.Duration("backup.retention.ms").Milliseconds(),
 	}
 	if len(own.Ancestors) == 0 {
@@ -144,7 +165,7 @@ func sweepStore(n *Node) error {
 		exists[storageID(image, t)] = true
 		exists[t.ID] = true // releases without generations tier under this id
 	}
-	own := describeTimeline(n)
+	own := describeTimeline(n, image)
 	if err := timeline.Write(n.ending, n.objects.store, own); err != nil {
 		return err
 	}

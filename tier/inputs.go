@@ -152,6 +152,8 @@ type Config struct {
 	// another one, so none deletes what the next one still shows to readers.
 	DeleteDelay time.Duration
 	MaxAge      time.Duration // segment.ms: when a smaller range is uploaded too
+	// DeleteFrom is the earliest time at which a dropped object is deleted.
+	DeleteFrom kafkaproto.Timestamp
 }
 
 const (

@@ -429,7 +429,7 @@ func (m *Machine) delete(now kafkaproto.Timestamp) {
 	n := min(len(m.orphans), maxDeleteBatch)
 	names := slices.Clone(m.orphans[:n])
 	for i := 0; i < m.durable-m.gone && len(names) < maxDeleteBatch; i++ {
-		if due := after(m.m.Dropped[i].At, m.cfg.DeleteDelay); now < due {
+		if due := max(after(m.m.Dropped[i].At, m.cfg.DeleteDelay), m.cfg.DeleteFrom); now < due {
 			m.wakeAt(due)
 			break
 		}

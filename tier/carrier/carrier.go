@@ -50,6 +50,8 @@ type Options struct {
 	RetryPause, LongestPause time.Duration
 	// DeleteDelay is how long an object stays that the log has no more.
 	DeleteDelay time.Duration
+	// DeleteFrom, if set, is the earliest time at which a leader deletes a dropped object.
+	DeleteFrom time.Time
 	// RetentionInterval is how often retention looks at what the store has.
 	RetentionInterval time.Duration
 	// ReadBack: before a leader's disk gives records up, all of their objects is read and checked, not only the footers.

@@ -108,7 +108,7 @@ func (c *Carrier) Lead(src Source, epoch kafkaproto.LeaderEpoch, s Settings) *Le
 func (l *Lead) begin() {
 	m, actions := tier.New(l.c.now(), tier.Config{
 		Log: l.id, Incarnation: l.c.incarnation, Epoch: l.epoch, Random: l.c.o.Env.Rand.Uint64(), ObjectBytes: objectBytes, LeastBytes: 1,
-		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, MaxAge: never,
+		Uploads: 4, Objects: 1000, DeleteDelay: l.c.o.DeleteDelay, DeleteFrom: kafkaproto.Timestamp(l.c.o.DeleteFrom.UnixMilli()), MaxAge: never,
 	})
 	l.mu.Lock()
 	if l.ctx.Err() != nil {

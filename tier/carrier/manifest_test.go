@@ -87,6 +87,27 @@ func TestForgetDeletesAfterDelay(t *testing.T) {
 	}
 }
 
+func TestExpiredObjectsStayUntilDeleteFrom(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.fill(segmentBytes * 3 / 2)
+	w.eventually("the first segment is uploaded", func() bool { return w.tieredEnd() > 0 })
+	w.c.Close()
+	object := w.bucket.Names("")[0]
+	o := w.c.o
+	o.DeleteDelay = 0
+	o.RetentionInterval = time.Second
+	o.DeleteFrom = w.clock.Now().Add(time.Minute)
+	var err error
+	w.c, err = New(o)
+	must(t, err)
+	w.lead = w.c.Lead(source{w}, w.epoch+1, Settings{Copy: true, Retention: tier.Retention{Time: 1, Bytes: -1}, LocalRetention: -1})
+	w.eventually("the object is deleted", func() bool { return w.bucket.Peek(object) == nil })
+	if early := o.DeleteFrom.Sub(w.clock.Now()); early > 0 {
+		t.Errorf("the object was deleted %v early", early)
+	}
+}
+
 func TestDerivedManifestHasNoHoles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -106,6 +106,10 @@ type Descriptor struct {
 	// Tiered lists the storage ids of a restored cluster's tiered topics in hex, so that package gc can tell a missing manifest from a deleted topic.
 	Tiered  []string `json:"tiered,omitempty"`
 	Retired bool     `json:"retired,omitempty"`
+	// InheritsManifests is set after a fork without a restore. A log without a manifest then needs that of an ancestor.
+	InheritsManifests bool `json:"inheritsManifests,omitempty"`
+	// TakingOver is set from a take-over until the timeline's first heartbeat. The parent's last rounds are those of another cluster.
+	TakingOver bool `json:"takingOver,omitempty"`
 }
 
 // Root returns the prefix of the timeline's objects.

@@ -113,11 +113,15 @@ type references struct {
 	topics  map[string]bool // timeline.Descriptor.Tiered
 	logs    map[string]bool // prefixes that have a manifest
 	objects map[string]bool
+
+	inheritsManifests bool
 }
 
 func (r *references) needs(name string) bool {
 	prefix, base := path.Split(name)
-	if _, ok := tier.ParseName(base); !ok || !strings.HasPrefix(name, tier.LogFolder) {
+	_, isObject := tier.ParseName(base)
+	inheritable := isObject || r.inheritsManifests && base == tier.ManifestName
+	if !inheritable || !strings.HasPrefix(name, tier.LogFolder) {
 		return false
 	}
 	topic, _, _ := strings.Cut(strings.TrimPrefix(name, tier.LogFolder), "/")
@@ -150,7 +154,7 @@ func descendantsOf(ctx context.Context, s *objstore.Store, ancestor timeline.Des
 		if d.Retired || !slices.Contains(d.Lineage()[1:], ancestor.Root()) {
 			continue
 		}
-		r := &references{topics: map[string]bool{}, logs: map[string]bool{}, objects: map[string]bool{}}
+		r := &references{topics: map[string]bool{}, logs: map[string]bool{}, objects: map[string]bool{}, inheritsManifests: d.InheritsManifests}
 		for _, topic := range d.Tiered {
 			r.topics[topic] = true
 		}
