@@ -186,7 +186,8 @@ func (r *recovery) write(image *controller.Image, members raft.Configuration) er
 	if err != nil {
 		return fmt.Errorf("raft term: %w", err)
 	}
-	term += recoveredTerms
+	// The other voters may have jumped to the clock's term while the survivor was down (vote_guard.go).
+	term = max(term, clockTerm(q.options.Env.Clock.Now())) + recoveredTerms
 	if err := q.store.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return err
 	}

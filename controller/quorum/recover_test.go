@@ -114,6 +114,20 @@ func TestRecoveryKeepsAndFencesVoters(t *testing.T) {
 	}
 }
 
+func TestRecoveryExceedsATermJumpThatTheSurvivorMissed(t *testing.T) {
+	t.Parallel()
+	nodes, quorums := rollBackVoter(t, false)
+	jumped := ready(t, quorums[0]).raft.Load().CurrentTerm()
+	_ = quorums[0].Close()
+	_ = quorums[2].Close()
+	if err := Recover(nodes[1].options(nil), nil, func(Recovery) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if term := ready(t, nodes[1].reopen(quorums[1])).raft.Load().CurrentTerm(); term <= jumped {
+		t.Errorf("the recovered quorum has term %d, the old one had %d", term, jumped)
+	}
+}
+
 func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 	t.Parallel()
 	for _, established := range []bool{false, true} {

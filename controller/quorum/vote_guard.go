@@ -181,6 +181,11 @@ func (g *voteGuard) electionLacksVoter() bool {
 	return !g.termIsFresh && running > all/2 && running < all
 }
 
+// clockTerm returns the term of rule 3.
+func clockTerm(now time.Time) uint64 {
+	return uint64(min(max(now.Unix()-termOrigin, 0), maxClockTerm))
+}
+
 // raiseTerm sends this node a vote request with the new term and an empty log, which raft rejects after it has adopted the term. Raft
 // ignores the request if the term is not higher.
 func (g *voteGuard) raiseTerm() {
@@ -191,8 +196,7 @@ func (g *voteGuard) raiseTerm() {
 	if _, leader := q.raft.Load().LeaderWithID(); leader != "" {
 		return
 	}
-	term := min(max(q.options.Env.Clock.Now().Unix()-termOrigin, 0), maxClockTerm)
-	request := &raft.RequestVoteRequest{RPCHeader: q.transport.timeoutNow(q.id).RPCHeader, Term: uint64(term)}
+	request := &raft.RequestVoteRequest{RPCHeader: q.transport.timeoutNow(q.id).RPCHeader, Term: clockTerm(q.options.Env.Clock.Now())}
 	select {
 	case q.transport.messages <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
 	case <-q.closing:
