@@ -19,6 +19,36 @@ const discoveryInterval = 500 * time.Millisecond
 type addressBook struct {
 	mu    sync.Mutex
 	found map[string]string // by server id
+
+	unanswered map[raft.ServerID]unansweredProbes
+}
+
+// movedAfter is how long a member's stored address may accept connections without responding before another address replaces it. A
+// paused process does that, but so does a proxy or another service at an address that the member has left. It is well below a node's
+// start timeout.
+const movedAfter = 15 * time.Second
+
+// unansweredProbes is an uninterrupted series of probes of such an address.
+type unansweredProbes struct{ first, last time.Time }
+
+// recordProbe returns how long a member's stored address has been accepting connections without responding.
+func (b *addressBook) recordProbe(id raft.ServerID, err error, now time.Time) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !isPaused(err) {
+		delete(b.unanswered, id)
+		return 0
+	}
+	series := b.unanswered[id]
+	if now.Sub(series.last) > movedAfter {
+		series.first = now
+	}
+	series.last = now
+	if b.unanswered == nil {
+		b.unanswered = map[raft.ServerID]unansweredProbes{}
+	}
+	b.unanswered[id] = series
+	return now.Sub(series.first)
 }
 
 func (b *addressBook) lookup(server string) string {

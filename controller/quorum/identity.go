@@ -35,7 +35,11 @@ func (i identities) checkTakeover(holder, successor raft.Server) error {
 	if holder.Address == successor.Address || successor.ID == q.id && string(successor.Address) == q.options.Advertise {
 		return nil // checkStart covers both
 	}
-	switch err := i.probe(holder); {
+	err := i.probe(holder)
+	unanswered := q.stream.addresses.recordProbe(holder.ID, err, q.options.Env.Clock.Now())
+	switch {
+	case holder.ID == successor.ID && unanswered > movedAfter:
+		return nil
 	case isPaused(err):
 		return errHolderUncertain
 	case err != nil:

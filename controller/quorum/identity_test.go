@@ -87,6 +87,17 @@ func TestMemberCorrectsItsStoredAddress(t *testing.T) {
 	})
 }
 
+func TestMembersMoveAwayFromAddressesThatStillAcceptConnections(t *testing.T) {
+	t.Parallel()
+	nodes, old := stoppedQuorum(t, 2)
+	for _, address := range old {
+		l := listenAt(t, address)
+		t.Cleanup(func() { _ = l.Close() })
+	}
+	a, b := listen(t), listen(t)
+	awaitStoredVoters(t, []*Quorum{reopen(t, nodes[0], a, b.Addr().String()), reopen(t, nodes[1], b, a.Addr().String())})
+}
+
 // rollBackVoter commits the topic "late" on nodes 1 and 2 only, and restarts nodes 1 and 3 with an older disk on node 1.
 func rollBackVoter(t *testing.T, snapshotBeforeRegistration bool) ([]*testNode, []*Quorum) {
 	nodes, quorums := openThreeNodes(t)
