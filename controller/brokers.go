@@ -26,6 +26,12 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	if err := d.supportsFinalized(c); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
+	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
+		d.emit(removal)
+	}
+	if err := d.applyEmitted(); err != nil {
+		return RegisterBrokerAnswer{}, err
+	}
 	b := Broker{
 		ID: c.ID, Epoch: d.img.lastBrokerEpoch + 1, Incarnation: c.Incarnation, Rack: c.Rack,
 		Listeners: slices.Clone(c.Listeners), Directories: slices.Clone(c.Directories), Fenced: true,
@@ -94,6 +100,9 @@ func (d *decision) fenceBroker(c FenceBroker) error {
 	b, err := d.knownBroker(c.ID, c.Epoch)
 	if err != nil {
 		return err
+	}
+	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
+		d.emit(removal)
 	}
 	delete(d.sessions, c.ID)
 	d.fence(b)

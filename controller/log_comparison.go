@@ -15,7 +15,8 @@ import (
 // and the comparison needs no more than two. A sole candidate has to be trusted, unless it is known to be stale: then all replicas are needed.
 //
 // Other replicas cannot be ranked by leader epoch and log end: a former leader may have uncommitted records of a high epoch in place of older
-// records that were committed later. Such a replica wins only if its log contains the best candidate's, which is safe after any history.
+// records that were committed later. Such a replica wins only if its log contains the best candidate's, which is safe after any history,
+// or if it shows that the rest of the candidate's log was never committed (supersedes).
 
 // MaxReportedEpochs limits LogReport.Epochs.
 const MaxReportedEpochs = 16
@@ -40,6 +41,8 @@ type LogReport struct {
 	Unusable    bool                   // the log is offline or corrupt; the remaining fields are not set
 	Start, End  kafkaproto.Offset
 	Epochs      []EpochEnd // from the epoch of the last record backwards
+
+	HighWatermark kafkaproto.Offset // may be far too low after a crash
 }
 
 // EpochEnd is the offset at which a leader epoch ends in a log.
@@ -57,6 +60,7 @@ func (v *ReportLogs) code(c *coder) {
 		c.bool(&l.Unusable)
 		c.int64((*int64)(&l.Start))
 		c.int64((*int64)(&l.End))
+		c.int64((*int64)(&l.HighWatermark))
 		sliceOf(c, &l.Epochs, func(c *coder, e *EpochEnd) {
 			c.int32((*int32)(&e.Epoch))
 			c.int64((*int64)(&e.End))
@@ -98,6 +102,20 @@ func (l reportedLog) contains(other reportedLog) bool {
 		}
 	}
 	return len(l.Epochs) >= MaxReportedEpochs // no replica stays in sync while it misses that many epochs
+}
+
+// supersedes reports whether l has records of a later epoch that have certainly replaced the end of the other log. A snapshot may end
+// with uncommitted records that the replica truncated afterwards, so that no intact log contains it.
+func (l reportedLog) supersedes(other reportedLog, witness bool) bool {
+	if l.Start < other.Start || len(l.Epochs) == 0 || len(other.Epochs) == 0 || l.Epochs[0].Epoch <= other.Epochs[0].Epoch {
+		return false
+	}
+	laterEpochsStart := l.Start
+	if i := slices.IndexFunc(l.Epochs, func(e EpochEnd) bool { return e.Epoch <= other.Epochs[0].Epoch }); i >= 0 {
+		laterEpochsStart = l.Epochs[i].End
+	}
+	fromLastLeader := l.Epochs[0].Epoch == l.LeaderEpoch-1
+	return witness || fromLastLeader || l.HighWatermark > laterEpochsStart
 }
 
 func (c ReportLogs) decide(d *decision) error {
@@ -167,7 +185,7 @@ type comparison struct {
 	partition  *Partition
 	usable     []reportedLog
 	trusted    []reportedLog // the usable candidates that are not stale
-	witnesses  int
+	witnesses  []int32
 	stale      bool      // a usable candidate is stale
 	proven     bool      // a candidate needs no comparison, and leads as soon as it is unfenced
 	unusable   []int32   // candidates
@@ -212,7 +230,7 @@ func (c *comparison) add(l reportedLog, mark replicaMark) {
 	case candidate:
 		c.trusted = append(c.trusted, l)
 	case mark == markWitness:
-		c.witnesses++
+		c.witnesses = append(c.witnesses, l.broker)
 	}
 }
 
@@ -222,7 +240,7 @@ func (c *comparison) isCandidate(broker int32) bool {
 
 // corroborated reports whether the best log is complete even if one disk was rolled back.
 func (c *comparison) corroborated() bool {
-	return len(c.trusted) > 0 && len(c.trusted)+c.witnesses >= 2
+	return len(c.trusted) > 0 && len(c.trusted)+len(c.witnesses) >= 2
 }
 
 // sufficient reports whether the partition can do without the missing reports.
@@ -254,7 +272,10 @@ func (c *comparison) best() (brokers []int32) {
 	contenders := c.usable
 	if len(c.trusted) > 0 {
 		reference := slices.MaxFunc(c.trusted, compareLogs)
-		contenders = slices.DeleteFunc(slices.Clone(c.usable), func(l reportedLog) bool { return l.broker != reference.broker && !l.contains(reference) })
+		contenders = slices.DeleteFunc(slices.Clone(c.usable), func(l reportedLog) bool {
+			witness := len(c.trusted) == 1 && slices.Contains(c.witnesses, l.broker) // two candidates need no witness
+			return l.broker != reference.broker && !l.contains(reference) && !l.supersedes(reference, witness)
+		})
 	}
 	winner := slices.MaxFunc(contenders, compareLogs)
 	for _, l := range contenders {

@@ -255,3 +255,70 @@ func TestUncleanElectionConfigComparesOnlyRunningReplicas(t *testing.T) {
 	o.report(3, longLog)
 	o.wantLeader(3)
 }
+
+// A leader that is paused for a snapshot has uncommitted records, which it truncates after the failover. No later log contains them.
+func TestSnapshotWithATruncatedTailDoesNotLead(t *testing.T) {
+	intact := []EpochEnd{{1, 200}, {0, 99}}
+	t.Run("witness", func(t *testing.T) {
+		o := newOutage(t, minISR2)
+		o.newController()
+		o.startUnclean(1, 2)
+		o.fence(3)
+		o.report(2, shortLog)
+		o.report(1, intact...)
+		o.wantLeader(1)
+	})
+	for name, c := range map[string]struct {
+		restarts      int // each begins a leader epoch
+		highWatermark kafkaproto.Offset
+		leader        int32
+	}{
+		"records of the last leader": {1, 0, 2},
+		"committed records":          {2, 100, 2},
+		"uncommitted records":        {2, 99, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOutage(t, minISR1)
+			o.fence(3, 2)
+			for range c.restarts {
+				o.startClean(1)
+			}
+			o.startUnclean(1, 2)
+			o.report(1, shortLog)
+			l := LogReport{ID: outagePartition, LeaderEpoch: o.state().LeaderEpoch, End: 200, HighWatermark: c.highWatermark, Epochs: intact}
+			o.do(ReportLogs{BrokerID: 2, BrokerEpoch: o.epoch(2), Logs: []LogReport{l}})
+			o.wantLeader(c.leader)
+		})
+	}
+}
+
+func TestTwoOfThreeReplicasSufficeAfterAnyRestarts(t *testing.T) {
+	for name, start := range map[string]func(*outage){
+		"second crash":   func(o *outage) { o.startUnclean(1, 1) },
+		"clean shutdown": func(o *outage) { o.startClean(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOutage(t, minISR2)
+			o.newController()
+			start(o)
+			for range 2 { // the second time, the leader crashes before its follower is in sync
+				o.startUnclean(2)
+				o.fence(3)
+				o.report(1, longLog)
+				o.report(2, longLog)
+				o.wantLeader(2)
+				o.wait(time.Second)
+				o.startUnclean(1)
+			}
+		})
+	}
+}
+
+func TestWitnessExpiresWhenRecordsCanBeCommittedWithoutIt(t *testing.T) {
+	o := newOutage(t, minISR2)
+	o.newController()
+	o.startUnclean(1)
+	o.wait(time.Second)
+	o.commit(t, o.machine.Step(o.now, Input{Timer: sessionKey}).Records)
+	o.wantNoMarks()
+}

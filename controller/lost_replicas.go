@@ -124,7 +124,7 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 			} else {
 				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
-			if mark := e.markToStore(p, next); mark != unmarked {
+			if mark := e.markToStore(t.ID, p, next, c); mark != unmarked {
 				marks[lostReplicaKey(t.ID, p)] = string(mark)
 			}
 			if e.emptyDisk && next.Leader == NoLeader {

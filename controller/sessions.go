@@ -67,6 +67,9 @@ func (d *decision) takeOver() error {
 // or its machine suspended, and heartbeats may lie unread in its sockets. Then brokers get a new session instead of being fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
+	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
+		d.emit(removal)
+	}
 	timeout := d.sessionTimeout()
 	ids := make([]int32, 0, len(d.sessions))
 	for id := range d.sessions {

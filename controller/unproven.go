@@ -27,7 +27,7 @@ const (
 	// markStale: a directory has missed a broker epoch, so it is known to be an older copy.
 	markStale replicaMark = "stale"
 	// markWitness: the replica is no candidate, but it left the ISR only by registering while no other member was known to run, as after
-	// a power failure. Its log is as good a reference as theirs.
+	// a power failure. Its log is as good a reference as theirs, until a leader can commit records without it (expiredWitnesses).
 	markWitness replicaMark = "witness"
 )
 
@@ -177,14 +177,50 @@ func (e election) markAtRegistration(topic kafkaproto.TopicID, p *Partition, c R
 }
 
 // markToStore returns the mark that the registering broker's replica keeps after a partition change.
-func (e election) markToStore(before, after *Partition) replicaMark {
+func (e election) markToStore(topic kafkaproto.TopicID, before, after *Partition, c RegisterBroker) replicaMark {
 	switch {
-	case after.needs(e.mark, e.registering):
+	case after.needs(e.mark, c.ID):
 		return e.mark
-	case e.mark == markUnclean && !e.lostData && slices.Contains(before.ISR, e.registering) && !slices.ContainsFunc(after.ISR, e.running):
+	case c.Previous == nil || e.mark == markStale || e.lostData || slices.Contains(after.candidates(), c.ID):
+		return unmarked
+	case slices.Contains(before.ISR, c.ID) && !slices.ContainsFunc(after.ISR, e.running),
+		UnprovenReplicas{e.img}.mark(topic, before, c.ID) == markWitness:
 		return markWitness
 	}
 	return unmarked
+}
+
+// expiredWitnesses returns the events that remove the witnesses of the partitions that can commit records under a leader which this
+// controller has heard from. It runs with the session timer and before a session ends, because a heartbeat must not produce events.
+func (u UnprovenReplicas) expiredWitnesses(sessions map[int32]session, defaults Defaults) (removals []Event) {
+	if !u.witnessesExist() {
+		return nil
+	}
+	for t := range u.Image.Topics() {
+		minISR := rulesOf(u.Image, defaults, t).minISR
+		for _, p := range t.Partitions {
+			if !sessions[p.Leader].seen || len(p.ISR) < min(minISR, len(p.Replicas)) {
+				continue
+			}
+			for _, r := range p.Replicas {
+				if u.stored(t.ID, p, r) == markWitness {
+					removals = append(removals, removeMark(t.ID, p, r))
+				}
+			}
+		}
+	}
+	return removals
+}
+
+func (u UnprovenReplicas) witnessesExist() bool {
+	for broker := range u.Image.ConfigNames(replicaMarksConfig) {
+		for _, m := range u.Image.Config(replicaMarksConfig, broker) {
+			if replicaMark(m) == markWitness {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // unproven reports whether a candidate must not be elected yet.

@@ -133,6 +133,7 @@ func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkapr
 	report.Unusable = false
 	report.Start = ends.Start
 	report.End = max(ends.Start, ends.Written)
+	report.HighWatermark = min(l.HighWatermark(), report.End)
 	epoch, end := l.LastRecordEpoch(), report.End
 	for epoch >= 0 && end > ends.Start && len(report.Epochs) < controller.MaxReportedEpochs {
 		report.Epochs = append(report.Epochs, controller.EpochEnd{Epoch: epoch, End: end})
