@@ -88,10 +88,10 @@ func (c *cleaner) due(logs []*Log) (due []dirtyPart, waiting bool, skipped error
 }
 
 // dirtyPart finds out how much of a log can be cleaned: closed segments (clean_segments.go), or else whole runs, below the last stable
-// offset that are older than min.compaction.lag.ms. It returns nil if the log is not compacted by key.
+// offset that are older than min.compaction.lag.ms. It returns nil if the log is not compacted by key, or is paused.
 func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	l.mu.Lock()
-	if !l.cfg.Compact {
+	if !l.cfg.Compact || l.rare().cleanPauses > 0 {
 		l.mu.Unlock()
 		return nil, nil
 	}
@@ -229,7 +229,7 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 	rules.replicaLags = d.cfg.Replicas != nil && !d.cfg.Replicas.FullyReplicated(d.l.id)
 	pass := newCleanPass(m, rules)
 	filter := func(b kafkaproto.Batch) (kafkaproto.Batch, error) {
-		if d.truncated() {
+		if d.cancelled() {
 			return nil, errStop
 		}
 		out, err := pass.batch(b)
@@ -242,11 +242,12 @@ func (j *job) clean(d *dirtyPart) ([]move, error) {
 	return d.moves(end, filter), nil
 }
 
-// truncated reports whether the log was truncated since the pass began. The map may then have keys of records that no longer exist.
-func (d *dirtyPart) truncated() bool {
+// cancelled reports whether compaction is paused, or the log was truncated since the pass began. The map may then have keys of records that
+// no longer exist.
+func (d *dirtyPart) cancelled() bool {
 	d.l.mu.Lock()
 	defer d.l.mu.Unlock()
-	return d.l.truncations != d.truncations
+	return d.l.truncations != d.truncations || d.l.rare().cleanPauses > 0
 }
 
 // unlessOutdated returns the error of a pass, or errStop if the log start has moved since the pass began. The pass may then have missed
@@ -307,7 +308,7 @@ func (d *dirtyPart) moves(end offset, filter func(kafkaproto.Batch) (kafkaproto.
 		if n == 0 || moves[n-1].bytes+r.bytes > d.l.e.opts.SortedFileBytes {
 			moves = append(moves, move{
 				sortedRun: sortedRun{log: d.l.id, incarnation: d.incarnation, first: next},
-				class:     d.cfg.class(), filter: filter, skipBelow: d.start,
+				class:     d.cfg.class(), filter: filter, cancelled: d.cancelled, skipBelow: d.start,
 			})
 			n++
 		}

@@ -35,6 +35,8 @@ type compactor struct {
 	stop    chan struct{}
 	workers sync.WaitGroup
 
+	installing fifoLock // held while sorted files are checked and installed
+
 	planning fifoLock // held during a step, and while a cleaner claims logs; guards the next two fields
 	turn     int
 	wasLow   bool
@@ -50,6 +52,7 @@ func (l fifoLock) unlock()  { <-l }
 func (c *compactor) init() {
 	c.stop = make(chan struct{})
 	c.planning = newFIFOLock()
+	c.installing = newFIFOLock()
 	c.faults.init(c.e)
 	c.cleaner.e = c.e
 	c.cleaner.claimed = map[tp]offset{}

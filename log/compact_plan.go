@@ -20,8 +20,9 @@ type move struct {
 	class   retentionClass
 	// filter returns what is copied of a batch. If filter is nil, all batches are copied.
 	filter    func(kafkaproto.Batch) (kafkaproto.Batch, error)
-	skipBelow offset // batches that end below it are not copied
-	sameFile  bool   // it has to be in the same file as the one before
+	cancelled func() bool // reports that the filter's result must not be installed; nil without a filter
+	skipBelow offset      // batches that end below it are not copied
+	sameFile  bool        // it has to be in the same file as the one before
 }
 
 func (m *move) extend(r *run) {

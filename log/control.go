@@ -13,7 +13,7 @@ type controlType uint8
 const (
 	ctlCreate     controlType = 1  // the log exists, empty
 	ctlDelete     controlType = 2  // the log is deleted
-	ctlTruncate   controlType = 3  // i64: the log's new end
+	ctlTruncate   controlType = 3  // i64: the log's new end; see appendTruncate
 	ctlStart      controlType = 4  // i64: the log's new start; see appendStart
 	ctlEpoch      controlType = 5  // i32 epoch, i64 start
 	ctlCheckpoint controlType = 6  // all control state of the log
@@ -63,6 +63,23 @@ func appendStart(dst []byte, id tp, to offset, cut *segment) []byte {
 		body = cut.encode(body)
 	}
 	return appendControl(dst, ctlStart, id, body)
+}
+
+// appendTruncate appends a record with the log's new end, and the transactions that a Rollback reopens. Older releases read only the offset.
+func appendTruncate(dst []byte, id tp, to offset, reopen []AbortedTxn) []byte {
+	body := binary.BigEndian.AppendUint64(nil, uint64(to))
+	for _, txn := range reopen {
+		body = binary.BigEndian.AppendUint64(body, uint64(txn.Producer))
+		body = binary.BigEndian.AppendUint64(body, uint64(txn.First))
+	}
+	return appendControl(dst, ctlTruncate, id, body)
+}
+
+func decodeReopened(b []byte) (txns []AbortedTxn) {
+	for ; len(b) >= 16; b = b[16:] {
+		txns = append(txns, AbortedTxn{Producer: kafkaproto.ProducerID(binary.BigEndian.Uint64(b)), First: offset(binary.BigEndian.Uint64(b[8:]))})
+	}
+	return txns
 }
 
 var errControl = errors.New("malformed control record")

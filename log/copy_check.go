@@ -56,6 +56,9 @@ func (s *sealer) checkCopies(files []*sortedFile) error {
 	for _, f := range files {
 		for i := range f.moves {
 			m := &f.moves[i]
+			if m.cancelled != nil && m.cancelled() {
+				return errStop
+			}
 			if written := payloadBytes(f.entries[i]); written != m.kept {
 				return fmt.Errorf("%w: %s has %d of %d bytes of log %s", errIncompleteCopy, f.file.path, written, m.kept, m.log)
 			}

@@ -58,12 +58,13 @@ type offsets struct {
 
 // rareState is state that only few logs have. The others need no memory for it.
 type rareState struct {
-	holes      []hole                              // offsets that were lost to damage. The slice is replaced, never changed, so readers may keep it
-	refused    map[kafkaproto.ProducerID]batchInfo // the first refused batches of unknown producers, see Refused
-	drained    chan struct{}                       // closed when written has reached next
-	cutSegment *segment                            // the part below the start of the segment that the log starts in; see segments.go
-	cleanable  cleanable                           // see clean_segments.go
-	tiered     *Tiered                             // nil: no object store has anything of the log. It is replaced, never changed
+	holes       []hole                              // offsets that were lost to damage. The slice is replaced, never changed, so readers may keep it
+	refused     map[kafkaproto.ProducerID]batchInfo // the first refused batches of unknown producers, see Refused
+	drained     chan struct{}                       // closed when written has reached next
+	cutSegment  *segment                            // the part below the start of the segment that the log starts in; see segments.go
+	cleanable   cleanable                           // see clean_segments.go
+	cleanPauses int                                 // see PauseCompaction
+	tiered      *Tiered                             // nil: no object store has anything of the log. It is replaced, never changed
 }
 
 var noRareState rareState

@@ -186,7 +186,7 @@ func (l *Log) change(h *frameHeader, c *control, replaying bool) error {
 		l.applyDelete()
 		l.e.seal.noteDeletion(h.at.file())
 	case ctlTruncate:
-		return l.applyTruncate(offset(c.int()))
+		return l.applyTruncate(offset(c.int()), decodeReopened(c.body[8:])...)
 	case ctlStart:
 		l.applyStart(offset(c.int()), decodeSegment(c.body[8:]))
 	case ctlLogStart:

@@ -1,16 +1,17 @@
 package log
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Rollback accompanies a truncation after which another history continues the log, as after a failover between clusters. That history may
-// abort a transaction whose commit marker is truncated. Truncate alone leaves such a transaction closed, so its records would stay visible.
+// Rollback is a truncation after which another history continues the log, as after a failover between clusters. That history may
+// abort a transaction whose commit marker is truncated. Log.Truncate leaves such a transaction closed, so its records would stay visible.
 //
-// Call Prepare, Truncate and Finish. Nothing may append meanwhile.
+// Call Prepare, then Truncate. Nothing may append meanwhile.
 type Rollback struct {
 	Log *Log
 	To  kafkaproto.Offset
@@ -103,27 +104,30 @@ func (r *Rollback) eachTransactional(from, to offset, visit func(kafkaproto.Batc
 	return nil
 }
 
-// Finish opens the transactions again.
-func (r *Rollback) Finish() error {
-	if len(r.reopen) == 0 {
-		return nil
+func (r *Rollback) reopened() []AbortedTxn {
+	var reopen []AbortedTxn
+	for _, id := range slices.Sorted(maps.Keys(r.reopen)) {
+		reopen = append(reopen, AbortedTxn{Producer: id, First: r.reopen[id]})
 	}
+	return reopen
+}
+
+var errInstallPending = errors.New("the index does not have the result of a compaction yet")
+
+// PauseCompaction keeps compaction by key from changing the log until resume is called, so that a check of its content still holds when
+// the log is truncated. A pass that began before the truncation is discarded.
+func (r *Rollback) PauseCompaction() (resume func(), err error) {
 	l := r.Log
-	l.mu.Lock()
-	err := l.load()
-	if err == nil {
-		table := l.state.ownProducers()
-		table.changed = nil
-		for _, id := range slices.Sorted(maps.Keys(r.reopen)) {
-			if table.get(id).written.txnStart < 0 {
-				table.reopen(AbortedTxn{Producer: id, First: r.reopen[id]})
-			}
-		}
+	pause := func(delta int) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.ownRare().cleanPauses += delta
 	}
-	l.mu.Unlock()
-	if err != nil {
-		return err
+	l.e.compact.installing.lock()
+	defer l.e.compact.installing.unlock()
+	if l.e.seal.hasPending.Load() {
+		return nil, errInstallPending
 	}
-	repairOpen(l)
-	return l.e.waitWritten(item{build: func() []byte { return appendCheckpoint(nil, l) }})
+	pause(1)
+	return func() { pause(-1) }, nil
 }

@@ -28,6 +28,8 @@ import (
 // install makes sorted files valid that are written and durable. It runs on the sealer's goroutine. valid tells whether the files may
 // be valid now, which is possible even if there is an error: then they must not be removed.
 func (s *sealer) install(files []*sortedFile) (valid bool, err error) {
+	s.e.compact.installing.lock()
+	defer s.e.compact.installing.unlock()
 	if err := s.commitPending(); err != nil {
 		return false, err
 	}

@@ -17,7 +17,12 @@ import (
 // Truncating at the end of the log removes an epoch that begins there, as Kafka does. A leader that wrote nothing in its epoch must not
 // claim, when it is a follower later, that it has this epoch. If to is behind the end, nothing changes. If it is below the start, that
 // is an error.
-func (l *Log) Truncate(to kafkaproto.Offset) error {
+func (l *Log) Truncate(to kafkaproto.Offset) error { return (&Rollback{Log: l, To: to}).Truncate() }
+
+// Truncate is Log.Truncate, and reopens the transactions that Prepare has found. One control record does both, so a crash cannot
+// separate them.
+func (r *Rollback) Truncate() error {
+	l, to := r.Log, r.To
 	removed := false
 	err := l.control(func() bool { return true }, func() ([]byte, error) {
 		if to > l.next {
@@ -40,7 +45,7 @@ func (l *Log) Truncate(to kafkaproto.Offset) error {
 		end = max(end, l.start)
 		l.next = end
 		removed = true
-		return appendControlInt(nil, ctlTruncate, l.id, int64(end)), nil
+		return appendTruncate(nil, l.id, end, r.reopened()), nil
 	})
 	if err == nil && removed {
 		repairOpen(l)
@@ -251,7 +256,7 @@ func (e *Engine) validPart(of *entry, bound offset) (*entry, error) {
 }
 
 // applyTruncate truncates the log at to, which is the end of a batch. The lock is held.
-func (l *Log) applyTruncate(to offset) error {
+func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	if to >= l.written {
 		if epoch, start := l.state.epochs.latest(); epoch >= 0 && start >= to {
 			l.state.epochs, l.changes.state = l.state.epochs.truncate(to), true
@@ -268,6 +273,7 @@ func (l *Log) applyTruncate(to offset) error {
 	if err != nil {
 		return err
 	}
+	open = append(open, reopen...)
 	l.e.unlink.noteDeletion(l, to, l.written)
 	l.unsealed.cut(to, left, l.sealed)
 	if left != nil {

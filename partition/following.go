@@ -121,7 +121,7 @@ func (f *following) start() bool {
 		p.mu.Lock()
 		p.remembered = min(p.remembered, hole)
 		p.mu.Unlock()
-		if err := f.change(func() error { return p.truncate(hole) }); err != nil {
+		if err := f.change(func() error { return p.truncate(log.Rollback{To: hole}) }); err != nil {
 			f.report(err)
 			if errors.Is(err, log.ErrFull) { // otherwise the directory has failed, or a new leader epoch has begun
 				p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved)
@@ -267,7 +267,7 @@ func (f *following) change(do func() error) error {
 // truncate truncates the log, within change. Nobody is told of a high watermark that is above its end.
 func (f *following) truncate(to kafkaproto.Offset) error {
 	f.update(func(r *replication.Follower) { r.Cutting(to) })
-	return f.p.truncate(to)
+	return f.p.truncate(log.Rollback{To: to})
 }
 
 // cut executes DoTruncate and DoReset.

@@ -9,6 +9,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/replication"
 )
 
 // ErrCutTiered rejects a Cut that would change records in tiered storage.
@@ -21,6 +22,11 @@ func (m Mirror) Compaction() (compacted bool, end kafkaproto.Offset, err error) 
 	ends := m.P.log().Ends()
 	end, err = log.CleanedEnd(m.P.log(), ends.Local, ends.Written)
 	return m.P.topic.Load().log.Compact || end > ends.Local, end, err
+}
+
+// PauseCompaction keeps the records as they are between a check and a Cut.
+func (m Mirror) PauseCompaction() (resume func(), err error) {
+	return (&log.Rollback{Log: m.P.log()}).PauseCompaction()
 }
 
 // TieredEnd returns the offset after the last record in tiered storage, or -1.
@@ -48,11 +54,7 @@ func (m Mirror) Cut(to kafkaproto.Offset) error {
 	}
 	p.retire(notLeader, leaderHint{manager.nodeID, m.Epoch})
 	p.role.RLock()
-	err := p.truncate(to)
-	if err == nil {
-		rollback.Log = p.log() // it may have moved to another directory
-		err = rollback.Finish()
-	}
+	err := p.truncate(rollback)
 	p.role.RUnlock()
 	p.compactable.Store(0)
 	p.lead(decidedOf(part))
@@ -68,6 +70,12 @@ func (f *following) mayHaveOtherHistory() bool {
 // rollBack is Cut on a follower, within change. Each replica compacts by itself, so the leader's check does not cover this one.
 func (f *following) rollBack(to kafkaproto.Offset) error {
 	p := f.p
+	rollback := log.Rollback{Log: p.log(), To: to}
+	resume, err := rollback.PauseCompaction()
+	if err != nil {
+		return err
+	}
+	defer resume()
 	p.compactable.Store(0)
 	ends := p.log().Ends()
 	cleaned, err := log.CleanedEnd(p.log(), ends.Local, ends.Written)
@@ -84,12 +92,9 @@ func (f *following) rollBack(to kafkaproto.Offset) error {
 	default:
 		return f.truncate(ends.Local)
 	}
-	rollback := log.Rollback{Log: p.log(), To: to}
 	if _, err := rollback.Prepare(); err != nil {
 		return err
 	}
-	if err := f.truncate(to); err != nil {
-		return err
-	}
-	return rollback.Finish()
+	f.update(func(r *replication.Follower) { r.Cutting(to) })
+	return p.truncate(rollback)
 }

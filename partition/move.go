@@ -284,8 +284,9 @@ func (p *Partition) Moving() (to *Dir, size, lag int64, ok bool) {
 }
 
 // truncate truncates the partition's log, and the copy if it is being moved.
-func (p *Partition) truncate(to kafkaproto.Offset) error {
-	if err := p.log().Truncate(to); err != nil {
+func (p *Partition) truncate(rollback log.Rollback) error {
+	rollback.Log = p.log() // it may have moved to another directory
+	if err := rollback.Truncate(); err != nil {
 		return err
 	}
 	if v := p.moving(); v != nil {

@@ -58,7 +58,7 @@ func (v *move) align() error {
 	if end >= ends.Next {
 		return nil
 	}
-	return v.log.Truncate(max(end, ends.Start))
+	return v.truncate(end)
 }
 
 // follow truncates the copy if the log was truncated.
@@ -70,7 +70,19 @@ func (v *move) follow() error {
 	if to < 0 || to >= v.log.Ends().Next {
 		return nil
 	}
-	return v.log.Truncate(max(to, v.log.Ends().Start))
+	return v.truncate(to)
+}
+
+// truncate rolls the copy back, because a mirror may continue with other transaction markers.
+func (v *move) truncate(to kafkaproto.Offset) error {
+	start := v.log.Ends().Start
+	rollback := log.Rollback{Log: v.log, To: max(to, start)}
+	if to > start {
+		if _, err := rollback.Prepare(); err != nil {
+			return err
+		}
+	}
+	return rollback.Truncate()
 }
 
 // copy copies up to copyBytes. near is set if little or nothing is left to copy.

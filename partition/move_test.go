@@ -19,6 +19,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // startTwoDirs starts a node with the data directories data and other.
@@ -132,7 +133,7 @@ func TestACopyFollowsTruncations(t *testing.T) {
 	n.move(p, "other")
 	testwait.Until(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 	p.role.RLock()
-	n.must(p.truncate(11)) // inside a batch
+	n.must(p.truncate(log.Rollback{To: 11})) // inside a batch
 	p.role.RUnlock()
 	n.send(p, 1, batch("b", "b")).waitOK()
 	n.manager.moving.set(math.MaxInt64, n.clock.Now())
