@@ -24,8 +24,9 @@ var errComparing = errors.New("comparing the log with the source's")
 // A restore aborts the transactions that committed just before its point, by rewriting their markers in place. After a jump of the
 // source's leader epoch, the overlap therefore includes the last transactions.
 const (
-	restoreMargin = 5 * time.Second
-	maxOverlap    = 100_000 // offsets
+	restoreMargin   = 5 * time.Second
+	maxOverlap      = 100_000  // offsets
+	maxMarkerSearch = 32 << 20 // bytes
 )
 
 // overlap is the part of a mirror's log that has yet to be compared with the source.
@@ -45,6 +46,12 @@ func (m *mirror) beginComparison() error {
 		m.overlap.from = min(m.overlap.from, max(recent, ends.Next-maxOverlap))
 	}
 	return err
+}
+
+// recentMarkers returns the first of the markers that a restore to the offset end may have rewritten, or end. They are compared before the
+// log is truncated there: the producer state, on which beginComparison relies, does not go back in time with the log.
+func (m *mirror) recentMarkers(start, end kafkaproto.Offset) (kafkaproto.Offset, error) {
+	return gapcheck.RecentMarkers(m.readLocal, max(start, end-maxOverlap), end, restoreMargin, maxMarkerSearch)
 }
 
 func (m *mirror) fetchOffset() kafkaproto.Offset {

@@ -157,3 +157,32 @@ func TestSourceFromSnapshotStopsMirror(t *testing.T) {
 		})
 	}
 }
+
+// As after a restore to an earlier point, the source has aborted a transaction before the last common batch, and lacks the later ones.
+func TestRewrittenMarkerBeforeTruncationStopsMirror(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	disk, snapshot := dir+"/node-1", t.TempDir()
+	source := startWith(t, embedded.Options{Dir: dir, Topics: map[string]int{topic: 1}})
+	now := time.Now()
+	write := func(outcome kgo.TransactionEndTry) {
+		must(t, source.beginTransaction("a=1").EndTransaction(source.context(), outcome))
+		source.awaitLog("a=1 MARKER")
+		common := &kgo.Record{Key: []byte("common"), Timestamp: now}
+		must(t, source.client(kgo.DisableIdempotentWrite()).ProduceSync(source.context(), common).FirstErr())
+	}
+	source.whileDown(func() { must(t, os.CopyFS(snapshot, os.DirFS(disk))) })
+	write(kgo.TryCommit)
+	source.produce(source.client(), "b=1")
+	mirror := startCluster(t, 1)
+	mirror.linkTo(source, cli.LinkSettings{Readable: true})
+	mirror.awaitCommitted("a=1 common b=1")
+	mirror.whileDown(func() {
+		source.whileDown(func() { must(t, errors.Join(os.RemoveAll(disk), os.CopyFS(disk, os.DirFS(snapshot)))) })
+		write(kgo.TryAbort)
+		source.whileDown(func() {}) // a later leader epoch allows a truncation
+		source.produce(source.client(), "c=1")
+	})
+	mirror.copyAgain("another history")
+	mirror.awaitCommitted("common c=1")
+}

@@ -136,12 +136,18 @@ var (
 // rollBack handles a response with a diverging epoch. It truncates the mirror if the rest is a complete prefix of the source.
 func (r remote) rollBack(ctx context.Context, resp *kmsg.FetchResponseTopicPartition) error {
 	m := r.mirror
+	resume, err := m.PauseCompaction()
+	if err != nil {
+		return err
+	}
+	defer resume()
 	at := m.CommonEnd(replication.EpochEnd{Epoch: kafkaproto.LeaderEpoch(resp.DivergingEpoch.Epoch), End: kafkaproto.Offset(resp.DivergingEpoch.EndOffset)})
 	sourceStart := kafkaproto.Offset(resp.LogStartOffset)
 	ends, endsErr := m.Ends()
 	compacted, cleaned, err := m.Compaction()
+	recent, markersErr := m.recentMarkers(ends.Local, at)
 	var obstacle error
-	switch err = errors.Join(err, endsErr); {
+	switch err = errors.Join(err, endsErr, markersErr); {
 	case err != nil:
 		return err
 	case m.sourceEpoch <= int32(m.lastEpoch), at >= ends.Next: // followers could not tell the source's next records from the truncated ones
@@ -149,10 +155,11 @@ func (r remote) rollBack(ctx context.Context, resp *kmsg.FetchResponseTopicParti
 	case at < max(ends.Local, m.TieredEnd()), at == ends.Local && ends.Start < at, kafkaproto.InternalTopic(m.Topic) && sourceStart < ends.Start:
 		obstacle = errDeletedHere
 	}
-	if obstacle != nil || compacted {
+	if obstacle != nil || compacted || recent < at {
 		if !m.unverified {
 			return m.requestVerification()
 		}
+		m.overlap.from = min(m.overlap.from, recent)
 		switch result, err := r.compareBackwards(ctx, max(ends.Start, sourceStart), at); { // the content may differ before the epochs do
 		case err != nil:
 			return err
@@ -196,7 +203,7 @@ func (r remote) checkPrefix(ctx context.Context, from, to, cleaned kafkaproto.Of
 		return err
 	}
 	_, now, err := r.mirror.Compaction()
-	if err == nil && now != cleaned {
+	if err == nil && now != cleaned { // the log has moved to another directory
 		return errVerifying
 	}
 	return err
