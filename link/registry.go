@@ -6,11 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/registry/topicconfig"
 )
+
+const registryListenerKey = "schema.registry.listener"
 
 // registryCheck looks for a schema registry at the source of a link.
 type registryCheck struct{ source *source }
@@ -36,6 +39,9 @@ func (c registryCheck) beforeSwitch(ctx context.Context, force bool) (notes []st
 	} else if c.source.opened.Standby && c.source.copies("groups") { // an external registry's topic can have any name
 		err = c.checkGroups(ctx)
 	}
+	if c.source.opened.Standby && !c.mirrorsSchemas() && c.source.Config.String(registryListenerKey) != "" {
+		err = errors.Join(err, c.checkListeners(ctx))
+	}
 	if err == nil {
 		return c.notes(), nil
 	}
@@ -60,6 +66,35 @@ func (c registryCheck) checkOwner(ctx context.Context) error {
 		return fmt.Errorf("the source's registry owns %s, so run `streambus schema release` there first", name)
 	}
 	return c.source.sourceError(resp.Resources[0].ErrorCode, "DescribeConfigs", "--topic "+name)
+}
+
+// checkListeners finds a built-in registry without a topic. Each side would create one for its first schema, and own it.
+func (c registryCheck) checkListeners(ctx context.Context) error {
+	cluster, err := c.source.metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, b := range cluster.Brokers {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(b.NodeID)), ConfigNames: []string{registryListenerKey},
+		})
+	}
+	resp, err := req.RequestWith(ctx, c.source)
+	if err != nil {
+		return fmt.Errorf("cannot read the configs of the source's brokers: %w", err)
+	}
+	for _, r := range resp.Resources {
+		if err := c.source.sourceError(r.ErrorCode, "DescribeConfigs", "--cluster"); err != nil {
+			return err
+		}
+		for _, config := range r.Configs {
+			if config.Name == registryListenerKey && textOf(config.Value) != "" {
+				return fmt.Errorf("the source serves a registry, so run `streambus schema release` there first, and let the link's user read %s", topicconfig.Topic)
+			}
+		}
+	}
+	return nil
 }
 
 func (c registryCheck) checkGroups(ctx context.Context) error {

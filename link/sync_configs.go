@@ -49,7 +49,7 @@ func (s *source) readConfigs(ctx context.Context, topics []controller.MirrorTopi
 		if !s.opened.Paired { // the source stays writable after a switch, so its registry could continue
 			delete(all[mirror], topicconfig.OwnerKey)
 		}
-		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String("schema.registry.listener") != "")
+		topicconfig.DropUnusable(all[mirror], mirror, s.Quorum.Image().Features()[controller.StreambusVersion], s.Config.String(registryListenerKey) != "")
 	}
 	return all, nil
 }

@@ -46,7 +46,27 @@ func TestOneWaySwitchLeavesOneRegistry(t *testing.T) {
 	awaitSwitch(false, `"election" has members`)
 	awaitSwitch(true, "warning: two schema registries")
 	standby.run(`
-		POST /subjects/new/versions {$long} => 42205 adopt
+		POST /subjects/new/versions {$long} => 50301 adopt
 		PUT /v1/owner => 200
 		POST /subjects/new/versions {$long} => 200 "id":2,`)
+	source.run("POST /subjects/new/versions {$bytes} => 50301 released")
+}
+
+func TestSwitchFindsRegistryWithoutTopic(t *testing.T) {
+	source := start(t, embedded.Options{})
+	standby := start(t, embedded.Options{})
+	target := cli.Target{Bootstrap: standby.Addrs()}
+	_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "create", Name: "move", Source: &cli.LinkAccess{Bootstrap: source.Addrs()}})
+	check(t, err)
+	trySwitch := func() error {
+		_, err := cli.AskLink(t.Context(), target, cli.LinkRequest{Op: "switch", Name: "move", MaxLag: 1000, HoldMillis: 10_000})
+		return err
+	}
+	testwait.Until(t, "the switch asks for a release", func() bool { return strings.Contains(fmt.Sprint(trySwitch()), "schema release") })
+	source.run("DELETE /v1/owner => 200 external")
+	testwait.NoError(t, trySwitch)
+	source.run("POST /subjects/s/versions {$int} => 50301 released")
+	standby.run(`
+		PUT /v1/owner => 200
+		POST /subjects/s/versions {$long} => 200 "id":1,`)
 }

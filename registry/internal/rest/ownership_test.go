@@ -90,7 +90,7 @@ func TestAdoptAndRelease(t *testing.T) {
 	testwait.Until(t, "producers are accepted", func() bool { return f.write(foreign) == nil })
 	f.run(`
 		GET /config => 200 FULL
-		DELETE /subjects/s => 42205`)
+		DELETE /subjects/s => 50301`)
 	_, err = f.admin.DeleteTopic(t.Context(), schemasTopic)
 	check(t, err)
 	f.run("GET /subjects => 200 []")

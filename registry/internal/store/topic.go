@@ -28,9 +28,12 @@ type Ownership struct {
 	Mirror bool  `json:"mirror"`
 }
 
+const mirrorMessage = "The registry is read-only, because a link mirrors %s: write to the source cluster, or switch the link."
+
 var (
-	errMirror = state.NotPermitted.With("The registry is read-only, because a link mirrors %s: write to the source cluster, or switch the link.", topicconfig.Topic)
 	errOwner  = state.NotPermitted.With("The registry is read-only, because another registry owns %s: stop that one, then run `streambus schema adopt`.", topicconfig.Topic)
+	errMoving = state.Standby.With("The registry is read-only, because %s was released or came through a link: send changes to the registry "+
+		"that owns it. If none does, run `streambus schema adopt`.", topicconfig.Topic)
 )
 
 // Ownership returns the state in the current cluster metadata.
@@ -80,7 +83,7 @@ func (s *Store) writableTopic(ctx context.Context) (id kafkaproto.TopicID, err e
 		}
 	}
 	if ownershipOf(s.o.Controller.Image()) == (Ownership{Owner: NoTopic}) {
-		if err := s.createTopic(ctx); err != nil {
+		if err := s.createTopic(ctx, BuiltIn); err != nil {
 			return id, err
 		}
 	}
@@ -90,9 +93,11 @@ func (s *Store) writableTopic(ctx context.Context) (id kafkaproto.TopicID, err e
 	case o.Mirror && image.Standby() != nil: // clients try their next URL after a 503
 		return id, state.Standby.With("This cluster is the standby of a link: send changes to the registry of the active cluster.")
 	case o.Mirror:
-		return id, errMirror
+		return id, state.Standby.With(mirrorMessage, topicconfig.Topic)
 	case !exists:
 		return id, fmt.Errorf("%s is being created", topicconfig.Topic)
+	case o != writable && (topic.Origin != nil || image.Config(controller.TopicConfig, topic.Name)[topicconfig.OwnerKey] != ""):
+		return id, errMoving
 	case o != writable:
 		return id, errOwner
 	}
@@ -104,8 +109,9 @@ func ownedConfigs() map[string]*string {
 	return map[string]*string{topicconfig.OwnerKey: new(topicconfig.Owner), "cleanup.policy": new("compact"), "unclean.leader.election.enable": new("false")}
 }
 
-func (s *Store) createTopic(ctx context.Context) error {
+func (s *Store) createTopic(ctx context.Context, owner Owner) error {
 	topic := controller.CreateTopic{Name: topicconfig.Topic, NumPartitions: 1, ReplicationFactor: s.o.ReplicationFactor(), Configs: ownedConfigs()}
+	topic.Configs[topicconfig.OwnerKey] = new(string(owner))
 	answer, err := s.o.Controller.Submit(ctx, controller.CreateTopics{Topics: []controller.CreateTopic{topic}})
 	if err != nil {
 		return err
@@ -158,16 +164,24 @@ func (s *Store) describeGap() string {
 	return ""
 }
 
-// Release opens the topic to another registry, which the built-in one then follows.
+// Release opens the topic to another registry, which the built-in one then follows. It creates a missing topic, or the first change would
+// take the ownership. The config stays set, which tells a released topic from one that was never adopted.
 func (s *Store) Release(ctx context.Context) error {
-	return s.configure(ctx, map[string]*string{topicconfig.OwnerKey: nil})
+	o, err := s.Ownership(ctx)
+	if err == nil && o == (Ownership{Owner: NoTopic}) {
+		err = s.createTopic(ctx, External)
+	}
+	if err != nil || o == (Ownership{Owner: External}) {
+		return err
+	}
+	return s.configure(ctx, map[string]*string{topicconfig.OwnerKey: new(string(External))})
 }
 
 // configure changes the topic's configs, if it exists.
 func (s *Store) configure(ctx context.Context, set map[string]*string) error {
 	switch o, err := s.Ownership(ctx); {
 	case o.Mirror:
-		return errMirror
+		return state.NotPermitted.With(mirrorMessage, topicconfig.Topic)
 	case err != nil || o.Owner == NoTopic:
 		return err
 	}
