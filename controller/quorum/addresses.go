@@ -111,7 +111,7 @@ func (m membership) foundAt(server, address string) {
 	if !member || string(s.Address) == address || m.q.stream.addresses.lookup(server) == address {
 		return
 	}
-	if (identities{m.q}).checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
+	if identities(m).checkTakeover(s, raft.Server{ID: s.ID, Address: raft.ServerAddress(address)}) != nil {
 		return
 	}
 	m.q.stream.addresses.set(server, address)
