@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestEveryDifferenceIsHeldByATest reads the tables of differences.md, whose last column names a test or the script of one.
+// TestEveryDifferenceIsHeldByATest reads the tables of differences.md, in which a comment in each row names a test or the script of one.
 func TestEveryDifferenceIsHeldByATest(t *testing.T) {
 	tests := findTests(t, "..")
 	rows := 0
@@ -16,8 +16,9 @@ func TestEveryDifferenceIsHeldByATest(t *testing.T) {
 		}
 		rows++
 		cells := strings.Split(strings.Trim(line, "| "), " | ")
-		names := namePattern.FindAllStringSubmatch(cells[len(cells)-1], -1)
-		if len(cells) != 4 || len(names) == 0 {
+		_, comment, _ := strings.Cut(line, "<!--")
+		names := namePattern.FindAllStringSubmatch(comment, -1)
+		if len(cells) != 3 || len(names) == 0 {
 			t.Errorf("line %d: want what Kafka does, what StreamBus does, why, and a test", i+1)
 		}
 		for _, name := range names {

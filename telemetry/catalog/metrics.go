@@ -299,7 +299,7 @@ var Sections = []Section{
 		{Name: "streambus_tier_replaced_objects_total", Kind: counter,
 			Meaning: "Missing or corrupt objects that were uploaded again"},
 		{Name: "streambus_backup_last_timestamp_seconds", Kind: gauge,
-			Meaning: "Unix time up to which this node's [backup](tiers.md#backup) is complete; 0 without a backup"},
+			Meaning: "Unix time up to which this node's [backup](backup.md) is complete; 0 without a backup"},
 		{Name: "streambus_backup_bytes_total", Kind: counter,
 			Meaning: "Bytes uploaded to the backup by this node"},
 		{Name: "streambus_backup_failures_total", Kind: counter,
