@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/streambus/streambus/internal/env"
 )
 
 // A forced recovery (recover.go) removes voters without their consent. If they come back, they still have the old configuration, in
@@ -86,7 +88,7 @@ func (f *fence) stop(marker string, reason error) {
 		return
 	}
 	o := &f.q.options
-	f.reason = errors.Join(reason, o.Env.FS.WriteFileAtomic(filepath.Join(o.Dir, marker), []byte(reason.Error())))
+	f.reason = errors.Join(reason, env.WritePrivateFile(o.Env.FS, filepath.Join(o.Dir, marker), []byte(reason.Error())))
 	f.q.refuseJoin(f.reason)
 	if o.OnFenced != nil {
 		o.OnFenced(f.reason)

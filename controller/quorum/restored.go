@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // A restore forks a cluster under the same cluster id, and rewrites the last transaction markers under their old offsets and leader epochs.
@@ -113,7 +114,7 @@ func (g *restoreGuard) admit() error {
 		return nil
 	}
 	// A node must be able to start on a full disk.
-	if err := o.Env.FS.WriteFileAtomic(filepath.Join(o.Dir, restoreIDFile), []byte(g.id())); err != nil {
+	if err := env.WritePrivateFile(o.Env.FS, filepath.Join(o.Dir, restoreIDFile), []byte(g.id())); err != nil {
 		o.Logger.Warn("cannot store the restore id, retrying at the next start", "error", err)
 	}
 	return nil
