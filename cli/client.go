@@ -156,6 +156,8 @@ func SharedOptions(timeout time.Duration) []kgo.Opt {
 	// The defaults of producers are valid. Topics are made for producers alone, see createForProducer, and not when somebody asks for them.
 	producing, _ := producerOptions(NewProduceOptions(""))
 	return append(producing,
+		// No compression, as an empty list: derived clients share the list, and kgo.NewClient writes to its elements.
+		kgo.ProducerBatchCompression(),
 		// Without kgo's delivery timeout, which counts from the record's timestamp: see deadlines.
 		kgo.ProducerLinger(0), kgo.MaxBufferedBytes(sharedBuffer),
 		kgo.RequestTimeoutOverhead(maxOverhead), kgo.RetryTimeout(timeout), kgo.WithLogger(&retriedErrors{}),
