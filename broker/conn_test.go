@@ -438,7 +438,7 @@ func TestDrainAnswersWhatWasReadAndClosesTheRest(t *testing.T) {
 // reset.
 func TestDrainEndsTheStreamThoughMoreRequestsCome(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T, options ...brokerOption) {
-		row, held := heldRow(true)
+		row, held := heldRow(false) // with pipelining, a read that began before the drain could still get the next request
 		b := startServer(t, []api{row}, options...)
 		c := b.dial()
 		sent := c.send(metadataRequest())
