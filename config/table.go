@@ -17,7 +17,7 @@ var (
 
 func brokerTable() []Key {
 	rows := slices.Concat(serverKeys, logKeys, replicaKeys, quorumKeys, groupKeys, coordinatorKeys, securityKeys,
-		remoteKeys, metricKeys, ownKeys, loginKeys)
+		remoteKeys, metricKeys, ownKeys, loginKeys, icebergKeys)
 	return finish(rows, BrokerScope)
 }
 
