@@ -96,6 +96,13 @@ var (
 		"Set `backup.enable` on every node, with the same store, interval and key. A full copy delays restore points until it ends", "BackupLate"}
 	certificateExpiring = &Check{"certificate_expiring", Warning, "Certificates expire soon", renewCertificate, "CertificateExpires"}
 
+	icebergCommitFailing = &Check{"iceberg_commit_failing", Warning, "Commits to Iceberg tables, or their maintenance, are failing",
+		"Run `streambus iceberg status` for the cause, and check the warehouse, the catalog and the schema registry", "IcebergCommitFailing"}
+	icebergLag = &Check{"iceberg_lag", Warning, "Iceberg tables are behind their topics",
+		"Check with `streambus iceberg status TOPIC --partitions` that the lag falls. Raise `iceberg.retention.bytes` to keep the records until then", "IcebergLag"}
+	icebergGap = &Check{"iceberg_gap", Warning, "Iceberg tables differ from their topics",
+		"`streambus iceberg status` lists the offsets. If retention or compaction removed them, raise `iceberg.retention.bytes`", "IcebergGap"}
+
 	notChecked = &Check{"not_checked", Unknown, "Some checks could not run",
 		"Resolve the other findings first. Nodes of older releases report their status once they are upgraded", "HealthUnknown"}
 
@@ -132,6 +139,7 @@ var ClusterChecks = []*Check{
 	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
+	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
 	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }

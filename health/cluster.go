@@ -132,12 +132,18 @@ type NodeStatus struct {
 	OverdueDeletions    map[string]int   `json:"overdueDeletions,omitempty"` // files past their deadline, by log directory
 	Groups              []GroupLag       `json:"groups,omitempty"`
 	Links               []Link           `json:"links,omitempty"`
-	// MarshalJSON adds the fields of SchemaRegistry.
+	// MarshalJSON adds the fields of SchemaRegistry and ObjectStores.
 	SchemaRegistry SchemaRegistry `json:"-"`
-	// TimelineConflict says why the node may not write to the object store.
-	TimelineConflict string `json:"timelineConflict,omitempty"`
+	ObjectStores   ObjectStores   `json:"-"`
 	// Unchecked says what the node could not examine.
 	Unchecked []string `json:"unchecked,omitempty"`
+}
+
+// ObjectStores is the state of a node's writes to object stores.
+type ObjectStores struct {
+	// TimelineConflict says why the node may not write to the object store.
+	TimelineConflict string         `json:"timelineConflict,omitempty"`
+	IcebergTables    []IcebergTable `json:"icebergTables,omitempty"`
 }
 
 // ReplicaFaults lists the replicas that the metadata shows as in sync, but that clients cannot rely on.

@@ -20,6 +20,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
 		fs.addIssues(transactionHanging, n, n.HangingTransactions)
 		fs.checkTiering(n)
+		fs.checkIceberg(n)
 		fs.checkSchemaRegistry(n.object(), n.SchemaRegistry)
 	}
 	fs.checkPartitions(c)
@@ -167,8 +168,8 @@ func (fs *findings) checkDisks(n *NodeStatus) {
 }
 
 func (fs *findings) checkTiering(n *NodeStatus) {
-	if n.TimelineConflict != "" {
-		fs.add(timelineConflict, n.object(), "%s", n.TimelineConflict)
+	if n.ObjectStores.TimelineConflict != "" {
+		fs.add(timelineConflict, n.object(), "%s", n.ObjectStores.TimelineConflict)
 	}
 	for _, t := range n.TieredTopics {
 		if t.Unavailable > 0 {

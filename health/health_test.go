@@ -75,7 +75,7 @@ func TestFindings(t *testing.T) {
 			n.ReplicaFaults.Differing = []PartitionIssue{{Topic: "orders"}}
 		},
 			"critical", "replicas_differ", ""},
-		"clone": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TimelineConflict = "stale" },
+		"clone": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.ObjectStores.TimelineConflict = "stale" },
 			"critical", "timeline_conflict", ""},
 		"lost objects": {func(_ *Cluster, n *NodeStatus, _ *Partition) { n.TieredTopics = []TieredTopic{{Unavailable: 1}} },
 			"critical", "tiered_data_unavailable", ""},

@@ -25,13 +25,14 @@ func (fs *findings) checkSchemaRegistry(node Object, r SchemaRegistry) {
 	}
 }
 
-// wireForm has the registry's fields at the top level, where nodes of 0.3.0 send and expect them.
+// wireForm has the grouped fields at the top level, where older nodes send and expect them.
 func (n *NodeStatus) wireForm() any {
 	type Plain NodeStatus // without the JSON methods
 	return &struct {
 		*Plain
 		*SchemaRegistry
-	}{(*Plain)(n), &n.SchemaRegistry}
+		*ObjectStores
+	}{(*Plain)(n), &n.SchemaRegistry, &n.ObjectStores}
 }
 
 // MarshalJSON implements json.Marshaler.

@@ -122,7 +122,7 @@ func (m *Metrics) view() *mbeanView {
 	for i := range v.sizes {
 		weights[v.sizes[i].TopicName()]++
 	}
-	v.own = selectTopics(weights, func() []partition.TopicTraffic { return traffic }, m.maxSeries)
+	v.own = selectTopics(weights, func() []partition.TopicTraffic { return traffic }, m.source.MostSeries)
 	v.traffic = m.otherTopics.sumOthers(traffic, v.own)
 	return v
 }

@@ -43,7 +43,7 @@ func (m *Metrics) writeSeries(w http.ResponseWriter) {
 		readings[i] = s.read()
 		readings[i].weigh(func(topic string, n int) { weights[topic] += n })
 	}
-	own := selectTopics(weights, m.traffic, m.maxSeries)
+	own := selectTopics(weights, m.traffic, m.source.MostSeries)
 	text := summedTopics.sample(summedTopics.header(nil), int64(len(own.summed)))
 	for _, r := range readings {
 		if text = r.write(text, own); len(text) > 0 {

@@ -40,6 +40,7 @@ func (m *Metrics) History() *history.Store { return m.history }
 
 // Record adds a sample to the history. Call it every history.Step, from one goroutine.
 func (m *Metrics) Record() {
+	m.iceberg.prune()
 	r, now := m.recorder, time.Now()
 	m.measure(now)
 	if r == nil {

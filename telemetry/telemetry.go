@@ -20,6 +20,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -36,6 +37,7 @@ type Metrics struct {
 	engine                         engineMetrics
 	store                          storeMetrics
 	backup                         backupMetrics
+	iceberg                        icebergSeries
 	quorum                         quorumMetrics
 	groupShards, transactionShards shardMetrics
 	shareShards                    shardMetrics
@@ -59,7 +61,6 @@ type Metrics struct {
 	whole       risingSum     // of all topics, for the same pages
 	series      []series
 	traffic     func() []partition.TopicTraffic
-	maxSeries   int
 	recorder    *recorder // nil on a node that is no broker
 }
 
@@ -110,6 +111,8 @@ type Source struct {
 	Certificates func() map[string]time.Time
 	// WriteAges returns the age of each directory's oldest unfinished write. It may be nil.
 	WriteAges func() []env.WriteAge
+	// Iceberg returns the topics whose tables this broker commits to. It may be nil.
+	Iceberg func() []icebergstatus.Topic
 	// Partitions, if set, counts the partitions on this node.
 	//
 	// Deprecated: Use Replicas.
@@ -167,11 +170,16 @@ func (m *Metrics) Watch(s Source) {
 		_, ok := s.Image().Topic(topic)
 		return ok
 	}
-	m.source, m.maxSeries, m.cluster = s, s.MostSeries, &clusterState{active: active, image: s.Image}
+	m.source = s
+	m.cluster = &clusterState{active: active, image: s.Image}
 	m.otherTopics, m.whole.exists = &topicTraffic{other: risingSum{exists: exists}}, exists
 	m.registry.MustRegister(engineStats{read: s.Engine}, groupStates{count: s.Groups}, m.cluster)
 	exporter := &exporterSeries{node: s.NodeID, active: active, image: s.Image, bounds: noBounds}
 	m.series = []series{exporter}
+	if s.Iceberg != nil {
+		m.iceberg.status = s.Iceberg
+		m.series = append(m.series, &m.iceberg)
+	}
 	if s.Replicas != nil {
 		m.registry.MustRegister(replicaSummary{read: s.Replicas.Summary}, certificates{expire: s.Certificates})
 		m.traffic, exporter.bounds = s.Replicas.TopicTraffic, s.Replicas.Bounds

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/objstore"
@@ -60,7 +61,8 @@ func behind() *lag.Sample {
 func source(t testing.TB) Source {
 	metadata := image(t)
 	return Source{
-		NodeID: 1, Replicas: fakeReplicas{},
+		Iceberg: func() []icebergstatus.Topic { return nil },
+		NodeID:  1, Replicas: fakeReplicas{},
 		Image:        func() *controller.Image { return metadata },
 		Offline:      func() int { return 1 },
 		WriteAges:    func() []env.WriteAge { return []env.WriteAge{{Dir: "data"}} },

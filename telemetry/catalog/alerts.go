@@ -64,6 +64,8 @@ var metricAlerts = []Alert{
 		"The object store lacks records that were uploaded. Check its mount and `remote.log.storage.url`"},
 	{"BackupLate", "streambus_backup_age_seconds > 300", 5 * time.Minute,
 		"The backup is behind. The health report and the node's log have the cause"},
+	{"IcebergDeadLetters", "increase(streambus_iceberg_dead_letters_total[1h]) > 0", 0,
+		"Records could not be converted for an Iceberg table. The `reason` column of its dead-letter table has the cause"},
 	{"RecordsDamaged", "increase(streambus_log_corruptions_total[1h]) > 0", 0,
 		"Corrupt records were found on disk. They are re-replicated from other brokers; check the disk"},
 	{"BrokerFenced", `sum(streambus_cluster_brokers{state="fenced"}) > 0`, 5 * time.Minute,

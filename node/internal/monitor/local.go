@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/link/wire"
 	"github.com/streambus/streambus/partition"
@@ -42,6 +43,7 @@ type Sources struct {
 	Partitions *partition.Manager
 	Lag        *lag.Sampler
 	Links      telemetry.LinkFigures
+	Iceberg    func() []icebergstatus.Topic
 	// DifferingReplicas returns the findings of the replica consistency check.
 	DifferingReplicas func() []health.PartitionIssue
 	// SkippedSchemaRecords and InvalidSchemas are nil without the schema registry.
@@ -179,7 +181,10 @@ func (l *Local) collect() {
 		s.addGroups(l.ctx, &status)
 	}
 	if s.TimelineConflict != nil {
-		status.TimelineConflict = s.TimelineConflict()
+		status.ObjectStores.TimelineConflict = s.TimelineConflict()
+	}
+	if s.Iceberg != nil {
+		status.ObjectStores.IcebergTables = icebergTables(s.Iceberg(), s.Env.Clock.Now())
 	}
 	if s.DifferingReplicas != nil {
 		status.ReplicaFaults.Differing = s.DifferingReplicas()

@@ -60,6 +60,10 @@ groups:
         for: 5m
         annotations:
           summary: "The backup is behind. The health report and the node's log have the cause"
+      - alert: StreambusIcebergDeadLetters
+        expr: "increase(streambus_iceberg_dead_letters_total[1h]) > 0"
+        annotations:
+          summary: "Records could not be converted for an Iceberg table. The reason column of its dead-letter table has the cause"
       - alert: StreambusRecordsDamaged
         expr: "increase(streambus_log_corruptions_total[1h]) > 0"
         annotations:
@@ -143,6 +147,21 @@ groups:
         for: 10m
         annotations:
           summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort, which discards the transaction's records in that partition"
+      - alert: StreambusIcebergCommitFailing
+        expr: "max(streambus_cluster_health_findings{check=\"iceberg_commit_failing\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Commits to Iceberg tables, or their maintenance, are failing. Run streambus iceberg status for the cause, and check the warehouse, the catalog and the schema registry"
+      - alert: StreambusIcebergLag
+        expr: "max(streambus_cluster_health_findings{check=\"iceberg_lag\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Iceberg tables are behind their topics. Check with streambus iceberg status TOPIC --partitions that the lag falls. Raise iceberg.retention.bytes to keep the records until then"
+      - alert: StreambusIcebergGap
+        expr: "max(streambus_cluster_health_findings{check=\"iceberg_gap\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Iceberg tables differ from their topics. streambus iceberg status lists the offsets. If retention or compaction removed them, raise iceberg.retention.bytes"
       - alert: StreambusHealthUnknown
         expr: "max(streambus_cluster_health_findings{check=\"not_checked\"}) > 0"
         for: 10m
