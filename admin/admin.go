@@ -17,6 +17,7 @@ import (
 
 	"github.com/streambus/streambus/admin/internal/budget"
 	"github.com/streambus/streambus/admin/internal/fetches"
+	"github.com/streambus/streambus/admin/internal/icebergrest"
 	"github.com/streambus/streambus/admin/internal/profiles"
 	"github.com/streambus/streambus/admin/proxy"
 	"github.com/streambus/streambus/admin/rest"
@@ -71,6 +72,8 @@ type Options struct {
 	SchemaRegistry *registry.HandlerOptions
 	// RegistryLogin is Login for that listener. It is required with SchemaRegistry.
 	RegistryLogin func(*http.Request) (rpc.User, error)
+	// Iceberg enables the Iceberg REST catalog under /iceberg. It requires API.
+	Iceberg *IcebergOptions
 }
 
 // ErrNoLogin: nobody has logged in.
@@ -141,7 +144,8 @@ func New(o Options) *Server {
 			mux.Handle(spec.Procedure, g)
 		}
 		console := ui.New(ui.Options{Server: o.API.Server, Address: o.API.AnyAddress, LogIn: o.LogIn, LogOut: o.LogOut, EndSession: o.EndSession,
-			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn})
+			Schemas: o.Schemas, Registry: registry, InactiveNodes: o.API.InactiveNodes, SingleSignOn: o.SingleSignOn, IcebergCatalog: o.Iceberg != nil})
+		mux.Handle(icebergrest.Prefix+"/", newIcebergHandler(&o))
 		mux.Handle("/", &guard{login: o.Login, knownHost: o.KnownHost, refused: o.Refused, next: console})
 	}
 	s := &Server{log: o.Logger, api: o.API, http: newHTTP(o, mux), nodes: newHandedOver()}

@@ -46,6 +46,8 @@ type Options struct {
 	EndSession func(*http.Request) error
 	// SingleSignOn may be nil, and so may LogIn.
 	SingleSignOn SingleSignOn
+	// IcebergCatalog is set if this listener serves the Iceberg REST catalog.
+	IcebergCatalog bool
 	// Address returns that of a broker, as clients reach it. Empty: none is up.
 	Address func() string
 	// Schemas has those by which records were written. nil: there is no registry.

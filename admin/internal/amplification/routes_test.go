@@ -66,7 +66,7 @@ func TestEveryRouteIsListed(t *testing.T) {
 	literals := strings.NewReplacer(`" + instance + "`, "{consumer}", `" + instance`, `{consumer}"`, `"+profiles.Prefix`, `/debug/pprof/{profile}"`, `/"+name`, `/console.js"`)
 	for file, kind := range map[string]string{
 		"admin.go": "admin", "probes.go": "admin", "rest/rest.go": "admin", "ui/ui.go": "admin", "ui/views.go": "console", "proxy/proxy.go": "proxy",
-		"../registry/internal/rest/routes.go": "registry",
+		"../registry/internal/rest/routes.go": "registry", "internal/icebergrest/handler.go": "admin",
 	} {
 		for _, m := range regexp.MustCompile(`"([A-Z]+ [/{]\S*)"`).FindAllStringSubmatch(literals.Replace(readFile(t, "../../"+file)), -1) {
 			served[kind+" "+m[1]] = true
@@ -148,6 +148,7 @@ var (
 	pathValues    = map[string]string{
 		"{topic}": "orders", "{partition}": "0", "{offset}": "0", "{node}": "1", "{group}": "proxy", "{consumer}": consumer, "{profile}": "goroutine",
 		"{subject}": "sink-value", "{version}": "latest", "{id}": "1", "{guid}": "00000000-0000-0000-0000-000000000001", "{context}": ".c",
+		"{namespace}": "default", "{table}": "lake",
 	}
 	listeners = map[string]string{"admin": "ADMIN ", "console": "ADMIN ", "proxy": "REST ", "registry": "REGISTRY "}
 	formType  = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
