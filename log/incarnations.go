@@ -21,8 +21,8 @@ func (r *replay) findIncarnations() error {
 }
 
 // readAhead calls each with the control records that the replay is going to apply, and no others. So it ends where the replay will end:
-// at the valid end of each file, at the first damage, or at the first missing file. Behind that are records that an earlier recovery
-// cut off.
+// at the valid end of each file, or at the first damage or missing file that is not accepted. Behind that are records that an
+// earlier recovery cut off.
 func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
 	damage, stopped, passed := slices.Clone(r.damage), r.stopped, r.missingChecked
 	defer func() { r.damage, r.stopped, r.missingChecked = damage, stopped, passed }()
@@ -30,9 +30,7 @@ func (r *replay) readAhead(each func(*frameHeader, *control) error) error {
 		if err := r.checkMissingBefore(s.id); err != nil || r.stopped {
 			return err
 		}
-		limit := r.validEnd(s)
-		whole, err := s.controls(min(limit, s.size), each)
-		if err != nil || !whole || s.size < limit {
+		if more, err := r.controls(s, each); err != nil || !more {
 			return err
 		}
 	}
@@ -58,21 +56,28 @@ func (r *replay) ofEarlierIncarnation(h *frameHeader, id tp) bool {
 	return h.sequence < r.incarnations[id]
 }
 
-// controls calls each with the control records of a file up to limit. A record is valid during the call. whole tells whether all frames
-// up to limit were intact.
-func (s *scanner) controls(limit int64, each func(*frameHeader, *control) error) (whole bool, err error) {
+// controls calls each with the control records in the valid part of a file, and skips accepted corruption as replayFrames does. A record
+// is valid during the call. more is false if the replay will stop in this file.
+func (r *replay) controls(s *scanner, each func(*frameHeader, *control) error) (more bool, err error) {
 	s, err = s.reopen()
 	if err != nil {
 		return false, err
 	}
 	defer s.close()
+	limit := min(r.validEnd(s), s.size)
 	for off := int64(fileHeaderLen); off < limit; {
 		h, payload, err := s.frame(off)
 		if err != nil {
 			if isIO(err) {
 				return false, err
 			}
-			return false, nil
+			if !r.accepts(s, off) {
+				return false, nil
+			}
+			if off, err = s.resync(off, limit); err != nil {
+				return false, err
+			}
+			continue
 		}
 		for h.kind == frameControl && len(payload) > 0 {
 			c, rest, err := nextControl(payload)
@@ -86,5 +91,5 @@ func (s *scanner) controls(limit int64, each func(*frameHeader, *control) error)
 		}
 		off += h.span()
 	}
-	return true, nil
+	return s.size >= r.validEnd(s) || r.accepts(s, s.size), nil
 }

@@ -155,6 +155,8 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 	}
 	if replay == nil {
 		e.write.publishControl(l)
+	} else if c.kind == ctlTruncate {
+		replay.truncateClaims(c.log, offset(c.int()))
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 
@@ -37,7 +36,8 @@ import (
 //   - Damage below D destroyed something durable. That is corruption.
 //
 // So replay can't stop reading at the first damage: a later frame may prove that the damaged place was durable. It goes on reading to
-// find D, but applies nothing more.
+// find D, but applies nothing more. Accepted corruption is skipped and does not stop the replay. So if run succeeds, only a torn tail
+// can have stopped it.
 
 // replay is the state of one replay.
 type replay struct {
@@ -71,7 +71,9 @@ type replay struct {
 	toLoad    []unloadedFile // ordered by place
 	cleaned   []extent       // of the inserted runs that were compacted by key
 
-	claims map[tp][]extent // see replay_holes.go
+	// See replay_holes.go.
+	claims   map[tp][]extent
+	accepted []*CorruptionError
 
 	// See replay_linked.go.
 	table        *linkTable // nil unless the directory was imported
@@ -129,10 +131,7 @@ func (r *replay) run(ids []uint32) error {
 	rec := &r.e.recovery
 	rec.Clean = len(r.chain)+len(r.torn) == 0
 	rec.CutFile, rec.CutPosition = r.end.file(), r.end.off()
-	if err := errors.Join(r.reportDamage(), r.checkMissingLinks()); err != nil {
-		return err
-	}
-	return r.forgetAborted()
+	return errors.Join(r.reportDamage(), r.checkMissingLinks())
 }
 
 // open opens the files that are not sealed, makes them durable, and chooses those that belong to the WAL.
@@ -276,7 +275,7 @@ func (r *replay) isUnlinking(id uint32) (bool, error) {
 	for !r.unlinking[id] && r.searched < len(r.chain) {
 		r.searched++
 		s := r.chain[len(r.chain)-r.searched]
-		if _, err := s.controls(min(r.validEnd(s), s.size), func(_ *frameHeader, c *control) error { noteUnlink(c, r.unlinking); return nil }); err != nil {
+		if _, err := r.controls(s, func(_ *frameHeader, c *control) error { noteUnlink(c, r.unlinking); return nil }); err != nil {
 			return false, err
 		}
 	}
@@ -404,18 +403,18 @@ func (r *replay) noteDamage(s *scanner, off int64, cause error) {
 	if len(r.damage) < maxDamage {
 		r.damage = append(r.damage, s.damage(off, cause))
 	}
-	if r.e.opts.AcceptCorruption && at(s.id, off) < r.durableAhead(s, off) {
-		return
-	}
-	r.stopped = true
+	r.stopped = r.stopped || !r.accepts(s, off)
 }
 
-// durableAhead is D as far as all frames from this place on tell. It reads the rest of the files, so it is used only when damage is
-// accepted.
-func (r *replay) durableAhead(s *scanner, off int64) position {
-	f := r.durable
+// accepts reports whether damage at off is corruption that the replay skips. It reads ahead until a frame proves that off was durable.
+func (r *replay) accepts(s *scanner, off int64) bool {
+	if !r.e.opts.AcceptCorruption {
+		return false
+	}
+	damaged := at(s.id, off)
+	durable := r.durable
 	for _, t := range append(slices.Clone(r.chain), r.torn...) {
-		if t.id < s.id {
+		if t.id < s.id || durable > damaged {
 			continue
 		}
 		from := int64(0)
@@ -424,22 +423,22 @@ func (r *replay) durableAhead(s *scanner, off int64) position {
 		}
 		rest, err := t.reopen()
 		if err != nil {
-			return math.MaxUint64 // unknown, so nothing may be cut off
+			return true // unknown, so nothing may be cut off
 		}
-		for {
+		for durable <= damaged {
 			next, err := rest.resync(from, t.size)
 			if err != nil || next >= t.size {
 				break
 			}
 			h, _, err := rest.frame(next)
 			if err == nil {
-				f = max(f, h.synced)
+				durable = max(durable, h.synced)
 			}
 			from = next
 		}
 		rest.close()
 	}
-	return f
+	return durable > damaged
 }
 
 // apply applies one frame: its control records, or its batches.
@@ -471,6 +470,7 @@ func (r *replay) apply(s *scanner, h *frameHeader, payload []byte) error {
 			return err
 		}
 	case claim < l.written:
+		r.truncateClaims(l.id, claim)
 		if err := l.applyTruncate(claim); err != nil {
 			return err
 		}
@@ -606,8 +606,9 @@ func (r *replay) reportDamage() error {
 		corruption = append(corruption, d)
 		errs = append(errs, d)
 	}
-	if len(corruption) > 0 && r.e.opts.AcceptCorruption {
-		return r.markLostOffsets(corruption)
+	if r.e.opts.AcceptCorruption {
+		r.accepted = corruption
+		return nil
 	}
 	return errors.Join(errs...)
 }

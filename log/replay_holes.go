@@ -83,10 +83,23 @@ func (r *replay) noteClaim(x extent) {
 	r.claims[x.log] = append(r.claims[x.log], x)
 }
 
-// markLostOffsets adds the holes at the end of a rebuild.
+// truncateClaims drops the claims from an offset on. They would hide the loss of records that reuse these offsets.
+func (r *replay) truncateClaims(id tp, to offset) {
+	claims := r.claims[id]
+	if len(claims) == 0 {
+		return
+	}
+	for i := range claims {
+		claims[i].last = min(claims[i].last, to-1)
+	}
+	r.claims[id] = slices.DeleteFunc(claims, func(x extent) bool { return x.first > x.last })
+}
+
+// markLostOffsets adds the holes at the end of a rebuild; for other replays see noteGap. All replayed files must be sealed: sealing a file
+// with a truncation would remove the holes above it from the index.
 func (r *replay) markLostOffsets(corruption []*CorruptionError) error {
-	if !r.e.fresh || !r.rebuild {
-		return nil // see noteGap
+	if len(corruption) == 0 {
+		return nil
 	}
 	change := r.e.seal.newChange()
 	for _, l := range r.e.all() {
@@ -126,9 +139,6 @@ func (r *replay) lostOffsets(l *Log) (lost []extent, err error) {
 	}
 	if err := r.e.index.entries(l.id, l.start, l.sealed, add); err != nil {
 		return nil, err
-	}
-	for i := range l.unsealed.entries {
-		_, _ = add(&l.unsealed.entries[i])
 	}
 	for _, h := range l.rare().holes {
 		known = append(known, extent{l.id, h.first, h.last})

@@ -102,7 +102,7 @@ func (r *replay) listedSorted() (files []fileEnd, err error) {
 		return nil, nil
 	}
 	for _, s := range r.chain[max(0, len(r.chain)-2):] {
-		_, err := s.controls(min(r.validEnd(s), s.size), func(h *frameHeader, c *control) error {
+		_, err := r.controls(s, func(h *frameHeader, c *control) error {
 			noteUnlink(c, r.unlinking)
 			switch c.kind {
 			case ctlEnd:
@@ -189,7 +189,7 @@ func (r *replay) applySorted(c fileEnd) error {
 }
 
 // insertRuns inserts those runs into the index whose place is below before, the WAL file that is replayed next. All files below before
-// are sealed.
+// are sealed. A torn tail leaves no run behind: runs are copied only from sealed files, which precede it.
 func (r *replay) insertRuns(before uint32) error {
 	for {
 		if err := r.loadNext(before); err != nil || r.stopped || len(r.toInsert) == 0 || r.toInsert[0].place >= before {
@@ -219,17 +219,33 @@ func (r *replay) insertRuns(before uint32) error {
 }
 
 // forgetAborted removes aborted transactions from a rebuilt index whose markers compaction by key has removed. sealer.commit has done
-// that already, but a checkpoint that is older than the compaction may have added them again. So this runs last.
+// that already, but a checkpoint that is older than the compaction may have added them again. So this runs when all replayed files
+// are sealed.
 func (r *replay) forgetAborted() error {
-	if len(r.cleaned) == 0 || r.stopped && r.e.opts.AcceptCorruption { // otherwise only a torn tail has stopped the replay
-		return nil
-	}
 	b := r.e.seal.newChange()
 	for _, x := range r.cleaned {
-		if err := b.dropAbortedWithoutMarker(x.log, x.first, x.last+1); err != nil {
-			return err
-		}
-		if err := r.forgetUnsealedAborted(x); err != nil {
+		err := r.e.index.scan(offsetKey(nil, keyAborted, x.log, x.first), offsetKey(nil, keyAborted, x.log, x.last+1), func(k, v []byte) (bool, error) {
+			_, marker, err := decodeOffsetKey(k)
+			if err != nil {
+				return false, err
+			}
+			a, err := decodeAborted(marker, v)
+			if err != nil {
+				return false, err
+			}
+			// After a truncation the offsets may belong to a new transaction. If corruption has destroyed its marker, its records must
+			// stay aborted. Cleaned runs have no aborted records.
+			cleaned := true
+			err = r.e.index.runs(x.log, a.First, marker+1, func(o *run) (bool, error) {
+				cleaned = o.cleaned
+				return cleaned, nil
+			})
+			if err != nil || !cleaned {
+				return true, err
+			}
+			return true, b.dropAbortedWithoutMarker(x.log, marker, marker+1)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -237,32 +253,6 @@ func (r *replay) forgetAborted() error {
 		return nil
 	}
 	return r.e.index.ingest(b.write())
-}
-
-// forgetUnsealedAborted does the same for a checkpoint in the last file, which is not sealed yet if it has a torn tail.
-func (r *replay) forgetUnsealedAborted(x extent) error {
-	l := r.e.lookup(x.log)
-	if l == nil || l.state == nil || len(l.state.producers().aborted) == 0 {
-		return nil
-	}
-	var kept []AbortedTxn
-	for _, a := range l.state.producers().aborted {
-		keep := a.Last < x.first || a.Last > x.last || a.Last >= l.unsealed.indexedUpTo(l.sealed)
-		if !keep {
-			err := r.e.index.entries(x.log, a.Last, a.Last+1, func(e *entry) (more bool, err error) {
-				keep, err = r.e.hasMarker([]entry{*e}, a.Last)
-				return !keep, err
-			})
-			if err != nil {
-				return err
-			}
-		}
-		if keep {
-			kept = append(kept, a)
-		}
-	}
-	l.state.ownProducers().aborted = kept
-	return nil
 }
 
 // extendLog moves the end of a log up to the end of one of its runs, if it is lower. The rest of the log's state, such as producers and
