@@ -92,11 +92,17 @@ func (e *Engine) newLog(id tp) *Log {
 // ID returns the topic and partition.
 func (l *Log) ID() kafkaproto.TopicPartition { return l.id }
 
-// SetConfig changes the log's configuration.
+// SetConfig changes the log's configuration. A change of the flush policy waits for the writer, so the caller must not hold a lock that
+// callbacks or listeners take.
 func (l *Log) SetConfig(c LogConfig) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
+	old := l.policy
 	l.setConfig(l.e.config(c))
+	pending := l.policy != old && l.flushed < l.next
+	l.mu.Unlock()
+	if pending {
+		l.e.sync.policyChanged()
+	}
 }
 
 // noConfig is the configuration of a log until it is opened.

@@ -8,7 +8,7 @@ package log
 // Direct files cost memory and give up three things, so WALAuto uses them only where they pay:
 //
 //   - Written data does not survive kill -9 by itself. FlushAlways never relies on that. For other policies the writer flushes the ring
-//     before it publishes, which is correct but slow.
+//     before it publishes, which is correct but slow. A change of the policy flushes it too (syncer.policyChanged).
 //   - The page cache does not get the data, so readers that lag behind the ring use the disk.
 //   - Sockets get copies of the ring. For large spans that costs more than sendfile from the page cache.
 //

@@ -47,6 +47,35 @@ func TestRelaxedPoliciesSurviveAKillInDirectFiles(t *testing.T) {
 	}
 }
 
+func TestLeavingFlushAlwaysFlushesTheRing(t *testing.T) {
+	for _, queued := range []bool{false, true} {
+		w := newWorld(t)
+		e := w.open(directIO)
+		l := mustLog(t, e, topic(1, 0))
+		written := make(chan error, 1)
+		// The clock stands still, so an unawaited append gets no sync.
+		_, err := l.Append(Append{Data: spec{}.batch(t), Unawaited: true, Inline: true, Done: func(err error) { written <- err }})
+		must(t, err)
+		if queued {
+			l.SetConfig(LogConfig{Policy: FlushInterval})
+		}
+		l.WriteInline(nil)
+		must(t, <-written)
+		l.SetConfig(LogConfig{Policy: FlushInterval})
+		if recovered, _ := w.killed().open(nil).Log(l.id); recovered.Ends().Written != 1 {
+			t.Errorf("queued %t: a written record does not survive a kill", queued)
+		}
+	}
+}
+
+func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
+	e := newWorld(t).open(func(o *Options) { o.FlushPolicy = FlushNever })
+	l := mustLog(t, e, topic(1, 0))
+	mustAppend(t, l, spec{})
+	l.SetConfig(LogConfig{Policy: FlushAlways})
+	testwait.Until(t, "the record is flushed", func() bool { return l.Ends().Flushed == 1 })
+}
+
 func TestSyncMarkerLeavesTheRing(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(directIO)

@@ -193,6 +193,18 @@ func (s *syncer) wait(p position) error {
 	return nil
 }
 
+// policyChanged makes earlier appends meet a new flush policy, under which they will be acknowledged. Those made under FlushAlways may be
+// only in the ring, so it returns when they survive kill -9, or the engine has failed. The others may need a sync, so it requests one.
+func (s *syncer) policyChanged() {
+	err := s.e.waitWritten(item{}) // a control frame flushes the ring
+	end := position(s.e.write.at.Load())
+	if err != nil {
+		_ = s.wait(end) // works on a full disk too; fails only if the engine has failed or is closed
+		return
+	}
+	s.request(end, 0)
+}
+
 func (s *syncer) wakeWaiters() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -162,6 +162,10 @@ func (p *Partition) become(why error, leader leaderHint, f *following) {
 // configure applies new settings of the topic.
 func (p *Partition) configure(t *topic) {
 	old := p.topic.Swap(t)
+	if old.rules.Durable != t.rules.Durable {
+		// A leader must notice a failed engine before written records count. A follower must report a flushed end that did not count so far.
+		p.logMoved()
+	}
 	p.mu.Lock()
 	moved := p.unavailable == nil && p.leader.Configure(t.rules)
 	if old.delay != t.delay {
