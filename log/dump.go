@@ -146,7 +146,7 @@ func (d *WALDump) read(s *scanner, off int64, most int) error {
 // empty tells whether the file ends at off, if no frame follows: there are zeros. In a reused file, older bytes may follow the zeros
 // from the next block on.
 func (s *scanner) empty(off int64) (bool, error) {
-	b, err := s.bytes(off, int(min(spareBlock-off%spareBlock, s.size-off)))
+	b, err := s.bytes(off, int(min(env.BlockSize-off%env.BlockSize, s.size-off)))
 	return err == nil && bytes.Equal(b, zeros[:len(b)]), err
 }
 

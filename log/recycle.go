@@ -24,9 +24,6 @@ const (
 	spareSuffix = ".spare"
 	// maxSpares is the largest number of spares, whatever the size of a file.
 	maxSpares = 16
-	// spareBlock is the block size of the file system. If only a part of a block is written that is not in memory, the kernel first reads the
-	// rest from the disk.
-	spareBlock = 4 << 10
 )
 
 // spares are the paths of the files that will be written again. Guarded by fileTable.mu.
@@ -197,7 +194,7 @@ func (f *file) toBlock(pos int64) int64 {
 	if pos >= f.stale {
 		return 0
 	}
-	return spareBlock - pos%spareBlock
+	return env.BlockSize - pos%env.BlockSize
 }
 
 // trim frees the space behind the last frame of a WAL file that was sealed before it was full: preallocated blocks, and the old contents

@@ -124,7 +124,7 @@ func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
 	die(t, e, old)
 	fill(t, e, other, 2) // the first one was begun by old, but not filled
 	f, pos := e.write.active, position(e.write.at.Load()).off()
-	if f.stale == 0 || pos >= f.stale-2*spareBlock {
+	if f.stale == 0 || pos >= f.stale-2*env.BlockSize {
 		t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.stale)
 	}
 	for range 4 {
@@ -135,12 +135,12 @@ func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
 		// Read as the writer: the frame that confirms a sync may otherwise arrive between taking the position and reading there.
 		must(t, e.waitWritten(item{lazy: true, build: func() []byte {
 			pos = e.write.pos
-			rest = make([]byte, spareBlock-pos%spareBlock+more)
+			rest = make([]byte, env.BlockSize-pos%env.BlockSize+more)
 			err = readFull(f.handle, rest, pos)
 			return nil
 		}}))
 		must(t, err)
-		zero, behind := rest[:spareBlock-pos%spareBlock], rest[spareBlock-pos%spareBlock:]
+		zero, behind := rest[:env.BlockSize-pos%env.BlockSize], rest[env.BlockSize-pos%env.BlockSize:]
 		if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(behind, []byte("xxx")) {
 			t.Fatalf("behind %d there is no block's end with old bytes behind it", pos)
 		}

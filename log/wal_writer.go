@@ -50,7 +50,6 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log/internal/ring"
 )
 
 const (
@@ -301,7 +300,7 @@ func (w *writer) freshBelow() int64 { return max(w.e.opts.FileBytes/4, fileHeade
 // reserve reserves room on the disk ahead of the writes. So a full disk shows here, before anything is half written.
 func (w *writer) reserve(upTo int64) error {
 	if w.active.direct != nil {
-		upTo += -upTo & (ring.BlockSize - 1) // the padding, which takes space if the file system has smaller blocks
+		upTo += -upTo & (env.BlockSize - 1) // the padding, which takes space if the file system has smaller blocks
 	}
 	for w.reserved < upTo {
 		left := max(w.e.opts.FileBytes, upTo) - w.reserved // the file would keep what lies beyond its end

@@ -23,7 +23,7 @@ type FS interface {
 	// the file system can't do that, it is Open.
 	OpenDisk(name string) (File, error)
 	// OpenDirect opens an existing file for writes that bypass the page cache (O_DIRECT), or fails. Their addresses, lengths and offsets must
-	// be multiples of 4 KiB. SyncData on any descriptor of the file makes them durable.
+	// be multiples of BlockSize. SyncData on any descriptor of the file makes them durable.
 	OpenDirect(name string) (File, error)
 
 	ReadFile(name string) ([]byte, error)

@@ -6,7 +6,6 @@ import (
 	"math"
 	"os"
 	"sync"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -114,9 +113,6 @@ func preallocate(f *os.File, off, length int64) error {
 	}
 }
 
-// diskBlock is the alignment of direct reads. No disk has larger blocks.
-const diskBlock = 4096
-
 // diskFile is a file whose reads bypass the page cache.
 type diskFile struct {
 	*osFile
@@ -139,8 +135,8 @@ func openDisk(name string) (File, error) {
 func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	first := off &^ (diskBlock - 1)
-	blocks := f.aligned(int((off+int64(len(p))+diskBlock-1)&^(diskBlock-1) - first))
+	first := off &^ (BlockSize - 1)
+	blocks := f.aligned(int((off+int64(len(p))+BlockSize-1)&^(BlockSize-1) - first))
 	got := 0
 	for got < len(blocks) {
 		n, err := unix.Pread(int(f.f.Fd()), blocks[got:], first+int64(got))
@@ -151,7 +147,7 @@ func (f *diskFile) ReadAt(p []byte, off int64) (int, error) {
 			return 0, &os.PathError{Op: "read", Path: f.Name(), Err: err}
 		}
 		got += n
-		if n == 0 || n%diskBlock != 0 {
+		if n == 0 || n%BlockSize != 0 {
 			break // the file's end
 		}
 	}
@@ -168,9 +164,7 @@ func (f *diskFile) Fd() (uintptr, bool) { return 0, false }
 // aligned returns an aligned buffer of n bytes.
 func (f *diskFile) aligned(n int) []byte {
 	if len(f.buf) < n {
-		raw := make([]byte, n+diskBlock)
-		skip := -int(uintptr(unsafe.Pointer(&raw[0]))) & (diskBlock - 1)
-		f.buf = raw[skip : skip+n]
+		f.buf = AlignedBuffer(n)
 	}
 	return f.buf[:n]
 }

@@ -30,9 +30,7 @@ type File struct {
 }
 
 // zeros is aligned for direct writes.
-var zeros = sync.OnceValue(func() []byte { return alignedBuffer(128 << 10) })
-
-func alignedBuffer(n int) []byte { return align(make([]byte, n+BlockSize), BlockSize)[:n] }
+var zeros = sync.OnceValue(func() []byte { return env.AlignedBuffer(128 << 10) })
 
 // Create starts a file at position 0. The previous one must be flushed, and must get no further appends unless this one is released.
 // The File closes out, unless Create fails.
@@ -47,7 +45,7 @@ func (r *Ring) Create(out env.File) (*File, error) {
 			return nil, err
 		}
 	}
-	f := &File{ring: r, out: out, lastBlock: alignedBuffer(BlockSize)}
+	f := &File{ring: r, out: out, lastBlock: env.AlignedBuffer(env.BlockSize)}
 	r.files = append(r.files, f)
 	return f, nil
 }
@@ -111,7 +109,7 @@ func (f *File) chunkAt(pos int64) *chunk {
 func (f *File) ZeroAhead(pos int64) {
 	f.ring.mu.Lock()
 	defer f.ring.mu.Unlock()
-	f.zeroTo = pos &^ (BlockSize - 1)
+	f.zeroTo = pos &^ (env.BlockSize - 1)
 }
 
 // Flush writes what was appended before the call to the file. It then survives the process, and after a sync a power failure.
@@ -134,7 +132,7 @@ func (f *File) flushLocked() error {
 	if f.out == nil {
 		return errReleased
 	}
-	out, from, end := f.out, f.flushed&^(BlockSize-1), f.written
+	out, from, end := f.out, f.flushed&^(env.BlockSize-1), f.written
 	f.flushing = true
 	f.prepareWrite(from, end)
 	r.mu.Unlock()
@@ -160,7 +158,7 @@ func (f *File) prepareWrite(pos, end int64) {
 	for pos < end {
 		c := f.chunkAt(pos)
 		b := c.bytes[pos%f.ring.chunkSize:]
-		if whole := (end - pos) &^ (BlockSize - 1); whole > 0 {
+		if whole := (end - pos) &^ (env.BlockSize - 1); whole > 0 {
 			b = b[:min(int64(len(b)), whole)]
 			c.pins++
 			f.pinned = append(f.pinned, c)

@@ -29,14 +29,11 @@ import (
 	"slices"
 	"sync"
 	"time"
-	"unsafe"
 
 	"github.com/streambus/streambus/internal/env"
 )
 
 const (
-	// BlockSize is the alignment of direct writes in memory and in the file.
-	BlockSize = 4 << 10
 	// maxChunkSize is a huge page, which the kernel pins and passes to the disk as one segment.
 	maxChunkSize = 2 << 20
 	minChunks    = 4
@@ -71,7 +68,7 @@ type chunk struct {
 
 // New returns a ring of at most maxBytes, but at least four blocks, for files of about fileBytes. It allocates nothing yet.
 func New(clock env.Clock, maxBytes, fileBytes int64) *Ring {
-	size := min(max(min(maxBytes, fileBytes)/minChunks, BlockSize), maxChunkSize)
+	size := min(max(min(maxBytes, fileBytes)/minChunks, env.BlockSize), maxChunkSize)
 	r := &Ring{clock: clock, chunkSize: 1 << (bits.Len64(uint64(size)) - 1)}
 	r.capacity = int(max(maxBytes/r.chunkSize, minChunks))
 	r.changed.L = &r.mu
@@ -88,14 +85,11 @@ func (r *Ring) mapLocked() (err error) {
 	if size == maxChunkSize {
 		env.AdviseHugePages(r.mapping)
 	}
-	for bytes := range slices.Chunk(align(r.mapping, size)[:r.capacity*size], size) {
+	for bytes := range slices.Chunk(env.Align(r.mapping, size)[:r.capacity*size], size) {
 		r.cold = append(r.cold, &chunk{ring: r, bytes: bytes})
 	}
 	return nil
 }
-
-// align skips to the first address in b that is a multiple of n, a power of two.
-func align(b []byte, n int) []byte { return b[-int(uintptr(unsafe.Pointer(&b[0])))&(n-1):] }
 
 // allocateLocked returns a chunk with one pin. It may release the lock to flush or to wait for readers.
 func (r *Ring) allocateLocked() (*chunk, error) {

@@ -39,7 +39,7 @@ func (d *disk) WriteVAt(bufs [][]byte, off int64) (int, error) {
 		}
 	}
 	for _, b := range bufs {
-		if off%BlockSize != 0 || len(b)%BlockSize != 0 || len(align(b, BlockSize)) != len(b) || d.closed.Load() {
+		if off%env.BlockSize != 0 || len(b)%env.BlockSize != 0 || len(env.Align(b, env.BlockSize)) != len(b) || d.closed.Load() {
 			d.t.Errorf("invalid write of %d bytes at %d", len(b), off)
 		}
 	}
@@ -238,7 +238,7 @@ func TestAppendSkipsTheLastChunkOfAnUnfinishedFile(t *testing.T) {
 }
 
 func TestPinsDoNotEmptyTheRing(t *testing.T) {
-	r := New(env.NewFakeClock(time.Unix(1e9, 0)), ringBytes, BlockSize)
+	r := New(env.NewFakeClock(time.Unix(1e9, 0)), ringBytes, env.BlockSize)
 	defer r.Close()
 	f, _ := create(t, r)
 	must(t, f.Append([][]byte{randomBytes(1, ringBytes)}))
