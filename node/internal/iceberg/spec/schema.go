@@ -48,4 +48,6 @@ type Field struct {
 type Schema struct {
 	ID     int
 	Fields []Field
+	// IdentifierFieldIDs are set only by other engines.
+	IdentifierFieldIDs []int
 }

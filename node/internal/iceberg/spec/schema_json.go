@@ -31,6 +31,7 @@ type nestedJSON struct {
 	Type            string  `json:"type"`
 	SchemaID        *int    `json:"schema-id,omitempty"`
 	Fields          []Field `json:"fields,omitzero"`
+	Identifiers     []int   `json:"identifier-field-ids,omitempty"`
 	ElementID       int     `json:"element-id,omitempty"`
 	Element         *Type   `json:"element,omitempty"`
 	ElementRequired *bool   `json:"element-required,omitempty"`
@@ -110,7 +111,7 @@ func (t *Type) parsePrimitive(name string) error {
 
 // MarshalJSON encodes the schema as in appendix C of the specification.
 func (s Schema) MarshalJSON() ([]byte, error) {
-	return json.Marshal(nestedJSON{Type: "struct", SchemaID: &s.ID, Fields: append([]Field{}, s.Fields...)})
+	return json.Marshal(nestedJSON{Type: "struct", SchemaID: &s.ID, Identifiers: s.IdentifierFieldIDs, Fields: append([]Field{}, s.Fields...)})
 }
 
 // UnmarshalJSON decodes a schema.
@@ -123,11 +124,12 @@ func (s *Schema) UnmarshalJSON(data []byte) error {
 		return errors.New("an Iceberg schema must be a struct")
 	}
 	var header struct {
-		ID int `json:"schema-id"`
+		ID          int   `json:"schema-id"`
+		Identifiers []int `json:"identifier-field-ids"`
 	}
 	if err := json.Unmarshal(data, &header); err != nil {
 		return err
 	}
-	*s = Schema{ID: header.ID, Fields: t.Fields}
+	*s = Schema{ID: header.ID, Fields: t.Fields, IdentifierFieldIDs: header.Identifiers}
 	return nil
 }

@@ -1,0 +1,127 @@
+package spec
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+const firstPartitionFieldID = 1000
+
+// NewMetadata returns the metadata of an empty, unsorted table.
+func NewMetadata(uuid, location string, schema Schema, transform Transform) (*Metadata, error) {
+	m := &Metadata{
+		FormatVersion:   FormatVersion,
+		UUID:            uuid,
+		Location:        location,
+		LastPartitionID: firstPartitionFieldID - 1,
+		SortOrders:      json.RawMessage(`[{"order-id":0,"fields":[]}]`),
+		Properties:      map[string]string{},
+		Refs:            map[string]Ref{},
+		Snapshots:       []Snapshot{},
+		SnapshotLog:     []SnapshotLogEntry{},
+		MetadataLog:     []MetadataLogEntry{},
+	}
+	m.SetSchema(schema, 0)
+	_, err := m.EnsureSpec(transform)
+	return m, err
+}
+
+// Clone returns a copy that can be updated without affecting m.
+func (m *Metadata) Clone() *Metadata {
+	c := *m
+	c.Schemas = slices.Clone(m.Schemas)
+	c.Specs = slices.Clone(m.Specs)
+	c.Properties = maps.Clone(m.Properties)
+	c.Refs = maps.Clone(m.Refs)
+	c.Snapshots = slices.Clone(m.Snapshots)
+	c.SnapshotLog = slices.Clone(m.SnapshotLog)
+	c.MetadataLog = slices.Clone(m.MetadataLog)
+	return &c
+}
+
+// SetSchema makes a schema current. It assigns the id as catalogs do: that of an equal schema, or else the next one.
+func (m *Metadata) SetSchema(schema Schema, lastColumnID int) {
+	m.LastColumnID = max(m.LastColumnID, lastColumnID, highestID(schema.Fields))
+	schema.ID = 0
+	schema.IdentifierFieldIDs = m.Schema().IdentifierFieldIDs
+	for _, s := range m.Schemas {
+		if slices.EqualFunc(s.Fields, schema.Fields, equalFields) && slices.Equal(s.IdentifierFieldIDs, schema.IdentifierFieldIDs) {
+			m.CurrentSchemaID = s.ID
+			return
+		}
+		schema.ID = max(schema.ID, s.ID+1)
+	}
+	m.Schemas = append(m.Schemas, schema)
+	m.CurrentSchemaID = schema.ID
+}
+
+func highestID(fields []Field) int {
+	id := 0
+	for _, f := range fields {
+		id = max(id, f.ID, highestID(f.Type.Fields))
+	}
+	return id
+}
+
+func equalFields(a, b Field) bool {
+	return a.ID == b.ID && a.Name == b.Name && a.Required == b.Required && a.Doc == b.Doc &&
+		a.Type.String() == b.Type.String() && slices.EqualFunc(a.Type.Fields, b.Type.Fields, equalFields)
+}
+
+// EnsureSpec returns the partition spec of a transform, which it adds if necessary.
+func (m *Metadata) EnsureSpec(transform Transform) (PartitionSpec, error) {
+	if transform != Unpartitioned && !transform.isTemporal() {
+		return PartitionSpec{}, fmt.Errorf("unsupported partition transform %q", transform)
+	}
+	added := PartitionSpec{Fields: []PartitionField{}}
+	field := PartitionField{SourceID: m.timestampID(), ID: max(m.LastPartitionID+1, firstPartitionFieldID), Name: transform.fieldName(), Transform: transform}
+	for _, s := range m.Specs {
+		if m.Transform(s.ID) == transform {
+			return s, nil
+		}
+		added.ID = max(added.ID, s.ID+1)
+		for _, f := range s.Fields {
+			if f.SourceID == field.SourceID && f.Transform == transform {
+				field = f // equivalent fields must share their id
+			}
+		}
+	}
+	if transform != Unpartitioned {
+		if field.SourceID < 0 {
+			return PartitionSpec{}, fmt.Errorf("the table has no column %q to partition by", TimestampColumn)
+		}
+		added.Fields = append(added.Fields, field)
+		m.LastPartitionID = max(m.LastPartitionID, field.ID)
+	}
+	m.Specs = append(m.Specs, added)
+	return added, nil
+}
+
+// AddSnapshot adds a snapshot and makes it current.
+func (m *Metadata) AddSnapshot(s Snapshot) {
+	m.Snapshots = append(m.Snapshots, s)
+	m.SnapshotLog = append(m.SnapshotLog, SnapshotLogEntry{SnapshotID: s.ID, TimestampMs: s.TimestampMs})
+	m.LastSequence = s.Sequence
+	m.setCurrent(s.ID)
+}
+
+func (m *Metadata) setCurrent(id int64) {
+	ref := m.Refs[MainBranch]
+	ref.SnapshotID = id
+	ref.Type = "branch"
+	m.Refs[MainBranch] = ref
+	m.CurrentSnapshotID = &id
+}
+
+// RemoveSnapshots also truncates the snapshot log, in which a gap would send time travel to the wrong snapshot.
+func (m *Metadata) RemoveSnapshots(ids []int64) {
+	m.Snapshots = slices.Clone(slices.DeleteFunc(m.Snapshots, func(s Snapshot) bool { return slices.Contains(ids, s.ID) }))
+	for i, entry := range slices.Backward(m.SnapshotLog) {
+		if slices.Contains(ids, entry.SnapshotID) {
+			m.SnapshotLog = m.SnapshotLog[i+1:]
+			break
+		}
+	}
+}
