@@ -39,6 +39,8 @@ var (
 	ErrUnavailable = errors.New("the schema registry is unreachable")
 	// ErrParseTimeout is the ErrUnavailable of a call whose context ended before its schema was parsed.
 	ErrParseTimeout = fmt.Errorf("%w: timed out parsing the schema", ErrUnavailable)
+	// ErrInvalidSchema marks a schema that was fetched, with its references, but cannot be parsed.
+	ErrInvalidSchema = errors.New("invalid schema")
 	// ErrInvalidResponse marks a response that no registry would send.
 	ErrInvalidResponse = errors.New("invalid response from the schema registry")
 )

@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/registry/internal/formats"
 	"github.com/streambus/streambus/registry/internal/formats/avro"
+	"github.com/streambus/streambus/registry/internal/formats/jsonschema"
 	"github.com/streambus/streambus/registry/internal/formats/limit"
 	"github.com/streambus/streambus/registry/internal/formats/protobuf"
 )
@@ -30,6 +31,14 @@ type (
 	AvroSchema = avro.Schema
 	// ProtobufSchema is the field Parsed of a Protobuf schema that Client.Load returns.
 	ProtobufSchema = protobuf.Schema
+	// JSONSchema is the field Parsed of a JSON Schema that Client.Load returns.
+	JSONSchema = jsonschema.Schema
+	// ParsedSchema is the result of Client.Load.
+	ParsedSchema = formats.Schema
+	// AvroType is a type within an AvroSchema.
+	AvroType = avro.Type
+	// JSONOutline is the structure of a value of a JSONSchema.
+	JSONOutline = jsonschema.Outline
 )
 
 // ErrValueLimit marks a value that exceeds a limit of the decoder.

@@ -52,8 +52,11 @@ func (p Part) Of(r *kgo.Record) *[]byte {
 // Subject is the part's subject under TopicNameStrategy.
 func (p Part) Subject(topic string) string { return topic + "-" + string(p) }
 
+// IDHeader is the key of the header that can hold the part's schema id.
+func (p Part) IDHeader() string { return "__" + string(p) + "_schema_id" }
+
 // IsIDHeader reports whether a header holds the part's schema id.
-func (p Part) IsIDHeader(h kgo.RecordHeader) bool { return h.Key == "__"+string(p)+"_schema_id" }
+func (p Part) IsIDHeader(h kgo.RecordHeader) bool { return h.Key == p.IDHeader() }
 
 // Split returns the part's schema id, from its header or its first bytes, and the payload with any Protobuf message indexes.
 func (p Part) Split(r *kgo.Record) (id ID, payload []byte, ok bool) {
@@ -61,20 +64,30 @@ func (p Part) Split(r *kgo.Record) (id ID, payload []byte, ok bool) {
 	if data == nil {
 		return ID{}, nil, false
 	}
-	for _, h := range slices.Backward(r.Headers) {
-		if !p.IsIDHeader(h) {
-			continue
+	var header []byte
+	for _, h := range r.Headers {
+		if p.IsIDHeader(h) {
+			header = h.Value
 		}
-		data = slices.Concat(h.Value, data)
-		if g := h.Value; len(g) >= 17 && g[0] == magicGUID {
-			return ID{GUID: fmt.Sprintf("%x-%x-%x-%x-%x", g[1:5], g[5:7], g[7:9], g[9:11], g[11:17])}, data[17:], true
-		}
-		break
+	}
+	if id, payload, ok = SplitID(header, data); payload != nil && id.GUID == "" {
+		id.Subject = p.Subject(r.Topic)
+	}
+	return id, payload, ok
+}
+
+// SplitID is Split for a part that is not null and the value of its last IDHeader, if any. The id has no Subject.
+func SplitID(header, data []byte) (id ID, payload []byte, ok bool) {
+	if len(header) > 0 {
+		data = slices.Concat(header, data)
+	}
+	if g := header; len(g) >= 17 && g[0] == magicGUID {
+		return ID{GUID: fmt.Sprintf("%x-%x-%x-%x-%x", g[1:5], g[5:7], g[7:9], g[9:11], g[11:17])}, data[17:], true
 	}
 	if len(data) < 5 || data[0] != magicNumber {
 		return ID{}, nil, false
 	}
-	id = ID{Number: binary.BigEndian.Uint32(data[1:]), Subject: p.Subject(r.Topic)}
+	id = ID{Number: binary.BigEndian.Uint32(data[1:])}
 	return id, data[5:], int32(id.Number) > 0
 }
 

@@ -139,7 +139,7 @@ func (c *Client) Parse(ctx context.Context, s *Schema) (*formats.Schema, error) 
 	case err != nil && ctx.Err() != nil:
 		return nil, ErrParseTimeout
 	case err != nil:
-		return nil, fmt.Errorf("invalid schema: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrInvalidSchema, err)
 	}
 	_ = parsed.Prepare() // within the slot; the conversions that depend on it return its error
 	c.parsed.put(key, parsedEntry{parsed, fetched})

@@ -25,6 +25,7 @@ var knownDraft = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|dr
 type loader struct {
 	byURL   map[string]any // by name, by name relative to the root's $id, and by own $id
 	byPath  map[string]any // by relative name, as an absolute path
+	loaded  map[string]any // by the URL that the compiler asked for
 	usage   usage
 	repairs repairs
 }
@@ -32,9 +33,9 @@ type loader struct {
 // repairs selects the documents that are repaired before they are compiled.
 type repairs struct{ root, references bool }
 
-// compile compiles a schema. Its patterns call spend before they match a value.
-func compile(root any, references map[string]string, maxDepth int, r repairs, spend func(steps int)) (*jsonschema.Schema, error) {
-	l := &loader{byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}, repairs: r}
+// compile compiles a schema. Its patterns call s.spend before they match a value.
+func (s *Schema) compile(root any, references map[string]string, maxDepth int, r repairs) (*jsonschema.Schema, error) {
+	l := &loader{loaded: s.documents, byURL: map[string]any{}, byPath: map[string]any{}, usage: usage{refTargets: map[refTarget]bool{}}, repairs: r}
 	base := resolve(rootURL, declaredID(root))
 	for _, name := range slices.Sorted(maps.Keys(references)) {
 		tree, err := jsontree.Parse(references[name], maxDepth)
@@ -51,7 +52,7 @@ func compile(root any, references map[string]string, maxDepth int, r repairs, sp
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
 	compiler.UseLoader(l)
-	compiler.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) { return parsePattern(text, spend) })
+	compiler.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) { return parsePattern(text, s.spend) })
 	compiled, err := compiler.Compile(rootURL)
 	if load, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return nil, load.Err
@@ -89,6 +90,7 @@ func (l *loader) Load(location string) (any, error) {
 	if err := l.usage.addDocument(tree, location); err != nil {
 		return nil, err
 	}
+	l.loaded[location] = tree
 	document := jsontree.Unordered(tree)
 	object, ok := document.(map[string]any)
 	if ok && !knownDraft.MatchString(keyword(tree, "$schema")) {

@@ -15,8 +15,9 @@ import (
 
 // Schema is a JSON Schema with its references. It is safe for concurrent use.
 type Schema struct {
-	tree     any
-	compiled func() (*jsonschema.Schema, error)
+	tree      any
+	compiled  func() (*jsonschema.Schema, error)
+	documents map[string]any // the trees that compiled has loaded, by URL
 
 	validating sync.Mutex
 	stepsLeft  int // of the running validation
@@ -29,11 +30,11 @@ func Parse(text string, references map[string]string, maxDepth int, lenient bool
 	if err != nil {
 		return nil, err
 	}
-	s := &Schema{tree: tree}
+	s := &Schema{tree: tree, documents: map[string]any{}}
 	s.compiled = sync.OnceValues(func() (*jsonschema.Schema, error) {
-		root, err := compile(tree, references, maxDepth, repairs{}, s.spend)
+		root, err := s.compile(tree, references, maxDepth, repairs{})
 		if err != nil && !errors.Is(err, limit.ErrExceeded) && (lenient || len(references) > 0) {
-			root, err = compile(tree, references, maxDepth, repairs{root: lenient, references: true}, s.spend)
+			root, err = s.compile(tree, references, maxDepth, repairs{root: lenient, references: true})
 		}
 		if err == nil {
 			s.meter(root, map[*jsonschema.Schema]bool{})

@@ -64,13 +64,22 @@ func messageIndexes(m protoreflect.MessageDescriptor) []byte {
 
 // Unmarshal reads message indexes and the message that follows them.
 func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
+	descriptor, rest, err := s.Message(data)
+	if err != nil {
+		return nil, err
+	}
+	return s.UnmarshalMessage(descriptor, rest)
+}
+
+// Message returns the message type that the indexes at the start of data select, and the bytes after them.
+func (s *Schema) Message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
 	if s.codecErr != nil {
-		return nil, s.codecErr
+		return nil, nil, s.codecErr
 	}
 	in := bytes.NewBuffer(data)
 	count, err := binary.ReadVarint(in)
 	if err != nil || count < 0 {
-		return nil, errMessageIndex
+		return nil, nil, errMessageIndex
 	}
 	var descriptor protoreflect.MessageDescriptor
 	var parent scope = s.file
@@ -84,17 +93,22 @@ func (s *Schema) Unmarshal(data []byte) (protoreflect.Message, error) {
 			messages = all(parent.Messages())
 		}
 		if err != nil || i < 0 || i >= int64(len(messages)) || messages[i].IsMapEntry() {
-			return nil, errMessageIndex
+			return nil, nil, errMessageIndex
 		}
 		descriptor = messages[i]
 		parent = descriptor
 	}
+	return descriptor, in.Bytes(), nil
+}
+
+// UnmarshalMessage reads a message without indexes.
+func (s *Schema) UnmarshalMessage(descriptor protoreflect.MessageDescriptor, data []byte) (protoreflect.Message, error) {
 	size := meter{limit.NewValueBudget(), s.symbols}
-	if size.message(descriptor, in.Bytes()); size.Err() != nil {
+	if size.message(descriptor, data); size.Err() != nil {
 		return nil, limit.ErrValue
 	}
 	m := dynamicpb.NewMessage(descriptor)
-	return m, proto.UnmarshalOptions{Resolver: size.resolver}.Unmarshal(in.Bytes(), m)
+	return m, proto.UnmarshalOptions{Resolver: size.resolver}.Unmarshal(data, m)
 }
 
 // Decode converts message indexes and a message to Protobuf's JSON mapping.
@@ -103,6 +117,11 @@ func (s *Schema) Decode(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return s.MessageJSON(m)
+}
+
+// MessageJSON converts a message to Protobuf's JSON mapping.
+func (s *Schema) MessageJSON(m protoreflect.Message) ([]byte, error) {
 	text, err := protojson.MarshalOptions{Resolver: s.symbols, EmitDefaultValues: true}.Marshal(m.Interface())
 	if err != nil {
 		return nil, err
