@@ -56,6 +56,9 @@ func newReader(content objstore.Content, decoder *zstd.Decoder) (*reader, error)
 	if r.footer.CreatedBy != createdBy {
 		return nil, fmt.Errorf("%w: the file was written by %.100q", errors.ErrUnsupported, r.footer.CreatedBy)
 	}
+	if !slices.Contains(r.footer.KeyValueMetadata, schemaChecksum(r.footer.Schema)) {
+		return nil, fmt.Errorf("%w: schema checksum mismatch", errCorrupt)
+	}
 	if rest, ok := r.index(r.footer.Schema, storedField{}); !ok || len(rest) > 0 {
 		return nil, fmt.Errorf("%w: invalid schema", errCorrupt)
 	}
@@ -162,11 +165,11 @@ func (p *page) cutLevels(levels *[]byte, highest uint8, entries int) bool {
 	}
 	encoded, rest, ok := cutValue(p.values, 0)
 	decoded, err := (&rle.Encoding{BitWidth: bits.Len8(highest)}).DecodeLevels(*levels, encoded)
-	if !ok || err != nil || len(decoded) < entries {
+	if !ok || err != nil || len(decoded) != entries {
 		return false
 	}
 	p.values = rest
-	*levels = decoded[:entries]
+	*levels = decoded
 	return slices.Max(*levels) <= highest
 }
 

@@ -5,6 +5,7 @@ package datafile
 
 import (
 	"fmt"
+	"hash/crc32"
 	"math"
 	"slices"
 
@@ -108,6 +109,16 @@ func (s *Schema) add(n *Node) error {
 		s.metadataBytes += int64(len(name))
 	}
 	return nil
+}
+
+// schemaChecksum returns an entry for the footer, which Parquet does not protect. A merge would take a corrupt field id for a dropped
+// column, and discard its values.
+func schemaChecksum(elements []format.SchemaElement) format.KeyValue {
+	sum := crc32.NewIEEE()
+	for _, e := range elements {
+		fmt.Fprintf(sum, "%d %d %d %d\n", e.FieldID, e.RepetitionType.V, e.NumChildren.V, e.Type.V)
+	}
+	return format.KeyValue{Key: "streambus.schema.crc32", Value: fmt.Sprint(sum.Sum32())}
 }
 
 func widthOf(e format.SchemaElement) int {

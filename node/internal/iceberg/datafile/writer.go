@@ -181,12 +181,13 @@ func (w *Writer) Close() (objstore.Content, spec.DataFile, error) {
 		}
 	}
 	footer, err := thrift.Marshal(new(thrift.CompactProtocol), &format.FileMetaData{
-		Version:      1,
-		Schema:       w.schema.elements,
-		NumRows:      file.Records,
-		RowGroups:    w.groups,
-		CreatedBy:    createdBy,
-		ColumnOrders: slices.Repeat([]format.ColumnOrder{{Value: &format.TypeDefinedOrder{}}}, len(w.schema.leaves)),
+		Version:          1,
+		Schema:           w.schema.elements,
+		NumRows:          file.Records,
+		RowGroups:        w.groups,
+		KeyValueMetadata: []format.KeyValue{schemaChecksum(w.schema.elements)},
+		CreatedBy:        createdBy,
+		ColumnOrders:     slices.Repeat([]format.ColumnOrder{{Value: &format.TypeDefinedOrder{}}}, len(w.schema.leaves)),
 	})
 	if err != nil {
 		return nil, file, err
