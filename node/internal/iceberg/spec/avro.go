@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/avro/ocf"
@@ -34,9 +35,23 @@ func avroColumnMap(keyID, valueID int, value string) string {
 	return fmt.Sprintf(`{"type":"array","logicalType":"map","items":%s}`, pair)
 }
 
+// parsedSchemas maps the few schemas that this package writes to their *avro.Schema. Parsing costs more than encoding a small file.
+var parsedSchemas sync.Map
+
+func parseOnce(schema string) (*avro.Schema, error) {
+	if parsed, ok := parsedSchemas.Load(schema); ok {
+		return parsed.(*avro.Schema), nil
+	}
+	parsed, err := avro.Parse(schema)
+	if err == nil {
+		parsedSchemas.Store(schema, parsed)
+	}
+	return parsed, err
+}
+
 // encodeAvro does not compress, so that a file's length bounds the memory that decoding it takes.
 func encodeAvro[T any](schema string, header map[string]string, marker [16]byte, records []T) ([]byte, error) {
-	parsed, err := avro.Parse(schema)
+	parsed, err := parseOnce(schema)
 	if err != nil {
 		return nil, err
 	}

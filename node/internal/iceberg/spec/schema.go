@@ -1,4 +1,5 @@
-// Package spec has the types of the Iceberg table specification, format version 2, and their encodings. It does no I/O. Start with schema.go.
+// Package spec has the types of the Iceberg table specification, format version 2, and their encodings. It does no I/O:
+// package table reads and writes the files. Start with schema.go, then metadata.go and manifest.go.
 package spec
 
 // Kind is an Iceberg type without its parameters.

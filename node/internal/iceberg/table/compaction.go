@@ -41,7 +41,12 @@ type compaction struct {
 func (t *Table) compact(ctx context.Context, m Maintenance) error {
 	now := t.now()
 	schedule := &t.compaction
-	due := schedule.appends >= minMergeInputs || !now.Before(schedule.surveyAt) || len(schedule.duePartitions(now)) > 0
+	if !now.Before(schedule.surveyAt) {
+		schedule.surveyAt = now.Add(surveyInterval)
+		schedule.surveyed = false
+		schedule.unreadable = map[string]bool{}
+	}
+	due := schedule.appends >= minMergeInputs || !schedule.surveyed || len(schedule.duePartitions(now)) > 0
 	if !due || now.Before(schedule.retryAt) {
 		return nil
 	}
@@ -57,7 +62,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if c.snapshot, err = c.t.beginSnapshot(ctx); err != nil {
 		return err
 	}
-	if !c.started.Before(c.t.compaction.surveyAt) {
+	if !c.t.compaction.surveyed {
 		if err := c.survey(ctx); err != nil {
 			return err
 		}
@@ -69,18 +74,20 @@ func (c *compaction) run(ctx context.Context) (err error) {
 // survey schedules the partitions that earlier committers have left unmerged.
 func (c *compaction) survey(ctx context.Context) error {
 	schedule := &c.t.compaction
-	schedule.surveyAt = c.started.Add(surveyInterval)
-	schedule.unreadable = map[string]bool{}
 	found, err := c.scan(ctx, func(spec.ManifestFile) bool { return true })
+	if err != nil {
+		return err
+	}
 	for p, candidates := range found {
 		if len(pickMerges(candidates, candidate.size, c.options.MaxFileBytes, true)) > 0 {
 			schedule.track(p, activity{newFiles: len(candidates), lastAppend: cmp.Or(schedule.active[p].lastAppend, c.started)})
 		}
 	}
-	return err
+	schedule.surveyed = true
+	return nil
 }
 
-// scan returns the files that may be merged from the newest of the wanted manifests. With an error, it returns those found so far.
+// scan returns the files that may be merged from the newest of the wanted manifests.
 func (c *compaction) scan(ctx context.Context, wanted func(spec.ManifestFile) bool) (map[partition][]candidate, error) {
 	// Delete files apply to data files up to their own sequence number. Merging such a file would resurrect its deleted rows.
 	var lastDelete int64
@@ -101,7 +108,7 @@ func (c *compaction) scan(ctx context.Context, wanted func(spec.ManifestFile) bo
 		scanned += manifest.Length
 		entries, err := c.t.readEntries(ctx, manifest)
 		if err != nil {
-			return found, err
+			return nil, err
 		}
 		for _, e := range entries {
 			if e.Sequence > lastDelete && !isFinal(e.File.Bytes, c.options.MaxFileBytes) && !c.t.compaction.unreadable[e.File.Path] {

@@ -37,6 +37,7 @@ type compactionSchedule struct {
 	active     map[partition]activity
 	appends    int             // commits with files since the last pass
 	unreadable map[string]bool // data files and manifests to skip until the next survey
+	surveyed   bool
 	surveyAt   time.Time
 	retryAt    time.Time
 }

@@ -218,5 +218,6 @@ func (f *fixture) checkNoGarbage() {
 	f.Helper()
 	f.equal("data objects", len(f.mem.Names(f.id.dataObject(""))), f.table.Totals().Files)
 	f.equal("Avro objects", len(f.mem.Names(f.id.metadataObject("sb-"))), len(f.manifests())+1)
-	f.equal("metadata files", len(f.mem.Names(f.id.metadataObject("0"))), len(f.table.state.metadata.MetadataLog)+1)
+	versions := slices.DeleteFunc(f.mem.Names(f.id.dir()), func(name string) bool { return !strings.HasSuffix(name, metadataSuffix) })
+	f.equal("metadata files", len(versions), len(f.table.state.metadata.MetadataLog)+1)
 }

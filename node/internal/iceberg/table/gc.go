@@ -60,8 +60,12 @@ func (t *Table) collectGarbage(ctx context.Context) error {
 	now := t.now()
 	idle := t.state.location == t.gc.sweptLocation && now.Before(t.gc.idleUntil)
 	if len(t.gc.garbage) == 0 && !now.Before(t.gc.sweepAt) && !idle {
-		if err := t.sweep(ctx, now); err != nil {
-			t.gc.sweepAt = t.now().Add(min(t.w.deleteDelay, gcBackoff))
+		err := t.sweep(ctx, now)
+		// A sweep delays commits and grows with the table, so sweeps get at most a tenth of the time.
+		pause := max(t.gc.sweepAt.Sub(now), 10*t.now().Sub(now))
+		t.gc.sweepAt = now.Add(pause)
+		if err != nil {
+			t.gc.sweepAt = t.gc.sweepAt.Add(min(t.w.deleteDelay, gcBackoff))
 			return t.explainMissing(ctx, err)
 		}
 	}

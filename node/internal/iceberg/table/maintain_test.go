@@ -67,12 +67,13 @@ func TestDeletionSurvivesRestartsWithinTheDelay(t *testing.T) {
 
 func TestUnreadableManifestStopsOnlyDeletion(t *testing.T) {
 	f := newFixture(t)
-	f.ok(f.append(1))
 	f.ok(f.maintainAfter(0))
+	f.ok(f.append(10))
+	f.ok(f.append(1))
 	manifest := f.manifests()[0].Path
 	data := f.peek(manifest)
 	f.poke(manifest, data[:len(data)-20])
-	f.ok(f.append(10))
+	f.restart()
 	for range 4 {
 		f.fails(f.maintainAfter(f.options.DeleteDelay), manifest)
 	}
