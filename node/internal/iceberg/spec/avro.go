@@ -2,9 +2,11 @@ package spec
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -70,7 +72,14 @@ func encodeAvro[T any](schema string, header map[string]string, marker [16]byte,
 		}
 	}
 	err = w.Close()
-	return out.Bytes(), err
+	return declareNullCodec(out.Bytes()), err
+}
+
+// declareNullCodec adds the header entry that package ocf omits as the default. PyIceberg cannot read a file without it.
+func declareNullCodec(file []byte) []byte {
+	const magicBytes = 4
+	entries, n := binary.Varint(file[magicBytes:])
+	return slices.Concat(file[:magicBytes], binary.AppendVarint(nil, entries+1), []byte("\x14avro.codec\x08null"), file[magicBytes+n:])
 }
 
 // decodeAvro calls visit with each record of a file.

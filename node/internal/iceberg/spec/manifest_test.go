@@ -51,6 +51,9 @@ func TestManifestListKeepsAllFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if bytes.Count(data, []byte("avro.codec")) != 1 {
+		t.Error("the header must name its codec once")
+	}
 	if got, err := DecodeManifestList(data); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}
