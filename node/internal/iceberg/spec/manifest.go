@@ -8,6 +8,9 @@ import (
 	"strconv"
 )
 
+// MaxSchemaBytes limits the JSON of a schema. Each manifest has it in a header entry, whose size package ocf limits.
+const MaxSchemaBytes = 1 << 20
+
 // Status says what the snapshot that wrote a manifest did to a file.
 type Status int32
 

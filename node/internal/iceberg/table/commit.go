@@ -3,6 +3,7 @@ package table
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -33,6 +34,9 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 	}
 	if c.Schema != nil {
 		s.next.SetSchema(*c.Schema, c.LastColumnID)
+		if encoded, err := json.Marshal(s.next.Schema()); err != nil || len(encoded) > spec.MaxSchemaBytes {
+			return cmp.Or(err, fmt.Errorf("the schema exceeds the limit of %d bytes", spec.MaxSchemaBytes))
+		}
 	}
 	if c.Transform != "" && c.Transform != t.Transform() {
 		partitioning, err := s.next.EnsureSpec(c.Transform)

@@ -68,9 +68,12 @@ func TestStaleTableNeitherCommitsNorDeletes(t *testing.T) {
 	})
 }
 
-func TestInvalidDataFilesAreRejected(t *testing.T) {
+func TestInvalidChangesAreRejected(t *testing.T) {
 	f := newFixture(t)
 	f.ok(f.open())
+	large := testSchema()
+	large.Fields[0].Doc = strings.Repeat("x", spec.MaxSchemaBytes)
+	f.fails(f.table.Commit(f.ctx, Change{Schema: &large}), "schema exceeds")
 	file := must(f.upload(1)).Files[0]
 	f.ok(f.w.CheckData(f.ctx, f.id, file))
 	f.fails(f.table.Commit(f.ctx, Change{Files: []spec.DataFile{file, file}}), "twice")
