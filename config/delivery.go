@@ -59,14 +59,18 @@ func checkRedeliveryBackoff(values map[string]any) error {
 	return nil
 }
 
-// ownMillis reads a duration that has no broker default. Its value was validated when it was set.
-func ownMillis(scope Scope, set map[string]string, name string) time.Duration {
+// ownValue reads a config that has no broker default. Its value was validated when it was set.
+func ownValue(scope Scope, set map[string]string, name string) any {
 	k, _ := lookup(scope, name)
 	text, ok := set[name]
 	if !ok {
 		text = k.Default
 	}
 	parsed, _ := parse(k.Type, text)
-	n, _ := parsed.(int64)
+	return parsed
+}
+
+func ownMillis(scope Scope, set map[string]string, name string) time.Duration {
+	n, _ := ownValue(scope, set, name).(int64)
 	return duration(n, time.Millisecond)
 }

@@ -17,11 +17,11 @@ const (
 	IcebergSchema   IcebergMode = "schema"
 )
 
-// TopicIceberg is a topic's effective iceberg.* configs.
+// TopicIceberg is a topic's iceberg.* configs.
 type TopicIceberg struct {
 	Mode              IcebergMode
 	PartitionBy       string
-	CommitInterval    time.Duration
+	CommitInterval    time.Duration // 0: the broker's
 	SnapshotRetention time.Duration
 	RetentionBytes    int64
 }
@@ -38,30 +38,23 @@ func IcebergModeOf(set map[string]string) IcebergMode {
 	return ""
 }
 
-// IcebergOf returns the zero value for a topic without a table. The result holds even if the topic's other configs are invalid on this broker.
-func IcebergOf(broker *Config, set map[string]string) TopicIceberg {
-	mode := IcebergModeOf(set)
-	if mode == "" {
-		return TopicIceberg{}
+// IcebergOf reads a topic's own configs, so the result holds even if others are invalid on this broker. It is zero for a topic without a table.
+func IcebergOf(set map[string]string) TopicIceberg {
+	c := TopicIceberg{Mode: IcebergModeOf(set)}
+	if c.Mode == "" {
+		return c
 	}
-	value := func(name string) any {
-		k, _ := LookupTopic(name)
-		if own, err := k.checkSet(set[name]); err == nil { // no key accepts an empty value
-			return own
-		}
-		return topicDefaultsOf(broker).values[name]
+	c.PartitionBy, _ = ownValue(TopicScope, set, "iceberg.partition.by").(string)
+	c.RetentionBytes, _ = ownValue(TopicScope, set, "iceberg.retention.bytes").(int64)
+	c.SnapshotRetention = ownMillis(TopicScope, set, "iceberg.snapshot.retention.ms")
+	if _, ok := set["iceberg.commit.interval.ms"]; ok {
+		c.CommitInterval = ownMillis(TopicScope, set, "iceberg.commit.interval.ms")
 	}
-	return TopicIceberg{
-		Mode:              mode,
-		PartitionBy:       value("iceberg.partition.by").(string),
-		CommitInterval:    duration(value("iceberg.commit.interval.ms").(int64), time.Millisecond),
-		SnapshotRetention: duration(value("iceberg.snapshot.retention.ms").(int64), time.Millisecond),
-		RetentionBytes:    value("iceberg.retention.bytes").(int64),
-	}
+	return c
 }
 
-// CheckIceberg checks that a broker can serve a mode.
-func CheckIceberg(broker *Config, mode IcebergMode) error {
+// Check returns an error unless a broker can serve the mode.
+func (mode IcebergMode) Check(broker *Config) error {
 	switch {
 	case mode == "":
 	case broker.String("iceberg.warehouse.url") == "":

@@ -111,6 +111,7 @@ func (c *cleaner) dirtyPart(l *Log, now time.Time) (*dirtyPart, error) {
 	if err != nil {
 		return nil, err
 	}
+	stable = min(stable, max(d.cfg.compactionHold(l), d.start))
 	if limiter, ok := d.cfg.Replicas.(CompactionLimiter); ok {
 		stable = min(stable, max(limiter.CompactionLimit(l.id), d.start))
 	}

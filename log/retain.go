@@ -143,6 +143,7 @@ type retention struct {
 	now           int64
 	logStart      offset        // the log's start when the decision began
 	bound         offset        // what lies above stays: the high watermark, or what no object store has yet
+	held          offset        // see CleanupHold
 	size          int64         // of the log
 	retentionSkip retentionSkip // the new value of Log.retentionSkip
 	start         offset        // where the log should start
@@ -168,6 +169,7 @@ func (r *retention) decide() error {
 	if r.bound, err = r.cfg.cleanupBound(r.l, r.bound, r.now); err != nil {
 		return err
 	}
+	r.held = r.cfg.heldFrom(r.l)
 	r.size = r.remaining
 	r.retentionSkip = retentionSkip{}
 	r.added, r.ended = r.mayExpire, r.expire
@@ -197,7 +199,8 @@ func (r *retention) expire() bool {
 	limit, bytes := r.cfg.RetentionTime, r.cfg.RetentionBytes
 	tooOld := limit >= 0 && r.now-millis(r.segment.maxTime) > limit.Milliseconds()
 	tooMuch := bytes >= 0 && r.remaining >= bytes
-	if r.next > r.bound || !tooOld && !tooMuch {
+	held := r.next > r.held && r.remaining < r.cfg.HoldBytes
+	if r.next > r.bound || held || !tooOld && !tooMuch {
 		return false
 	}
 	r.start = r.next

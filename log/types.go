@@ -143,6 +143,9 @@ type LogConfig struct {
 	RetentionBytes int64         // below 0: no limit
 	// MinAge protects YoungBatches, and all that follow them, from retention and compaction.
 	MinAge time.Duration
+	// Hold, unless nil, protects the newest HoldBytes of the records that its reader needs.
+	Hold      CleanupHold
+	HoldBytes int64
 	// SuspendRetention leaves deletion to AdvanceStart. The two limits then only predict how long records live.
 	SuspendRetention bool
 	// Tiered says that an object store gets the log. Then the two limits are those of this disk, and retention deletes only what the store has.

@@ -206,6 +206,9 @@ func (s *step) newSettings(name string) *topic {
 	if settings.log.Compact {
 		settings.log.Replicas = replicaChecker{s.m}
 	}
+	if settings.iceberg && !settings.log.Tiered { // local retention loses no record
+		settings.log.Hold = cleanupHold{s.m}
+	}
 	if settings.log.Tiered && s.m.carrier != nil {
 		settings.log.Store = storeChecker{s.m}
 	}

@@ -30,6 +30,7 @@ type Partition struct {
 
 	verifications verifications
 	Gate          DeliveryGate
+	Hold          TableHold
 
 	role sync.RWMutex
 

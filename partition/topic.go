@@ -26,7 +26,8 @@ type topic struct {
 	logAppendTime bool // message.timestamp.type
 	held          bool // no writes: the cluster goes back to Kafka
 
-	delay time.Duration // delivery.delay.ms; see delay.go
+	delay   time.Duration // delivery.delay.ms; see delay.go
+	iceberg bool          // the topic has a table; see hold.go
 
 	registryOwned bool // only RegistryAppend writes to it; see schemas.go
 	validation    topicconfig.Validation
@@ -44,6 +45,7 @@ type topic struct {
 // topic's configs are invalid, it returns the broker's defaults and an error.
 func newTopic(name string, broker *config.Config, overrides map[string]string, policy log.FlushPolicy) (*topic, error) {
 	delay := config.DeliveryDelay(overrides)
+	iceberg := config.IcebergOf(overrides)
 	c, err := broker.Topic(overrides)
 	if err != nil {
 		overrides = nil
@@ -55,6 +57,8 @@ func newTopic(name string, broker *config.Config, overrides map[string]string, p
 	if !t.log.Tiered { // local retention loses no record
 		t.log.MinAge = t.minAge()
 	}
+	t.iceberg = iceberg.Mode != ""
+	t.log.HoldBytes = iceberg.RetentionBytes
 	t.registryOwned = topicconfig.Owned(overrides)
 	t.validation = topicconfig.ValidationOf(overrides)
 	t.throttledIn, t.throttledOut = newReplicaNames(c.FollowerThrottledReplicas), newReplicaNames(c.LeaderThrottledReplicas)

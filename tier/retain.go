@@ -12,6 +12,9 @@ type Retention struct {
 	Bytes int64
 	// MinAge protects objects with a younger record from both limits.
 	MinAge time.Duration
+	// Both limits spare the newest HoldBytes of the records from HeldFrom on.
+	HeldFrom  kafkaproto.Offset
+	HoldBytes int64
 }
 
 // trim drops the objects that lie below the log start offset. It returns the page that has to be unfolded before it can go on, or nil.
@@ -46,24 +49,23 @@ func (m *Manifest) trimList(list []Object, now kafkaproto.Timestamp) []Object {
 // objects go as long as the log has retention.bytes without them, or while their latest record is older than retention.ms. untiered is the size of
 // what is on the disk alone.
 func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64) (kafkaproto.Offset, *PageRef) {
-	excess := int64(-1)
-	if r.Bytes >= 0 {
-		excess = int64(m.Bytes()) + untiered - r.Bytes
-	}
-	goes := func(size uint32, latest kafkaproto.Timestamp) bool {
-		if r.MinAge > 0 && latest >= after(now, -r.MinAge) {
+	logBytes := int64(m.Bytes()) + untiered
+	expires := func(next kafkaproto.Offset, size uint32, latest kafkaproto.Timestamp) bool {
+		remaining := logBytes - int64(size)
+		held := r.HoldBytes > 0 && next > r.HeldFrom && remaining < r.HoldBytes
+		if held || r.MinAge > 0 && latest >= after(now, -r.MinAge) {
 			return false
 		}
-		return excess >= int64(size) || r.Time >= 0 && latest >= 0 && latest <= after(now, -r.Time)
+		return r.Bytes >= 0 && remaining >= r.Bytes || r.Time >= 0 && latest >= 0 && latest <= after(now, -r.Time)
 	}
 	start := m.Start
 	all := func(list []Object) bool {
 		for i := range list {
 			o := &list[i]
-			if o.Next > m.Start && !goes(o.Size, o.Latest) {
+			if o.Next > m.Start && !expires(o.Next, o.Size, o.Latest) {
 				return false
 			}
-			excess -= int64(o.Size)
+			logBytes -= int64(o.Size)
 			start = max(start, o.Next)
 		}
 		return true
@@ -72,7 +74,7 @@ func (m *Manifest) expired(now kafkaproto.Timestamp, r Retention, untiered int64
 		return start, nil
 	}
 	if len(m.Pages) > 0 {
-		if p := &m.Pages[0]; goes(p.Head, p.Oldest) {
+		if p := &m.Pages[0]; expires(p.First+1, p.Head, p.Oldest) {
 			return start, p
 		}
 		return start, nil

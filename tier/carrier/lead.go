@@ -32,6 +32,12 @@ type Source interface {
 	Traffic() *Traffic
 }
 
+// HeldSource is a Source with a reader for which retention waits.
+type HeldSource interface {
+	// HeldFrom returns HeldFrom and HoldBytes of tier.Retention.
+	HeldFrom() (from kafkaproto.Offset, maxBytes int64)
+}
+
 // Settings are those of the log's topic.
 type Settings struct {
 	Copy           bool           // false: nothing more is uploaded (remote.log.copy.disable)
@@ -323,7 +329,11 @@ func (l *Lead) reconcile() {
 	}
 	if now := l.c.o.Env.Clock.Now(); now.Sub(l.retained) >= l.c.o.RetentionInterval {
 		l.retained = now
-		l.give(m, tier.Retain{Retention: s.Retention, Untiered: log.Carry(l.src.Log()).SizeFrom(view.Next())})
+		retention := s.Retention
+		if held, ok := l.src.(HeldSource); ok {
+			retention.HeldFrom, retention.HoldBytes = held.HeldFrom()
+		}
+		l.give(m, tier.Retain{Retention: retention, Untiered: log.Carry(l.src.Log()).SizeFrom(view.Next())})
 	}
 	defer l.countWaiting()
 	for s.Copy && l.ctx.Err() == nil {
