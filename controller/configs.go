@@ -64,6 +64,9 @@ func (d *decision) changeConfig(id ConfigResource, c ChangeConfig) error {
 	for _, e := range d.img.configEvents(id, next) {
 		d.emit(e)
 	}
+	if t, ok := d.img.Topic(id.Name); ok && id.Kind == TopicConfig && config.IcebergModeOf(now) != config.IcebergModeOf(next) {
+		BindIcebergTable{Topic: t.ID, Table: ""}.emit(d)
+	}
 	return nil
 }
 
@@ -193,12 +196,12 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 		if t, ok := d.img.Topic(id.Name); ok && enablesRegistryRetention(t, now, next) {
 			return errRegistryRetention
 		}
-		if err := checkDelayConfigs(d.img.level(), id, maps.Keys(next)); err != nil {
+		if err := checkGatedConfigs(d.img.level(), id, maps.Keys(next)); err != nil {
 			return err
 		}
 		return checkRegistryConfigs(d.img.level(), id.Name, next)
 	case GroupConfig:
-		return checkDelayConfigs(d.img.level(), id, maps.Keys(next))
+		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
 	case BrokerConfig:
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil

@@ -22,12 +22,13 @@ const (
 	nextSlotKey     = "next"
 )
 
-// emitTopicDeleted deletes a topic together with its generation, and records the deletion.
+// emitTopicDeleted deletes a topic together with its generation and table binding, and records the deletion.
 func emitTopicDeleted(d *decision, id kafkaproto.TopicID) {
 	d.emit(&TopicDeleted{ID: id})
 	if d.img.Generation(id) != 0 {
 		d.emit(&ConfigChanged{Resource: ConfigResource{timelineConfig, id.String()}, Key: "generation"})
 	}
+	BindIcebergTable{Topic: id, Table: ""}.emit(d)
 	slot := nextDeletionSlot(d.img.Config(deletedTopicsConfig, "")[nextSlotKey], d.events)
 	topic := id.String()
 	next := strconv.Itoa((slot + 1) % maxDeletedTopics)

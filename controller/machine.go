@@ -172,6 +172,12 @@ func (d *decision) decide(c Command) (any, error) {
 		bindStore(d)
 		return nil, nil
 	case SwapWriterToken:
+		c.decide(d, storeToken)
+		return nil, nil
+	case SwapWarehouseToken:
+		SwapWriterToken(c).decide(d, warehouseToken)
+		return nil, nil
+	case BindIcebergTable:
 		c.decide(d)
 		return nil, nil
 	case SetPendingRole:

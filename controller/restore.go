@@ -74,7 +74,11 @@ func (img *Image) Restored(o RestoreOptions) (*Image, error) {
 	} else {
 		token := img.Timeline().Token
 		token.Recovered = true
-		events = append(events, token.events(img)...)
+		events = append(events, token.events(img, storeToken)...)
+		if token = img.Timeline().WarehouseToken; token.ID != "" {
+			token.Recovered = true
+			events = append(events, token.events(img, warehouseToken)...)
+		}
 	}
 	out, _, err := NewImage().Replay(events)
 	return out, err

@@ -12,7 +12,7 @@ import (
 // configured cluster id. Each of these starts a new timeline, which has its own prefix in the object store. A mirror repeats the id of a single
 // topic, so it gets a random generation for the same purpose.
 
-// timelineConfig is the resource kind of the records, which every release replays. The resource name is empty, or the id of a mirrored topic.
+// timelineConfig is the resource kind of the records, which every release replays. The resource name is empty, or the id of a topic.
 const timelineConfig ConfigKind = 120
 
 // InitialTimeline is the timeline of a cluster that has a random id, or was created before timelines existed.
@@ -24,6 +24,8 @@ type Timeline struct {
 	Ancestors []string             // the timelines that it was restored from, parent first
 	ForkedAt  kafkaproto.Timestamp // the restore point in the parent; 0 without one
 	Token     WriterToken
+	// WarehouseToken is Token for the Iceberg warehouse, which may be another store.
+	WarehouseToken WriterToken
 	// InheritsManifests is set if the timeline was forked without a restore, so that its first manifests derive from its parent's.
 	InheritsManifests bool
 	// RestoreID identifies the restore from which the logs come, or is empty. Two restores of the same point have different ids.
@@ -39,7 +41,8 @@ func (img *Image) Timeline() Timeline {
 	}
 	at, _ := strconv.ParseInt(records["forked"], 10, 64)
 	t.ForkedAt = kafkaproto.Timestamp(at)
-	t.Token = parseWriterToken(img.Config(writerTokenConfig, ""))
+	t.Token = parseWriterToken(img.Config(writerTokenConfig, storeToken))
+	t.WarehouseToken = parseWriterToken(img.Config(writerTokenConfig, warehouseToken))
 	t.InheritsManifests = records["inherits"] == t.ID
 	return t
 }

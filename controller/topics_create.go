@@ -95,7 +95,7 @@ func (b *newTopics) create(t CreateTopic, id kafkaproto.TopicID) CreateTopicAnsw
 	if err := validateNewConfigs(t.Configs); err != nil {
 		return fail(err)
 	}
-	if err := checkDelayConfigs(b.img.level(), ConfigResource{TopicConfig, t.Name}, maps.Keys(t.Configs)); err != nil {
+	if err := checkGatedConfigs(b.img.level(), ConfigResource{TopicConfig, t.Name}, maps.Keys(t.Configs)); err != nil {
 		return fail(err)
 	}
 	if err := checkNewRegistryConfigs(b.img.level(), t); err != nil {

@@ -96,6 +96,8 @@ var commandCodecs = []commandCodec{
 	}, nil),
 	codecOf[SwapWriterToken, none](func(c *coder, v *SwapWriterToken) { v.code(c) }, nil),
 	codecOf[ReportLogs, none](func(c *coder, v *ReportLogs) { v.code(c) }, nil),
+	codecOf[SwapWarehouseToken, none](func(c *coder, v *SwapWarehouseToken) { (*SwapWriterToken)(v).code(c) }, nil),
+	codecOf[BindIcebergTable, none](func(c *coder, v *BindIcebergTable) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -163,6 +165,10 @@ func commandKind(c Command) uint64 {
 		return 30
 	case ReportLogs:
 		return 31
+	case SwapWarehouseToken:
+		return 32
+	case BindIcebergTable:
+		return 33
 	}
 	return 0
 }
@@ -172,7 +178,7 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
-		ReportLogs:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable:
 		return true
 	}
 	return false

@@ -11,8 +11,14 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// writerTokenConfig is the resource kind of the writer token. Its only resource has no name.
+// writerTokenConfig is the resource kind of the writer tokens.
 const writerTokenConfig ConfigKind = 117
+
+// The resource names of the writer tokens.
+const (
+	storeToken     = ""
+	warehouseToken = "warehouse"
+)
 
 // WriterToken is the cluster's claim to its timeline in the object store. node/internal/ownership describes the protocol.
 type WriterToken struct {
@@ -30,8 +36,8 @@ func parseWriterToken(records map[string]string) WriterToken {
 	return WriterToken{sequence, records["id"], records["replaces"], kafkaproto.Timestamp(issued), records["recovered"] == "true"}
 }
 
-func (t WriterToken) events(img *Image) []Event {
-	return img.configEvents(ConfigResource{Kind: writerTokenConfig}, map[string]string{
+func (t WriterToken) events(img *Image, name string) []Event {
+	return img.configEvents(ConfigResource{writerTokenConfig, name}, map[string]string{
 		"sequence": fmt.Sprint(t.Sequence), "id": t.ID, "replaces": t.Replaces, "issued": fmt.Sprint(int64(t.IssuedAt)), "recovered": fmt.Sprint(t.Recovered),
 	})
 }
@@ -46,11 +52,16 @@ type SwapWriterToken struct {
 
 func (SwapWriterToken) command() {}
 
-func (c SwapWriterToken) decide(d *decision) {
-	if c.Old == c.New || c.Old != d.img.Timeline().Token {
+// SwapWarehouseToken is SwapWriterToken for Timeline.WarehouseToken.
+type SwapWarehouseToken SwapWriterToken
+
+func (SwapWarehouseToken) command() {}
+
+func (c SwapWriterToken) decide(d *decision, name string) {
+	if c.Old == c.New || c.Old != parseWriterToken(d.img.Config(writerTokenConfig, name)) {
 		return
 	}
-	events := c.New.events(d.img)
+	events := c.New.events(d.img, name)
 	if c.Fork != 0 {
 		id := fmt.Sprintf("%016x", c.Fork)
 		events = append(events, forkEvents(d.img.Timeline(), c.Old.IssuedAt)...)

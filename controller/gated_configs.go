@@ -10,14 +10,14 @@ import (
 )
 
 // DeliveryDelayLevel is the first level of streambus.version with delayed topics and redelivery backoff. An earlier release would deliver
-// their records immediately.
+// their records immediately. Iceberg topics need the same level, because an earlier release would not hold retention for them.
 const DeliveryDelayLevel = 5
 
-// checkDelayConfigs checks that a topic or group may have the delay configs among keys.
-func checkDelayConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
+// checkGatedConfigs checks that a topic or group may have the delay and Iceberg configs among keys.
+func checkGatedConfigs(level int16, id ConfigResource, keys iter.Seq[string]) error {
 	for _, key := range slices.Sorted(keys) {
 		switch {
-		case !config.DelaysDelivery(key):
+		case !config.DelaysDelivery(key) && !config.IsIcebergKey(key):
 		case level < DeliveryDelayLevel:
 			return kafkaproto.ErrInvalidConfig.With("%[1]s requires %[2]s %[3]d, but the cluster is at %[4]d. When all nodes run a release "+
 				"that supports it, raise the level: streambus feature upgrade %[2]s=%[3]d", key, StreambusVersion, DeliveryDelayLevel, level)
