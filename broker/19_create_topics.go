@@ -106,6 +106,9 @@ func (s *Server) checkTogether(configs map[string]*string) error {
 	if err == nil {
 		err = config.CheckDeliveryDelay(config.DeliveryDelay(set), &effective)
 	}
+	if err == nil && s.partitions != nil {
+		err = config.IcebergModeOf(set).Check(s.config)
+	}
 	if err != nil {
 		return kafkaproto.ErrInvalidConfig.With("%w", err)
 	}

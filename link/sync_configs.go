@@ -19,9 +19,10 @@ var contentConfigs = []string{
 	"max.message.bytes", "message.timestamp.type", "compression.type",
 }
 
-// ownConfig tells the properties that name brokers or need an object store. Each cluster has its own.
+// ownConfig reports whether a config names brokers or needs an object store. Each cluster has its own.
 func ownConfig(name string) bool {
-	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas")
+	return strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") || strings.HasSuffix(name, ".throttled.replicas") ||
+		config.IsIcebergKey(name)
 }
 
 // readConfigs returns what is to be set on mirrors, by their names. Those of which the source does not tell go to p.refused.

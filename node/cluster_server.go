@@ -46,6 +46,8 @@ func (s clusterServer) serviceHandler(service *extension.Service) func(net.Conn)
 		return func(c net.Conn) { monitor.WriteStatus(c, s.node.monitor.Local.Status(s.node.ending)) }
 	case service == extension.SchemaRegistry && s.node.http.registry.service != nil:
 		return func(c net.Conn) { s.node.http.registry.service.ServeBroker(s.node.ending, c) }
+	case service == extension.IcebergTasks && s.node.objects.iceberg != nil:
+		return s.node.objects.iceberg.ServeBroker
 	case service == extension.AdminAPI && s.node.http.server != nil:
 		return s.node.http.server.ServeNode
 	}

@@ -174,10 +174,15 @@ func (h *httpListeners) serve(n *Node) error {
 
 // schemaRegistry returns nil if the configuration names none.
 func schemaRegistry(c *config.Config) *schemas.Registry {
-	o := schemas.Options{URLs: c.List("schema.registry.url")}
+	o := externalRegistry(c)
 	if len(o.URLs) == 0 {
 		return nil
 	}
-	o.User, o.Password, _ = strings.Cut(c.Secret("schema.registry.basic.auth.user.info").Reveal(), ":")
 	return schemas.New(o)
+}
+
+func externalRegistry(c *config.Config) schemas.Options {
+	o := schemas.Options{URLs: c.List("schema.registry.url")}
+	o.User, o.Password, _ = strings.Cut(c.Secret("schema.registry.basic.auth.user.info").Reveal(), ":")
+	return o
 }

@@ -258,6 +258,9 @@ func (n *Node) register(ctx context.Context) error {
 	if err := openCarrier(ctx, n); err != nil {
 		return err
 	}
+	if err := n.objects.warehouse.open(ctx, n); err != nil {
+		return err
+	}
 	previous, current := n.session.previousRun()
 	manager := partition.NewManager(partition.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
@@ -318,12 +321,14 @@ func (n *Node) serve(ctx context.Context) error {
 	})
 	n.quorum.Watch(replicaCheck.Apply)
 	n.running.Go(replicaCheck.Run)
+	schemas := n.http.registry.start(n)
+	n.objects.iceberg = n.objects.warehouse.startService(n)
 	n.server = broker.NewServer(broker.Options{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, ClusterID: n.dirs[0].dir.ClusterID, ForkTimeline: n.objects.forkTimeline,
 		Quorum: n.disks.Redirect, Partitions: n.manager, Groups: n.groups.Host, Transactions: n.txns, Courier: n.courier, ShareState: n.groups.state, Deliveries: n.groups.deliveries,
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
-		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: n.http.registry.start(n),
+		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: schemas,
 		CheckScram: n.secret.password.CheckScram,
 	})
 	n.running.Go(n.session.run)

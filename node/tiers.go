@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/node/internal/iceberg"
 	"github.com/streambus/streambus/node/internal/ownership"
 	"github.com/streambus/streambus/objstore"
 	"github.com/streambus/streambus/tier/carrier"
@@ -27,13 +28,17 @@ const (
 	evenRate = 400 << 20
 )
 
-// objects are what a node has of its object store.
+// objects are what a node has of its object stores.
 type objects struct {
 	store     *objstore.Store  // nil: there is none
 	guard     *ownership.Guard // of all writes to the store; nil without one
 	unguarded *objstore.Store  // only for the cluster's marker, which belongs to no timeline
 	carrier   *carrier.Carrier // nil without tiers
 	key       *backup.Key      // of backups; nil: they are not sealed
+
+	guards    ownership.Guards // of the store and the Iceberg warehouse
+	warehouse warehouse
+	iceberg   *iceberg.Service // on every broker
 
 	describeFork func(takeOver bool) error // writes the descriptor of the timeline to which the cluster has just moved
 }
@@ -55,17 +60,11 @@ func openStore(ctx context.Context, n *Node) error {
 	if n.objects.key, err = checkBackup(n); err != nil {
 		return err
 	}
-	store, err := objstore.Open(url, objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
-	if err != nil {
-		return fmt.Errorf("remote.log.storage.url: %w", err)
-	}
 	probe, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	if err := store.Probe(probe); errors.Is(err, objstore.ErrUnsupported) {
-		return fmt.Errorf("remote.log.storage.url: %w", err)
-	} else if err != nil {
-		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
-		n.running.Go(func() { probeAgain(n, store) })
+	store, err := openProbed(probe, n, "remote.log.storage.url", objstore.Options{Env: n.o.Env, Attempts: 4, Observe: n.metrics.StoreRequest})
+	if err != nil {
+		return err
 	}
 	if err := markDirectories(n); err != nil {
 		return err
@@ -73,6 +72,22 @@ func openStore(ctx context.Context, n *Node) error {
 	guardStore(probe, n, store)
 	maintainStore(n)
 	return nil
+}
+
+// openProbed opens the store that a property names, and checks that it supports conditional writes. If it is unavailable, the check continues
+// in the background.
+func openProbed(ctx context.Context, n *Node, property string, o objstore.Options) (*objstore.Store, error) {
+	store, err := objstore.Open(n.o.Config.String(property), o)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", property, err)
+	}
+	if err := store.Probe(ctx); errors.Is(err, objstore.ErrUnsupported) {
+		return nil, fmt.Errorf("%s: %w", property, err)
+	} else if err != nil {
+		n.log.Warn("object store is unavailable", "store", store.String(), "error", err)
+		n.running.Go(func() { probeAgain(n, property, store) })
+	}
+	return store, nil
 }
 
 // openCarrier connects tiered topics with the object store, if there is one.
@@ -106,13 +121,13 @@ func openCarrier(ctx context.Context, n *Node) error {
 	return err
 }
 
-// probeAgain looks at the store until it answers. If it then turns out that the store must not be used, the node ends: nothing else would keep two
+// probeAgain probes the store until it responds. If it lacks conditional writes, the node stops: nothing else would keep two
 // leaders from overwriting each other's work.
-func probeAgain(n *Node, store *objstore.Store) {
+func probeAgain(n *Node, property string, store *objstore.Store) {
 	for env.Sleep(n.ending, n.o.Env.Clock, storeProbePause) {
 		err := store.Probe(n.ending)
 		if errors.Is(err, objstore.ErrUnsupported) {
-			n.fail(fmt.Errorf("remote.log.storage.url: %w", err))
+			n.fail(fmt.Errorf("%s: %w", property, err))
 			return
 		}
 		if err == nil {

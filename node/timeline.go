@@ -61,12 +61,21 @@ func markDirectories(n *Node) error {
 	return timeline.MarkDirectory(n.o.Env.FS, n.dirs[0].path, id)
 }
 
-// guardStore gives the node a store that rejects writes and deletions unless the cluster owns its timeline.
-func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
+// startGuard starts the guard of the store for tiers and backups, or that of the Iceberg warehouse.
+func startGuard(ctx context.Context, n *Node, store *objstore.Store, warehouse bool) *ownership.Guard {
 	guard := ownership.New(n.ending, ownership.Options{
 		Env: n.o.Env, Logger: n.log, Store: store, NodeID: n.settings.nodeID, Image: n.quorum.LatestImage, Submit: n.quorum.Submit,
-		ActiveController: func() bool { return isActiveController(n) },
+		ActiveController: func() bool { return isActiveController(n) }, Warehouse: warehouse,
 	})
+	n.objects.guards = append(n.objects.guards, guard)
+	guard.Refresh(ctx)
+	n.running.Go(guard.Run)
+	return guard
+}
+
+// guardStore gives the node a store that rejects writes and deletions unless the cluster owns its timeline.
+func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
+	guard := startGuard(ctx, n, store, false)
 	n.objects.guard = guard
 	n.objects.unguarded = store
 	n.objects.store = store.Guarded(guard.Permit)
@@ -77,19 +86,19 @@ func guardStore(ctx context.Context, n *Node, store *objstore.Store) {
 		defer cancel()
 		return timeline.Write(ctx, store, d) // no other cluster has the new timeline
 	}
-	guard.Refresh(ctx)
-	n.running.Go(guard.Run)
 }
 
-// releaseTimeline releases the writer token when the last broker stops.
+// releaseTimeline releases the writer tokens when the last broker stops.
 func releaseTimeline(ctx context.Context, n *Node) {
-	if n.objects.guard == nil || ctx.Err() != nil || n.disks.Stalled() || !isActiveController(n) || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
+	if len(n.objects.guards) == 0 || ctx.Err() != nil || n.disks.Stalled() || !isActiveController(n) || !lastBroker(n.quorum.Image(), n.settings.nodeID) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	if err := n.objects.guard.Release(ctx); err != nil {
-		n.log.Debug("writer token not released", "error", err) // only delays the first write after the next start
+	for _, guard := range n.objects.guards {
+		if err := guard.Release(ctx); err != nil {
+			n.log.Debug("writer token not released", "error", err) // only delays the first write after the next start
+		}
 	}
 }
 
@@ -99,12 +108,15 @@ func (o *objects) forkTimeline(body []byte) ([]byte, error) {
 	if err := json.Unmarshal(body, &request); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
-	forked, err := o.guard.Fork(request.TakeOver)
+	forked, err := o.guards.Fork(request.TakeOver)
 	if err != nil {
 		return nil, err
 	}
 	// Heartbeats begin only after the restart. Without a descriptor, retiring the parent would delete the inherited objects.
-	if err := o.describeFork(request.TakeOver); err != nil {
+	if o.store != nil {
+		err = o.describeFork(request.TakeOver)
+	}
+	if err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("the cluster is on timeline %s, but the store has no record of it; run the command again: %w", forked.ID, err)
 	}
 	return json.Marshal(cli.ForkedTimeline{Timeline: forked.ID, Parent: forked.Ancestors[0]})

@@ -26,10 +26,11 @@ import (
 // A file is written in .tmp, synced, and renamed while .lock is held. Its version is its modification time and size; a replacement
 // always gets a later time.
 type dirStore struct {
-	root  string
-	clock env.Clock
-	swept sync.Once
-	mu    sync.Mutex // taken before .lock, so that goroutines of this process do not poll
+	root          string
+	clock         env.Clock
+	groupReadable bool
+	swept         sync.Once
+	mu            sync.Mutex // taken before .lock, so that goroutines of this process do not poll
 }
 
 func openDir(u *url.URL, o Options) (*Store, error) {
@@ -37,7 +38,7 @@ func openDir(u *url.URL, o Options) (*Store, error) {
 		return nil, fmt.Errorf("file://%s%s: a file URL needs an absolute path, as in file:///mnt/archive", u.Host, u.Path)
 	}
 	root := filepath.Clean(u.Path)
-	return newStore("file://"+root, "", &dirStore{root: root, clock: o.Env.Clock}, o), nil
+	return newStore("file://"+root, "", &dirStore{root: root, clock: o.Env.Clock, groupReadable: o.GroupReadable}, o), nil
 }
 
 func dirVersion(info fs.FileInfo) Version {
@@ -122,6 +123,9 @@ func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 		return "", err
 	}
 	_, err = io.Copy(f, &contextReader{ctx, io.NewSectionReader(content, 0, content.Size())})
+	if err == nil && d.groupReadable {
+		err = f.Chmod(0o640)
+	}
 	if err == nil {
 		err = f.Sync()
 	}

@@ -44,6 +44,8 @@ type Options struct {
 	Attempts int
 	// Observe is called at the end of each attempt, if it is set. It must not block.
 	Observe func(Request)
+	// GroupReadable lets the owner's group read the files of a directory store.
+	GroupReadable bool
 }
 
 // Request is an attempt of a call, for metrics.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -212,6 +213,10 @@ func (r *restoring) restoreTopic(ctx context.Context, catalog *backup.Catalog, p
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+	if config.IcebergModeOf(topic.Configs) != "" { // this cluster may have no warehouse
+		fmt.Fprintf(r.a.err, "warning: the iceberg.* configs are not restored; to give %s a table, set its iceberg.mode\n", name)
+	}
+	maps.DeleteFunc(topic.Configs, func(key, _ string) bool { return config.IsIcebergKey(key) })
 	w, err := cli.CreateAndFillReplicated(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
 	if errors.Is(err, kerr.InvalidReplicationFactor) {
 		return nil, fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)

@@ -91,7 +91,7 @@ type Service struct {
 }
 
 // Services lists every service.
-var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI}
+var Services = []*Service{NodeStatus, SchemaRegistry, AdminAPI, IcebergTasks}
 
 var (
 	// NodeStatus responds with one health.NodeStatus as JSON. It reads no request.
@@ -100,6 +100,8 @@ var (
 	SchemaRegistry = &Service{Name: "schema registry"}
 	// AdminAPI carries HTTP requests to another node's admin API, within the limits of the admin listener.
 	AdminAPI = &Service{Name: "node"}
+	// IcebergTasks carries one task or status request (node/internal/iceberg/transport.go).
+	IcebergTasks = &Service{Name: "iceberg"}
 )
 
 // ServiceNamed returns the service with a name, or nil.

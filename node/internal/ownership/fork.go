@@ -2,6 +2,7 @@ package ownership
 
 import (
 	"context"
+	"errors"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
@@ -10,20 +11,19 @@ import (
 // revocationLead puts a revoking token ahead of any that the previous owner has issued and not yet stored.
 const revocationLead = 1 << 32
 
+var errNoConflict = errors.New("no other cluster owns timeline")
+
 // Fork moves a stale cluster to a new child timeline, on which each node writes after its next start. The cluster cannot simply resume the
 // old one, whose manifests and backup describe the other cluster's history by now.
 //
 // With revoke it first makes the other cluster stale too, so that no cluster deletes the inherited objects.
 func (g *Guard) Fork(revoke bool) (controller.Timeline, error) {
-	if g == nil {
-		return controller.Timeline{}, kafkaproto.ErrInvalidRequest.With("this broker uses no object store")
-	}
 	ctx, cancel := context.WithTimeout(g.ctx, requestTimeout)
 	defer cancel()
 	own, _, err := g.compare(ctx)
 	switch err {
 	case nil:
-		err = kafkaproto.ErrInvalidRequest.With("no other cluster owns timeline %s; run the command on the cluster that reports timeline_conflict", g.timeline)
+		err = kafkaproto.ErrInvalidRequest.With("%w %s; run the command on the cluster that reports timeline_conflict", errNoConflict, g.timeline)
 	case errStale, errForked:
 		err = g.syncMetadata(ctx) // an older controller must fail the command before it has any effect
 	}

@@ -46,6 +46,8 @@ type Options struct {
 	Image            func() *controller.Image
 	Submit           func(context.Context, controller.Command) (any, error)
 	ActiveController func() bool
+	// Warehouse selects the token of the Iceberg warehouse. Stores cannot share one, because a clone may be given only one of them.
+	Warehouse bool
 }
 
 // Guard decides whether a node may write to the timeline on which it started.
@@ -71,8 +73,12 @@ type outcome struct {
 // New returns the guard of a node that has the committed metadata. It permits nothing after ctx has ended.
 func New(ctx context.Context, o Options) *Guard {
 	image := o.Image()
-	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID, claim: claim{initial: image.Timeline().Token.ID}}
+	g := &Guard{o: o, ctx: ctx, timeline: image.Timeline().ID}
+	g.claim.initial = g.token().ID
 	g.object = folder + timeline.Root(image.ClusterID(), g.timeline)
+	if o.Warehouse {
+		g.object = warehousePrefix + g.object
+	}
 	g.refreshes = rounds.Group{Work: g.refresh, Go: func(f func()) { go f() }}
 	g.last.Store(&outcome{err: errUndecided})
 	return g
@@ -140,11 +146,9 @@ func (g *Guard) Stale(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// Conflict returns why the node needs an operator to write again, or "". A nil guard has no conflict.
+// Conflict returns why the node needs an operator to write again, or "".
 func (g *Guard) Conflict() string {
 	switch {
-	case g == nil:
-		return ""
 	case g.forked():
 		return errForked.Error()
 	case g.stale.Load():

@@ -169,7 +169,12 @@ func (g *Guard) Release(ctx context.Context) error {
 	return g.write(ctx, stored)
 }
 
-func (g *Guard) token() controller.WriterToken { return g.o.Image().Timeline().Token }
+func (g *Guard) token() controller.WriterToken {
+	if g.o.Warehouse {
+		return g.o.Image().Timeline().WarehouseToken
+	}
+	return g.o.Image().Timeline().Token
+}
 
 func (g *Guard) randomID() string { return fmt.Sprintf("%016x", g.o.Env.Rand.Uint64()) }
 
@@ -178,6 +183,10 @@ func (g *Guard) syncMetadata(ctx context.Context) error {
 }
 
 func (g *Guard) submit(ctx context.Context, c controller.SwapWriterToken) error {
-	_, err := g.o.Submit(ctx, c)
+	var command controller.Command = c
+	if g.o.Warehouse {
+		command = controller.SwapWarehouseToken(c)
+	}
+	_, err := g.o.Submit(ctx, command)
 	return err
 }

@@ -13,9 +13,10 @@ import (
 
 const (
 	// folder holds the token of each timeline. It is not part of the descriptor, which release 0.3.0 rewrites without unknown fields.
-	folder        = "writers/"
-	formatVersion = 1
-	maxTokenBytes = 4096
+	folder          = "writers/"
+	warehousePrefix = "iceberg-"
+	formatVersion   = 1
+	maxTokenBytes   = 4096
 )
 
 // storedToken is a timeline's token in the store. The zero value stands for a missing one.

@@ -1,0 +1,208 @@
+package iceberg
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/replication"
+)
+
+const (
+	readBytes = 1 << 20
+	// tieredPollInterval is the pause while records are on their way from tiered storage.
+	tieredPollInterval = 5 * time.Millisecond
+)
+
+// sink is a translate.Translator. After an error it has not taken the record.
+type sink interface {
+	Add(partition int32, r *kafkaproto.Record) error
+	Reject(partition int32, r *kafkaproto.Record, reason string) error
+}
+
+// cursor reads a partition as a read_committed consumer does. Its position moves past a record exactly when the sink has taken it.
+type cursor struct {
+	*partitionResult
+	clock       env.Clock
+	p           *partition.Partition
+	leaderEpoch kafkaproto.LeaderEpoch
+}
+
+// readBuffers are shared by the cursors of a task.
+type readBuffers struct {
+	batches []byte
+	records recordBuffer
+}
+
+// open finds the end of the partition, and moves the position into the log if the log has lost it.
+func (c *cursor) open(p *partition.Partition) (err error) {
+	c.p = p
+	if c.leaderEpoch, err = p.Epoch(); err != nil {
+		return err
+	}
+	latest, err := p.ListOffset(partition.ListRequest{Timestamp: partition.LatestTimestamp, ReadCommitted: true, CurrentLeaderEpoch: c.leaderEpoch})
+	if err != nil {
+		return err
+	}
+	ends, err := p.LogEnds(c.leaderEpoch)
+	if err != nil {
+		return err
+	}
+	c.End = latest.Offset
+	if c.Position == noPosition {
+		c.seek(min(p.Hold.From(ends.Start), ends.Start))
+		c.Position.InitialEnd = ends.Written
+		p.Hold.Set(c.Position.Offset)
+	}
+	if c.Position.Epoch != kafkaproto.NoLeaderEpoch && c.Position.Offset >= ends.Start {
+		epochEnd, err := p.EpochEnd(c.leaderEpoch, c.Position.Epoch)
+		if err != nil {
+			return err
+		}
+		if err := c.followTruncation(epochEnd); err != nil {
+			return err
+		}
+	}
+	if c.Position.Offset < ends.Start {
+		c.addGap(icebergstatus.Deleted, c.Position.Offset, ends.Start)
+		c.seek(ends.Start)
+	}
+	return nil
+}
+
+// followTruncation moves the position back to where the log diverges from the table (KIP-320).
+func (c *cursor) followTruncation(inLog replication.EpochEnd) error {
+	at := c.Position
+	if !inLog.Known() {
+		return fmt.Errorf("the table has records of leader epoch %d, which the log has not reached", at.Epoch)
+	}
+	if !replication.Diverges(at.Epoch, at.Offset, inLog) {
+		return nil
+	}
+	common := inLog.End
+	if inLog.Epoch < at.Epoch {
+		common = min(common, at.EpochStart)
+	}
+	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
+	if c.End > common {
+		c.addGap(icebergstatus.Truncated, common, at.Offset)
+		c.seek(common)
+	}
+	return nil
+}
+
+// seek moves the position to an offset whose predecessor has an unknown leader epoch.
+func (c *cursor) seek(offset kafkaproto.Offset) {
+	c.Position = position{Offset: offset, Epoch: kafkaproto.NoLeaderEpoch, InitialEnd: c.Position.InitialEnd}
+}
+
+func (c *cursor) addGap(kind icebergstatus.GapKind, from, to kafkaproto.Offset) {
+	if last := len(c.Gaps) - 1; last >= 0 && c.Gaps[last].Kind == kind {
+		c.Gaps[last].To = int64(to)
+		return
+	}
+	c.Gaps = append(c.Gaps, icebergstatus.Gap{Kind: kind, Partition: c.Partition, From: int64(from), To: int64(to), At: c.clock.Now().UTC()})
+}
+
+// advance moves the position to next. The offsets from the position up to first had no records.
+func (c *cursor) advance(epoch kafkaproto.LeaderEpoch, first, next kafkaproto.Offset) {
+	at := &c.Position
+	if next <= at.Offset {
+		return
+	}
+	if from := max(at.Offset, at.InitialEnd); from < first {
+		c.addGap(icebergstatus.Compacted, from, first)
+	}
+	if epoch != at.Epoch {
+		at.Epoch = epoch
+		at.EpochStart = at.Offset
+	}
+	at.Offset = next
+}
+
+// copyTo passes records to the sink until the position has reached c.End, or until the deadline.
+func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, deadline time.Time) error {
+	for c.Position.Offset < c.End && ctx.Err() == nil && c.clock.Now().Before(deadline) {
+		from := c.Position.Offset
+		res := c.p.Read(partition.ReadRequest{
+			Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReadCommitted: true, ReplicaID: -1,
+			CurrentLeaderEpoch: c.leaderEpoch, LastFetchedEpoch: c.Position.Epoch,
+		})
+		if res.Read == nil { // the next round follows a truncation
+			return res.Err
+		}
+		next := res.Read.Next
+		batches, err := res.Read.AppendVerified(buffers.batches[:0])
+		res.Read.Release() // the sink may block for long, and the read pins memory that appends need
+		if err != nil {
+			return err
+		}
+		buffers.batches = batches
+		if err := c.copyBatches(batches, res.Aborted, out, &buffers.records); err != nil {
+			return err
+		}
+		c.advance(kafkaproto.NoLeaderEpoch, next, next)
+		if res.AtEnd { // the delivery delay was raised
+			c.End = c.Position.Offset
+		} else if c.Position.Offset == from {
+			env.Sleep(ctx, c.clock, tieredPollInterval)
+		}
+	}
+	return ctx.Err()
+}
+
+func (c *cursor) copyBatches(batches []byte, aborted []log.AbortedTxn, out sink, records *recordBuffer) error {
+	for len(batches) > 0 {
+		b, rest, err := kafkaproto.NextBatch(batches)
+		if err != nil {
+			return err
+		}
+		batches = rest
+		isAborted := b.IsTransactional() && slices.ContainsFunc(aborted, func(a log.AbortedTxn) bool {
+			return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
+		})
+		if isAborted || b.IsControl() {
+			c.advance(b.PartitionLeaderEpoch(), b.BaseOffset(), b.LastOffset()+1)
+		} else if err := c.copyBatch(b, out, records); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cursor) copyBatch(b kafkaproto.Batch, out sink, records *recordBuffer) error {
+	epoch := b.PartitionLeaderEpoch()
+	next := b.LastOffset() + 1
+	var sinkErr error
+	err := records.each(b, c.Position.Offset, func(r *kafkaproto.Record) error {
+		if r.Offset < c.Position.Offset || r.Offset >= next {
+			return errors.New("record offsets are out of order")
+		}
+		if sinkErr = out.Add(c.Partition, r); sinkErr == nil {
+			c.advance(epoch, r.Offset, r.Offset+1)
+		}
+		return sinkErr
+	})
+	if sinkErr != nil {
+		return sinkErr
+	}
+	first := max(c.Position.Offset, b.BaseOffset())
+	if err == nil || first >= next {
+		c.advance(epoch, next, next)
+		return nil
+	}
+	// The checksum is valid, so no retry and no other replica would do better.
+	reason := fmt.Sprintf("offsets %d to %d cannot be parsed, so the value is their whole record batch: %v", first, next-1, err)
+	if err := out.Reject(c.Partition, &kafkaproto.Record{Offset: first, Timestamp: b.MaxTimestamp(), Value: b}, reason); err != nil {
+		return err
+	}
+	c.advance(epoch, first, next)
+	return nil
+}

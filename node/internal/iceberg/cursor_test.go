@@ -1,0 +1,117 @@
+package iceberg
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
+	"github.com/streambus/streambus/replication"
+)
+
+// flakySink fails one call in five.
+type flakySink struct {
+	rng      *rand.Rand
+	added    []string
+	rejected []kafkaproto.Offset
+}
+
+var errSink = errors.New("injected")
+
+func describe(r *kafkaproto.Record) string {
+	return fmt.Sprintf("%d %#v %#v %#v", r.Offset, r.Key, r.Value, r.Headers)
+}
+
+func (s *flakySink) Add(_ int32, r *kafkaproto.Record) error {
+	if s.rng.IntN(5) == 0 {
+		return errSink
+	}
+	s.added = append(s.added, describe(r))
+	return nil
+}
+
+func (s *flakySink) Reject(_ int32, r *kafkaproto.Record, _ string) error {
+	if s.rng.IntN(5) == 0 {
+		return errSink
+	}
+	s.rejected = append(s.rejected, r.Offset)
+	return nil
+}
+
+func newCursor() *cursor {
+	return &cursor{partitionResult: &partitionResult{}, clock: env.System().Clock}
+}
+
+func TestCursorPassesEachCommittedRecordOnce(t *testing.T) {
+	contents := [][]byte{nil, {}, []byte("a"), []byte("a longer value")}
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		content := func() []byte { return contents[rng.IntN(len(contents))] }
+		var batches []byte
+		var aborted []log.AbortedTxn
+		var want flakySink
+		var end kafkaproto.Offset
+		for range 8 {
+			b := kafkaproto.NewBuilder()
+			b.BaseOffset = end
+			b.Codec = []kafkaproto.Codec{kafkaproto.CodecNone, kafkaproto.CodecSnappy}[rng.IntN(2)]
+			b.Transactional = true
+			b.ProducerID = 7
+			var records []string
+			for range 1 + rng.IntN(6) {
+				r := kafkaproto.Record{Offset: end, Key: content(), Value: content(), Headers: []kafkaproto.Header{{Key: fmt.Sprint(end), Value: content()}}}
+				b.Append(r)
+				records = append(records, describe(&r))
+				end++
+			}
+			batch, err := b.Batch()
+			if err != nil {
+				t.Fatal(err)
+			}
+			switch rng.IntN(4) {
+			case 0:
+				aborted = append(aborted, log.AbortedTxn{Producer: 7, First: b.BaseOffset, Last: end - 1})
+			case 1:
+				clear(batch.RecordBytes())
+				want.rejected = append(want.rejected, b.BaseOffset)
+			default:
+				want.added = append(want.added, records...)
+			}
+			batches = append(batches, batch...)
+		}
+		c := newCursor()
+		got := &flakySink{rng: rng}
+		buffer := &recordBuffer{maxBytes: 1 + rng.IntN(1000)}
+		err := errSink
+		for err == errSink {
+			err = c.copyBatches(batches, aborted, got, buffer)
+		}
+		if err != nil || c.Position.Offset != end || c.Gaps != nil || !slices.Equal(got.added, want.added) || !slices.Equal(got.rejected, want.rejected) {
+			t.Fatalf("seed %d: %v at %+v:\n%v, want\n%v", seed, err, c.partitionResult, *got, want)
+		}
+	}
+}
+
+func TestCursorFollowsTruncation(t *testing.T) {
+	for name, tc := range map[string]struct {
+		inLog     replication.EpochEnd
+		end, want kafkaproto.Offset
+	}{
+		"none":                       {replication.EpochEnd{Epoch: 2, End: 120}, 130, 120},
+		"within the epoch":           {replication.EpochEnd{Epoch: 2, End: 110}, 130, 110},
+		"before the epoch":           {replication.EpochEnd{Epoch: 1, End: 90}, 130, 90},
+		"a longer earlier epoch":     {replication.EpochEnd{Epoch: 1, End: 125}, 130, 100},
+		"records that may come back": {replication.EpochEnd{Epoch: 2, End: 0}, 0, 120},
+	} {
+		c := newCursor()
+		c.Position = position{Offset: 120, Epoch: 2, EpochStart: 100}
+		c.End = tc.end
+		if err := c.followTruncation(tc.inLog); err != nil || c.Position.Offset != tc.want || (c.Gaps != nil) != (tc.want != 120) {
+			t.Errorf("%s: %v at %+v, want offset %d", name, err, c.partitionResult, tc.want)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package iceberg
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/streambus/streambus/node/internal/iceberg/spec"
+	"github.com/streambus/streambus/node/internal/iceberg/table"
+	"github.com/streambus/streambus/node/internal/iceberg/translate"
+)
+
+// Two tables cannot be committed atomically. Nor can each keep its own offsets: a second translation of a record may have another outcome,
+// for example after its schema was registered. So the main table's commit decides for both, by listing the files of dead letters as
+// pending. The dead-letter table counts the files that it has received, which makes its commit idempotent.
+
+const (
+	receivedFilesProperty = "streambus.dead-letter-files"
+	// maxPendingFiles bounds the main table's metadata while commits to the dead-letter table fail.
+	maxPendingFiles = 500
+)
+
+// commitDeadLetters adds the pending files to the dead-letter table, and removes them from r.progress.
+func (r *round) commitDeadLetters(ctx context.Context) error {
+	if r.progress.DeadLetterFiles == 0 {
+		return nil
+	}
+	if err := r.deadLetters.track(r.appendPending(ctx)); err != nil {
+		return fmt.Errorf("dead-letter table at %s: %w", r.s.o.Warehouse.Location(r.topic.deadLetterTable()), err)
+	}
+	r.progress.Pending = nil
+	return nil
+}
+
+func (r *round) appendPending(ctx context.Context) error {
+	id := r.topic.deadLetterTable()
+	pending := r.progress.Pending
+	err := r.deadLetters.load(ctx, r.s.o.Warehouse, id)
+	if errors.Is(err, table.ErrNotFound) && len(pending) > 0 {
+		err = r.deadLetters.create(ctx, r.s.o.Warehouse, id, translate.DeadLetterSchema(), spec.Unpartitioned)
+	}
+	if err != nil {
+		return err
+	}
+	received, err := strconv.ParseInt(cmp.Or(r.deadLetters.Property(receivedFilesProperty), "0"), 10, 64)
+	if err != nil {
+		return fmt.Errorf("invalid property %s: %w", receivedFilesProperty, err)
+	}
+	lacking := min(r.progress.DeadLetterFiles-received, int64(len(pending)))
+	if lacking < 0 {
+		return errAhead
+	}
+	if lacking == 0 {
+		return nil
+	}
+	pending = pending[len(pending)-int(lacking):]
+	if err := r.checkFiles(ctx, id, pending); err != nil {
+		return err
+	}
+	return r.deadLetters.Commit(ctx, table.Change{
+		Files: pending, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
+	})
+}
+
+// errAhead means that another committer has changed both tables, or that only the main table was restored from a copy.
+var errAhead = errors.New("it is ahead of the main table; if that was restored, restore both from the same copy")

@@ -1,0 +1,70 @@
+package iceberg
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/iceberg/spec"
+	"github.com/streambus/streambus/node/internal/iceberg/table"
+)
+
+const (
+	// progressProperty is a table property rather than part of a snapshot's summary, so that it is stored once, and survives the snapshots
+	// and the expiry of other engines.
+	progressProperty = "streambus.progress"
+	progressVersion  = 1
+	maxGaps          = 100
+)
+
+// progress is the state that each commit stores with its files. docs/format/README.md describes it.
+type progress struct {
+	Version        int                 `json:"version"`
+	Positions      []position          `json:"positions"` // by partition
+	Gaps           []icebergstatus.Gap `json:"gaps,omitempty"`
+	MissingOffsets int64               `json:"missingOffsets,omitempty"`
+	Mapping        string              `json:"mapping,omitempty"` // translate.Layout.Mapping
+
+	// DeadLetterFiles counts all files of dead letters. Pending are the last of them, which the dead-letter table may still lack.
+	DeadLetterFiles int64           `json:"deadLetterFiles,omitempty"`
+	Pending         []spec.DataFile `json:"pending,omitempty"`
+}
+
+// position is how far a partition is translated.
+type position struct {
+	Offset kafkaproto.Offset `json:"offset"` // the next one
+	// Epoch is the leader epoch of the offset before, and EpochStart the first translated offset of that epoch. They reveal a truncation.
+	Epoch      kafkaproto.LeaderEpoch `json:"epoch"`
+	EpochStart kafkaproto.Offset      `json:"epochStart,omitempty"`
+	// InitialEnd was the end of the log when translation began. Compaction below it is no gap.
+	InitialEnd kafkaproto.Offset `json:"initialEnd,omitempty"`
+}
+
+var noPosition = position{Offset: kafkaproto.NoOffset, Epoch: kafkaproto.NoLeaderEpoch}
+
+// readProgress returns a table's progress, with a position for each of the topic's partitions.
+func readProgress(t *table.Table, partitions int) (progress, error) {
+	var p progress
+	text := t.Property(progressProperty)
+	if text == "" && t.Totals().Records == 0 {
+		p.Version = progressVersion
+	} else if json.Unmarshal([]byte(text), &p) != nil || p.Version != progressVersion {
+		return p, fmt.Errorf("the property %s of table %s is missing, corrupt or from a newer release: restore it from the table's previous metadata file",
+			progressProperty, t.Name())
+	}
+	for len(p.Positions) < partitions {
+		p.Positions = append(p.Positions, noPosition)
+	}
+	return p, nil
+}
+
+func (p *progress) addGaps(gaps []icebergstatus.Gap) {
+	for _, gap := range gaps {
+		if gap.Kind == icebergstatus.Deleted {
+			p.MissingOffsets += gap.To - gap.From
+		}
+	}
+	p.Gaps = append(p.Gaps, gaps...)
+	p.Gaps = p.Gaps[max(len(p.Gaps)-maxGaps, 0):]
+}

@@ -1,0 +1,205 @@
+package iceberg
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/node/internal/iceberg/spec"
+	"github.com/streambus/streambus/node/internal/iceberg/table"
+	"github.com/streambus/streambus/node/internal/iceberg/translate"
+)
+
+// followerTimeout limits how long a round waits for a broker that leads none of the topic's partitions.
+const followerTimeout = 2 * time.Second
+
+// round is one attempt to add a topic's new records to its table.
+type round struct {
+	*committer
+	topic *topic
+	began time.Time
+
+	progress   progress
+	layout     translate.Layout
+	files      []spec.DataFile
+	letters    []spec.DataFile
+	gaps       []icebergstatus.Gap
+	partitions map[int32]partitionResult
+
+	backlog    bool  // a partition has more records, and no error
+	partialErr error // the first error that did not prevent the commit
+	report     icebergstatus.Round
+}
+
+func (r *round) run(ctx context.Context) error {
+	err := r.open(ctx, r.topic)
+	if err != nil {
+		return err
+	}
+	if r.progress, err = readProgress(r.rows.Table, len(r.topic.Partitions)); err != nil {
+		return r.rows.track(err)
+	}
+	err = r.commitDeadLetters(ctx)
+	if errors.Is(err, errAhead) || len(r.progress.Pending) >= maxPendingFiles {
+		return r.rows.track(err)
+	}
+	r.partialErr = err
+	r.layout = translate.Layout{
+		Typed: r.topic.config.Mode == config.IcebergSchema, Transform: spec.Transform(r.topic.config.PartitionBy),
+		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
+	}
+	r.runTasks(ctx)
+	if err := r.commit(ctx); err != nil {
+		return err
+	}
+	if len(r.letters) > 0 {
+		r.partialErr = cmp.Or(r.partialErr, r.commitDeadLetters(ctx))
+	}
+	return nil
+}
+
+// tasks returns a task for each broker with a replica. Followers need the offsets too, because they run their own cleanup.
+func (r *round) tasks() map[int32]*task {
+	tasks := map[int32]*task{}
+	for i, p := range r.topic.Partitions {
+		for _, broker := range p.Replicas {
+			t := tasks[broker]
+			if t == nil {
+				t = &task{Topic: r.topic.Name, Table: r.topic.table.ID}
+				tasks[broker] = t
+			}
+			from := partitionPosition{int32(i), r.progress.Positions[i]}
+			if broker == p.Leader {
+				t.Layout = new(r.layout)
+				t.Leads = append(t.Leads, from)
+			} else {
+				t.Follows = append(t.Follows, from)
+			}
+		}
+	}
+	return tasks
+}
+
+// runTasks collects the results of all brokers. A failure affects only the partitions of its broker.
+func (r *round) runTasks(ctx context.Context) {
+	r.partitions = map[int32]partitionResult{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for broker, t := range r.tasks() {
+		wg.Go(func() {
+			result, err := r.runTask(ctx, broker, t)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				r.add(result)
+				return
+			}
+			for _, p := range t.Leads {
+				r.fail(p.Partition, fmt.Sprintf("broker %d: %v", broker, err))
+			}
+		})
+	}
+	wg.Wait()
+	for i, p := range r.topic.Partitions {
+		if p.Leader == controller.NoLeader {
+			r.fail(int32(i), "no leader")
+		}
+	}
+}
+
+func (r *round) runTask(ctx context.Context, broker int32, t *task) (taskResult, error) {
+	timeout := roundTimeout / 2 // leaves time to commit the results of the others
+	if len(t.Leads) == 0 {
+		timeout = followerTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := r.s.call(ctx, broker, request{Task: t})
+	if err == nil && broker != r.s.o.NodeID {
+		err = cmp.Or(r.checkFiles(ctx, r.topic.table, resp.Result.Files), r.checkFiles(ctx, r.topic.deadLetterTable(), resp.Result.DeadLetters))
+	}
+	return resp.Result, err
+}
+
+// checkFiles keeps a table from naming files that only their writer can see, such as those in a directory that is not shared.
+func (r *round) checkFiles(ctx context.Context, id table.Identity, files []spec.DataFile) error {
+	for _, f := range files {
+		if err := r.s.o.Warehouse.CheckData(ctx, id, f); err != nil {
+			return fmt.Errorf("broker %d cannot read an uploaded file (all brokers must share iceberg.warehouse.url): %w", r.s.o.NodeID, err)
+		}
+	}
+	return nil
+}
+
+func (r *round) add(result taskResult) {
+	r.files = append(r.files, result.Files...)
+	r.letters = append(r.letters, result.DeadLetters...)
+	for _, p := range result.Partitions {
+		r.partitions[p.Partition] = p
+		r.progress.Positions[p.Partition] = p.Position
+		r.gaps = append(r.gaps, p.Gaps...)
+		if p.Error != "" {
+			r.fail(p.Partition, p.Error)
+		} else if p.Position.Offset < p.End {
+			r.backlog = true
+		}
+	}
+	for _, change := range result.SchemaChanges {
+		// A change can conflict with another one of this round. The next round then sends its record to the dead-letter table.
+		if next, err := translate.Evolve(r.layout, change); err == nil {
+			r.layout = next
+		}
+	}
+}
+
+func (r *round) fail(partition int32, reason string) {
+	p := r.partitions[partition]
+	p.Error = reason
+	r.partitions[partition] = p
+	if r.partialErr == nil {
+		r.partialErr = fmt.Errorf("partition %d: %s", partition, reason)
+	}
+}
+
+// commit stores the round's files, schema and progress atomically, unless nothing has changed.
+func (r *round) commit(ctx context.Context) error {
+	r.progress.Mapping = r.layout.Mapping
+	r.progress.DeadLetterFiles += int64(len(r.letters))
+	r.progress.Pending = append(r.progress.Pending, r.letters...)
+	r.progress.addGaps(r.gaps)
+	text, err := json.Marshal(r.progress)
+	if err != nil {
+		return err
+	}
+	change := table.Change{Files: r.files, Transform: r.layout.Transform, Properties: map[string]string{progressProperty: string(text)}}
+	if !reflect.DeepEqual(r.layout.Schema, r.rows.Schema()) {
+		change.Schema = &r.layout.Schema
+		change.LastColumnID = r.layout.LastColumnID
+	}
+	if change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == r.rows.Property(progressProperty) {
+		return nil
+	}
+	if err := r.rows.track(r.rows.Commit(ctx, change)); err != nil {
+		return fmt.Errorf("commit failed: %w", err)
+	}
+	r.report.Committed = true
+	for _, f := range r.files {
+		r.report.Records += f.Records
+		r.report.Bytes += f.Bytes
+	}
+	for _, f := range r.letters {
+		r.report.DeadLetters += f.Records
+	}
+	for _, gap := range r.gaps {
+		r.s.o.Logger.Warn("gap in an Iceberg table", "topic", r.topic.Name, "partition", gap.Partition, "kind", gap.Kind, "from", gap.From, "to", gap.To)
+	}
+	return nil
+}

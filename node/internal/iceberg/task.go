@@ -1,0 +1,140 @@
+package iceberg
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/streambus/streambus/internal/icebergstatus"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/iceberg/spec"
+	"github.com/streambus/streambus/node/internal/iceberg/translate"
+	"github.com/streambus/streambus/objstore"
+	"github.com/streambus/streambus/partition"
+)
+
+const (
+	// taskTime is how long a backlog keeps a worker from other topics, and how much work a failed commit wastes.
+	taskTime = 10 * time.Second
+	// minPartitionTime is a partition's smallest share of taskTime. Shorter turns would discard the read-ahead of tiered data.
+	minPartitionTime = 2 * time.Second
+	maxSchemaChanges = 16
+)
+
+// task is a broker's part of a round.
+type task struct {
+	Topic   string              `json:"topic"`
+	Table   string              `json:"table"`            // its id
+	Layout  *translate.Layout   `json:"layout,omitempty"` // with Leads
+	Leads   []partitionPosition `json:"leads,omitempty"`
+	Follows []partitionPosition `json:"follows,omitempty"`
+}
+
+type partitionPosition struct {
+	Partition int32    `json:"partition"`
+	Position  position `json:"position"`
+}
+
+// taskResult has files with exactly the committed records between the task's positions and its own.
+type taskResult struct {
+	Partitions    []partitionResult `json:"partitions,omitempty"`
+	Files         []spec.DataFile   `json:"files,omitempty"`
+	DeadLetters   []spec.DataFile   `json:"deadLetters,omitempty"`
+	SchemaChanges []json.RawMessage `json:"schemaChanges,omitempty"` // that the next records need
+}
+
+type partitionResult struct {
+	partitionPosition
+	End   kafkaproto.Offset   `json:"end"` // of the records that consumers could read; 0 if unknown
+	Gaps  []icebergstatus.Gap `json:"gaps,omitempty"`
+	Error string              `json:"error,omitempty"` // the position is valid nonetheless
+}
+
+var errOtherTable = errors.New("the topic has another table in this broker's metadata")
+
+func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
+	var result taskResult
+	t, ok := s.topicNamed(s.o.Image(), work.Topic)
+	if !ok || t.table.ID != work.Table {
+		return result, errOtherTable
+	}
+	for _, from := range slices.Concat(work.Leads, work.Follows) {
+		if p, err := s.partition(t, from.Partition); err == nil && from.Position != noPosition {
+			p.Hold.Set(from.Position.Offset)
+		}
+	}
+	if err := t.config.Mode.Check(s.o.Config); err != nil || work.Layout == nil {
+		return result, err
+	}
+	result.Partitions = make([]partitionResult, len(work.Leads))
+	var behind []*cursor
+	for i, from := range work.Leads {
+		result.Partitions[i].partitionPosition = from
+		c := &cursor{partitionResult: &result.Partitions[i], clock: s.o.Env.Clock}
+		p, err := s.partition(t, from.Partition)
+		if err == nil {
+			err = c.open(p)
+		}
+		if err != nil {
+			c.Error = err.Error()
+		} else if c.Position.Offset < c.End {
+			behind = append(behind, c)
+		}
+	}
+	if len(behind) == 0 {
+		return result, nil
+	}
+	err := s.translate(ctx, t, *work.Layout, behind, &result)
+	return result, err
+}
+
+func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
+	return s.o.Partitions.Partition(kafkaproto.TopicPartition{Topic: t.ID, Partition: kafkaproto.PartitionID(id)})
+}
+
+// translate advances the cursors, and adds the files of their records to the result.
+func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layout, cursors []*cursor, result *taskResult) error {
+	if err := s.limits.workers.acquire(ctx); err != nil {
+		return err
+	}
+	defer s.limits.workers.release()
+	out, err := translate.New(ctx, translate.Options{
+		Topic: t.Name, Layout: layout, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
+		Put: func(deadLetters bool, content objstore.Content) (string, error) {
+			id := t.table
+			id.DeadLetters = deadLetters
+			return s.o.Warehouse.PutData(ctx, id, content)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	clock := s.o.Env.Clock
+	deadline := clock.Now().Add(taskTime)
+	buffers := &readBuffers{records: recordBuffer{maxBytes: s.limits.decompressedBytes()}}
+	first := int(s.o.Env.Rand.Uint64() % uint64(len(cursors))) // the last ones may get no turn
+	for i := 0; i < len(cursors) && clock.Now().Before(deadline); i++ {
+		c := cursors[(first+i)%len(cursors)]
+		share := max(deadline.Sub(clock.Now())/time.Duration(len(cursors)-i), minPartitionTime)
+		err := c.copyTo(ctx, out, buffers, clock.Now().Add(share))
+		if evolve, ok := errors.AsType[*translate.EvolveError](err); ok {
+			result.addSchemaChange(evolve.Change)
+		} else if errors.Is(err, translate.ErrFull) {
+			break
+		} else if err != nil {
+			c.Error = err.Error()
+		}
+	}
+	result.Files, result.DeadLetters, err = out.Close()
+	return err
+}
+
+func (r *taskResult) addSchemaChange(change json.RawMessage) {
+	known := slices.ContainsFunc(r.SchemaChanges, func(c json.RawMessage) bool { return bytes.Equal(c, change) })
+	if !known && len(r.SchemaChanges) < maxSchemaChanges {
+		r.SchemaChanges = append(r.SchemaChanges, change)
+	}
+}
