@@ -28,6 +28,8 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 		return serveLinks
 	case call == extension.Health && s.node.health != nil:
 		return serveHealth
+	case call == extension.IcebergStatus && s.node.icebergStatus != nil:
+		return s.node.icebergStatus.serve
 	case call == extension.ImportBack && s.node.importBack != nil:
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.importBack(body)
@@ -83,7 +85,7 @@ func runPrivateCall(call *extension.Call, body []byte, checkACL func(kmsg.ACLOpe
 	if err := call.CheckSize(body); err != nil {
 		return nil, kafkaproto.ErrInvalidRequest.With("%w", err)
 	}
-	authorized := false
+	authorized := call.TopicACLs
 	authorize := func(operation kmsg.ACLOperation) error {
 		if !slices.Contains(call.ACLs, operation) {
 			return kafkaproto.ErrClusterAuthorizationFailed.With("%v is not an ACL of the %s call", operation, call.Name)

@@ -86,6 +86,8 @@ type Options struct {
 	Health healthMonitor
 	// ReplicaCheck serves the replica consistency check. It may be nil.
 	ReplicaCheck replicaCheck
+	// IcebergStatus serves `streambus iceberg status`. It may be nil.
+	IcebergStatus icebergStatus
 	// Liveness is asked before the metadata is told. nil: there are no other brokers.
 	Liveness Liveness
 	// CatchUp returns when this node knows what was decided before it was called, within a bounded time. It is called before a
@@ -160,7 +162,8 @@ type nodeCalls struct {
 	health       healthMonitor
 	schemas      topicconfig.Validator
 
-	replicaCheck replicaCheck
+	replicaCheck  replicaCheck
+	icebergStatus icebergStatus
 }
 
 // counters are totals since the start.
@@ -218,7 +221,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeCredential: nodeCredential{o.NodeLogin, o.CheckScram}, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

@@ -132,6 +132,7 @@ func TestEveryCallNeedsTheRightsOfItsRequests(t *testing.T) {
 		{v1.TopicServiceDescribePartitionsProcedure, "GET /v1/topics/orders/partitions", "", topic, `"inSync":true`},
 		{v1.TopicServiceElectLeadersProcedure, "POST /v1/partitions:elect", `{"all":true}`, cluster, "not needed"},
 		{v1.TopicServiceListProducersProcedure, "GET /v1/topics/orders/producers", "", topic, "producerId"},
+		{v1.IcebergServiceGetIcebergStatusProcedure, "GET /v1/iceberg?topics=orders", "", topic, "has no Iceberg table"},
 		{v1.RecordServiceReadProcedure, "GET /v1/topics/orders/records?count=1", "", topic, `"offset":0`},
 		{v1.RecordServiceProduceProcedure, "POST /v1/topics/orders/records", "hello", topic, `"topic":"orders"`},
 		{v1.RecordServiceProduceStreamProcedure, "POST /v1/records", `{"topic":"orders","value":"x"}`, topic, `"topic":"orders"`},

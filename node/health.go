@@ -35,6 +35,7 @@ func startMonitoring(n *Node, links telemetry.LinkFigures, differingReplicas fun
 	}
 	if n.settings.broker {
 		s.Lag = lagSampler(n)
+		s.Iceberg = n.objects.iceberg.LocalStatus
 	}
 	if registry := n.http.registry.service; registry != nil {
 		s.SkippedSchemaRecords = registry.SkippedRecords

@@ -130,7 +130,7 @@ func (h *httpListeners) serve(n *Node) error {
 		Logger: n.log, Metrics: n.metrics.Handler(), Alive: n.alive, Ready: n.serving, API: newAdminAPI(n, access),
 		CaughtUp: n.monitor.CaughtUp, CheckRestart: n.monitor.MayRestart,
 		Login: auth.User, SingleSignOn: auth.SingleSignOn(), LogOut: sessions.ExpiredCookie, EndSession: sessions.End, Sessions: sessions,
-		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config),
+		KnownHost: access.knownHost, Refused: n.metrics.AdminRefused, Schemas: schemaRegistry(n.o.Config), Iceberg: n.objects.catalogOptions(n),
 		MayProfile: func(r *http.Request) error {
 			if !access.required() {
 				return nil

@@ -7,12 +7,16 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/streambus/streambus/admin"
+	"github.com/streambus/streambus/admin/rpc"
+	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/node/internal/iceberg"
 	"github.com/streambus/streambus/node/internal/iceberg/table"
 	"github.com/streambus/streambus/objstore"
 	registryclient "github.com/streambus/streambus/registry/client"
+	"github.com/streambus/streambus/security"
 )
 
 // schemaTimeout limits a request for a schema to an external registry.
@@ -37,10 +41,26 @@ func (w *warehouse) startService(n *Node) *iceberg.Service {
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
 	}
+	if n.http.admin != nil { // otherwise no metrics are served
+		o.OnRound = n.metrics.IcebergRound
+	}
 	service := iceberg.New(n.ending, o)
 	n.quorum.Watch(service.Apply)
 	n.running.Go(service.Wait)
 	return service
+}
+
+// catalogOptions returns nil on a node without the built-in catalog.
+func (o *objects) catalogOptions(n *Node) *admin.IcebergOptions {
+	if o.iceberg == nil || o.iceberg.Catalog() == nil {
+		return nil
+	}
+	return &admin.IcebergOptions{
+		Catalog: o.iceberg.Catalog(),
+		Rights:  func(who security.Client) rpc.Rights { return broker.Rights(n.o.Config, n.quorum, who) },
+		Audit:   n.securityByListener.audit.Note,
+		Failed:  func(err error) { n.metrics.Retrying("iceberg_catalog", err) },
+	}
 }
 
 // open precedes the broker's registration, because an unavailable store delays it.

@@ -329,7 +329,7 @@ func (n *Node) serve(ctx context.Context) error {
 		Events: events, Logger: n.log, Links: links, Health: n.monitor, ReplicaCheck: replicaCheck, MemoryBytes: int64(n.settings.budget.memory),
 		Liveness: n.liveness, CatchUp: n.catchUp, ImportBack: watchWayBack(n).answer, Listeners: n.securityByListener.options, CheckListeners: n.securityByListener.check,
 		NodeLogin: n.secret.login(), AnyoneMayBeANode: n.secret.optional, Audit: n.securityByListener.audit, Schemas: schemas,
-		CheckScram: n.secret.password.CheckScram,
+		CheckScram: n.secret.password.CheckScram, IcebergStatus: n.objects.iceberg.Status,
 	})
 	n.running.Go(n.session.run)
 	startLinks(ctx, n, links)
@@ -341,7 +341,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages,
+		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, Iceberg: n.objects.iceberg.LocalStatus,
 		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.http.serve(n); err != nil {

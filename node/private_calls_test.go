@@ -130,7 +130,7 @@ func TestPrivateCalls(t *testing.T) {
 			}
 		})
 		t.Run(call.Name+"/older peer", func(t *testing.T) {
-			if err := do(olderClient.SeedBrokers()[0], privateRequests[call][call.ACLs[0]]); !errors.Is(err, call.ErrUnsupported) {
+			if err := do(olderClient.SeedBrokers()[0], struct{}{}); !errors.Is(err, call.ErrUnsupported) {
 				t.Errorf("got %v, want %v", err, call.ErrUnsupported)
 			}
 		})

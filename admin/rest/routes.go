@@ -43,6 +43,7 @@ var routes = []route{
 	{"GET", "/v1/topics/{topic}/partitions", "Topic.DescribePartitions", noBody, ""},
 	{"GET", "/v1/topics/{topic}/producers", "Topic.ListProducers", noBody, ""},
 	{"POST", "/v1/partitions:elect", "Topic.ElectLeaders", jsonBody, ""},
+	{"GET", "/v1/iceberg", "Iceberg.GetIcebergStatus", noBody, ""},
 
 	{"GET", "/v1/topics/{topic}/records", "Record.Read", noBody, "record"},
 	{"POST", "/v1/topics/{topic}/records", "Record.Produce", valueBody, ""},

@@ -11,6 +11,7 @@ import (
 
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/cli"
+	"github.com/streambus/streambus/internal/icebergstatus"
 )
 
 // Answers are made of what the functions of package cli return, field by field. One that a message lacks would be left out without a word.
@@ -30,6 +31,7 @@ func TestMessagesHaveAllFieldsOfTheCommands(t *testing.T) {
 		{cli.ACL{}, &v1.ACL{}}, {cli.ACLChange{}, &v1.ACLChange{}}, {cli.Credential{}, &v1.User{}}, {cli.QuotaChange{}, &v1.QuotaChange{}},
 		{cli.TransactionSummary{}, &v1.Transaction{}}, {cli.TransactionDescription{}, &v1.TransactionDescription{}}, {cli.HangingTransaction{}, &v1.HangingTransaction{}},
 		{cli.AbortedTransaction{}, &v1.AbortTransactionResponse{}}, {cli.TerminatedTransaction{}, &v1.TerminatedTransaction{}},
+		{icebergstatus.Topic{}, &v1.IcebergTopic{}},
 	} {
 		checkFields(t, reflect.TypeOf(c.result), c.answer.ProtoReflect().Descriptor())
 	}

@@ -90,6 +90,7 @@ func New(o Options) *Server {
 	v1.RegisterHealthServiceHandler(s.Server, healthService{s})
 	v1.RegisterBrokerServiceHandler(s.Server, brokerService{})
 	v1.RegisterTopicServiceHandler(s.Server, topicService{s})
+	v1.RegisterIcebergServiceHandler(s.Server, icebergService{})
 	v1.RegisterRecordServiceHandler(s.Server, recordService{s})
 	v1.RegisterGroupServiceHandler(s.Server, groupService{s})
 	v1.RegisterConfigServiceHandler(s.Server, configService{s})

@@ -26,11 +26,11 @@ func (v *visit) mustLogIn(err error) bool {
 }
 
 // loginFor is the address of the login that leads back to this page. A form that was sent is lost, so its page is shown again.
-func (v *visit) loginFor() string {
-	to := v.r.URL.RequestURI()
-	if v.r.Method != http.MethodGet {
-		from, err := url.Parse(v.r.Referer())
-		if err != nil || from.Host != v.r.Host {
+func loginFor(r *http.Request) string {
+	to := r.URL.RequestURI()
+	if r.Method != http.MethodGet {
+		from, err := url.Parse(r.Referer())
+		if err != nil || from.Host != r.Host {
 			from = &url.URL{Path: "/"}
 		}
 		to = from.RequestURI()

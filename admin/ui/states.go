@@ -13,14 +13,14 @@ const (
 	neutral tone = "neutral"
 )
 
-// toneOf returns the color for a severity, or for the state of a node, disk, group or transaction.
+// toneOf returns the color for a severity, or for the state of a node, disk, group, transaction or Iceberg table.
 func toneOf(state string) tone {
 	switch strings.ToLower(state) {
-	case "healthy", "up", "stable", "completecommit":
+	case "healthy", "up", "running", "stable", "completecommit":
 		return good
 	case "warning", "starting", "stopping", "fenced", "filling", "preparingrebalance", "completingrebalance", "assigning", "reconciling", "notready":
 		return warn
-	case "critical", "problem", "unreachable", "missing", "full", "stalled", "failed", "dead":
+	case "critical", "problem", "unreachable", "missing", "full", "stalled", "failing", "failed", "dead":
 		return bad
 	case "info", "ongoing":
 		return info

@@ -26,6 +26,7 @@ func (v *visit) topic() string {
 	if v.Registry != nil {
 		v.Tabs = append(v.Tabs, link{"Schema", topicPage(name, "/schema")})
 	}
+	v.Tabs = append(v.Tabs, link{"Iceberg", topicPage(name, "/iceberg")})
 	return name
 }
 

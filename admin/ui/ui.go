@@ -117,7 +117,7 @@ func (c *console) serve(show view, w http.ResponseWriter, r *http.Request) {
 	user, err := rpc.UserOf(r.Context())
 	if v.mustLogIn(err) {
 		if err = nil; !isSessionPath(r.URL.Path) {
-			http.Redirect(w, r, v.loginFor(), http.StatusSeeOther)
+			http.Redirect(w, r, loginFor(r), http.StatusSeeOther)
 			return
 		}
 	}

@@ -29,6 +29,7 @@ var views = map[string]view{
 	"GET /topics/{topic}/groups":                       topicGroups,
 	"GET /topics/{topic}/configs":                      topicConfigs,
 	"GET /topics/{topic}/schema":                       topicSchema,
+	"GET /topics/{topic}/iceberg":                      topicIceberg,
 
 	"GET /groups":        groups,
 	"GET /group":         group,

@@ -40,6 +40,7 @@ var reads = []struct {
 	{v1.HealthServiceGetHealthProcedure, `{"ignore":["disk_filling"]}`, "health?ignore=disk_filling", "", "cluster health --ignore disk_filling", `"state": "up"`},
 	{v1.HealthServiceCheckRestartProcedure, `{"node":2,"ignore":["no_redundancy"]}`, "nodes/2/restart-check?ignore=no_redundancy", "", "cluster restart-check 2 --ignore no_redundancy", `"ready": true`},
 	{v1.HealthServiceListLinksProcedure, `{}`, "links", "", "", ""},
+	{v1.IcebergServiceGetIcebergStatusProcedure, `{}`, "iceberg", "topics", "iceberg status", ""},
 	{v1.ClusterServiceDescribeFeaturesProcedure, `{}`, "features", "", "feature describe", "metadata.version"},
 	{v1.ClusterServiceCheckListenersProcedure, `{}`, "listeners:check", "", "", `"protocol": "PLAINTEXT"`},
 	{v1.TopicServiceListTopicsProcedure, `{"internal":true,"details":true}`, "topics?internal=true&details=true", "topics", "topic list --internal", "__consumer_offsets"},

@@ -28,12 +28,14 @@ type Call struct {
 	// ACLs are operations on the cluster. The broker checks a single one before the handler runs. Of several, the handler selects the one
 	// that the request needs. The ACL of API applies too (broker/apis.go).
 	ACLs []kmsg.ACLOperation
+	// TopicACLs is set instead of ACLs if the handler authorizes each topic.
+	TopicACLs bool
 	// ErrUnsupported is returned for a broker that ignores the tag: Apache Kafka, or an older release.
 	ErrUnsupported error
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -66,6 +68,11 @@ var (
 		Name: "explain ACL", API: kmsg.DescribeCluster, Tag: 10120, MaxRequestBytes: 64 << 10,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe},
 		ErrUnsupported: errors.New("the broker cannot explain ACLs: it is Apache Kafka or an older release"),
+	}
+	// IcebergStatus carries an icebergstatus.Request. It needs DESCRIBE on the topics.
+	IcebergStatus = &Call{
+		Name: "Iceberg status", API: kmsg.DescribeCluster, Tag: 10125, MaxRequestBytes: 256 << 10, TopicACLs: true,
+		ErrUnsupported: errors.New("the broker does not support Iceberg topics: it is Apache Kafka or an older release"),
 	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
 	Verify = &Call{

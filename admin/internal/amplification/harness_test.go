@@ -51,6 +51,7 @@ func start(t *testing.T) *server {
 	s.http2.Protocols.SetUnencryptedHTTP2(true)
 	cfg, _, err := config.Load(config.Sources{Set: []string{
 		"log.dirs=" + t.TempDir(), "log.flush.policy=never", "node.memory.bytes=268435456", "audit.file=" + s.auditFile,
+		"iceberg.warehouse.url=file://" + t.TempDir(),
 		"listeners=SASL_PLAINTEXT://127.0.0.1:0", "cluster.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0", "rest.listener=127.0.0.1:0",
 		"schema.registry.listener=127.0.0.1:0", "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "broker.session.timeout.ms=600000",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:alice;User:bob", "sasl.enabled.mechanisms=PLAIN",
@@ -71,6 +72,7 @@ func start(t *testing.T) *server {
 		s.must(t, "ADMIN POST /v1/topics/"+topic+"/records", strings.Repeat("v", 100_000))
 	}
 	s.must(t, "ADMIN POST /v1/groups/billing/records?topics=orders&untilEnd=true", "")
+	s.must(t, "ADMIN POST /v1/topics", `{"topic":"lake","configs":{"iceberg.mode":"key_value"}}`)
 	s.must(t, "REGISTRY POST /subjects/orders-value/versions", `{"schema":"{\"type\":\"record\",\"name\":\"r\",\"fields\":[]}"}`)
 	return s
 }
