@@ -20,7 +20,7 @@ var icebergKeys = []Key{
 		Doc: "Warehouse name that the external catalog expects."},
 	{Name: "iceberg.commit.interval.ms", Type: Long, Default: "60000", Valid: icebergIntervals, Meaning: Own,
 		Doc: "How often new records are committed to a topic's table. Topics can override it."},
-	{Name: "iceberg.delete.delay.ms", Type: Long, Default: "21600000", Valid: atLeast(1000), Meaning: Own,
+	{Name: "iceberg.delete.delay.ms", Type: Long, Default: "3600000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "How long a file stays in the warehouse after its table has stopped using it. Must exceed the longest query."},
 	{Name: "iceberg.warehouse.url", Type: String, NoDefault: true, Valid: notEmpty{}, Meaning: Own,
 		Doc: "Object store of the Iceberg tables: an s3://, gs://, azblob:// or file:// URL that all brokers share. Unset: no Iceberg topics."},

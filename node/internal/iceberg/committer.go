@@ -110,7 +110,7 @@ func (c *committer) step(parent context.Context, r *round) {
 	if err != nil && parent.Err() == nil {
 		o.Retrying("iceberg_maintenance", err, "topic", r.topic.Name)
 	}
-	c.publishMaintenance(err)
+	c.publishMaintenance(errors.Join(c.rows.problem(), c.deadLetters.problem()))
 }
 
 // open loads the topic's table, or creates it if it has never existed.
@@ -162,7 +162,8 @@ func (c *committer) maintain(ctx context.Context, r *round) error {
 	return err
 }
 
-func (s *Service) merge(ctx context.Context, schema spec.Schema, inputs []objstore.Content, put func(objstore.Content) error) (spec.DataFile, error) {
+func (s *Service) merge(ctx context.Context, schema spec.Schema, inputs []objstore.Content, put func(objstore.Content) error) (_ spec.DataFile, err error) {
+	defer s.recoverAs(&err)
 	if err := s.limits.workers.acquire(ctx); err != nil {
 		return spec.DataFile{}, err
 	}

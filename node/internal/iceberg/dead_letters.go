@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/streambus/streambus/node/internal/iceberg/spec"
@@ -56,12 +57,28 @@ func (r *round) appendPending(ctx context.Context) error {
 		return nil
 	}
 	pending = pending[len(pending)-int(lacking):]
+	if !hasFieldIDs(r.deadLetters.Schema().Fields, translate.DeadLetterSchema().Fields) {
+		return errors.New("its columns were changed, or the catalog has assigned other field ids than Iceberg's Java library does")
+	}
 	if err := r.checkFiles(ctx, id, pending); err != nil {
 		return err
 	}
 	return r.deadLetters.Commit(ctx, table.Change{
 		Files: pending, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
 	})
+}
+
+// hasFieldIDs reports whether a table has the columns with which dead letters are written, which happens before it exists.
+func hasFieldIDs(columns, written []spec.Field) bool {
+	for _, w := range written {
+		matches := func(c spec.Field) bool {
+			return c.ID == w.ID && c.Name == w.Name && hasFieldIDs(c.Type.Fields, w.Type.Fields)
+		}
+		if !slices.ContainsFunc(columns, matches) {
+			return false
+		}
+	}
+	return true
 }
 
 // errAhead means that another committer has changed both tables, or that only the main table was restored from a copy.

@@ -33,3 +33,10 @@ func (t *openTable) track(err error) error {
 	t.current = err == nil
 	return err
 }
+
+func (t *openTable) problem() error {
+	if t.Table == nil {
+		return nil
+	}
+	return t.Problem()
+}

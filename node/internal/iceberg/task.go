@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -96,7 +98,8 @@ func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
 }
 
 // translate advances the cursors, and adds the files of their records to the result.
-func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layout, cursors []*cursor, result *taskResult) error {
+func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layout, cursors []*cursor, result *taskResult) (err error) {
+	defer s.recoverAs(&err)
 	if err := s.limits.workers.acquire(ctx); err != nil {
 		return err
 	}
@@ -136,5 +139,13 @@ func (r *taskResult) addSchemaChange(change json.RawMessage) {
 	known := slices.ContainsFunc(r.SchemaChanges, func(c json.RawMessage) bool { return bytes.Equal(c, change) })
 	if !known && len(r.SchemaChanges) < maxSchemaChanges {
 		r.SchemaChanges = append(r.SchemaChanges, change)
+	}
+}
+
+// recoverAs turns a panic into an error. A record or file that triggers a bug in a decoder would otherwise crash each broker that takes over.
+func (s *Service) recoverAs(err *error) {
+	if cause := recover(); cause != nil {
+		s.o.Logger.Error("panic in Iceberg translation", "cause", cause, "stack", string(debug.Stack()))
+		*err = fmt.Errorf("internal error: %v", cause)
 	}
 }

@@ -125,3 +125,12 @@ func (m *Metadata) RemoveSnapshots(ids []int64) {
 		}
 	}
 }
+
+// RemoveUnusedSchemas keeps the current schema, those of snapshots, and the newest one, whose id must not be assigned again.
+func (m *Metadata) RemoveUnusedSchemas() {
+	used := map[int]bool{m.CurrentSchemaID: true, m.Schemas[len(m.Schemas)-1].ID: true}
+	for _, s := range m.Snapshots {
+		used[s.SchemaID] = true
+	}
+	m.Schemas = slices.DeleteFunc(m.Schemas, func(s Schema) bool { return !used[s.ID] })
+}

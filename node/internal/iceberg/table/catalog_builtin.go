@@ -91,6 +91,7 @@ func (c builtinCatalog) create(ctx context.Context, id Identity, m *spec.Metadat
 func (c builtinCatalog) commit(ctx context.Context, id Identity, base state, next *spec.Metadata) (state, error) {
 	next.MetadataLog = append(next.MetadataLog, spec.MetadataLogEntry{File: base.location, TimestampMs: base.metadata.LastUpdatedMs})
 	next.MetadataLog = next.MetadataLog[max(0, len(next.MetadataLog)-maxMetadataLog):]
+	next.RemoveUnusedSchemas()
 	return c.publish(ctx, id, next, metadataVersion(base.location)+1, base.hint)
 }
 

@@ -16,7 +16,6 @@ import (
 type Change struct {
 	Files        []spec.DataFile   // may have any transforms
 	Properties   map[string]string // "" removes a property
-	Summary      map[string]string // added to the snapshot's summary
 	Schema       *spec.Schema      // nil: unchanged. The table assigns its ID
 	LastColumnID int               // with Schema
 	Transform    spec.Transform    // the new default; "": unchanged
@@ -59,7 +58,7 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 		return err
 	}
 	t.compaction.noteAppend(c.Files, t.now()) // before the commit, which may be applied despite an error
-	return s.commit(ctx, "append", c.Summary)
+	return s.commit(ctx, "append")
 }
 
 func (t *Table) checkFiles(dataFiles []spec.DataFile) error {

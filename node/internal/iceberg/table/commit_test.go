@@ -32,7 +32,6 @@ func TestCommitChangesLayoutAndProperties(t *testing.T) {
 		c.LastColumnID = 5
 		c.Transform = spec.Hour
 		c.Properties["a"] = ""
-		c.Summary = map[string]string{"gap": "7"}
 		f.ok(f.table.Commit(f.ctx, c))
 		f.checkRows(3)
 		f.equal("schema", f.table.Schema(), spec.Schema{ID: 1, Fields: c.Schema.Fields})
@@ -40,7 +39,6 @@ func TestCommitChangesLayoutAndProperties(t *testing.T) {
 		f.equal("transform", f.table.Transform(), spec.Hour)
 		f.equal("specs", f.table.state.metadata.Specs, "[{0 [{1 1000 timestamp_day day}]} {1 [{1 1001 timestamp_hour hour}]} {2 [{1 1002 timestamp_month month}]}]")
 		f.equal("properties", f.table.Property("a")+f.table.Property("b"), "2")
-		f.equal("summary", counters(f.current())["gap"], 7)
 		f.equal("last append", f.table.Totals().LastAppend.UTC(), f.clock.Now())
 
 		f.ok(f.table.Commit(f.ctx, Change{Schema: new(testSchema()), Transform: spec.Day}))

@@ -46,12 +46,16 @@ func (t *Table) compact(ctx context.Context, m Maintenance) error {
 		schedule.surveyed = false
 		schedule.unreadable = map[string]bool{}
 	}
-	due := schedule.appends >= minMergeInputs || !schedule.surveyed || len(schedule.duePartitions(now)) > 0
+	retry := schedule.failure != nil && len(schedule.unreadable) == 0
+	due := retry || schedule.appends >= minMergeInputs || !schedule.surveyed || len(schedule.duePartitions(now)) > 0
 	if !due || now.Before(schedule.retryAt) {
 		return nil
 	}
 	c := compaction{t: t, options: m, started: now}
 	err := c.run(ctx)
+	if failure := unlessConflict(err); failure != nil || len(schedule.unreadable) == 0 {
+		schedule.failure = failure
+	}
 	if err != nil {
 		schedule.retryAt = t.now().Add(compactionBackoff)
 	}
@@ -132,7 +136,7 @@ func (c *compaction) ownManifests() []spec.ManifestFile {
 func (t *Table) readEntries(ctx context.Context, manifest spec.ManifestFile) ([]spec.ManifestEntry, error) {
 	entries, err := readAvro(ctx, t.w.files, manifest.Path, manifest.LiveEntries)
 	if err != nil && ctx.Err() == nil {
-		t.compaction.unreadable[manifest.Path] = true
+		t.compaction.skip(manifest.Path, err, t.now())
 	}
 	return entries, err
 }
@@ -194,7 +198,7 @@ func (c *compaction) commit(ctx context.Context) error {
 		return nil
 	}
 	c.t.noteReplaced(c.inputs)
-	return s.commit(ctx, "replace", nil)
+	return s.commit(ctx, "replace")
 }
 
 // mergeManifests merges at most one group for each partition spec.

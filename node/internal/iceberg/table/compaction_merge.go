@@ -61,7 +61,7 @@ func (c *compaction) runMerge(ctx context.Context, group []candidate, put func(o
 	}
 	for i := range inputs {
 		if inputs[i].err != nil {
-			c.t.compaction.unreadable[inputs[i].file.Path] = true
+			c.t.compaction.skip(inputs[i].file.Path, inputs[i].err, c.t.now())
 			return output, inputs[i].err
 		}
 	}

@@ -2,10 +2,12 @@ package table
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/streambus/streambus/node/internal/iceberg/spec"
+	"github.com/streambus/streambus/objstore"
 )
 
 const (
@@ -13,6 +15,7 @@ const (
 	quietPeriod = time.Hour
 	// surveyInterval is how often the schedule is rebuilt from the manifests, and unreadable files are tried again.
 	surveyInterval    = 6 * time.Hour
+	outageSurveyDelay = 5 * time.Minute
 	compactionBackoff = time.Minute
 	// maxTrackedPartitions bounds the schedule's memory. A later survey finds the remaining partitions.
 	maxTrackedPartitions = 4096
@@ -37,9 +40,19 @@ type compactionSchedule struct {
 	active     map[partition]activity
 	appends    int             // commits with files since the last pass
 	unreadable map[string]bool // data files and manifests to skip until the next survey
+	failure    error           // of the last pass, or of the last one that found an unreadable file
 	surveyed   bool
 	surveyAt   time.Time
 	retryAt    time.Time
+}
+
+// skip marks a file as unreadable. If the store has failed rather than the file, the next survey comes early.
+func (c *compactionSchedule) skip(path string, cause error, now time.Time) {
+	c.unreadable[path] = true
+	_, fromStore := errors.AsType[*objstore.Error](cause)
+	if early := now.Add(outageSurveyDelay); fromStore && !errors.Is(cause, objstore.ErrNotFound) && early.Before(c.surveyAt) {
+		c.surveyAt = early
+	}
 }
 
 func (c *compactionSchedule) noteAppend(dataFiles []spec.DataFile, now time.Time) {

@@ -3,7 +3,9 @@ package table
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -32,6 +34,7 @@ const (
 
 type gcSchedule struct {
 	sweepAt time.Time
+	failure error // of the last sweep or its deletions
 	// A table that two sweeps found unchanged can only gain orphans, so it is not swept before idleUntil while it stays at sweptLocation.
 	sweptLocation string
 	idleUntil     time.Time
@@ -60,16 +63,19 @@ func (t *Table) collectGarbage(ctx context.Context) error {
 	now := t.now()
 	idle := t.state.location == t.gc.sweptLocation && now.Before(t.gc.idleUntil)
 	if len(t.gc.garbage) == 0 && !now.Before(t.gc.sweepAt) && !idle {
-		err := t.sweep(ctx, now)
+		err := t.explainMissing(ctx, t.sweep(ctx, now))
 		// A sweep delays commits and grows with the table, so sweeps get at most a tenth of the time.
 		pause := max(t.gc.sweepAt.Sub(now), 10*t.now().Sub(now))
 		t.gc.sweepAt = now.Add(pause)
 		if err != nil {
 			t.gc.sweepAt = t.gc.sweepAt.Add(min(t.w.deleteDelay, gcBackoff))
-			return t.explainMissing(ctx, err)
+			t.gc.failure = unlessConflict(err)
+			return err
 		}
 	}
-	return t.deleteGarbage(ctx)
+	err := t.deleteGarbage(ctx)
+	t.gc.failure = cmp.Or(err, t.gc.failure)
+	return err
 }
 
 func (t *Table) sweep(ctx context.Context, now time.Time) error {
@@ -79,6 +85,7 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 	}
 	if due := previous.Time.Add(t.w.deleteDelay); now.Before(due) {
 		t.gc.sweepAt = due
+		t.gc.failure = nil
 		return nil
 	}
 	current, err := t.newCheckpoint(ctx, now)
@@ -94,6 +101,12 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 	}
 	if err := t.w.claim(ctx, t.id, t.state); err != nil {
 		return err
+	}
+	t.gc.failure = nil
+	if missing := len(current.unlisted); missing > 0 {
+		// Manifests have no checksums. A corrupt path makes its file look unreferenced.
+		garbage = slices.DeleteFunc(garbage, func(name string) bool { return path.Dir(name) == "data" })
+		t.gc.failure = fmt.Errorf("%d data files that the manifests name are missing from %s, so no data file is deleted", missing, t.w.Location(t.id))
 	}
 	t.gc.garbage = garbage
 	if len(garbage) == maxGarbage {
@@ -112,9 +125,6 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 }
 
 func (t *Table) listGarbage(ctx context.Context, previous, current checkpoint) ([]string, error) {
-	if previous.Time.IsZero() {
-		return nil, nil
-	}
 	var garbage []string
 	dir := t.id.dir() + "/"
 	for object, err := range t.w.files.store.List(ctx, dir) {
@@ -125,11 +135,12 @@ func (t *Table) listGarbage(ctx context.Context, previous, current checkpoint) (
 		if parent := path.Dir(name); parent != "data" && parent != "metadata" {
 			continue
 		}
+		delete(current.unlisted, hashFile(name))
+		if previous.Time.IsZero() || len(garbage) == maxGarbage {
+			continue
+		}
 		if !current.references(name) && !previous.references(name) && t.settled(object, previous) {
 			garbage = append(garbage, strings.Clone(name))
-		}
-		if len(garbage) == maxGarbage {
-			break
 		}
 	}
 	return garbage, nil

@@ -32,6 +32,8 @@ type checkpoint struct {
 	Sequence        int64      `json:"sequence-number"`
 	MetadataVersion int64      `json:"metadata-version"`
 	Files           []fileHash `json:"files"` // sorted
+
+	unlisted map[fileHash]bool // the data files of own manifests that the sweep has not found yet
 }
 
 func (c checkpoint) references(name string) bool {
@@ -46,6 +48,7 @@ func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, e
 	for _, entry := range m.MetadataLog {
 		hashes = append(hashes, hashFile(entry.File))
 	}
+	unlisted := map[fileHash]bool{}
 	visited := map[string]bool{}
 	for _, s := range m.Snapshots {
 		hashes = append(hashes, hashFile(s.ManifestList))
@@ -62,8 +65,13 @@ func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, e
 			if err != nil {
 				return checkpoint{}, err
 			}
-			for _, uri := range append(paths, manifest.Path) {
+			hashes = append(hashes, hashFile(manifest.Path))
+			own := parseFileName(manifest.Path).own
+			for _, uri := range paths {
 				hashes = append(hashes, hashFile(uri))
+				if own {
+					unlisted[hashFile(uri)] = true
+				}
 			}
 		}
 	}
@@ -75,6 +83,7 @@ func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, e
 		Sequence:        m.LastSequence,
 		MetadataVersion: metadataVersion(t.state.location),
 		Files:           slices.Compact(hashes),
+		unlisted:        unlisted,
 	}, nil
 }
 

@@ -48,6 +48,17 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 	return failures
 }
 
+// Problem returns the maintenance failures that still apply. Maintain reports each only when it retries.
+func (t *Table) Problem() error { return errors.Join(t.gc.failure, t.compaction.failure) }
+
+// unlessConflict drops an error that a reload resolves.
+func unlessConflict(err error) error {
+	if errors.Is(err, ErrConflict) {
+		return nil
+	}
+	return err
+}
+
 // gcEnabled reports whether snapshots may expire and files may be deleted.
 func gcEnabled(m *spec.Metadata) bool {
 	value, set := m.Properties["gc.enabled"]

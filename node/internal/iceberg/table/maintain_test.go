@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"path"
@@ -85,6 +86,33 @@ func TestUnreadableManifestStopsOnlyDeletion(t *testing.T) {
 	f.checkNoGarbage()
 }
 
+func TestCorruptPathInAManifestDoesNotDeleteItsFile(t *testing.T) {
+	f := newFixture(t)
+	f.ok(f.append(1))
+	manifest := f.manifests()[0].Path
+	data := f.peek(manifest)
+	f.poke(manifest, bytes.Replace(data, []byte("/data/sb-"), []byte("/data/sc-"), 1))
+	f.settle()
+	f.fails(f.table.Problem(), "are missing")
+	f.poke(manifest, data)
+	f.settle()
+	f.ok(f.table.Problem())
+	f.checkRows(1)
+}
+
+func TestSchemasExpireWithTheirSnapshots(t *testing.T) {
+	f := newFixture(t)
+	f.ok(f.open())
+	schema := testSchema()
+	for id := 100; id < 105; id++ {
+		schema.Fields = append(schema.Fields, spec.Field{ID: id, Name: fmt.Sprint("c", id), Type: spec.Type{Kind: spec.Int}})
+		f.ok(f.table.Commit(f.ctx, Change{Schema: &schema}))
+	}
+	f.equal("schemas", len(f.table.state.metadata.Schemas), 5)
+	f.settle()
+	f.equal("schemas after the expiry", len(f.table.state.metadata.Schemas), 1)
+}
+
 func TestTruncatedManifestListIsNotTakenForEmpty(t *testing.T) {
 	f := newFixture(t)
 	f.ok(f.append(1))
@@ -103,8 +131,10 @@ func TestUnreadableDataFileIsSkipped(t *testing.T) {
 		f.fails(f.maintainAfter(0), path.Base(uri))
 		f.ok(f.maintainAfter(compactionBackoff))
 		f.equal("files", f.table.Totals().Files, 2)
+		f.fails(f.table.Problem(), path.Base(uri))
 		f.poke(uri, data)
 		f.settle()
+		f.ok(f.table.Problem())
 		f.equal("files after the repair", f.table.Totals().Files, 1)
 		f.checkRows(12)
 	}

@@ -114,7 +114,7 @@ func (s *snapshotWriter) write(ctx context.Context, entries []spec.ManifestEntry
 	return nil
 }
 
-func (s *snapshotWriter) commit(ctx context.Context, operation string, extra map[string]string) error {
+func (s *snapshotWriter) commit(ctx context.Context, operation string) error {
 	f := s.t.w.files
 	manifests := slices.Concat(s.written, s.inherited)
 	data, err := spec.EncodeManifestList(s.snapshot, manifests, f.random())
@@ -125,9 +125,7 @@ func (s *snapshotWriter) commit(ctx context.Context, operation string, extra map
 	if s.snapshot.ManifestList, err = f.create(ctx, s.t.id.metadataObject(name), bytes.NewReader(data)); err != nil {
 		return err
 	}
-	summary := map[string]string{}
-	maps.Copy(summary, extra)
-	summary["operation"] = operation
+	summary := map[string]string{"operation": operation}
 	for key, value := range nextCounters(s.next.Current(), countLive(manifests), s.added, s.deleted) {
 		summary[key] = strconv.FormatInt(value, 10)
 	}

@@ -17,7 +17,7 @@ func TestWeekOfCommitsLevelsOff(t *testing.T) {
 		roundsPerDay = 144
 	}
 	f := newFixture(t)
-	f.options.DeleteDelay = 6 * time.Hour
+	f.options.DeleteDelay = time.Hour
 	f.maintenance.SnapshotRetention = time.Hour
 	var calls atomic.Int64
 	f.mem.SetFaults(func(string, string) objstore.Fault {

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -73,10 +74,20 @@ func evolve(layout Layout, c change) (*evolution, error) {
 		}
 		if e.changes == before {
 			e.layout.Mapping, err = m.encode()
-			return e, err
+			return e, cmp.Or(err, checkSize(e.layout.Schema))
 		}
 	}
 	return nil, errors.New("the schema's aliases match the table's columns ambiguously")
+}
+
+// checkSize leaves a margin, because a schema that the commit rejects would block its partition.
+func checkSize(schema spec.Schema) error {
+	const maxBytes = spec.MaxSchemaBytes / 2
+	text, err := json.Marshal(schema)
+	if len(text) > maxBytes {
+		return fmt.Errorf("the table's schema would take more than %d bytes", maxBytes)
+	}
+	return err
 }
 
 func wellFormed(s *decode.Shape) bool {

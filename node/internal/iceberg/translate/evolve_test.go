@@ -131,3 +131,13 @@ func TestRandomRenamesConverge(t *testing.T) {
 		})
 	}
 }
+
+func TestOversizedSchemaBecomesDeadLetter(t *testing.T) {
+	f := newFixture(t, true)
+	properties := map[string]bool{}
+	for i := range 600 {
+		properties[fmt.Sprintf("%01000d", i)] = true
+	}
+	f.add(framed(f.register(client.JSON, `{"type":"object","properties":`+toJSON(properties)+`}`), "{}"))
+	f.expectReasons("schema would take more")
+}
