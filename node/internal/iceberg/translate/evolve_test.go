@@ -50,9 +50,24 @@ func TestEvolutionInEitherOrder(t *testing.T) {
 		},
 		{
 			"swapped and reused names", client.Protobuf,
-			message("int32 a = 1; int32 b = 2; int32 c = 3;"), `{"a":1,"b":2,"c":3}`, `{"a":2,"b":1,"d":3}`,
+			message("int32 a = 1; int32 b = 2; int32 c = 3;"), `{"a":1,"b":2,"c":3}`, `{"a":1,"b":2,"d":3}`,
 			message("int32 b = 1; int32 a = 2; int32 d = 3; string c = 4;"), `{"b":1,"c":"x"}`, `{"a":0,"b":1,"c":"x","d":0}`,
-			"struct<b int, a int, d int, c string>",
+			"struct<a int, b int, d int, c string>",
+		},
+		{
+			"renumbered after a drop", client.Protobuf,
+			message("int32 age = 1; int32 zip = 2;"), `{"age":1,"zip":2}`, `{"age":1,"zip":2}`,
+			message("int32 zip = 1;"), `{"zip":3}`, `{"zip":3}`, "struct<age int, zip int>",
+		},
+		{
+			"renumbered after an insertion", client.Protobuf,
+			message("int32 zip = 1;"), `{"zip":3}`, `{"zip":3}`,
+			message("int32 age = 1; int32 zip = 2;"), `{"age":1,"zip":2}`, `{"age":1,"zip":2}`, "struct<zip int, age int>",
+		},
+		{
+			"number reused for another type", client.Protobuf,
+			message("int32 a = 1;"), `{"a":1}`, `{"a":1}`,
+			message("string b = 1;"), `{"b":"x"}`, `{"b":"x"}`, "struct<a int, b string>",
 		},
 		{
 			"same number in another message", client.Protobuf,

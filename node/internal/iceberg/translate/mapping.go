@@ -65,12 +65,11 @@ func (m mapping) match(fields []*decode.Shape, columns []spec.Field) map[*decode
 		}
 	}
 	for _, rule := range []func(f *decode.Shape){
-		func(f *decode.Shape) {
-			if named := byName[f.Name]; named != nil && slices.Contains(byTag[f.Tag], named[0]) {
-				claim(f, named)
-			}
-		},
-		func(f *decode.Shape) { claim(f, byTag[f.Tag]) },
+		func(f *decode.Shape) { claim(f, intersect(byName[f.Name], byTag[f.Tag])) },
+		func(f *decode.Shape) { claim(f, intersect(byFormerName[f.Name], byTag[f.Tag])) },
+		// A name outranks a number, because generated schemas number their fields by position. Dropping one renumbers the rest.
+		func(f *decode.Shape) { claim(f, soleFit(f, columns, byName[f.Name])) },
+		func(f *decode.Shape) { claim(f, soleFit(f, columns, byTag[f.Tag])) },
 		func(f *decode.Shape) { claim(f, byName[f.Name]) },
 		func(f *decode.Shape) {
 			if f.Tag == "" { // with a new number, a former name is a new Protobuf field
@@ -89,6 +88,21 @@ func (m mapping) match(fields []*decode.Shape, columns []spec.Field) map[*decode
 		}
 	}
 	return matches
+}
+
+func intersect(a, b []int) []int {
+	return slices.DeleteFunc(slices.Clone(a), func(i int) bool { return !slices.Contains(b, i) })
+}
+
+// soleFit returns the candidates if there is only one, and it can hold the field's type.
+func soleFit(f *decode.Shape, columns []spec.Field, candidates []int) []int {
+	if len(candidates) != 1 {
+		return nil
+	}
+	if t := columns[candidates[0]].Type; !fits(typeOf(f), t) && !fits(t, typeOf(f)) {
+		return nil
+	}
+	return candidates
 }
 
 // isNewName reports whether a field should rename its column. A column never returns to a former name. Partitions are read in any

@@ -27,7 +27,13 @@ func compileAvro(schema *client.AvroSchema) (*Decoder, error) {
 	var c avroCompiler
 	var r avroReader
 	shape := &Shape{}
-	decode := c.compile(schema.Root(), shape)
+	root := schema.Root()
+	decode := c.compile(root, shape)
+	if root.Kind == "bytes" && root.Logical == "" { // Confluent's wire format omits the length of such a value
+		decode = func(r *avroReader, row *datafile.Row, level datafile.Level) {
+			row.Bytes(shape.Column, level, r.take(int64(len(r.data))))
+		}
+	}
 	return &Decoder{shape, func(row *datafile.Row, data []byte) error {
 		r = avroReader{data: data}
 		if decode(&r, row, 0); len(r.data) > 0 {
@@ -41,7 +47,9 @@ func compileAvro(schema *client.AvroSchema) (*Decoder, error) {
 func isNull(t *client.AvroType) bool { return t.Kind == "null" }
 
 func (c *avroCompiler) compile(t *client.AvroType, s *Shape) avroFunc {
-	if t.Kind == "union" && len(slices.DeleteFunc(slices.Clone(t.Branches), isNull)) == 1 {
+	// A union of one record is a list of event types, whose columns must not move when it gets a second one.
+	oneRecord := len(t.Branches) == 1 && t.Branches[0].Kind == "record"
+	if t.Kind == "union" && !oneRecord && len(slices.DeleteFunc(slices.Clone(t.Branches), isNull)) == 1 {
 		return c.nullable(t, s)
 	}
 	if !c.enter(t.FullName) {

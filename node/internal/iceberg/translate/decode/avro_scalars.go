@@ -20,6 +20,10 @@ const (
 	maxPrecision  = 38
 	maxFixedBytes = 1024 // readers allocate a fixed's length even for a null
 	secondsPerDay = 24 * 60 * 60
+
+	// connectPrecision is what Kafka Connect's Avro converter declares for a decimal of unknown precision.
+	connectPrecision = 64
+	maxConnectScale  = 18 // leaves 20 digits before the point
 )
 
 func avroPrimitive(t *client.AvroType, s *Shape) avroFunc {
@@ -90,7 +94,8 @@ func avroLogical(t *client.AvroType, s *Shape) avroFunc {
 	case "string uuid":
 		return avroUUID(t, s)
 	case "bytes decimal", "fixed decimal":
-		if t.Precision > 0 && t.Precision <= maxPrecision && t.Scale >= 0 && t.Scale <= t.Precision {
+		fitsIceberg := t.Precision <= maxPrecision || t.Precision == connectPrecision && t.Scale <= maxConnectScale
+		if t.Precision > 0 && fitsIceberg && t.Scale >= 0 && t.Scale <= t.Precision {
 			return avroDecimal(t, s)
 		}
 	}
@@ -122,17 +127,17 @@ func avroUUID(t *client.AvroType, s *Shape) avroFunc {
 
 func avroDecimal(t *client.AvroType, s *Shape) avroFunc {
 	s.Kind = spec.Decimal
-	s.Precision = t.Precision
+	s.Precision = min(t.Precision, maxPrecision)
 	s.Scale = t.Scale
 	// Read as unsigned numbers, the values with too many digits form one range: from 10^precision to 2^128 - 10^precision.
 	var first, last datafile.Int128
-	limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(t.Precision)), nil)
+	limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(s.Precision)), nil)
 	limit.FillBytes(first[:])
 	limit.Sub(new(big.Int).Lsh(big.NewInt(1), 128), limit).FillBytes(last[:])
 	return func(r *avroReader, row *datafile.Row, level datafile.Level) {
 		v, ok := datafile.ParseInt128(r.bytes(t))
 		if !ok || bytes.Compare(v[:], first[:]) >= 0 && bytes.Compare(v[:], last[:]) <= 0 {
-			r.fail(fmt.Errorf("the decimal is empty or has more than %d digits", t.Precision))
+			r.fail(fmt.Errorf("the decimal is empty or has more than %d digits", s.Precision))
 		}
 		row.Decimal(s.Column, level, v)
 	}

@@ -96,8 +96,14 @@ func parseDate(quoted []byte) (int64, bool) {
 	return t.Unix() / secondsPerDay, err == nil
 }
 
+// parseDateTime also accepts the output of pydantic and Jackson, which validators pass because formats are only annotations.
 func parseDateTime(quoted []byte) (int64, bool) {
 	text, _ := unquote(quoted)
-	t, err := time.Parse(time.RFC3339, strings.ToUpper(string(text)))
-	return t.UnixMicro(), err == nil
+	normalized := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z0700"} {
+		if t, err := time.Parse(layout, normalized); err == nil {
+			return t.UnixMicro(), true
+		}
+	}
+	return 0, false
 }
