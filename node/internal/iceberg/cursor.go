@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -33,7 +34,11 @@ type cursor struct {
 	clock       env.Clock
 	p           *partition.Partition
 	leaderEpoch kafkaproto.LeaderEpoch
+	// turnOver is checked after each record. One read can outlast the task, for example if each record needs a registry request.
+	turnOver atomic.Bool
 }
+
+var errTurnOver = errors.New("the partition's turn is over")
 
 // readBuffers are shared by the cursors of a task.
 type readBuffers struct {
@@ -55,13 +60,16 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 	if err != nil {
 		return err
 	}
+	start, err := p.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: c.leaderEpoch})
+	if err != nil {
+		return err
+	}
 	c.End = latest.Offset
 	if c.Position == noPosition {
-		c.seek(min(p.Hold.From(ends.Start), ends.Start))
+		c.seek(min(p.Hold.From(start.Offset), start.Offset), start.LeaderEpoch)
 		c.Position.InitialEnd = ends.Written
-		p.Hold.Set(c.Position.Offset)
 	}
-	if c.Position.Epoch != kafkaproto.NoLeaderEpoch && c.Position.Offset >= ends.Start {
+	if c.Position.Epoch != kafkaproto.NoLeaderEpoch && c.Position.Offset >= start.Offset {
 		epochEnd, err := p.EpochEnd(c.leaderEpoch, c.Position.Epoch)
 		if err != nil {
 			return err
@@ -70,9 +78,9 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 			return err
 		}
 	}
-	if c.Position.Offset < ends.Start {
-		c.addGap(icebergstatus.Deleted, c.Position.Offset, ends.Start)
-		c.seek(ends.Start)
+	if c.Position.Offset < start.Offset {
+		c.addGap(icebergstatus.Deleted, c.Position.Offset, start.Offset)
+		c.seek(start.Offset, start.LeaderEpoch)
 	}
 	return nil
 }
@@ -91,16 +99,19 @@ func (c *cursor) followTruncation(inLog replication.EpochEnd) error {
 		common = min(common, at.EpochStart)
 	}
 	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
-	if c.End > common {
-		c.addGap(icebergstatus.Truncated, common, at.Offset)
-		c.seek(common)
+	if c.End <= common {
+		return nil
 	}
+	if common < at.Offset { // else the log only lacks an epoch of which the table has no records
+		c.addGap(icebergstatus.Truncated, common, at.Offset)
+	}
+	c.seek(common, inLog.Epoch)
 	return nil
 }
 
-// seek moves the position to an offset whose predecessor has an unknown leader epoch.
-func (c *cursor) seek(offset kafkaproto.Offset) {
-	c.Position = position{Offset: offset, Epoch: kafkaproto.NoLeaderEpoch, InitialEnd: c.Position.InitialEnd}
+// seek moves the position to an offset that a leader epoch has reached. Without the epoch, a truncation before the next record would go unnoticed.
+func (c *cursor) seek(offset kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
+	c.Position = position{Offset: offset, Epoch: epoch, EpochStart: offset, InitialEnd: c.Position.InitialEnd}
 }
 
 func (c *cursor) addGap(kind icebergstatus.GapKind, from, to kafkaproto.Offset) {
@@ -127,9 +138,11 @@ func (c *cursor) advance(epoch kafkaproto.LeaderEpoch, first, next kafkaproto.Of
 	at.Offset = next
 }
 
-// copyTo passes records to the sink until the position has reached c.End, or until the deadline.
-func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, deadline time.Time) error {
-	for c.Position.Offset < c.End && ctx.Err() == nil && c.clock.Now().Before(deadline) {
+// copyTo passes records to the sink until the position has reached c.End, or its turn is over.
+func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, turn time.Duration) error {
+	timer := c.clock.AfterFunc(turn, func() { c.turnOver.Store(true) })
+	defer timer.Stop()
+	for c.Position.Offset < c.End && ctx.Err() == nil && !c.turnOver.Load() {
 		from := c.Position.Offset
 		res := c.p.Read(partition.ReadRequest{
 			Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReadCommitted: true, ReplicaID: -1,
@@ -145,7 +158,9 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, dea
 			return err
 		}
 		buffers.batches = batches
-		if err := c.copyBatches(batches, res.Aborted, out, &buffers.records); err != nil {
+		if err := c.copyBatches(batches, res.Aborted, out, &buffers.records); errors.Is(err, errTurnOver) {
+			break
+		} else if err != nil {
 			return err
 		}
 		c.advance(kafkaproto.NoLeaderEpoch, next, next)
@@ -185,8 +200,12 @@ func (c *cursor) copyBatch(b kafkaproto.Batch, out sink, records *recordBuffer) 
 		if r.Offset < c.Position.Offset || r.Offset >= next {
 			return errors.New("record offsets are out of order")
 		}
-		if sinkErr = out.Add(c.Partition, r); sinkErr == nil {
-			c.advance(epoch, r.Offset, r.Offset+1)
+		if sinkErr = out.Add(c.Partition, r); sinkErr != nil {
+			return sinkErr
+		}
+		c.advance(epoch, r.Offset, r.Offset+1)
+		if c.turnOver.Load() {
+			sinkErr = errTurnOver
 		}
 		return sinkErr
 	})

@@ -23,6 +23,8 @@ const (
 	taskTime = 10 * time.Second
 	// minPartitionTime is a partition's smallest share of taskTime. Shorter turns would discard the read-ahead of tiered data.
 	minPartitionTime = 2 * time.Second
+	// maxWorkerWait leaves a task the time to finish. In a long queue, each task would otherwise start just before its timeout.
+	maxWorkerWait    = roundTimeout / 4
 	maxSchemaChanges = 16
 )
 
@@ -64,7 +66,11 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 		return result, errOtherTable
 	}
 	for _, from := range slices.Concat(work.Leads, work.Follows) {
-		if p, err := s.partition(t, from.Partition); err == nil && from.Position != noPosition {
+		switch p, err := s.partition(t, from.Partition); {
+		case err != nil:
+		case from.Position == noPosition:
+			p.Hold.Unset()
+		default:
 			p.Hold.Set(from.Position.Offset)
 		}
 	}
@@ -100,8 +106,10 @@ func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
 // translate advances the cursors, and adds the files of their records to the result.
 func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layout, cursors []*cursor, result *taskResult) (err error) {
 	defer s.recoverAs(&err)
-	if err := s.limits.workers.acquire(ctx); err != nil {
-		return err
+	wait, cancel := context.WithTimeout(ctx, maxWorkerWait)
+	defer cancel()
+	if s.limits.workers.acquire(wait) != nil {
+		return context.Cause(ctx) // if it is nil, the records remain as a backlog
 	}
 	defer s.limits.workers.release()
 	out, err := translate.New(ctx, translate.Options{
@@ -122,7 +130,7 @@ func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layo
 	for i := 0; i < len(cursors) && clock.Now().Before(deadline); i++ {
 		c := cursors[(first+i)%len(cursors)]
 		share := max(deadline.Sub(clock.Now())/time.Duration(len(cursors)-i), minPartitionTime)
-		err := c.copyTo(ctx, out, buffers, clock.Now().Add(share))
+		err := c.copyTo(ctx, out, buffers, share)
 		if evolve, ok := errors.AsType[*translate.EvolveError](err); ok {
 			result.addSchemaChange(evolve.Change)
 		} else if errors.Is(err, translate.ErrFull) {
