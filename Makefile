@@ -266,7 +266,8 @@ shots: build setup ## Write screenshots of the console's pages, healthy and with
 	cd compat-tests && SHOTS='$(CURDIR)/bin/shots' STREAMBUS_BIN='$(BIN)' go test -count=1 -run='^TestConsoleScreenshots$$' -timeout=30m .
 
 .PHONY: compat-full
-compat-full: build setup ## Run the client compatibility tests and franz-go's own suite at full size
+compat-full: build ## Run the client compatibility tests and franz-go's own suite at full size
+	@COMPAT_FULL=1 compat-tests/setup.sh all
 	cd compat-tests && COMPAT_FULL=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=120m -run='$(RUN)' ./...
 
 .PHONY: failover

@@ -239,6 +239,13 @@ func compareAnswers(t *testing.T, want, got string) {
 // superuser.
 func startWithUsers(t *testing.T, users []string, more ...string) (b *broker, sasl string) {
 	t.Helper()
+	b, sasl = prepareWithUsers(t, users, more...)
+	b.start()
+	return b, sasl
+}
+
+func prepareWithUsers(t *testing.T, users []string, more ...string) (b *broker, sasl string) {
+	t.Helper()
 	b, sasl = prepareBroker(t, 1), freePorts(t, 1)[0]
 	jaas := "listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required"
 	for _, user := range users {
@@ -249,7 +256,6 @@ func startWithUsers(t *testing.T, users []string, more ...string) (b *broker, sa
 		"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=1",
 		"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1", "share.coordinator.state.topic.num.partitions=1",
 		"sasl.enabled.mechanisms=PLAIN", jaas+";", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")...)
-	b.start()
 	return b, sasl
 }
 

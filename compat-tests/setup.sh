@@ -3,7 +3,7 @@
 #
 #   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
 #   setup.sh [all]   for `make test-all`: also strace, systemd, Prometheus, Docker, Chromium, Kerberos, slapd, Python and Node.js,
-#                    and the client libraries that drivers/ pins, which go into the user's cache directory
+#                    and the client libraries that drivers/ pins, which go into the user's cache directory; Spark only with COMPAT_FULL=1
 #
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
 # are skipped; with CI=true that is a failure. It runs on macOS's bash 3.2 too.
@@ -15,6 +15,7 @@ case "$tier" in
 esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
+source drivers/iceberg/folders.sh
 source drivers/registry/folders.sh
 
 missing_tools() {
@@ -170,6 +171,18 @@ registry_install() {
   esac && touch "$folder/complete"
 }
 
+iceberg_works() { [ -f "$(iceberg_folder "$1")/complete" ]; }
+
+iceberg_install() {
+  local reader="$1" folder="$2"
+  case "$reader" in
+    python) python3 -m venv "$folder" &&
+      "$folder/bin/python" -m pip install -q --disable-pip-version-check --only-binary :all: --no-deps -r drivers/iceberg/requirements.txt ;;
+    *) mvn -q -B -f "drivers/iceberg/$reader.xml" dependency:copy-dependencies "-DoutputDirectory=$folder/jars" &&
+      javac -nowarn -proc:none -d "$folder/classes" -cp "$folder/jars/*" drivers/iceberg/{ReaderDriver,"$(iceberg_class "$reader")"}.java ;;
+  esac && touch "$folder/complete"
+}
+
 # What the examples in other languages need.
 greetings_work() { [ -f "$(greetings_folder "$1")/complete" ]; }
 
@@ -221,6 +234,9 @@ if [ "$tier" = all ]; then
   done
   for language in python node; do
     have "the schema registry client for $language" registry_works "$language" -- into "$(registry_folder "$language")" registry_install "$language"
+  done
+  for reader in python java ${COMPAT_FULL:+spark}; do
+    have "the Iceberg reader for $reader" iceberg_works "$reader" -- into "$(iceberg_folder "$reader")" iceberg_install "$reader"
   done
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
