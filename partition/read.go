@@ -149,14 +149,24 @@ func (p *Partition) readUpTo(r *ReadRequest, bound kafkaproto.Offset, res *ReadR
 		res.Err = p.readError(err)
 		return
 	}
+	if r.ReadCommitted && r.ReplicaID < 0 && read.Bytes > 0 {
+		// Without a complete list, the reader would take aborted records for committed ones.
+		l := p.log()
+		aborted, err := l.Aborted(r.Offset, read.Next)
+		if err != nil {
+			read.Release()
+			res.Err = p.readError(err)
+			return
+		}
+		if r.Offset < l.Ends().Local { // the records were deleted meanwhile, and their transactions with them
+			read.Release()
+			p.readUpTo(r, bound, res) // fails, or reads tiered data
+			return
+		}
+		res.Aborted = aborted
+	}
 	res.Read = read
 	res.More = read.Next < bound
-	if r.ReadCommitted && r.ReplicaID < 0 && read.Bytes > 0 {
-		if res.Aborted, err = p.log().Aborted(r.Offset, read.Next); err != nil {
-			read.Release() // without the list the reader would take aborted records for committed ones
-			res.Read, res.Err = nil, p.readError(err)
-		}
-	}
 }
 
 // readLog reads from the log. If the replica was moved to another directory meanwhile, it tries again there.
