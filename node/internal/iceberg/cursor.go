@@ -65,53 +65,37 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 		return err
 	}
 	c.End = latest.Offset
-	if c.Position == noPosition {
-		c.seek(min(p.Hold.From(start.Offset), start.Offset), start.LeaderEpoch)
+	if !c.Position.started() {
+		c.Position.seek(min(p.Hold.From(start.Offset), start.Offset), start.LeaderEpoch)
 		c.Position.InitialEnd = ends.Written
 	}
-	if c.Position.Epoch != kafkaproto.NoLeaderEpoch && c.Position.Offset >= start.Offset {
-		epochEnd, err := p.EpochEnd(c.leaderEpoch, c.Position.Epoch)
-		if err != nil {
-			return err
+	if c.Position.Offset >= start.Offset {
+		endOf := func(epoch kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
+			return p.EpochEnd(c.leaderEpoch, epoch)
 		}
-		if err := c.followTruncation(epochEnd); err != nil {
+		if err := c.followTruncation(endOf); err != nil {
 			return err
 		}
 	}
 	if c.Position.Offset < start.Offset {
 		c.addGap(icebergstatus.Deleted, c.Position.Offset, start.Offset)
-		c.seek(start.Offset, start.LeaderEpoch)
+		c.Position.seek(start.Offset, start.LeaderEpoch)
 	}
 	return nil
 }
 
 // followTruncation moves the position back to where the log diverges from the table (KIP-320).
-func (c *cursor) followTruncation(inLog replication.EpochEnd) error {
-	at := c.Position
-	if !inLog.Known() {
-		return fmt.Errorf("the table has records of leader epoch %d, which the log has not reached", at.Epoch)
-	}
-	if !replication.Diverges(at.Epoch, at.Offset, inLog) {
-		return nil
-	}
-	common := inLog.End
-	if inLog.Epoch < at.Epoch {
-		common = min(common, at.EpochStart)
-	}
+func (c *cursor) followTruncation(endOf func(kafkaproto.LeaderEpoch) (replication.EpochEnd, error)) error {
+	shared, err := c.Position.sharedWith(endOf)
 	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
-	if c.End <= common {
-		return nil
+	if err != nil || c.End <= shared.Offset {
+		return err
 	}
-	if common < at.Offset { // else the log only lacks an epoch of which the table has no records
-		c.addGap(icebergstatus.Truncated, common, at.Offset)
+	if shared.Offset < c.Position.Offset {
+		c.addGap(icebergstatus.Truncated, shared.Offset, c.Position.Offset)
 	}
-	c.seek(common, inLog.Epoch)
+	c.Position = shared
 	return nil
-}
-
-// seek moves the position to an offset that a leader epoch has reached. Without the epoch, a truncation before the next record would go unnoticed.
-func (c *cursor) seek(offset kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
-	c.Position = position{Offset: offset, Epoch: epoch, EpochStart: offset, InitialEnd: c.Position.InitialEnd}
 }
 
 func (c *cursor) addGap(kind icebergstatus.GapKind, from, to kafkaproto.Offset) {
@@ -131,11 +115,7 @@ func (c *cursor) advance(epoch kafkaproto.LeaderEpoch, first, next kafkaproto.Of
 	if from := max(at.Offset, at.InitialEnd); from < first {
 		c.addGap(icebergstatus.Compacted, from, first)
 	}
-	if epoch != at.Epoch {
-		at.Epoch = epoch
-		at.EpochStart = at.Offset
-	}
-	at.Offset = next
+	at.advance(epoch, next)
 }
 
 // copyTo passes records to the sink until the position has reached c.End, or its turn is over.
@@ -146,7 +126,7 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, tur
 		from := c.Position.Offset
 		res := c.p.Read(partition.ReadRequest{
 			Offset: from, MaxBytes: readBytes, MinOneBatch: true, ReadCommitted: true, ReplicaID: -1,
-			CurrentLeaderEpoch: c.leaderEpoch, LastFetchedEpoch: c.Position.Epoch,
+			CurrentLeaderEpoch: c.leaderEpoch, LastFetchedEpoch: c.Position.epoch(),
 		})
 		if res.Read == nil { // the next round follows a truncation
 			return res.Err

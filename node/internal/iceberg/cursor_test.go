@@ -98,19 +98,30 @@ func TestCursorPassesEachCommittedRecordOnce(t *testing.T) {
 
 func TestCursorFollowsTruncation(t *testing.T) {
 	for name, tc := range map[string]struct {
-		inLog     replication.EpochEnd
+		log       []epochStart
 		end, want kafkaproto.Offset
 	}{
-		"none":                       {replication.EpochEnd{Epoch: 2, End: 120}, 130, 120},
-		"within the epoch":           {replication.EpochEnd{Epoch: 2, End: 110}, 130, 110},
-		"before the epoch":           {replication.EpochEnd{Epoch: 1, End: 90}, 130, 90},
-		"a longer earlier epoch":     {replication.EpochEnd{Epoch: 1, End: 125}, 130, 100},
-		"records that may come back": {replication.EpochEnd{Epoch: 2, End: 0}, 0, 120},
+		"none":                       {[]epochStart{{1, 0}, {3, 50}, {5, 100}, {9, 120}}, 130, 120},
+		"within the epoch":           {[]epochStart{{1, 0}, {3, 50}, {5, 100}, {9, 110}}, 130, 110},
+		"before the epoch":           {[]epochStart{{1, 0}, {3, 50}, {9, 90}}, 130, 90},
+		"a longer earlier epoch":     {[]epochStart{{1, 0}, {3, 50}, {9, 125}}, 130, 100},
+		"two epochs back":            {[]epochStart{{1, 0}, {9, 80}}, 130, 50},
+		"alternating leaders":        {[]epochStart{{1, 0}, {2, 40}, {4, 70}, {9, 125}}, 130, 40},
+		"records that may come back": {[]epochStart{{9, 0}}, 0, 120},
 	} {
 		c := newCursor()
-		c.Position = position{Offset: 120, Epoch: 2, EpochStart: 100}
+		c.Position.advance(1, 50)
+		c.Position.advance(3, 100)
+		c.Position.advance(5, 120)
 		c.End = tc.end
-		if err := c.followTruncation(tc.inLog); err != nil || c.Position.Offset != tc.want || (c.Gaps != nil) != (tc.want != 120) {
+		err := c.followTruncation(func(epoch kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
+			next := slices.IndexFunc(tc.log, func(e epochStart) bool { return e.Epoch > epoch })
+			if next > 0 {
+				epoch = tc.log[next-1].Epoch
+			}
+			return replication.EpochEnd{Epoch: epoch, End: tc.log[next].Start}, nil
+		})
+		if err != nil || c.Position.Offset != tc.want || (c.Gaps != nil) != (tc.want != 120) {
 			t.Errorf("%s: %v at %+v, want offset %d", name, err, c.partitionResult, tc.want)
 		}
 	}

@@ -31,18 +31,6 @@ type progress struct {
 	Pending         []spec.DataFile `json:"pending,omitempty"`
 }
 
-// position is how far a partition is translated.
-type position struct {
-	Offset kafkaproto.Offset `json:"offset"` // the next one
-	// Epoch is the leader epoch of the offset before, and EpochStart the first translated offset of that epoch. They reveal a truncation.
-	Epoch      kafkaproto.LeaderEpoch `json:"epoch"`
-	EpochStart kafkaproto.Offset      `json:"epochStart,omitempty"`
-	// InitialEnd was the end of the log when translation began. Compaction below it is no gap.
-	InitialEnd kafkaproto.Offset `json:"initialEnd,omitempty"`
-}
-
-var noPosition = position{Offset: kafkaproto.NoOffset, Epoch: kafkaproto.NoLeaderEpoch}
-
 // readProgress returns a table's progress, with a position for each of the topic's partitions.
 func readProgress(t *table.Table, partitions int) (progress, error) {
 	var p progress
@@ -54,7 +42,7 @@ func readProgress(t *table.Table, partitions int) (progress, error) {
 			progressProperty, t.Name())
 	}
 	for len(p.Positions) < partitions {
-		p.Positions = append(p.Positions, noPosition)
+		p.Positions = append(p.Positions, position{Offset: kafkaproto.NoOffset})
 	}
 	return p, nil
 }

@@ -68,7 +68,7 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 	for _, from := range slices.Concat(work.Leads, work.Follows) {
 		switch p, err := s.partition(t, from.Partition); {
 		case err != nil:
-		case from.Position == noPosition:
+		case !from.Position.started():
 			p.Hold.Unset()
 		default:
 			p.Hold.Set(from.Position.Offset)

@@ -11,11 +11,16 @@ import (
 	"github.com/streambus/streambus/objstore"
 )
 
-const maxFiles = 256
+const (
+	maxFiles = 256
+	// minRows is the progress that maxFiles files must bring. Widely scattered timestamps would otherwise cost a file for each record.
+	minRows = 1000 * maxFiles
+)
 
 type fileKey struct {
 	deadLetters bool
 	partition   spec.PartitionValue
+	transform   spec.Transform
 }
 
 type openFile struct {
@@ -27,9 +32,9 @@ type openFile struct {
 // files keeps one file open for each table partition, within a memory limit.
 type files struct {
 	put           func(deadLetters bool, content objstore.Content) (string, error)
-	transform     spec.Transform
 	limit, memory int64
 
+	rowCount          int
 	open              []*openFile
 	rows, deadLetters []spec.DataFile // uploaded
 	err               error
@@ -37,15 +42,27 @@ type files struct {
 
 // get returns the file for a row, which must end with commit or rollback. A new file is kept only on commit, so none is empty.
 func (fs *files) get(key fileKey, schema *datafile.Schema) (*openFile, error) {
-	for _, f := range slices.Backward(fs.open) {
-		if f.key == key {
-			return f, nil
+	if f := fs.find(key); f != nil {
+		return f, nil
+	}
+	if count := len(fs.open) + len(fs.rows) + len(fs.deadLetters); count >= maxFiles {
+		if fs.rowCount >= minRows || count >= 2*maxFiles {
+			return nil, ErrFull
+		}
+		if key.transform != spec.Unpartitioned {
+			return fs.get(fileKey{transform: spec.Unpartitioned}, schema)
 		}
 	}
-	if len(fs.open)+len(fs.rows)+len(fs.deadLetters) >= maxFiles {
-		return nil, ErrFull
-	}
 	return &openFile{Writer: datafile.NewWriter(schema), key: key}, nil
+}
+
+func (fs *files) find(key fileKey) *openFile {
+	for _, f := range slices.Backward(fs.open) {
+		if f.key == key {
+			return f
+		}
+	}
+	return nil
 }
 
 func (fs *files) commit(f *openFile) {
@@ -53,6 +70,7 @@ func (fs *files) commit(f *openFile) {
 		fs.open = append(fs.open, f)
 	}
 	f.Commit()
+	fs.rowCount++
 	fs.count(f)
 }
 
@@ -97,15 +115,14 @@ func (fs *files) upload(f *openFile) {
 	if err == nil {
 		file.Path, err = fs.put(f.key.deadLetters, content)
 	}
+	file.Transform = f.key.transform
+	file.Partition = f.key.partition
 	switch {
 	case err != nil:
 		fs.err = fmt.Errorf("upload a data file: %w", err)
 	case f.key.deadLetters:
-		file.Transform = spec.Unpartitioned
 		fs.deadLetters = append(fs.deadLetters, file)
 	default:
-		file.Transform = fs.transform
-		file.Partition = f.key.partition
 		fs.rows = append(fs.rows, file)
 	}
 }

@@ -69,7 +69,7 @@ func New(ctx context.Context, o Options) (*Translator, error) {
 		return nil, err
 	}
 	t := &Translator{layout: o.Layout, rows: rows, deadLetters: deadLetters}
-	t.files = files{put: o.Put, transform: o.Layout.Transform, limit: o.MemoryBytes - datafile.CompressorBytes}
+	t.files = files{put: o.Put, limit: o.MemoryBytes - datafile.CompressorBytes}
 	if o.Layout.Typed {
 		if t.plans, err = newPlans(ctx, o, rows.value); err != nil {
 			return nil, err
@@ -110,7 +110,7 @@ func (t *Translator) Add(partition int32, r *kafkaproto.Record) error {
 }
 
 func (t *Translator) addRow(partition int32, r *kafkaproto.Record, writeValue func(*datafile.Row) error) error {
-	var key fileKey
+	key := fileKey{transform: t.layout.Transform}
 	if micros, ok := timestampMicros(r); ok {
 		key.partition = t.layout.Transform.Apply(micros)
 	}
@@ -133,7 +133,7 @@ func (t *Translator) Reject(partition int32, r *kafkaproto.Record, reason string
 	if err := t.files.makeRoom(); err != nil {
 		return err
 	}
-	f, err := t.files.get(fileKey{deadLetters: true}, t.deadLetters.schema)
+	f, err := t.files.get(fileKey{deadLetters: true, transform: spec.Unpartitioned}, t.deadLetters.schema)
 	if err != nil {
 		return err
 	}

@@ -61,9 +61,17 @@ func TestFileLimitAndFailedUpload(t *testing.T) {
 	for day := range kafkaproto.Timestamp(maxFiles) {
 		expect(t, tr.Add(0, &kafkaproto.Record{Timestamp: day * dayMillis}), nil)
 	}
+	for day := kafkaproto.Timestamp(maxFiles); day < minRows; day++ {
+		if err := tr.Add(0, &kafkaproto.Record{Timestamp: day * dayMillis}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	expect(t, tr.Add(0, &kafkaproto.Record{Timestamp: -1}), ErrFull)
 	expect(t, tr.Add(0, &kafkaproto.Record{}), nil)
-	expect(t, len(f.close(tr)), maxFiles)
+	files := f.close(tr)
+	expect(t, len(files), maxFiles+1)
+	expect(t, files[maxFiles].Transform, spec.Unpartitioned)
+	expect(t, files[maxFiles].Records, minRows-maxFiles)
 
 	outage := errors.New("outage")
 	f.Put = func(bool, objstore.Content) (string, error) { return "", outage }
