@@ -16,6 +16,7 @@ import (
 func (r *run) finalChecks() {
 	r.log.Info("final checks")
 	r.startAllNodes()
+	r.resumeTables()
 	if r.link != nil {
 		(&switchLink{}).apply(r)
 		r.dropLink()
@@ -31,6 +32,7 @@ func (r *run) finalChecks() {
 	r.withEachLeader(r.verifyReplicas)
 	r.verifyProducersContinue()
 	r.verifyBackgroundWork()
+	r.verifyTables()
 	if r.store != nil {
 		r.verifyStore()
 	} else if *checkMemory { // other clusters would disturb the heap profile

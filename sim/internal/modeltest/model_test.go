@@ -94,6 +94,7 @@ type batch struct {
 	txn        *transaction // nil outside transactions
 	timestamp  int64
 	compressed bool
+	stamped    bool // the broker replaces the timestamp
 	// base is unknownOffset until the batch is acknowledged with acks=all or fetched. Until then it may or may not be in the log.
 	base int64
 	// absent lists the offset ranges that were read while base was unknown.
@@ -120,6 +121,7 @@ type record struct {
 // newBatch adds a batch that is about to be sent. Each character of keys is a record's key; upper case is a tombstone for that key.
 func (p *partition) newBatch(id int, keys string, txn *transaction) *batch {
 	b := &batch{txn: txn, timestamp: time.Now().UnixMilli(), compressed: len(keys) > 2 && id%2 == 0, base: unknownOffset, expiresAt: never}
+	b.stamped = p.topic.delayMs > 0
 	b.exposeTo(p.topic.config)
 	for i, key := range keys {
 		rec := &record{batch: b, delta: int64(i), id: fmt.Sprintf("%d.%d", id, i), key: string(unicode.ToLower(key))}

@@ -33,6 +33,7 @@ type restorePoint struct {
 	at      time.Time
 	model   model
 	tiering map[[16]byte]tiering
+	iceberg []int // see icebergTopics
 }
 
 // markRestorePoint waits for the backup's next restore point and saves the model for it. With Busy, transactions run across that time.
@@ -59,7 +60,7 @@ func (op *markRestorePoint) apply(r *run) {
 	}
 	r.verifyCluster()
 	earliest := time.Now().Add(commitMargin)
-	point := &restorePoint{source: r.timeline(), tiering: maps.Clone(r.tiering)}
+	point := &restorePoint{source: r.timeline(), tiering: maps.Clone(r.tiering), iceberg: r.icebergTopics()}
 	turn := 0
 	// A node skips rounds after a slow one.
 	r.must("backup progresses", retryFor(*waitTimeout+8*backupInterval, func() error {
@@ -178,6 +179,7 @@ func (at restoreTime) restoreCopy(r *run, name string) *run {
 	restored.restartProducers()
 	restored.resolveLedger(want.at)
 	restored.verifyCluster()
+	restored.restartTables(want.iceberg)
 	restored.awaitFullISR()
 	restored.withEachLeader(restored.verifyReplicas)
 	restored.timeline() // before the next restore adds another
@@ -206,6 +208,7 @@ type restore struct{ restoreTime }
 func (op *restore) apply(r *run) {
 	op.point(r)
 	r.awaitBounce()
+	r.verifyTables()
 	r.dropLink()
 	r.killAll()
 	*r = *op.restoreCopy(r, "restored")
@@ -232,6 +235,7 @@ func (op *drill) apply(r *run) {
 		(&markRestorePoint{}).apply(r)
 		(&markRestorePoint{}).apply(restored)
 	}
+	restored.verifyTables()
 	restored.deleteAllTopics()
 	r.verifyCluster()
 	restored.killAll()

@@ -54,6 +54,9 @@ func (op *applyRetention) apply(r *run) {
 	if r.tiering[p.topic.id] != notTiered && p.firstOpen(0) != never {
 		return // as in Kafka, records expire only after their upload, which stops at the last stable offset
 	}
+	if r.tables[p.topic.id].isEnabled() && p.firstOpen(0) != never {
+		return // retention waits for the table, which stops there too
+	}
 	short := original
 	short.RetentionMs = 1
 	r.configure(p.topic, short)

@@ -69,6 +69,7 @@ func (op *startClone) apply(r *run) {
 	r.verifyCluster()
 	if op.First {
 		r.takeOverFrom(clone.site)
+		r.restartTables(r.icebergTopics())
 	}
 	r.writeEverywhere()
 	r.verifyCluster()

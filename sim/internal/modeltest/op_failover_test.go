@@ -34,6 +34,7 @@ func (op *failOver) apply(r *run) {
 	}
 	promoted := r.on(r.link.standby, r.model)
 	op.abandon(r)
+	r.abandonTables()
 	r.killAll()
 	promoted.link = &link{standby: r.site, paired: true, mayStop: r.cleanedTopics()}
 	*r = *promoted
@@ -42,6 +43,7 @@ func (op *failOver) apply(r *run) {
 	r.awaitLink("link is promoted", r.site, "leading", func(cli.LinkStatus) cli.LinkRequest { return cli.LinkRequest{Op: "promote"} })
 	r.createInternalTopics()
 	r.restartProducers()
+	r.promoteTables(r.link.standby)
 	op.grow(r, "p", "q")
 
 	r.restartAll(r.link.standby)
@@ -50,6 +52,7 @@ func (op *failOver) apply(r *run) {
 	r.site, r.link = r.link.standby, &link{standby: r.site, paired: true}
 	r.await("TOPIC.lost is deleted", func() error { return r.deleteStaleMirrors(r.client, cli.LinkStatus{}) })
 	r.verifyCluster()
+	r.promoteTables(r.link.standby)
 	r.awaitFullISR()
 	r.withEachLeader(r.verifyReplicas)
 }
@@ -62,6 +65,7 @@ func (op *failOver) abandon(r *run) {
 		}
 	}
 	(&produce{target: op.target, Batches: op.Batches}).apply(r)
+	r.verifyTables()
 	if op.CommitOffset {
 		(&commitClassic{offsetCommit{op.target, p.end}}).apply(r)
 	}

@@ -120,6 +120,7 @@ func (op *switchLink) apply(r *run) {
 		r.switchToStandby()
 		r.site, r.link.standby = r.link.standby, r.site
 		r.verifyCluster()
+		r.promoteTables(r.link.standby)
 		return
 	}
 	moved := r.migrate()
@@ -143,6 +144,7 @@ func (*rehearseSwitch) apply(r *run) {
 	}
 	rehearsal.deleteAllTopics()
 	clear(rehearsal.tiering)
+	clear(rehearsal.tables)
 	r.createLink(rehearsal.site, false)
 }
 
@@ -163,12 +165,14 @@ func (r *run) migrate() *run {
 	moved.createInternalTopics()
 	moved.restartProducers()
 	moved.verifyCluster()
+	moved.promoteTables(r.site)
 	return moved
 }
 
 func (r *run) switchToStandby() {
 	r.startAllNodes()
 	r.verifyCluster()
+	r.verifyTables()
 	// A standby sends other clients to the source.
 	operator := newClient(r.link.standby.addrs)
 	operator.id = "streambus"
@@ -203,6 +207,7 @@ func (r *run) deleteStaleMirrors(operator *client, status cli.LinkStatus) error 
 			return fmt.Errorf("%s: %w", *m.Topic, retryOn(err, kerr.PolicyViolation)) // a restarted broker may still be fenced
 		}
 		delete(r.link.standby.tiering, m.TopicID)
+		delete(r.link.standby.tables, m.TopicID)
 	}
 	return nil
 }

@@ -50,6 +50,9 @@ func (r *run) setTiering(t *topic, mode tiering) {
 		"remote.log.delete.on.disable": "true",
 		"local.retention.ms":           localRetention,
 	})
+	if mode == notTiered && t.evicted {
+		r.allowPastCleanup(t)
+	}
 }
 
 // offload waits until the store has a partition's stable records. It switches tiering on if necessary.

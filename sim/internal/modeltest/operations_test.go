@@ -85,7 +85,10 @@ var snapshotOperations = []operationKind{{prototype: &snapshotNode{}}, {prototyp
 // delayOperations wait for their delays, so a plan gets only a few.
 var delayOperations = []operationKind{{prototype: &delayDelivery{}}, {prototype: &releaseShared{}}}
 
-var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations)
+// icebergOperations give all clusters of the plan a warehouse.
+var icebergOperations = []operationKind{{prototype: &setIceberg{}}}
+
+var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations)
 
 type operationKind struct {
 	prototype operation

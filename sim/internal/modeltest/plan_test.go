@@ -116,6 +116,9 @@ func hasSnapshots(seed uint64) bool {
 // hasDelays selects a third of the seeds of every other kind, without the fixed seeds.
 func hasDelays(seed uint64) bool { return seed%3 == 0 && !slices.Contains(fixedSeeds, seed) }
 
+// hasIceberg selects two sevenths of the seeds of every other kind, without the fixed seeds.
+func hasIceberg(seed uint64) bool { return seed%7 < 2 && !slices.Contains(fixedSeeds, seed) }
+
 func generatePlan(seed uint64) plan {
 	g := newGenerator(seed)
 	kinds := g.enable(operations)
@@ -153,6 +156,12 @@ func generatePlan(seed uint64) plan {
 	if hasDelays(seed) {
 		for range 1 + g.IntN(3) {
 			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(delayOperations))
+		}
+	}
+	if hasIceberg(seed) {
+		p = slices.Insert(p, g.topics+g.IntN(10), operation(&setIceberg{Topic: g.topic(), IntervalMs: pick(g, 0, 500)}))
+		for range 1 + g.IntN(5) {
+			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(icebergOperations))
 		}
 	}
 	return p

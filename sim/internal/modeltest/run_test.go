@@ -66,6 +66,7 @@ type environment struct {
 	log       *slog.Logger
 	batches   int          // the last batch ID
 	store     *objectStore // nil unless the plan has recovery operations
+	warehouse string       // its URL; empty unless the plan has Iceberg operations
 	backups   bool
 	hungDisks bool // the plan has disk operations
 	onDisk    bool // new clusters are not in memory, because the plan writes to their directories
@@ -81,6 +82,12 @@ func newRun(t *testing.T, p plan) *run {
 	if p.count(recoveryOperations) > 0 {
 		r.store = r.startStore()
 		r.backups = p.count(backupOperations) > 0
+	}
+	if p.count(icebergOperations) > 0 {
+		r.warehouse = "file://" + t.TempDir()
+		if r.store != nil {
+			r.warehouse = r.store.url
+		}
 	}
 	r.hungDisks = p.count(diskOperations) > 0
 	r.onDisk = p.count([]operationKind{{prototype: &restoreNode{}}}) > 0

@@ -25,6 +25,7 @@ var (
 	keepGoing    = flag.Bool("keep-going", false, "continue with the next seed after a failure")
 	checkMemory  = flag.Bool("memory", true, "run the memory check, which takes about half of a seed's CPU time")
 	onlyRecovery = flag.Bool("recovery", false, "run only the seeds with tiering, backups or links")
+	onlyIceberg  = flag.Bool("iceberg", false, "run only the seeds with Iceberg topics")
 	planFile     = flag.String("plan", "", "file with the operations for TestPlan")
 	waitTimeout  = flag.Duration("wait", 2*time.Minute, "how long the cluster may take to reach an expected state")
 	minimiseTime = flag.Duration("minimise", 2*time.Minute, "time limit for minimising a failing plan")
@@ -81,7 +82,7 @@ func TestRegressionsCoverRecoveryOperations(t *testing.T) {
 	for _, file := range files {
 		all = append(all, readPlan(t, file)...)
 	}
-	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations) {
+	for _, k := range slices.Concat(recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations) {
 		if all.count([]operationKind{k}) == 0 {
 			t.Errorf("no plan in testdata contains %s", nameOf(k.prototype))
 		}
@@ -103,7 +104,7 @@ func TestRandomSeeds(t *testing.T) {
 		wg.Go(func() {
 			for more := true; more; more = time.Now().Before(deadline) && (*keepGoing || !t.Failed()) {
 				seed := first + next.Add(1) - 1
-				if *onlyRecovery && !hasRecovery(seed) {
+				if *onlyRecovery && !hasRecovery(seed) || *onlyIceberg && !hasIceberg(seed) {
 					continue
 				}
 				started.Add(1)

@@ -16,6 +16,7 @@ type site struct {
 	cluster *embedded.Cluster
 	bounce  chan error           // result of the bounceNodes in progress, or nil
 	tiering map[[16]byte]tiering // by topic ID; links do not copy it
+	tables  map[[16]byte]*table  // likewise
 
 	dir        string   // empty in memory
 	disks      *disks   // empty unless the plan has disk or recovery operations
@@ -30,6 +31,10 @@ func (r *run) startSite(name, dir string) *site {
 	}
 	config := maps.Clone(brokerConfig)
 	config["replica.verify.interval.ms"] = "200" // so that the check also runs during every operation
+	if r.warehouse != "" {
+		config["iceberg.warehouse.url"] = r.warehouse
+		config["iceberg.delete.delay.ms"] = "2000"
+	}
 	if r.directIO {
 		config["log.wal.io"] = "direct"
 	}
@@ -57,9 +62,10 @@ func (r *run) startSite(name, dir string) *site {
 		ctx = env.WithIsolation(ctx)
 	}
 	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
-	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger})
+	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger, Admin: r.warehouse != ""})
 	r.must("cluster starts", err)
 	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
+	s.tables = map[[16]byte]*table{}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {
 			return // closing a broken cluster may hang, and the process exits anyway
