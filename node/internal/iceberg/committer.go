@@ -96,6 +96,9 @@ func (c *committer) step(parent context.Context, r *round) {
 	r.report.Topic = r.topic.Name
 	r.report.Took = o.Env.Clock.Now().Sub(r.began)
 	r.report.Err = errors.Join(err, r.partialErr)
+	if r.report.Err != nil {
+		r.fetchEndOffsets(parent)
+	}
 	c.publish(r)
 	if o.OnRound != nil {
 		o.OnRound(r.report)

@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/streambus/streambus/internal/icebergstatus"
@@ -8,6 +9,9 @@ import (
 
 // overdueTime is how late a round may end before the table counts as behind. A round that hangs, or waits for its turn, reports no lag.
 const overdueTime = time.Minute
+
+// slowFailureTime is the duration from which one failed round is reported. If the store hangs, a second one would take as long again.
+const slowFailureTime = 20 * time.Second
 
 // publishedStatus is the immutable outcome of a committer's last round.
 type publishedStatus struct {
@@ -39,9 +43,10 @@ func (c *committer) publish(r *round) {
 		status.Error = ""
 		status.FailingSince = time.Time{}
 		status.failedAt = time.Time{}
-	case status.failedAt.IsZero(): // any change of a leader can fail one round
+	case status.failedAt.IsZero() && r.report.Took < slowFailureTime: // any change of a leader can fail one round
 		status.failedAt = r.began
 	default:
+		status.failedAt = cmp.Or(status.failedAt, r.began)
 		status.State = icebergstatus.Failing
 		status.Error = err.Error()
 		status.FailingSince = status.failedAt

@@ -22,14 +22,16 @@ const (
 )
 
 type request struct {
-	Task   *task          `json:"task,omitempty"`
-	Status *statusRequest `json:"status,omitempty"`
+	Task         *task          `json:"task,omitempty"`
+	Status       *statusRequest `json:"status,omitempty"`
+	EndOffsetsOf string         `json:"endOffsetsOf,omitempty"` // a topic
 }
 
 type response struct {
-	Error  string                `json:"error,omitempty"`
-	Result taskResult            `json:"result,omitzero"`
-	Status []icebergstatus.Topic `json:"status,omitempty"`
+	Error      string                `json:"error,omitempty"`
+	Result     taskResult            `json:"result,omitzero"`
+	Status     []icebergstatus.Topic `json:"status,omitempty"`
+	EndOffsets endOffsets            `json:"endOffsets,omitempty"`
 }
 
 func (s *Service) handle(ctx context.Context, req request) (resp response, err error) {
@@ -38,6 +40,8 @@ func (s *Service) handle(ctx context.Context, req request) (resp response, err e
 		resp.Result, err = s.runTask(ctx, req.Task)
 	case req.Status != nil:
 		resp.Status = s.statusOf(*req.Status)
+	case req.EndOffsetsOf != "":
+		resp.EndOffsets = s.endOffsetsOf(req.EndOffsetsOf)
 	default:
 		err = errors.New("unsupported request")
 	}

@@ -1,0 +1,20 @@
+package iceberg
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/icebergstatus"
+)
+
+func TestFirstFailedRoundIsReportedOnlyIfItWasSlow(t *testing.T) {
+	for took, want := range map[time.Duration]icebergstatus.State{time.Second: icebergstatus.Running, time.Minute: icebergstatus.Failing} {
+		c := &committer{}
+		c.status.Store(&publishedStatus{Topic: icebergstatus.Topic{State: icebergstatus.Running}})
+		c.publish(&round{topic: &topic{}, began: time.Unix(1, 0), report: icebergstatus.Round{Took: took, Err: errors.New("no response")}})
+		if got := c.status.Load(); got.State != want || got.FailingSince.IsZero() != (want == icebergstatus.Running) {
+			t.Errorf("after %v: %+v", took, got)
+		}
+	}
+}
