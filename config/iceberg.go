@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/url"
 	"strings"
 	"time"
 )
@@ -63,4 +64,13 @@ func (mode IcebergMode) Check(broker *Config) error {
 		return &Error{Key: IcebergModeKey, Text: "iceberg.mode=schema requires schema.registry.listener or schema.registry.url on every broker."}
 	}
 	return nil
+}
+
+// checkCatalogURL rejects a secret in a URL, which would be printed with it.
+func checkCatalogURL(key, text, source string) error {
+	if u, err := url.Parse(text); err == nil && u.User == nil && u.RawQuery == "" {
+		return nil
+	}
+	const reason = "expected a URL without a user, password or query; set secrets in iceberg.catalog.credential or iceberg.catalog.token"
+	return &Error{Key: key, Value: hidden, Reason: reason, Source: source}
 }

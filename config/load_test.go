@@ -129,6 +129,8 @@ func TestBadValueNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		"schema.registry.url=registry:8081":                                                        {"schema.registry.url", "http://host:port"},
 		"schema.registry.url=http://a:8081,http://me:hidden-word@b:8081":                           {"schema.registry.url", "schema.registry.basic.auth.user.info"},
 		"schema.registry.basic.auth.user.info=hidden-word":                                         {"schema.registry.basic.auth.user.info", "user:password"},
+		"iceberg.catalog.url=http://me:hidden-word@b":                                              {"iceberg.catalog.url", "iceberg.catalog.credential"},
+		"iceberg.catalog.token.url=http://b?secret=hidden-word":                                    {"iceberg.catalog.token.url", "iceberg.catalog.credential"},
 		"cluster.listener=here":                                                                    {"cluster.listener", "host:port"},
 		"process.roles=broker,thing":                                                               {"process.roles", "broker, controller"},
 	} {

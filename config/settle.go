@@ -32,6 +32,9 @@ func (c *Config) settle() []error {
 		}
 	}
 	keep(checkSchemaRegistry(c))
+	for _, key := range []string{"iceberg.catalog.url", "iceberg.catalog.token.url"} {
+		keep(checkCatalogURL(key, c.String(key), c.get(key).source))
+	}
 	_, err = c.Voters()
 	keep(err)
 	_, err = c.Topic(nil)
