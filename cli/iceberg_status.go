@@ -46,7 +46,9 @@ func IcebergStatus(ctx context.Context, t Target, o IcebergStatusOptions) (Icebe
 func (list IcebergTopics) Err() error {
 	var errs []error
 	for _, t := range list {
-		if t.State != icebergstatus.Running && t.State != icebergstatus.Starting {
+		if t.State == icebergstatus.Failing { // the cause may be that broker's configuration or mount
+			errs = append(errs, fmt.Errorf("topic %s: commits by broker %d are failing: %s", t.Topic, t.Committer, t.Error))
+		} else if t.State != icebergstatus.Running && t.State != icebergstatus.Starting {
 			errs = append(errs, fmt.Errorf("topic %s: state %s: %s", t.Topic, t.State, t.Error))
 		}
 		if t.MaintenanceError != "" {
@@ -56,9 +58,10 @@ func (list IcebergTopics) Err() error {
 	return errors.Join(errs...)
 }
 
-// WriteTable prints the tables, and then their partitions and gaps if there are any.
+// WriteTable prints the tables, and then their locations, partitions and gaps if there are any.
 func (list IcebergTopics) WriteTable(w io.Writer) error {
 	tables := [][]any{{"TOPIC", "MODE", "STATE", "TABLE", "ROWS", "DEAD-LETTERS", "SIZE", "LAG", "LAST-COMMIT"}}
+	locations := [][]any{{"TOPIC", "LOCATION"}}
 	partitions := [][]any{{"TOPIC", "PARTITION", "NEXT-OFFSET", "LAG", "ERROR"}}
 	gaps := [][]any{{"TOPIC", "PARTITION", "GAP", "FIRST-OFFSET", "LAST-OFFSET", "DETECTED"}}
 	for _, t := range list {
@@ -67,6 +70,9 @@ func (list IcebergTopics) WriteTable(w io.Writer) error {
 			figures = []any{t.Records, t.DeadLetters, sizeCell(w, &t.Bytes), t.Lag, icebergTime(t.LastCommit)}
 		}
 		tables = append(tables, append([]any{t.Topic, t.Mode, t.State, cmp.Or(t.Table, "-")}, figures...))
+		if t.Location != "" {
+			locations = append(locations, []any{t.Topic, t.Location})
+		}
 		for _, p := range t.Partitions {
 			partitions = append(partitions, []any{t.Topic, p.Partition, p.Offset, p.Lag, cmp.Or(p.Error, "-")})
 		}
@@ -75,7 +81,7 @@ func (list IcebergTopics) WriteTable(w io.Writer) error {
 		}
 	}
 	out := NewTableWriter(w)
-	for i, rows := range [][][]any{tables, partitions, gaps} {
+	for i, rows := range [][][]any{tables, locations, partitions, gaps} {
 		if i > 0 {
 			if len(rows) == 1 {
 				continue

@@ -13,12 +13,15 @@ func TestIcebergStatusPrintsNoFiguresForUnknownTables(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	list := IcebergTopics{
 		{Topic: "a", Mode: "schema", State: icebergstatus.Running, Table: "default.a", Records: 7, DeadLetters: 1, Bytes: 90, Lag: 2, LastCommit: at,
-			Gaps: []icebergstatus.Gap{{Kind: icebergstatus.Deleted, From: 3, To: 5, At: at}}},
+			Location: "s3://lake/a", Gaps: []icebergstatus.Gap{{Kind: icebergstatus.Deleted, From: 3, To: 5, At: at}}},
 		{Topic: "b", Mode: "schema", State: icebergstatus.Unknown},
 	}
 	const want = `TOPIC  MODE    STATE    TABLE      ROWS  DEAD-LETTERS  SIZE  LAG  LAST-COMMIT
 a      schema  running  default.a  7     1             90    2    2026-01-02T03:04:05Z
 b      schema  unknown  -          -     -             -     -    -
+
+TOPIC  LOCATION
+a      s3://lake/a
 
 TOPIC  PARTITION  GAP      FIRST-OFFSET  LAST-OFFSET  DETECTED
 a      0          deleted  3             4            2026-01-02T03:04:05Z
@@ -37,6 +40,9 @@ func TestIcebergStatusErrors(t *testing.T) {
 	}
 	if (IcebergTopics{{State: icebergstatus.Running, MaintenanceError: "denied"}}).Err() == nil {
 		t.Error("failed maintenance is not an error")
+	}
+	if err := (IcebergTopics{{State: icebergstatus.Failing, Committer: 4}}).Err(); !strings.Contains(err.Error(), "broker 4") {
+		t.Errorf("the error does not name the committer: %v", err)
 	}
 	_, err := IcebergStatus(t.Context(), Target{Bootstrap: []string{"127.0.0.1:0"}}, IcebergStatusOptions{Topics: []string{""}})
 	if _, ok := errors.AsType[*UsageError](err); !ok {
