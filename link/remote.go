@@ -169,7 +169,12 @@ func (m *mirror) read(from kafkaproto.Offset, maxBytes int) ([]byte, []log.Abort
 	switch {
 	case err != nil:
 	case !tiered:
-		result.Aborted, err = m.Aborted(from, result.Read.Next)
+		if result.Aborted, err = m.Aborted(from, result.Read.Next); err == nil {
+			ends, err = m.Ends()
+		}
+		if err == nil && from < ends.Local { // local retention has just removed the records, and their transactions with them
+			err = errLoading
+		}
 	case len(batches) == 0:
 		err = errLoading
 	}
