@@ -144,7 +144,11 @@ func (s *Server) checkChange(image *controller.Image, c *configChange, validateO
 		if before[tiered] == "true" && next[tiered] != "true" && next["remote.log.delete.on.disable"] != "true" {
 			return errKeepsTiered
 		}
-		return s.checkTogether(pointers(next))
+		checked := pointers(next)
+		if before[config.IcebergModeKey] == next[config.IcebergModeKey] { // a broker without a warehouse must accept other changes
+			delete(checked, config.IcebergModeKey)
+		}
+		return s.checkTogether(checked)
 	case controller.ClientMetricsConfig:
 		return nil
 	}

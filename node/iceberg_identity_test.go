@@ -3,13 +3,17 @@ package node
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/streambus/streambus/backup"
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -45,10 +49,14 @@ func TestIcebergTableResumesAfterItWasDisabled(t *testing.T) {
 
 func TestIcebergTableThatIsMissingIsRecreatedOnlyOnRequest(t *testing.T) {
 	w := newIcebergTest(t)
-	w.startOn(env.NewMem())
+	disk := env.NewMem()
+	w.startOn(disk)
 	w.create(1, 1)
 	w.send("a")
-	w.check(os.Rename(strings.TrimPrefix(w.expect("a").Location, "file://"), w.dir+"/moved"))
+	location := w.expect("a").Location
+	stopNode(t, w.node)
+	w.check(os.RemoveAll(strings.TrimPrefix(location, "file://")))
+	w.startOn(disk)
 	w.send("b")
 	w.awaitError("is missing")
 	w.alter("iceberg.mode", "disabled")
@@ -120,4 +128,28 @@ func TestIcebergModeNeedsAWarehouseAndARegistry(t *testing.T) {
 	w.use(startNode(t, disk))
 	expectRejected("other", "key_value", "iceberg.warehouse.url")
 	w.awaitError("iceberg.warehouse.url")
+	w.alter("retention.ms", "1000")
+}
+
+func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
+	w := newIcebergTest(t)
+	w.startOn(diskWith(t, oldSecret))
+	w.create(1, 1)
+	w.expect("")
+	other := startNode(t, diskWith(t, oldSecret), "node.id=2", "iceberg.warehouse.url=file://"+w.dir, "controller.quorum.bootstrap.servers="+clusterAddr(t, w.node))
+	add := kmsg.CreatePartitionsRequest{TimeoutMillis: 30_000, Topics: []kmsg.CreatePartitionsRequestTopic{
+		{Topic: "orders", Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{2}}}},
+	}}
+	_, err := add.RequestWith(t.Context(), w.client)
+	w.check(err)
+	await(t, "the new partition", []*Node{w.node, other}, func(image *controller.Image) bool {
+		topic, ok := image.Topic("orders")
+		return ok && len(topic.Partitions) == 2
+	})
+	producer := client(t, w.node, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	w.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: 1}).FirstErr())
+	w.awaitError("all brokers must share")
+	if files, _ := filepath.Glob(w.dir + "/iceberg/*/tables/*/data/*"); len(files) > 0 {
+		t.Errorf("broker 2 has written %q", files)
+	}
 }

@@ -199,4 +199,15 @@ func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {
 	w.startOn(disk, registry...)
 	w.expect("")
 	w.expectTable("orders~dlq", "abc")
+
+	stopNode(t, w.node)
+	w.check(os.RemoveAll(strings.TrimSuffix(metadata, "/metadata")))
+	w.startOn(disk, registry...)
+	w.send("d")
+	w.awaitStatus("the partition continues", func(s icebergstatus.Topic) bool { return len(s.Partitions) > 0 && s.Partitions[0].Offset == 4 })
+	w.awaitError("accept the loss")
+	w.alter("iceberg.mode", "disabled")
+	w.alter("iceberg.mode", "schema")
+	w.expect("")
+	w.expectTable("orders~dlq", "d")
 }

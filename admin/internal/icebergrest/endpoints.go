@@ -40,18 +40,18 @@ type identifierPage struct {
 }
 
 type loadedTable struct {
-	Location string            `json:"metadata-location"`
-	Metadata json.RawMessage   `json:"metadata"`
-	Config   map[string]string `json:"config,omitempty"`
+	Location string          `json:"metadata-location"`
+	Metadata json.RawMessage `json:"metadata"`
 }
 
-// config accepts any warehouse parameter: there is only one warehouse, and some clients require a name.
-func (*call) config() (any, error) {
+// config accepts any warehouse parameter: there is only one warehouse, and some clients require a name. The store's properties are
+// defaults, because a reader in another network may need its own endpoint.
+func (c *call) config() (any, error) {
 	var endpoints []string
 	for _, route := range routes {
 		endpoints = append(endpoints, strings.Replace(route.pattern, Prefix+"/v1", "/v1/{prefix}", 1))
 	}
-	return object{"defaults": object{}, "overrides": object{}, "endpoints": endpoints}, nil
+	return object{"defaults": c.o.Catalog.ClientConfig(), "overrides": object{}, "endpoints": endpoints}, nil
 }
 
 // unsupported refuses writes with 403, which clients neither retry nor treat as a commit with an unknown outcome.
@@ -154,7 +154,7 @@ func (c *call) load(operation kmsg.ACLOperation) (*loadedTable, error) {
 	if err != nil {
 		return nil, c.warehouseError(err)
 	}
-	return &loadedTable{location, metadata, c.o.Catalog.ClientConfig()}, nil
+	return &loadedTable{location, metadata}, nil
 }
 
 // topicOf returns the topic whose ACLs protect a table.

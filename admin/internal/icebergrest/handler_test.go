@@ -78,6 +78,7 @@ func (f *fixture) expect(method, path string, status int, text string) *httptest
 
 func TestEndpoints(t *testing.T) {
 	f := newFixture(t)
+	f.expect("GET", "/v1/config", 200, `"defaults":{"s3.region":"north"}`)
 	f.expect("GET", "/v1/config?warehouse=any", 200, `"HEAD /v1/{prefix}/namespaces/{namespace}/tables/{table}"`)
 	f.expect("GET", "/v1/namespaces?parent=", 200, `{"namespaces":[["default"]]}`)
 	f.expect("GET", "/v1/namespaces?parent=default", 200, `{"namespaces":[]}`)
@@ -88,7 +89,7 @@ func TestEndpoints(t *testing.T) {
 	for _, path := range []string{"?parent=other", "/other", "/other/tables", "/other/views"} {
 		f.expect("GET", "/v1/namespaces"+path, 404, `{"error":{"code":404,"type":"NoSuchNamespaceException"`)
 	}
-	f.expect("GET", tables+"/orders%7Edlq", 200, `{"metadata-location":"s3://lake/orders~dlq","metadata":`+f.metadata+`,"config":{"s3.region":"north"}}`)
+	f.expect("GET", tables+"/orders%7Edlq", 200, `{"metadata-location":"s3://lake/orders~dlq","metadata":`+f.metadata+`}`)
 	for _, path := range []string{tables + "/orders~0", tables + "/~dlq", tables + "/a%2Fb", "/v1/namespaces/default%1Forders/tables/snapshots"} {
 		f.expect("GET", path, 404, "NoSuchTableException")
 	}

@@ -35,6 +35,10 @@ type committer struct {
 	// These belong to the committer's goroutine.
 	rows        openTable
 	deadLetters openTable
+	schemaWait  schemaWait
+	// acceptLoss is set from the binding of the table until the dead-letter table is complete. By setting iceberg.mode again, the
+	// operator accepts that missing dead letters are lost.
+	acceptLoss bool
 }
 
 func startCommitter(s *Service, t *topic) *committer {
@@ -113,6 +117,9 @@ func (c *committer) step(parent context.Context, r *round) {
 	if err != nil && parent.Err() == nil {
 		o.Retrying("iceberg_maintenance", err, "topic", r.topic.Name)
 	}
+	if r.partialErr != nil {
+		c.rows.current = false // the leaders may have failed because the table is gone
+	}
 	c.publishMaintenance(errors.Join(c.rows.problem(), c.deadLetters.problem()))
 }
 
@@ -135,6 +142,7 @@ func (c *committer) open(ctx context.Context, t *topic) error {
 		err = c.create(ctx, t)
 	}
 	if err == nil && !bound {
+		c.acceptLoss = true
 		_, err = o.Submit(ctx, t.binding())
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/streambus/streambus/node/internal/iceberg/spec"
 	"github.com/streambus/streambus/node/internal/iceberg/table"
 	"github.com/streambus/streambus/node/internal/iceberg/translate"
+	"github.com/streambus/streambus/objstore"
 )
 
 // Two tables cannot be committed atomically. Nor can each keep its own offsets: a second translation of a record may have another outcome,
@@ -25,13 +26,18 @@ const (
 
 // commitDeadLetters adds the pending files to the dead-letter table, and removes them from r.progress.
 func (r *round) commitDeadLetters(ctx context.Context) error {
-	if r.progress.DeadLetterFiles == 0 {
-		return nil
+	var err error
+	if r.progress.DeadLetterFiles > 0 {
+		err = r.deadLetters.track(r.appendPending(ctx))
 	}
-	if err := r.deadLetters.track(r.appendPending(ctx)); err != nil {
+	if errors.Is(err, table.ErrNotFound) || errors.Is(err, objstore.ErrNotFound) {
+		err = fmt.Errorf("%w: restore it, or accept the loss by setting iceberg.mode to disabled and back", err)
+	}
+	if err != nil {
 		return fmt.Errorf("dead-letter table at %s: %w", r.s.o.Warehouse.Location(r.topic.deadLetterTable()), err)
 	}
 	r.progress.Pending = nil
+	r.acceptLoss = false
 	return nil
 }
 
@@ -39,7 +45,7 @@ func (r *round) appendPending(ctx context.Context) error {
 	id := r.topic.deadLetterTable()
 	pending := r.progress.Pending
 	err := r.deadLetters.load(ctx, r.s.o.Warehouse, id)
-	if errors.Is(err, table.ErrNotFound) && len(pending) > 0 {
+	if isFirst := int64(len(pending)) == r.progress.DeadLetterFiles; errors.Is(err, table.ErrNotFound) && (isFirst || r.acceptLoss) {
 		err = r.deadLetters.create(ctx, r.s.o.Warehouse, id, translate.DeadLetterSchema(), spec.Unpartitioned)
 	}
 	if err != nil {
@@ -60,11 +66,16 @@ func (r *round) appendPending(ctx context.Context) error {
 	if !hasFieldIDs(r.deadLetters.Schema().Fields, translate.DeadLetterSchema().Fields) {
 		return errors.New("its columns were changed, or the catalog has assigned other field ids than Iceberg's Java library does")
 	}
-	if err := r.checkFiles(ctx, id, pending); err != nil {
-		return err
+	var files []spec.DataFile
+	for _, f := range pending {
+		if err := r.s.o.Warehouse.CheckData(ctx, id, f); err == nil {
+			files = append(files, f)
+		} else if !r.acceptLoss || !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
 	}
 	return r.deadLetters.Commit(ctx, table.Change{
-		Files: pending, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
+		Files: files, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
 	})
 }
 

@@ -34,9 +34,10 @@ type round struct {
 	gaps       []icebergstatus.Gap
 	partitions map[int32]partitionResult
 
-	backlog    bool  // a partition has more records, and no error
-	partialErr error // the first error that did not prevent the commit
-	report     icebergstatus.Round
+	awaitsSchema bool
+	backlog      bool  // a partition has more records, and no error
+	partialErr   error // the first error that did not prevent the commit
+	report       icebergstatus.Round
 }
 
 func (r *round) run(ctx context.Context) error {
@@ -60,6 +61,7 @@ func (r *round) run(ctx context.Context) error {
 	if err := r.commit(ctx); err != nil {
 		return err
 	}
+	r.schemaWait.update(r.began, r.awaitsSchema, r.backlog)
 	if len(r.letters) > 0 {
 		r.partialErr = cmp.Or(r.partialErr, r.commitDeadLetters(ctx))
 	}
@@ -73,7 +75,7 @@ func (r *round) tasks() map[int32]*task {
 		for _, broker := range p.Replicas {
 			t := tasks[broker]
 			if t == nil {
-				t = &task{Topic: r.topic.Name, Table: r.topic.table.ID}
+				t = &task{Topic: r.topic.Name, Table: r.topic.table.ID, AwaitSchemas: r.s.schemasAreMirrored() && r.schemaWait.allowed(r.began)}
 				tasks[broker] = t
 			}
 			from := partitionPosition{int32(i), r.progress.Positions[i]}
@@ -142,6 +144,7 @@ func (r *round) checkFiles(ctx context.Context, id table.Identity, files []spec.
 func (r *round) add(result taskResult) {
 	r.files = append(r.files, result.Files...)
 	r.letters = append(r.letters, result.DeadLetters...)
+	r.awaitsSchema = r.awaitsSchema || result.AwaitsSchema
 	for _, p := range result.Partitions {
 		r.partitions[p.Partition] = p
 		r.progress.Positions[p.Partition] = p.Position

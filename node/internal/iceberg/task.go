@@ -35,6 +35,8 @@ type task struct {
 	Layout  *translate.Layout   `json:"layout,omitempty"` // with Leads
 	Leads   []partitionPosition `json:"leads,omitempty"`
 	Follows []partitionPosition `json:"follows,omitempty"`
+
+	AwaitSchemas bool `json:"awaitSchemas,omitempty"` // see schemaWait
 }
 
 type partitionPosition struct {
@@ -48,6 +50,7 @@ type taskResult struct {
 	Files         []spec.DataFile   `json:"files,omitempty"`
 	DeadLetters   []spec.DataFile   `json:"deadLetters,omitempty"`
 	SchemaChanges []json.RawMessage `json:"schemaChanges,omitempty"` // that the next records need
+	AwaitsSchema  bool              `json:"awaitsSchema,omitempty"`
 }
 
 type partitionResult struct {
@@ -95,7 +98,10 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 	if len(behind) == 0 {
 		return result, nil
 	}
-	err := s.translate(ctx, t, *work.Layout, behind, &result)
+	if err := s.o.Warehouse.CheckVisible(ctx, t.table); err != nil { // no sweep would delete the files of each retry
+		return result, err
+	}
+	err := s.translate(ctx, t, work, behind, &result)
 	return result, err
 }
 
@@ -104,7 +110,7 @@ func (s *Service) partition(t *topic, id int32) (*partition.Partition, error) {
 }
 
 // translate advances the cursors, and adds the files of their records to the result.
-func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layout, cursors []*cursor, result *taskResult) (err error) {
+func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors []*cursor, result *taskResult) (err error) {
 	defer s.recoverAs(&err)
 	wait, cancel := context.WithTimeout(ctx, maxWorkerWait)
 	defer cancel()
@@ -113,7 +119,7 @@ func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layo
 	}
 	defer s.limits.workers.release()
 	out, err := translate.New(ctx, translate.Options{
-		Topic: t.Name, Layout: layout, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
+		Topic: t.Name, Layout: *work.Layout, AwaitSchemas: work.AwaitSchemas, Registry: s.o.Registry, MemoryBytes: s.limits.translatorBytes(),
 		Put: func(deadLetters bool, content objstore.Content) (string, error) {
 			id := t.table
 			id.DeadLetters = deadLetters
@@ -137,6 +143,7 @@ func (s *Service) translate(ctx context.Context, t *topic, layout translate.Layo
 			break
 		} else if err != nil {
 			c.Error = err.Error()
+			result.AwaitsSchema = result.AwaitsSchema || errors.Is(err, translate.ErrUnknownSchema)
 		}
 	}
 	result.Files, result.DeadLetters, err = out.Close()

@@ -8,7 +8,6 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/node/internal/iceberg/translate"
 )
 
 func TestTurnEndsWithinABatch(t *testing.T) {
@@ -37,7 +36,7 @@ func TestTaskStopsWaitingForAWorkerLongBeforeItsTimeout(t *testing.T) {
 		s.limits.workers <- struct{}{}
 		ctx, cancel := context.WithTimeout(t.Context(), roundTimeout/2-10*taskTime)
 		defer cancel()
-		if err := s.translate(ctx, &topic{}, translate.Layout{}, []*cursor{newCursor()}, &taskResult{}); err != nil {
+		if err := s.translate(ctx, &topic{}, &task{}, []*cursor{newCursor()}, &taskResult{}); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -102,6 +102,15 @@ func (w *Warehouse) PutData(ctx context.Context, id Identity, content objstore.C
 	return w.files.create(ctx, id.dataObject(dataName(w.files.random())), content)
 }
 
+// CheckVisible checks that this warehouse has a table that another broker has opened.
+func (w *Warehouse) CheckVisible(ctx context.Context, id Identity) error {
+	_, _, err := w.files.read(ctx, id.metadataObject(ownerFile))
+	if errors.Is(err, objstore.ErrNotFound) {
+		return fmt.Errorf("no table at %s: all brokers must share iceberg.warehouse.url", w.Location(id))
+	}
+	return err
+}
+
 // CheckData checks that a file lies in the table's directory, exists and has the stated size.
 func (w *Warehouse) CheckData(ctx context.Context, id Identity, f spec.DataFile) error {
 	name, err := w.dataObject(id, f.Path)

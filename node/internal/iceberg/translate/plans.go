@@ -102,6 +102,9 @@ func (ps *plans) load(id client.ID) (*source, error) {
 		s.number = registered.ID
 		s.schema, err = ps.options.Registry.Parse(ps.ctx, registered)
 	}
+	if isNotFound(err) && ps.options.AwaitSchemas {
+		return nil, ErrUnknownSchema
+	}
 	if isNotFound(err) || errors.Is(err, client.ErrInvalidSchema) {
 		s.rejection = err
 		return s, nil

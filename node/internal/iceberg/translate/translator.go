@@ -37,10 +37,15 @@ type Options struct {
 	Registry    *client.Client // only if Layout.Typed
 	MemoryBytes int64          // for all buffers, apart from one record; at least 8 MiB
 	Put         func(deadLetters bool, content objstore.Content) (uri string, err error)
+	// AwaitSchemas makes a schema that the registry lacks an ErrUnknownSchema instead of a dead letter.
+	AwaitSchemas bool
 }
 
 // ErrFull means that a record needs a file beyond the Translator's limit. Close it and continue with a new one.
 var ErrFull = errors.New("too many data files for one commit")
+
+// ErrUnknownSchema is returned only with Options.AwaitSchemas.
+var ErrUnknownSchema = errors.New("waiting for the schema to reach this cluster's registry")
 
 // EvolveError means that a record needs a schema change. Pass Change to Evolve.
 type EvolveError struct{ Change json.RawMessage }

@@ -161,3 +161,13 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestAwaitedSchemaCausesNoDeadLetter(t *testing.T) {
+	f := newFixture(t, true)
+	f.AwaitSchemas = true
+	tr := f.open()
+	expect(t, errors.Is(tr.Add(0, framed(9, "")), ErrUnknownSchema), true)
+	expect(t, tr.Add(0, &kafkaproto.Record{Value: []byte{}}), nil)
+	f.close(tr)
+	f.expectReasons("no schema id")
+}

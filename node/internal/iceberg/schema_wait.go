@@ -1,0 +1,33 @@
+package iceberg
+
+import (
+	"time"
+
+	"github.com/streambus/streambus/registry/topicconfig"
+)
+
+// maxSchemaWait is how long an unknown schema id may hold up a table.
+const maxSchemaWait = 10 * time.Minute
+
+// schemaWait decides whether an unknown schema id is an error rather than a dead letter. A link copies _schemas independently of other
+// topics, so a valid record can precede its schema.
+type schemaWait struct{ since time.Time }
+
+func (s *Service) schemasAreMirrored() bool {
+	t, ok := s.o.Image().Topic(topicconfig.Topic)
+	return ok && t.MirroredBy() != "" && len(s.o.Config.List("schema.registry.url")) == 0
+}
+
+func (w *schemaWait) allowed(now time.Time) bool {
+	return w.since.IsZero() || now.Sub(w.since) < maxSchemaWait
+}
+
+// update records a committed round. An expired wait starts again only after the backlog, so that many invalid ids cause one delay.
+func (w *schemaWait) update(now time.Time, waiting, backlog bool) {
+	switch {
+	case waiting && w.since.IsZero():
+		w.since = now
+	case !waiting && (!backlog || w.allowed(now)):
+		w.since = time.Time{}
+	}
+}
