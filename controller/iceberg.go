@@ -46,3 +46,24 @@ func (c BindIcebergTable) emit(d *decision) {
 	}
 	d.emit(e)
 }
+
+// warehousesResource is the timelineConfig resource whose keys are the markers of BindWarehouse.
+const warehousesResource = "warehouses"
+
+// BindWarehouse is BindStore for an Iceberg warehouse. Answered with nil.
+type BindWarehouse struct {
+	Marker string // the URL of the object
+}
+
+func (BindWarehouse) command() {}
+
+// Applied reports whether the command has been committed.
+func (c BindWarehouse) Applied(img *Image) bool {
+	return img.Config(timelineConfig, warehousesResource)[c.Marker] != ""
+}
+
+func (c BindWarehouse) decide(d *decision) {
+	if !c.Applied(d.img) {
+		d.emit(timelineRecord(warehousesResource, c.Marker, "bound"))
+	}
+}

@@ -177,6 +177,9 @@ func (d *decision) decide(c Command) (any, error) {
 	case SwapWarehouseToken:
 		SwapWriterToken(c).decide(d, warehouseToken)
 		return nil, nil
+	case BindWarehouse:
+		c.decide(d)
+		return nil, nil
 	case BindIcebergTable:
 		c.decide(d)
 		return nil, nil

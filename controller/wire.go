@@ -98,6 +98,7 @@ var commandCodecs = []commandCodec{
 	codecOf[ReportLogs, none](func(c *coder, v *ReportLogs) { v.code(c) }, nil),
 	codecOf[SwapWarehouseToken, none](func(c *coder, v *SwapWarehouseToken) { (*SwapWriterToken)(v).code(c) }, nil),
 	codecOf[BindIcebergTable, none](func(c *coder, v *BindIcebergTable) { v.code(c) }, nil),
+	codecOf[BindWarehouse, none](func(c *coder, v *BindWarehouse) { c.str(&v.Marker) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -169,6 +170,8 @@ func commandKind(c Command) uint64 {
 		return 32
 	case BindIcebergTable:
 		return 33
+	case BindWarehouse:
+		return 34
 	}
 	return 0
 }
@@ -178,7 +181,7 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
-		ReportLogs, SwapWarehouseToken, BindIcebergTable:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse:
 		return true
 	}
 	return false

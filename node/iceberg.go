@@ -24,8 +24,9 @@ const schemaTimeout = 10 * time.Second
 
 // warehouse is the store of the Iceberg tables. It is zero without iceberg.warehouse.url.
 type warehouse struct {
-	tables *table.Warehouse
-	permit func(context.Context) error
+	tables  *table.Warehouse
+	binding warehouseBinding
+	permit  func(context.Context) error
 }
 
 // startService starts a broker's part of Iceberg topics. The schema registry must have been started.
@@ -36,7 +37,7 @@ func (w *warehouse) startService(n *Node) *iceberg.Service {
 		Dial: func(id int32) (net.Conn, error) {
 			return n.quorum.CallBroker(id, extension.IcebergTasks.Name, callTimeout)
 		},
-		Warehouse: w.tables, Permit: w.permit,
+		Warehouse: w.tables, Permit: w.permit, CheckMounted: w.binding.check,
 	}
 	if o.Warehouse != nil {
 		o.Registry = n.http.registry.client(n.o.Config)
@@ -77,6 +78,8 @@ func (w *warehouse) open(ctx context.Context, n *Node) error {
 	if err != nil {
 		return err
 	}
+	w.binding = newWarehouseBinding(n.quorum, store)
+	bindEventually(ctx, n, w.binding.bind)
 	w.permit = startGuard(ctx, n, store, true).Permit
 	w.tables, err = table.NewWarehouse(table.Options{
 		Env: n.o.Env, Store: store.Guarded(w.permit), URL: c.String(property), External: external, DeleteDelay: c.Duration("iceberg.delete.delay.ms"),

@@ -153,3 +153,19 @@ func TestIcebergBrokerWithAnotherWarehouseUploadsNothing(t *testing.T) {
 		t.Errorf("broker 2 has written %q", files)
 	}
 }
+
+func TestIcebergCreatesNoTableInAnEmptyMountPoint(t *testing.T) {
+	w := newIcebergTest(t)
+	disk := env.NewMem()
+	w.startOn(disk)
+	w.check(w.node.objects.warehouse.binding.check(t.Context()))
+	stopNode(t, w.node)
+	w.check(os.RemoveAll(w.warehouse))
+	w.check(os.Mkdir(w.warehouse, 0o750))
+	w.startOn(disk)
+	w.create(1, 1)
+	w.send("a")
+	w.awaitError("is mounted")
+	w.check(os.WriteFile(filepath.Join(w.warehouse, w.node.objects.warehouse.binding.marker), nil, 0o600))
+	w.expect("a")
+}

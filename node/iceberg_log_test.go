@@ -148,7 +148,13 @@ func TestIcebergReadsAndHoldsTieredRecords(t *testing.T) {
 	awaitSpan("retention continues", func(s partition.Span) bool { return s.Start == 2 })
 }
 
-func TestIcebergFollowsAnUncleanElection(t *testing.T) {
+func TestIcebergFollowsAnUncleanElection(t *testing.T) { testIcebergUncleanElection(t, false) }
+
+func TestIcebergReportsATruncationWhoseEpochsAreDeleted(t *testing.T) {
+	testIcebergUncleanElection(t, true)
+}
+
+func testIcebergUncleanElection(t *testing.T, deleted bool) {
 	w := newIcebergTest(t)
 	w.startOn(diskWith(t, oldSecret))
 	disks := map[int]env.FS{2: diskWith(t, oldSecret), 3: diskWith(t, oldSecret)}
@@ -157,7 +163,7 @@ func TestIcebergFollowsAnUncleanElection(t *testing.T) {
 	}
 	first := startBroker(2)
 	second := startBroker(3)
-	w.create(1, 1, "unclean.leader.election.enable=true", "min.insync.replicas=1")
+	w.create(1, 1, "unclean.leader.election.enable=true", "min.insync.replicas=1", "internal.segment.bytes=100", "retention.bytes=1")
 	_, err := kadm.NewClient(w.client).AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"orders": {0: {2, 3}}})
 	w.check(err)
 	await(t, "the reassignment", []*Node{w.node}, func(image *controller.Image) bool {
@@ -169,10 +175,23 @@ func TestIcebergFollowsAnUncleanElection(t *testing.T) {
 	stopNode(t, second)
 	w.send("b", "c")
 	w.expect("abc")
+	w.alter("iceberg.commit.interval.ms", "86400000")
 	stopNode(t, first)
-	startBroker(3)
-	w.send("x")
-	w.expect("abcx", "truncated 1-3")
+	second = startBroker(3)
+	w.expect("abc")
+	w.send("x", "y", "z")
+	if start := w.retain(second); start > 1 {
+		t.Fatalf("retention has deleted the reused offsets below %d", start)
+	}
+	if deleted {
+		w.deleteRecords("orders", 4)
+		w.send("!")
+		w.resume()
+		w.expect("!abc", "truncated 1-3", "deleted 1-4")
+	} else {
+		w.resume()
+		w.expect("abcxyz", "truncated 1-3")
+	}
 }
 
 func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {

@@ -22,25 +22,33 @@ type storeBinding struct {
 // bindStore binds the cluster to the node's store, in the background unless it succeeds at once.
 func bindStore(ctx context.Context, n *Node) *storeBinding {
 	b := &storeBinding{n: n}
-	if b.bind(ctx, time.Second) == nil {
-		return b
+	bindEventually(ctx, n, b.bind)
+	return b
+}
+
+// bindEventually calls bind, and repeats it in the background until it succeeds.
+func bindEventually(ctx context.Context, n *Node, bind func(context.Context) error) {
+	attempt := func(ctx context.Context, timeout time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return bind(ctx)
+	}
+	if attempt(ctx, time.Second) == nil {
+		return
 	}
 	n.running.Go(func() {
 		for retries := 0; env.Sleep(n.ending, n.o.Env.Clock, backoff.Delay(100*time.Millisecond, storeProbePause, retries)); retries++ {
-			err := b.bind(n.ending, storeProbePause)
+			err := attempt(n.ending, storeProbePause)
 			if err == nil {
 				return
 			}
 			n.log.Debug("binding to the object store failed, retrying", "error", err) // older controllers reject the command
 		}
 	})
-	return b
 }
 
 // bind writes the marker and records that. A cluster without tiered topics has nothing to lose, so it may move to another store.
-func (b *storeBinding) bind(ctx context.Context, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+func (b *storeBinding) bind(ctx context.Context) error {
 	image := b.n.quorum.Image()
 	tiered := func(t *controller.Topic) bool { return isTiered(b.n, image, t) }
 	if !b.marked.Load() && (!controller.StoreBound(image) || !slices.ContainsFunc(slices.Collect(image.Topics()), tiered)) {

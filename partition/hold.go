@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 // TableHold makes a replica of an Iceberg topic keep the records that the table lacks (iceberg.retention.bytes). The table's committer sets
@@ -14,11 +15,14 @@ type TableHold struct {
 
 type heldOffset struct {
 	offset    kafkaproto.Offset
+	epoch     kafkaproto.LeaderEpoch
 	committed bool // it is from Set
 }
 
-// Set sets the first offset that the table lacks.
-func (h *TableHold) Set(from kafkaproto.Offset) { h.from.Store(&heldOffset{from, true}) }
+// Set sets the first offset that the table lacks, and the leader epoch that reached it.
+func (h *TableHold) Set(from kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
+	h.from.Store(&heldOffset{from, epoch, true})
+}
 
 // Unset discards the offset of Set, which means nothing to a new table.
 func (h *TableHold) Unset() {
@@ -27,13 +31,25 @@ func (h *TableHold) Unset() {
 	}
 }
 
-// From returns the offset of Set. Without one it returns the log start offset of its first call, which precedes any cleanup.
-func (h *TableHold) From(logStart kafkaproto.Offset) kafkaproto.Offset {
+// Begin returns the offset of Set. Without one it returns the log start offset of its first call, which precedes any cleanup.
+func (h *TableHold) Begin(logStart kafkaproto.Offset) kafkaproto.Offset {
 	if held := h.from.Load(); held != nil {
 		return held.offset
 	}
-	h.from.CompareAndSwap(nil, &heldOffset{offset: logStart})
+	h.from.CompareAndSwap(nil, &heldOffset{offset: logStart, epoch: kafkaproto.NoLeaderEpoch})
 	return logStart
+}
+
+// in returns the first held offset of a log. After a truncation, the table also lacks the records that follow its last epoch there.
+func (h *TableHold) in(l *log.Log) kafkaproto.Offset {
+	held := h.from.Load()
+	if held == nil {
+		return h.Begin(l.Ends().Start)
+	}
+	if _, end := l.EndOfEpoch(held.epoch); end != kafkaproto.NoOffset {
+		return min(held.offset, end)
+	}
+	return held.offset
 }
 
 // cleanupHold implements log.CleanupHold.
@@ -44,7 +60,7 @@ func (h cleanupHold) HeldFrom(id kafkaproto.TopicPartition) kafkaproto.Offset {
 	if err != nil {
 		return 0
 	}
-	return p.Hold.From(p.log().Ends().Start)
+	return p.Hold.in(p.log())
 }
 
 // HeldFrom implements carrier.HeldSource.
@@ -53,5 +69,5 @@ func (t *tiering) HeldFrom() (from kafkaproto.Offset, maxBytes int64) {
 	if !topic.iceberg {
 		return 0, 0
 	}
-	return t.p.Hold.From(t.Log().Ends().Start), topic.log.HoldBytes
+	return t.p.Hold.in(t.Log()), topic.log.HoldBytes
 }

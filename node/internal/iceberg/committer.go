@@ -132,19 +132,36 @@ func (c *committer) open(ctx context.Context, t *topic) error {
 	if err := o.Permit(ctx); err != nil {
 		return err
 	}
-	bound := t.binding().Applied(o.Image())
+	if !t.binding().Applied(o.Image()) {
+		return c.rows.track(c.bind(ctx, t))
+	}
 	err := c.rows.load(ctx, o.Warehouse, t.table)
 	if errors.Is(err, table.ErrNotFound) {
-		if bound {
-			return fmt.Errorf("the table at %s is missing: check that all brokers share the warehouse and the catalog, "+
-				"or start a new table by setting iceberg.mode to disabled and back", o.Warehouse.Location(t.table))
-		}
+		return fmt.Errorf("the table at %s is missing: check that all brokers share the warehouse and the catalog, "+
+			"or start a new table by setting iceberg.mode to disabled and back", o.Warehouse.Location(t.table))
+	}
+	return err
+}
+
+// bind resumes or creates the table after iceberg.mode was set.
+func (c *committer) bind(ctx context.Context, t *topic) error {
+	o := &c.s.o
+	if err := o.CheckMounted(ctx); err != nil {
+		return err
+	}
+	c.rows = openTable{}
+	err := c.rows.load(ctx, o.Warehouse, t.table)
+	if errors.Is(err, table.ErrNotFound) {
 		err = c.create(ctx, t)
 	}
-	if err == nil && !bound {
-		c.acceptLoss = true
-		_, err = o.Submit(ctx, t.binding())
+	if err != nil {
+		return err
 	}
+	if err := o.CheckMounted(ctx); err != nil { // the mount may have gone meanwhile
+		return err
+	}
+	c.acceptLoss = true
+	_, err = o.Submit(ctx, t.binding())
 	return err
 }
 

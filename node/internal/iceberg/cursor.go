@@ -66,7 +66,7 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 	}
 	c.End = latest.Offset
 	if !c.Position.started() {
-		c.Position.seek(min(p.Hold.From(start.Offset), start.Offset), start.LeaderEpoch)
+		c.Position.seek(min(p.Hold.Begin(start.Offset), start.Offset), start.LeaderEpoch)
 		c.Position.InitialEnd = ends.Written
 	}
 	if c.Position.Offset >= start.Offset {
@@ -78,6 +78,11 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 		}
 	}
 	if c.Position.Offset < start.Offset {
+		if at := &c.Position; at.Lost > 0 { // the leader epochs that would confirm it are deleted
+			c.addGap(icebergstatus.Truncated, at.Offset-at.Lost, at.Offset)
+			at.Offset -= at.Lost
+			at.Lost = 0
+		}
 		c.addGap(icebergstatus.Deleted, c.Position.Offset, start.Offset)
 		c.Position.seek(start.Offset, start.LeaderEpoch)
 	}
@@ -87,14 +92,19 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 // followTruncation moves the position back to where the log diverges from the table (KIP-320).
 func (c *cursor) followTruncation(endOf func(kafkaproto.LeaderEpoch) (replication.EpochEnd, error)) error {
 	shared, err := c.Position.sharedWith(endOf)
-	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
-	if err != nil || c.End <= shared.Offset {
+	if err != nil {
 		return err
+	}
+	// Until the log has other records there, the same ones may still return from tiered storage or from the source of a mirror.
+	if c.End <= shared.Offset {
+		c.Position.Lost = c.Position.Offset - shared.Offset
+		return nil
 	}
 	if shared.Offset < c.Position.Offset {
 		c.addGap(icebergstatus.Truncated, shared.Offset, c.Position.Offset)
 	}
 	c.Position = shared
+	c.Position.Lost = 0
 	return nil
 }
 

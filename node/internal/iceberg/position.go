@@ -18,6 +18,8 @@ type position struct {
 	Epochs []epochStart `json:"epochs,omitempty"`
 	// InitialEnd was the end of the log when translation began. Compaction below it is no gap.
 	InitialEnd kafkaproto.Offset `json:"initialEnd,omitempty"`
+	// Lost counts the offsets below Offset that the log has lost, and not yet reused.
+	Lost kafkaproto.Offset `json:"lost,omitempty"`
 }
 
 type epochStart struct {

@@ -36,6 +36,8 @@ type Options struct {
 
 	// Warehouse is nil without iceberg.warehouse.url. The service then only reports that it cannot serve its topics.
 	Warehouse *table.Warehouse
+	// CheckMounted returns an error if the warehouse is not the one that the cluster has seen at its URL.
+	CheckMounted func(context.Context) error
 	// Permit returns nil if the cluster may write to the warehouse.
 	Permit      func(context.Context) error
 	Registry    *client.Client // nil without a schema registry

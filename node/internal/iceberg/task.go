@@ -74,7 +74,7 @@ func (s *Service) runTask(ctx context.Context, work *task) (taskResult, error) {
 		case !from.Position.started():
 			p.Hold.Unset()
 		default:
-			p.Hold.Set(from.Position.Offset)
+			p.Hold.Set(from.Position.Offset, from.Position.epoch())
 		}
 	}
 	if err := t.config.Mode.Check(s.o.Config); err != nil || work.Layout == nil {
