@@ -53,8 +53,8 @@ func BenchmarkIcebergBacklog(t *testing.B) {
 		mode                  string
 		partitions, megabytes int
 		target                float64
-	}{{"key_value", 12, 500, 50}, {"key_value", 12, 4000, 50}, {"schema", 12, 1000, 20}, {"schema", 1000, 1000, 20}} {
-		t.Run(fmt.Sprintf("%s,%d partitions,%d MB", row.mode, row.partitions, row.megabytes), func(t *testing.B) {
+	}{{"key_value", 12, 500, 50}, {"key_value", 12, 4000, 50}, {"key_value", 12, 8000, 50}, {"schema", 12, 1000, 20}, {"schema", 1000, 1000, 20}} {
+		t.Run(fmt.Sprintf("%s %d partitions %d MB", row.mode, row.partitions, row.megabytes), func(t *testing.B) {
 			b := startBroker(t, "--set", "iceberg.warehouse.url=file://"+t.TempDir(), "--set", "schema.registry.listener=127.0.0.1:0",
 				"--set", fmt.Sprint("node.memory.bytes=", budget))
 			createTopic(t, b, "t", row.partitions)

@@ -502,7 +502,7 @@ func TestOnlyClusterWithoutTieredTopicsMovesToEmptyStore(t *testing.T) {
 		b.dir = t.TempDir()
 		b.start(disk)
 		binding := &storeBinding{n: b.node}
-		b.check(binding.bind(t.Context(), time.Minute))
+		b.check(binding.bind(t.Context()))
 		if err := binding.check(t.Context()); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
