@@ -148,13 +148,14 @@ func TestIcebergReadsAndHoldsTieredRecords(t *testing.T) {
 	awaitSpan("retention continues", func(s partition.Span) bool { return s.Start == 2 })
 }
 
-func TestIcebergFollowsAnUncleanElection(t *testing.T) { testIcebergUncleanElection(t, false) }
-
-func TestIcebergReportsATruncationWhoseEpochsAreDeleted(t *testing.T) {
-	testIcebergUncleanElection(t, true)
+func TestIcebergFollowsAnUncleanElection(t *testing.T) {
+	t.Parallel()
+	for _, logStart := range []int64{1, 3, 4} {
+		t.Run(fmt.Sprint("log start ", logStart), func(t *testing.T) { testIcebergUncleanElection(t, logStart) })
+	}
 }
 
-func testIcebergUncleanElection(t *testing.T, deleted bool) {
+func testIcebergUncleanElection(t *testing.T, logStart int64) {
 	w := newIcebergTest(t)
 	w.startOn(diskWith(t, oldSecret))
 	disks := map[int]env.FS{2: diskWith(t, oldSecret), 3: diskWith(t, oldSecret)}
@@ -179,19 +180,17 @@ func testIcebergUncleanElection(t *testing.T, deleted bool) {
 	stopNode(t, first)
 	second = startBroker(3)
 	w.expect("abc")
-	w.send("x", "y", "z")
+	w.send("w", "x", "y", "z")
 	if start := w.retain(second); start > 1 {
 		t.Fatalf("retention has deleted the reused offsets below %d", start)
 	}
-	if deleted {
-		w.deleteRecords("orders", 4)
-		w.send("!")
-		w.resume()
-		w.expect("!abc", "truncated 1-3", "deleted 1-4")
-	} else {
-		w.resume()
-		w.expect("abcxyz", "truncated 1-3")
+	w.deleteRecords("orders", logStart)
+	w.resume()
+	gaps := []string{"truncated 1-3"}
+	if logStart > 1 {
+		gaps = append(gaps, fmt.Sprint("deleted 1-", logStart))
 	}
+	w.expect("abc"+"wxyz"[logStart-1:], gaps...)
 }
 
 func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {

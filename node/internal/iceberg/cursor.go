@@ -69,6 +69,11 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 		c.Position.seek(min(p.Hold.Begin(start.Offset), start.Offset), start.LeaderEpoch)
 		c.Position.InitialEnd = ends.Written
 	}
+	// A later epoch has reused lost offsets, and their deletion has removed the start of that epoch from the log.
+	if at := &c.Position; at.Lost > 0 && at.Offset-at.Lost < start.Offset && start.LeaderEpoch > at.epoch() {
+		c.addGap(icebergstatus.Truncated, at.Offset-at.Lost, at.Offset)
+		at.Offset -= at.Lost
+	}
 	if c.Position.Offset >= start.Offset {
 		endOf := func(epoch kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
 			return p.EpochEnd(c.leaderEpoch, epoch)
@@ -78,11 +83,6 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 		}
 	}
 	if c.Position.Offset < start.Offset {
-		if at := &c.Position; at.Lost > 0 { // the leader epochs that would confirm it are deleted
-			c.addGap(icebergstatus.Truncated, at.Offset-at.Lost, at.Offset)
-			at.Offset -= at.Lost
-			at.Lost = 0
-		}
 		c.addGap(icebergstatus.Deleted, c.Position.Offset, start.Offset)
 		c.Position.seek(start.Offset, start.LeaderEpoch)
 	}
@@ -153,7 +153,9 @@ func (c *cursor) copyTo(ctx context.Context, out sink, buffers *readBuffers, tur
 		} else if err != nil {
 			return err
 		}
-		c.advance(kafkaproto.NoLeaderEpoch, next, next)
+		if next > c.Position.Offset { // compaction has removed the last batches
+			c.advance(partition.EpochBelow(c.p, next), next, next)
+		}
 		if res.AtEnd { // the delivery delay was raised
 			c.End = c.Position.Offset
 		} else if c.Position.Offset == from {

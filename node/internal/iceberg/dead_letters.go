@@ -31,7 +31,7 @@ func (r *round) commitDeadLetters(ctx context.Context) error {
 		err = r.deadLetters.track(r.appendPending(ctx))
 	}
 	if errors.Is(err, table.ErrNotFound) || errors.Is(err, objstore.ErrNotFound) {
-		err = fmt.Errorf("%w: restore it, or accept the loss by setting iceberg.mode to disabled and back", err)
+		err = fmt.Errorf("%w: restore it, or accept the loss by deleting what remains of that table, and setting iceberg.mode to disabled and back", err)
 	}
 	if err != nil {
 		return fmt.Errorf("dead-letter table at %s: %w", r.s.o.Warehouse.Location(r.topic.deadLetterTable()), err)

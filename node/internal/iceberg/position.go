@@ -47,6 +47,7 @@ func (p *position) advance(epoch kafkaproto.LeaderEpoch, next kafkaproto.Offset)
 // seek moves to an offset that a leader epoch has reached. Without the epoch, a truncation before the next record would go unnoticed.
 func (p *position) seek(offset kafkaproto.Offset, epoch kafkaproto.LeaderEpoch) {
 	p.Offset = offset
+	p.Lost = 0
 	p.Epochs = []epochStart{{epoch, offset}}
 }
 

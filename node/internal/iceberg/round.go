@@ -34,7 +34,7 @@ type round struct {
 	gaps       []icebergstatus.Gap
 	partitions map[int32]partitionResult
 
-	awaitsSchema bool
+	awaitsSchema *partitionPosition
 	backlog      bool  // a partition has more records, and no error
 	partialErr   error // the first error that did not prevent the commit
 	report       icebergstatus.Round
@@ -61,7 +61,7 @@ func (r *round) run(ctx context.Context) error {
 	if err := r.commit(ctx); err != nil {
 		return err
 	}
-	r.schemaWait.update(r.began, r.awaitsSchema, r.backlog)
+	r.schemaWait.update(r.began, r.progress.Positions, r.awaitsSchema, r.backlog)
 	if len(r.letters) > 0 {
 		r.partialErr = cmp.Or(r.partialErr, r.commitDeadLetters(ctx))
 	}
@@ -144,7 +144,7 @@ func (r *round) checkFiles(ctx context.Context, id table.Identity, files []spec.
 func (r *round) add(result taskResult) {
 	r.files = append(r.files, result.Files...)
 	r.letters = append(r.letters, result.DeadLetters...)
-	r.awaitsSchema = r.awaitsSchema || result.AwaitsSchema
+	r.awaitsSchema = cmp.Or(r.awaitsSchema, result.AwaitsSchema)
 	for _, p := range result.Partitions {
 		r.partitions[p.Partition] = p
 		r.progress.Positions[p.Partition] = p.Position

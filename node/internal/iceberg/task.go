@@ -46,11 +46,11 @@ type partitionPosition struct {
 
 // taskResult has files with exactly the committed records between the task's positions and its own.
 type taskResult struct {
-	Partitions    []partitionResult `json:"partitions,omitempty"`
-	Files         []spec.DataFile   `json:"files,omitempty"`
-	DeadLetters   []spec.DataFile   `json:"deadLetters,omitempty"`
-	SchemaChanges []json.RawMessage `json:"schemaChanges,omitempty"` // that the next records need
-	AwaitsSchema  bool              `json:"awaitsSchema,omitempty"`
+	Partitions    []partitionResult  `json:"partitions,omitempty"`
+	Files         []spec.DataFile    `json:"files,omitempty"`
+	DeadLetters   []spec.DataFile    `json:"deadLetters,omitempty"`
+	SchemaChanges []json.RawMessage  `json:"schemaChanges,omitempty"` // that the next records need
+	AwaitsSchema  *partitionPosition `json:"awaitsSchema,omitempty"`
 }
 
 type partitionResult struct {
@@ -143,7 +143,9 @@ func (s *Service) translate(ctx context.Context, t *topic, work *task, cursors [
 			break
 		} else if err != nil {
 			c.Error = err.Error()
-			result.AwaitsSchema = result.AwaitsSchema || errors.Is(err, translate.ErrUnknownSchema)
+			if errors.Is(err, translate.ErrUnknownSchema) {
+				result.AwaitsSchema = &c.partitionPosition
+			}
 		}
 	}
 	result.Files, result.DeadLetters, err = out.Close()

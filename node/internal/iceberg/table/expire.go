@@ -45,9 +45,12 @@ func expiredSnapshots(m *spec.Metadata, now time.Time, retention time.Duration) 
 
 // expireIdle expires the snapshots of a table without commits. It waits until one commit can remove all of them.
 func (t *Table) expireIdle(ctx context.Context) error {
+	t.expiryFailure = nil
 	m := t.state.metadata
 	if t.now().Sub(time.UnixMilli(m.LastUpdatedMs)) < t.retention || len(expiredSnapshots(m, t.now(), t.retention)) == 0 {
 		return nil
 	}
-	return t.publish(ctx, m.Clone())
+	err := t.publish(ctx, m.Clone())
+	t.expiryFailure = unlessConflict(err)
+	return err
 }

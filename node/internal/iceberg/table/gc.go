@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -106,7 +107,8 @@ func (t *Table) sweep(ctx context.Context, now time.Time) error {
 	if missing := len(current.unlisted); missing > 0 {
 		// Manifests have no checksums. A corrupt path makes its file look unreferenced.
 		garbage = slices.DeleteFunc(garbage, func(name string) bool { return path.Dir(name) == "data" })
-		t.gc.failure = fmt.Errorf("%d data files that the manifests name are missing from %s, so no data file is deleted", missing, t.w.Location(t.id))
+		t.gc.failure = fmt.Errorf("%d data files that the manifests name are missing from %s, such as %s; no data file is deleted until they are restored",
+			missing, t.w.Location(t.id), slices.Min(slices.Collect(maps.Values(current.unlisted))))
 	}
 	t.gc.garbage = garbage
 	if len(garbage) == maxGarbage {

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/objstore"
@@ -33,7 +34,7 @@ type checkpoint struct {
 	MetadataVersion int64      `json:"metadata-version"`
 	Files           []fileHash `json:"files"` // sorted
 
-	unlisted map[fileHash]bool // the data files of own manifests that the sweep has not found yet
+	unlisted map[fileHash]string // the base names of the data files of own manifests that the sweep has not found yet
 }
 
 func (c checkpoint) references(name string) bool {
@@ -48,7 +49,7 @@ func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, e
 	for _, entry := range m.MetadataLog {
 		hashes = append(hashes, hashFile(entry.File))
 	}
-	unlisted := map[fileHash]bool{}
+	unlisted := map[fileHash]string{}
 	visited := map[string]bool{}
 	for _, s := range m.Snapshots {
 		hashes = append(hashes, hashFile(s.ManifestList))
@@ -70,7 +71,7 @@ func (t *Table) newCheckpoint(ctx context.Context, now time.Time) (checkpoint, e
 			for _, uri := range paths {
 				hashes = append(hashes, hashFile(uri))
 				if own {
-					unlisted[hashFile(uri)] = true
+					unlisted[hashFile(uri)] = strings.Clone(path.Base(uri))
 				}
 			}
 		}

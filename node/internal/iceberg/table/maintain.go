@@ -49,7 +49,9 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 }
 
 // Problem returns the maintenance failures that still apply. Maintain reports each only when it retries.
-func (t *Table) Problem() error { return errors.Join(t.gc.failure, t.compaction.failure) }
+func (t *Table) Problem() error {
+	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure)
+}
 
 // unlessConflict drops an error that a reload resolves.
 func unlessConflict(err error) error {
