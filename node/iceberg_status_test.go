@@ -21,7 +21,6 @@ func TestIcebergLagGrowsWhileTheWarehouseIsUnavailable(t *testing.T) {
 		w.check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("a")}).FirstErr())
 	}
 	w.awaitStatus("the lag includes each leader's record", func(s icebergstatus.Topic) bool { return s.State == icebergstatus.Failing && s.Lag == 3 })
-	w.check(os.RemoveAll(w.warehouse)) // an upload in flight may have re-created it
 	w.check(os.Rename(w.dir+"/unmounted", w.warehouse))
 	w.expect("aaa")
 }

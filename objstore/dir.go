@@ -83,13 +83,8 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 			return "", dirError(err)
 		}
 	}
-	above := filepath.Dir(path) // the highest directory that gets a new entry
-	for ; len(above) > len(d.root); above = filepath.Dir(above) {
-		if _, err := os.Stat(above); err == nil {
-			break
-		}
-	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+	above, err := d.mkdirAll(filepath.Dir(path))
+	if err != nil {
 		return "", permanent(err)
 	}
 	info, err := os.Stat(temp)
@@ -108,13 +103,25 @@ func (d *dirStore) put(ctx context.Context, name string, content Content, replac
 	return dirVersion(info), nil
 }
 
-// write returns the path of a synced file with the content.
-func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
-	if _, err := os.Stat(d.root); err != nil {
+// mkdirAll creates dir and its parents, but never the root, which may have been moved or unmounted. It returns the deepest directory
+// that existed already.
+func (d *dirStore) mkdirAll(dir string) (existing string, err error) {
+	if _, err := os.Stat(dir); err == nil || len(dir) <= len(d.root) {
+		return dir, err
+	}
+	if existing, err = d.mkdirAll(filepath.Dir(dir)); err != nil {
 		return "", err
 	}
+	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	return existing, nil
+}
+
+// write returns the path of a synced file with the content.
+func (d *dirStore) write(ctx context.Context, content Content) (string, error) {
 	tmp := filepath.Join(d.root, ".tmp")
-	if err := os.MkdirAll(tmp, 0o750); err != nil {
+	if _, err := d.mkdirAll(tmp); err != nil {
 		return "", err
 	}
 	d.swept.Do(func() { removeOld(tmp, d.clock.Now().Add(-24*time.Hour)) })
@@ -249,11 +256,12 @@ func (d *dirStore) get(ctx context.Context, name string, from, length int64, is 
 }
 
 func (d *dirStore) list(ctx context.Context, prefix, token string) ([]Object, string, error) {
-	if _, err := os.Stat(d.root); err != nil {
-		return nil, "", dirError(err)
-	}
 	w := dirWalk{ctx: ctx, root: d.root, prefix: prefix, after: token}
 	if err := w.walk(""); err != nil {
+		return nil, "", dirError(err)
+	}
+	// The walk skips directories that are removed meanwhile. If the root has gone, the page is incomplete.
+	if _, err := os.Stat(d.root); err != nil {
 		return nil, "", dirError(err)
 	}
 	if len(w.page) < maxPageSize {
@@ -276,7 +284,7 @@ func (w *dirWalk) walk(dir string) error {
 		return context.Cause(w.ctx)
 	}
 	entries, err := os.ReadDir(filepath.Join(w.root, dir))
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && dir != "" {
 		return nil // removed meanwhile
 	}
 	if err != nil {
