@@ -204,11 +204,13 @@ func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {
 	location, _, err := w.node.objects.iceberg.Catalog().Load(t.Context(), "orders~dlq")
 	w.check(err)
 	metadata := location[len("file://"):strings.LastIndex(location, "/")]
+	stopNode(t, w.node) // maintenance could re-create the directory between the next two steps
 	w.check(os.Rename(metadata, w.dir+"/moved"))
 	w.check(os.WriteFile(metadata, nil, 0o600))
+	w.startOn(disk, registry...)
 	for i, value := range []string{"b", "c"} {
 		w.send(value)
-		w.awaitStatus("the partition continues", func(s icebergstatus.Topic) bool { return s.Partitions[0].Offset == int64(i+2) })
+		w.awaitStatus("the partition continues", func(s icebergstatus.Topic) bool { return len(s.Partitions) > 0 && s.Partitions[0].Offset == int64(i+2) })
 	}
 	w.awaitError("dead-letter table")
 	stopNode(t, w.node)
