@@ -8,7 +8,6 @@ package link
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -90,11 +89,5 @@ func (r remote) checkGap(ctx context.Context, start kafkaproto.Offset, lease gap
 
 func (m *mirror) isAborted(b kafkaproto.Batch) (bool, error) {
 	aborted, err := m.Aborted(b.BaseOffset(), b.NextOffset())
-	return inTransactions(b, aborted), err
-}
-
-func inTransactions(b kafkaproto.Batch, aborted []log.AbortedTxn) bool {
-	return b.IsTransactional() && slices.ContainsFunc(aborted, func(a log.AbortedTxn) bool {
-		return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
-	})
+	return log.IsAborted(b, aborted), err
 }

@@ -94,7 +94,7 @@ func (t *tail) rewrite(batches []byte) (out []byte, err error) {
 			t.from = min(t.from, b.BaseOffset()) // a cut takes whole batches
 			t.producer = kafkaproto.ProducerID(hashOf("%x %d %d %d", t.topic[:], t.from, b.PartitionLeaderEpoch(), b.CRC()) | 1<<62)
 		}
-		if !inTransactions(b, t.aborted) && !b.IsControl() && b.NumRecords() > 0 {
+		if !log.IsAborted(b, t.aborted) && !b.IsControl() && b.NumRecords() > 0 {
 			out, err = t.appendBatch(out, b)
 		}
 	}

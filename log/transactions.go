@@ -132,3 +132,10 @@ func (l *Log) sealedAborted(from, bound, to offset) (out []AbortedTxn, stopped b
 	})
 	return out, stopped, l.e.indexDamage(err)
 }
+
+// IsAborted reports whether a batch belongs to one of the aborted transactions. It reads only the batch's header.
+func IsAborted(b kafkaproto.Batch, aborted []AbortedTxn) bool {
+	return b.IsTransactional() && slices.ContainsFunc(aborted, func(a AbortedTxn) bool {
+		return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
+	})
+}

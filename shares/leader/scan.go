@@ -70,7 +70,7 @@ func (f *found) scan(enough enough) error {
 		if size < kafkaproto.BatchHeaderLen || size > f.Bytes-pos {
 			return kafkaproto.ErrCorruptMessage.With("invalid batch size of %d bytes", size)
 		}
-		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || f.isAborted(b)}
+		batch := delivery.LogBatch{First: b.BaseOffset(), Last: b.LastOffset(), Skip: b.IsControl() || log.IsAborted(b, f.aborted)}
 		f.batches = append(f.batches, batchAt{LogBatch: batch, begin: pos, end: pos + size})
 		if enough.with(batch) {
 			f.short = false
@@ -96,12 +96,6 @@ func readHeaders(buf []byte, spans []env.Span, pos int) ([]byte, error) {
 		pos = 0
 	}
 	return nil, kafkaproto.ErrCorruptMessage.With("truncated batch")
-}
-
-func (f *found) isAborted(b kafkaproto.Batch) bool {
-	return b.IsTransactional() && slices.ContainsFunc(f.aborted, func(a log.AbortedTxn) bool {
-		return a.Producer == b.ProducerID() && a.First <= b.BaseOffset() && b.BaseOffset() <= a.Last
-	})
 }
 
 func (f *found) of() []delivery.LogBatch {

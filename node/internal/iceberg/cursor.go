@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -172,10 +171,7 @@ func (c *cursor) copyBatches(batches []byte, aborted []log.AbortedTxn, out sink,
 			return err
 		}
 		batches = rest
-		isAborted := b.IsTransactional() && slices.ContainsFunc(aborted, func(a log.AbortedTxn) bool {
-			return a.Producer == b.ProducerID() && a.First <= b.LastOffset() && b.BaseOffset() <= a.Last
-		})
-		if isAborted || b.IsControl() {
+		if log.IsAborted(b, aborted) || b.IsControl() {
 			c.advance(b.PartitionLeaderEpoch(), b.BaseOffset(), b.LastOffset()+1)
 		} else if err := c.copyBatch(b, out, records); err != nil {
 			return err
