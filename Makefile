@@ -184,9 +184,11 @@ proto: ## Generate the Go code of the admin API from its .proto files
 	go run ./admin/api/generate
 
 # The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./security/kerberos/... ./link/... ./log/... ./node/... ./objstore/... ./internal/resources/... ./partition ./peer \
+RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./security/kerberos/... ./link/... ./log/... $(RACE_NODE) ./objstore/... ./internal/resources/... ./partition ./peer \
   ./registry/internal/rest ./internal/rounds \
   ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
+# Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
+RACE_NODE = $(shell go list ./node/... | grep -vE '/iceberg/(datafile|spec|translate)')
 RACEFLAGS ?= -short
 
 .PHONY: race
