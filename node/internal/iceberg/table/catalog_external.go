@@ -35,19 +35,22 @@ func externalNames(id Identity) []string {
 }
 
 func (c externalCatalog) load(ctx context.Context, id Identity) (state, error) {
+	var notFound error
 	for _, name := range externalNames(id) {
-		if s, err := c.loadNamed(ctx, id, name); !errors.Is(err, ErrNotFound) {
+		s, err := c.loadNamed(ctx, id, name)
+		if !errors.Is(err, ErrNotFound) {
 			return s, err
 		}
+		notFound = cmp.Or(notFound, err)
 	}
-	return state{}, ErrNotFound
+	return state{}, notFound
 }
 
 // loadNamed also returns ErrNotFound if the name belongs to another table.
 func (c externalCatalog) loadNamed(ctx context.Context, id Identity, name string) (state, error) {
 	response, err := c.client.Load(ctx, name)
 	if errors.Is(err, rest.NotFound) {
-		return state{}, ErrNotFound
+		return state{}, fmt.Errorf("%w: %v", ErrNotFound, err) // the response may be a proxy's, or concern a metadata file
 	} else if err != nil {
 		return state{}, err
 	}

@@ -35,8 +35,9 @@ func (w *Warehouse) checkVacant(ctx context.Context, id Identity) error {
 			return err
 		}
 		if metadataVersion(object.Name) != 0 && !strings.HasSuffix(object.Name, "/") {
-			return fmt.Errorf("%s holds a table that is missing from %s; restore the earlier iceberg.catalog.* properties, "+
-				"the table's catalog entry or its metadata/%s, or remove the directory to start a new table", w.Location(id), w.catalog.owner(), hintFile)
+			return fmt.Errorf("%s holds a table that is missing from %s; check the catalog and the iceberg.catalog.* properties, "+
+				"then register the newest metadata file (built-in catalog: restore metadata/%s); only to discard its rows, remove the directory",
+				w.Location(id), w.catalog.owner(), hintFile)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"time"
@@ -39,7 +40,10 @@ func newTable(w *Warehouse, id Identity) *Table {
 func (t *Table) Reload(ctx context.Context) error {
 	s, err := t.w.catalog.load(ctx, t.id)
 	if errors.Is(err, ErrNotFound) {
-		return cmp.Or(t.w.checkVacant(ctx, t.id), err)
+		if occupied := t.w.checkVacant(ctx, t.id); occupied != nil {
+			return fmt.Errorf("%v; %w", err, occupied)
+		}
+		return err
 	} else if err != nil {
 		return err
 	}
