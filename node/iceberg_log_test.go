@@ -201,9 +201,7 @@ func TestIcebergDeadLettersSurviveFailedCommitsAndARestart(t *testing.T) {
 	w.create(1, 1, "iceberg.mode=schema")
 	w.send("a")
 	w.awaitStatus("a dead letter", func(s icebergstatus.Topic) bool { return s.DeadLetters == 1 })
-	location, _, err := w.node.objects.iceberg.Catalog().Load(t.Context(), "orders~dlq")
-	w.check(err)
-	metadata := location[len("file://"):strings.LastIndex(location, "/")]
+	metadata := w.metadataDir("orders~dlq")
 	stopNode(t, w.node) // maintenance could re-create the directory between the next two steps
 	w.check(os.Rename(metadata, w.dir+"/moved"))
 	w.check(os.WriteFile(metadata, nil, 0o600))

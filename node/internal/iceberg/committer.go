@@ -39,6 +39,8 @@ type committer struct {
 	// acceptLoss is set from the binding of the table until the dead-letter table is complete. By setting iceberg.mode again, the
 	// operator accepts that missing dead letters are lost.
 	acceptLoss bool
+	// commitFailed is set from a failed commit of the main table until one succeeds.
+	commitFailed bool
 }
 
 func startCommitter(s *Service, t *topic) *committer {

@@ -55,14 +55,18 @@ func (r *round) appendPending(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("invalid property %s: %w", receivedFilesProperty, err)
 	}
-	lacking := min(r.progress.DeadLetterFiles-received, int64(len(pending)))
+	lacking := r.progress.DeadLetterFiles - received
 	if lacking < 0 {
 		return errAhead
 	}
 	if lacking == 0 {
 		return nil
 	}
-	pending = pending[len(pending)-int(lacking):]
+	if lost := lacking - int64(len(pending)); lost > 0 && !r.acceptLoss {
+		return fmt.Errorf("it is %d files behind the main table: restore its newest metadata file, "+
+			"or accept the loss by setting iceberg.mode to disabled and back", lost)
+	}
+	pending = pending[max(len(pending)-int(lacking), 0):]
 	if !hasFieldIDs(r.deadLetters.Schema().Fields, translate.DeadLetterSchema().Fields) {
 		return errors.New("its columns were changed, or the catalog has assigned other field ids than Iceberg's Java library does")
 	}

@@ -57,6 +57,13 @@ func (r *round) run(ctx context.Context) error {
 		Typed: r.topic.config.Mode == config.IcebergSchema, Transform: spec.Transform(r.topic.config.PartitionBy),
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
 	}
+	if r.commitFailed {
+		// No sweep runs while commits fail, so each retry would leave a copy of the backlog. An empty commit must succeed first.
+		if err := r.commit(ctx); err != nil {
+			return err
+		}
+		r.report.Committed = false // no progress, so a further failure must back off
+	}
 	r.runTasks(ctx)
 	if err := r.commit(ctx); err != nil {
 		return err
@@ -172,7 +179,7 @@ func (r *round) fail(partition int32, reason string) {
 	}
 }
 
-// commit stores the round's files, schema and progress atomically, unless nothing has changed.
+// commit stores the round's files, schema and progress atomically, unless the last commit succeeded and nothing has changed.
 func (r *round) commit(ctx context.Context) error {
 	r.progress.Mapping = r.layout.Mapping
 	r.progress.DeadLetterFiles += int64(len(r.letters))
@@ -187,10 +194,12 @@ func (r *round) commit(ctx context.Context) error {
 		change.Schema = &r.layout.Schema
 		change.LastColumnID = r.layout.LastColumnID
 	}
-	if change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == r.rows.Property(progressProperty) {
+	if !r.commitFailed && change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == r.rows.Property(progressProperty) {
 		return nil
 	}
-	if err := r.rows.track(r.rows.Commit(ctx, change)); err != nil {
+	err = r.rows.track(r.rows.Commit(ctx, change))
+	r.commitFailed = err != nil
+	if err != nil {
 		return fmt.Errorf("commit failed: %w", err)
 	}
 	r.report.Committed = true

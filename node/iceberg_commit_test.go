@@ -1,0 +1,82 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/icebergstatus"
+)
+
+func (w *icebergTest) metadataDir(table string) string {
+	location, _, err := w.node.objects.iceberg.Catalog().Load(w.Context(), table)
+	w.check(err)
+	return filepath.Dir(strings.TrimPrefix(location, "file://"))
+}
+
+func TestIcebergReportsAnOutdatedDeadLetterTable(t *testing.T) {
+	w := newIcebergTest(t)
+	disk := env.NewMem()
+	registry := []string{"schema.registry.listener=127.0.0.1:0", "admin.listener=127.0.0.1:0"}
+	w.startOn(disk, registry...)
+	w.create(1, 1, "iceberg.mode=schema")
+	var hintPath string
+	var hints [][]byte
+	for i, value := range []string{"a", "b", "c"} {
+		w.send(value)
+		w.awaitStatus("a dead letter", func(s icebergstatus.Topic) bool { return s.DeadLetters == int64(i+1) })
+		hintPath = w.metadataDir("orders~dlq") + "/version-hint.text"
+		hint, err := os.ReadFile(hintPath)
+		w.check(err)
+		hints = append(hints, hint)
+	}
+	restartWith := func(hint []byte) {
+		stopNode(t, w.node)
+		w.check(os.WriteFile(hintPath, hint, 0o600))
+		w.startOn(disk, registry...)
+	}
+	restartWith(hints[0])
+	w.awaitError("behind the main table")
+	restartWith(hints[2])
+	w.expect("")
+	w.expectTable("orders~dlq", "abc")
+
+	restartWith(hints[0])
+	w.awaitError("accept the loss")
+	w.alter("iceberg.mode", "disabled")
+	w.alter("iceberg.mode", "schema")
+	w.expect("")
+	w.send("d")
+	w.awaitStatus("a dead letter after the loss", func(s icebergstatus.Topic) bool { return s.DeadLetters == 2 })
+	w.expectTable("orders~dlq", "ad")
+}
+
+func TestIcebergUploadsNothingWhileCommitsFail(t *testing.T) {
+	w := newIcebergTest(t)
+	w.startOn(env.NewMem())
+	w.create(1, 1)
+	w.send("a")
+	w.expect("a")
+	// Without its manifest lists, the table can be loaded but not changed.
+	metadata := w.metadataDir("orders")
+	lists, err := filepath.Glob(metadata + "/*.avro")
+	w.check(err)
+	for _, path := range lists {
+		w.check(os.Rename(path, filepath.Join(w.dir, filepath.Base(path))))
+	}
+	for i, value := range []string{"b", "c", "d"} {
+		w.send(value)
+		w.awaitStatus("another failed round", func(s icebergstatus.Topic) bool {
+			return strings.Contains(s.Error, "commit failed") && s.Lag == int64(i+1)
+		})
+	}
+	if files, err := os.ReadDir(metadata + "/../data"); len(files) != 2 {
+		t.Errorf("got %d data files (%v), want the committed one and that of the first failure", len(files), err)
+	}
+	for _, path := range lists {
+		w.check(os.Rename(filepath.Join(w.dir, filepath.Base(path)), path))
+	}
+	w.expect("abcd")
+}
