@@ -72,11 +72,18 @@ func TestIcebergUploadsNothingWhileCommitsFail(t *testing.T) {
 			return strings.Contains(s.Error, "commit failed") && s.Lag == int64(i+1)
 		})
 	}
-	if files, err := os.ReadDir(metadata + "/../data"); len(files) != 2 {
+	files, err := os.ReadDir(metadata + "/../data")
+	if len(files) != 2 {
 		t.Errorf("got %d data files (%v), want the committed one and that of the first failure", len(files), err)
 	}
 	for _, path := range lists {
 		w.check(os.Rename(filepath.Join(w.dir, filepath.Base(path)), path))
 	}
 	w.expect("abcd")
+	committed := strings.Join(w.dataFiles("orders"), " ")
+	for _, f := range files {
+		if !strings.Contains(committed, f.Name()) {
+			t.Errorf("%s was uploaded but never committed", f.Name())
+		}
+	}
 }

@@ -39,8 +39,8 @@ type committer struct {
 	// acceptLoss is set from the binding of the table until the dead-letter table is complete. By setting iceberg.mode again, the
 	// operator accepts that missing dead letters are lost.
 	acceptLoss bool
-	// commitFailed is set from a failed commit of the main table until one succeeds.
-	commitFailed bool
+	// failedCommit is the last commit of the main table, if that has failed.
+	failedCommit *preparedCommit
 }
 
 func startCommitter(s *Service, t *topic) *committer {

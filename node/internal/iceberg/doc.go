@@ -5,7 +5,7 @@
 // the brokers of the topic's replicas. Each translates the partitions that it leads into Parquet files, and responds with the files and the
 // new offsets. The committer adds both to the table in one commit.
 //
-// That commit succeeds only if the table is unchanged since the offsets were read. So a former committer, a repeated task or a lost response
+// That commit succeeds only if the table still has those offsets and that schema. So a former committer, a repeated task or a lost response
 // can only leave orphan files, and neither committers nor leaders need fencing. The log is the only buffer between rounds, so memory depends
 // on neither the backlog nor the number of partitions.
 package iceberg

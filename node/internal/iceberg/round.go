@@ -3,10 +3,8 @@ package iceberg
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"sync"
 	"time"
 
@@ -41,28 +39,23 @@ type round struct {
 }
 
 func (r *round) run(ctx context.Context) error {
-	err := r.open(ctx, r.topic)
-	if err != nil {
+	if err := r.open(ctx, r.topic); err != nil {
 		return err
 	}
-	if r.progress, err = readProgress(r.rows.Table, len(r.topic.Partitions)); err != nil {
-		return r.rows.track(err)
+	if err := r.loadProgress(ctx); err != nil {
+		return err
 	}
-	err = r.commitDeadLetters(ctx)
-	if errors.Is(err, errAhead) || len(r.progress.Pending) >= maxPendingFiles {
-		return r.rows.track(err)
+	if r.failedCommit != nil {
+		if err := r.retryFailedCommit(ctx); err != nil {
+			return err
+		}
+		if err := r.loadProgress(ctx); err != nil {
+			return err
+		}
 	}
-	r.partialErr = err
 	r.layout = translate.Layout{
 		Typed: r.topic.config.Mode == config.IcebergSchema, Transform: spec.Transform(r.topic.config.PartitionBy),
 		Schema: r.rows.Schema(), LastColumnID: r.rows.LastColumnID(), Mapping: r.progress.Mapping,
-	}
-	if r.commitFailed {
-		// No sweep runs while commits fail, so each retry would leave a copy of the backlog. An empty commit must succeed first.
-		if err := r.commit(ctx); err != nil {
-			return err
-		}
-		r.report.Committed = false // no progress, so a further failure must back off
 	}
 	r.runTasks(ctx)
 	if err := r.commit(ctx); err != nil {
@@ -72,6 +65,19 @@ func (r *round) run(ctx context.Context) error {
 	if len(r.letters) > 0 {
 		r.partialErr = cmp.Or(r.partialErr, r.commitDeadLetters(ctx))
 	}
+	return nil
+}
+
+// loadProgress reads the main table's progress, and brings the dead-letter table up to it.
+func (r *round) loadProgress(ctx context.Context) (err error) {
+	if r.progress, err = readProgress(r.rows.Table, len(r.topic.Partitions)); err != nil {
+		return r.rows.track(err)
+	}
+	err = r.commitDeadLetters(ctx)
+	if errors.Is(err, errAhead) || len(r.progress.Pending) >= maxPendingFiles {
+		return r.rows.track(err)
+	}
+	r.partialErr = err
 	return nil
 }
 
@@ -177,41 +183,4 @@ func (r *round) fail(partition int32, reason string) {
 	if r.partialErr == nil {
 		r.partialErr = fmt.Errorf("partition %d: %s", partition, reason)
 	}
-}
-
-// commit stores the round's files, schema and progress atomically, unless the last commit succeeded and nothing has changed.
-func (r *round) commit(ctx context.Context) error {
-	r.progress.Mapping = r.layout.Mapping
-	r.progress.DeadLetterFiles += int64(len(r.letters))
-	r.progress.Pending = append(r.progress.Pending, r.letters...)
-	r.progress.addGaps(r.gaps)
-	text, err := json.Marshal(r.progress)
-	if err != nil {
-		return err
-	}
-	change := table.Change{Files: r.files, Transform: r.layout.Transform, Properties: map[string]string{progressProperty: string(text)}}
-	if !reflect.DeepEqual(r.layout.Schema, r.rows.Schema()) {
-		change.Schema = &r.layout.Schema
-		change.LastColumnID = r.layout.LastColumnID
-	}
-	if !r.commitFailed && change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == r.rows.Property(progressProperty) {
-		return nil
-	}
-	err = r.rows.track(r.rows.Commit(ctx, change))
-	r.commitFailed = err != nil
-	if err != nil {
-		return fmt.Errorf("commit failed: %w", err)
-	}
-	r.report.Committed = true
-	for _, f := range r.files {
-		r.report.Records += f.Records
-		r.report.Bytes += f.Bytes
-	}
-	for _, f := range r.letters {
-		r.report.DeadLetters += f.Records
-	}
-	for _, gap := range r.gaps {
-		r.s.o.Logger.Warn("gap in an Iceberg table", "topic", r.topic.Name, "partition", gap.Partition, "kind", gap.Kind, "from", gap.From, "to", gap.To)
-	}
-	return nil
 }
