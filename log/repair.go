@@ -7,13 +7,15 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state. Nothing may
-// append meanwhile. A failure is reported as Events.Trouble and leaves the log as it was.
+// Repair corrects transaction state that contradicts the records of a log. Releases up to 8e9ee6e could store such state, and an index
+// rebuild can reopen a compacted transaction. Nothing may append meanwhile. A failure is reported as Events.Trouble and changes nothing.
 func Repair(l *Log) {
 	if l.Ends().Written == 0 {
 		return
 	}
-	repairOpen(l)
+	if err := repairOpen(l); err != nil {
+		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
+	}
 	if err := repairAborted(l); err != nil {
 		l.e.reportRetriable("repair aborted transactions of "+l.id.String(), l.e.indexDamage(err))
 	}
@@ -40,37 +42,49 @@ func repairAborted(l *Log) error {
 	})
 }
 
-// repairOpen checks the open transactions whose producer has no remembered batch in the log. Nothing may append meanwhile.
+// repairOpen checks the open transactions that may have no remembered batch in the log. Nothing may append meanwhile.
 //
-//   - If the log has batches of the transaction, a truncation removed the remembered ones. They are read back, so that the producer
-//     can continue with its next sequence number.
-//   - If it has none, the transaction lies wholly below the log start offset, and this replica may have skipped its marker. It is
+//   - If the log has batches of the transaction, and a truncation removed the remembered ones, they are read back, so that the
+//     producer can continue with its next sequence number.
+//   - If it has none, because they were deleted or compacted away, this replica may never receive the transaction's marker. It is
 //     closed, or it could hold back the last stable offset forever. That is safe even if it is still running: no record of it can be
 //     read, and its next batch opens it again. A newly added replica has the same state.
-func repairOpen(l *Log) {
-	found, from := uncheckedTxns(l)
-	if len(found) == 0 {
-		return
+func repairOpen(l *Log) error {
+	if _, open := l.FirstUnstable(); !open {
+		return nil
 	}
-	err := readLastBatches(l, from, found)
-	if err == nil {
-		l.mu.Lock()
-		for id, d := range found {
-			deleted := d.txnStart < l.start && l.rare().logStart(l.start) == l.start // and not just moved to an object store
-			if d.n > 0 || deleted {
-				l.state.ownProducers().correct(id, d)
-			}
-		}
-		l.mu.Unlock()
-		err = l.e.waitWritten(item{build: func() []byte { return appendCheckpoint(nil, l) }})
-	}
+	cleanedEnd, err := CleanedEnd(l, 0, l.Ends().Written)
 	if err != nil {
-		l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
+		return l.e.indexDamage(err)
 	}
+	if _, corrupt := l.FirstHole(); corrupt {
+		cleanedEnd = 0 // a missing batch proves nothing
+	}
+	found, from := uncheckedTxns(l, cleanedEnd)
+	if len(found) == 0 {
+		return nil
+	}
+	if err := readLastBatches(l, from, found); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	for id, d := range found {
+		p := l.state.producers().find(id)
+		if p == nil { // the log was deleted or emptied meanwhile
+			continue
+		}
+		tiered := d.txnStart < l.start && l.rare().logStart(l.start) != l.start
+		removed := d.n == 0 && d.txnStart < max(l.start, cleanedEnd) && !tiered
+		if removed || d.n > 0 && p.written.n == 0 {
+			l.state.ownProducers().correct(id, d)
+		}
+	}
+	l.mu.Unlock()
+	return l.e.waitWritten(item{build: func() []byte { return appendCheckpoint(nil, l) }})
 }
 
 // uncheckedTxns returns an empty state for each producer that repairOpen must check, and the lowest offset that their batches can have.
-func uncheckedTxns(l *Log) (found map[kafkaproto.ProducerID]*producerData, from offset) {
+func uncheckedTxns(l *Log, cleanedEnd offset) (found map[kafkaproto.ProducerID]*producerData, from offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.load() != nil || len(l.state.producers().open) == 0 {
@@ -80,10 +94,11 @@ func uncheckedTxns(l *Log) (found map[kafkaproto.ProducerID]*producerData, from 
 	from = l.written
 	for _, txn := range l.state.table.open {
 		d := &l.state.table.find(txn.producer).written
-		if d.n == 0 {
+		mustRead := d.n == 0 || txn.first < cleanedEnd // compaction may have removed the remembered batches
+		if mustRead {
 			from = min(from, max(txn.first, l.start))
 		}
-		if d.n == 0 || d.batches[d.n-1].last < l.start {
+		if mustRead || d.batches[d.n-1].last < l.start {
 			found[txn.producer] = &producerData{epoch: -1, txnStart: txn.first}
 		}
 	}

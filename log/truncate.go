@@ -48,7 +48,9 @@ func (r *Rollback) Truncate() error {
 		return appendTruncate(nil, l.id, end, r.reopened()), nil
 	})
 	if err == nil && removed {
-		repairOpen(l)
+		if err := repairOpen(l); err != nil { // the truncation has succeeded, and the next start repeats the repair
+			l.e.reportRetriable("repair open transactions of "+l.id.String(), err)
+		}
 	}
 	return err
 }
