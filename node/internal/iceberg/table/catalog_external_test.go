@@ -127,3 +127,19 @@ func TestFilesUnderDeleteFilesAreNotMerged(t *testing.T) {
 	f.equal("sequence number of the covered files", manifests[1].MinSequence, 1)
 	f.equal("delete manifest", must(json.Marshal(manifests[len(manifests)-1])), must(json.Marshal(deletes)))
 }
+
+func TestRepeatedMergeConflictsAreAProblem(t *testing.T) {
+	f := newFixture(t)
+	c := f.useMockCatalog()
+	f.ok(f.append(1))
+	f.ok(f.maintainAfter(0))
+	for conflicts := 1; conflicts <= maxQuietConflicts+1; conflicts++ {
+		f.ok(f.append(12))
+		c.edit(func(*spec.Metadata) {})
+		f.is(f.maintainAfter(compactionBackoff), ErrConflict)
+		f.equal("has a problem", f.table.Problem() != nil, conflicts > maxQuietConflicts)
+		f.ok(f.table.Reload(f.ctx))
+	}
+	f.ok(f.maintainAfter(compactionBackoff))
+	f.ok(f.table.Problem())
+}

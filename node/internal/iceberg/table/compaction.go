@@ -53,7 +53,7 @@ func (t *Table) compact(ctx context.Context, m Maintenance) error {
 	}
 	c := compaction{t: t, options: m, started: now}
 	err := c.run(ctx)
-	if failure := unlessConflict(err); failure != nil || len(schedule.unreadable) == 0 {
+	if failure := schedule.conflicts.problem(err); failure != nil || len(schedule.unreadable) == 0 {
 		schedule.failure = failure
 	}
 	if err != nil {

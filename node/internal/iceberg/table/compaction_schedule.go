@@ -41,6 +41,7 @@ type compactionSchedule struct {
 	appends    int             // commits with files since the last pass
 	unreadable map[string]bool // data files and manifests to skip until the next survey
 	failure    error           // of the last pass, or of the last one that found an unreadable file
+	conflicts  conflictCount
 	surveyed   bool
 	surveyAt   time.Time
 	retryAt    time.Time

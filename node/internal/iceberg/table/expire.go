@@ -51,6 +51,6 @@ func (t *Table) expireIdle(ctx context.Context) error {
 		return nil
 	}
 	err := t.publish(ctx, m.Clone())
-	t.expiryFailure = unlessConflict(err)
+	t.expiryFailure = t.expiryConflicts.problem(err)
 	return err
 }

@@ -34,8 +34,9 @@ const (
 )
 
 type gcSchedule struct {
-	sweepAt time.Time
-	failure error // of the last sweep or its deletions
+	sweepAt   time.Time
+	failure   error // of the last sweep or its deletions
+	conflicts conflictCount
 	// A table that two sweeps found unchanged can only gain orphans, so it is not swept before idleUntil while it stays at sweptLocation.
 	sweptLocation string
 	idleUntil     time.Time
@@ -65,12 +66,13 @@ func (t *Table) collectGarbage(ctx context.Context) error {
 	idle := t.state.location == t.gc.sweptLocation && now.Before(t.gc.idleUntil)
 	if len(t.gc.garbage) == 0 && !now.Before(t.gc.sweepAt) && !idle {
 		err := t.explainMissing(ctx, t.sweep(ctx, now))
+		problem := t.gc.conflicts.problem(err)
 		// A sweep delays commits and grows with the table, so sweeps get at most a tenth of the time.
 		pause := max(t.gc.sweepAt.Sub(now), 10*t.now().Sub(now))
 		t.gc.sweepAt = now.Add(pause)
 		if err != nil {
 			t.gc.sweepAt = t.gc.sweepAt.Add(min(t.w.deleteDelay, gcBackoff))
-			t.gc.failure = unlessConflict(err)
+			t.gc.failure = problem
 			return err
 		}
 	}

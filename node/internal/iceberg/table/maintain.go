@@ -53,12 +53,23 @@ func (t *Table) Problem() error {
 	return errors.Join(t.gc.failure, t.compaction.failure, t.expiryFailure)
 }
 
-// unlessConflict drops an error that a reload resolves.
-func unlessConflict(err error) error {
-	if errors.Is(err, ErrConflict) {
+// maxQuietConflicts is how many consecutive conflicts of a maintenance step are not a problem, because a reload usually resolves them.
+const maxQuietConflicts = 2
+
+// conflictCount counts the consecutive conflicts of a maintenance step.
+type conflictCount int
+
+// problem records the result of an attempt, and returns it unless it is one of the first conflicts.
+func (c *conflictCount) problem(err error) error {
+	if !errors.Is(err, ErrConflict) {
+		*c = 0
+		return err
+	}
+	*c++
+	if *c <= maxQuietConflicts {
 		return nil
 	}
-	return err
+	return fmt.Errorf("%d consecutive conflicts: %w", *c, err)
 }
 
 // gcEnabled reports whether snapshots may expire and files may be deleted.

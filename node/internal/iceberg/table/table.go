@@ -23,13 +23,14 @@ const (
 // Table is a table that is open for writing by one goroutine. After any error of Commit or Maintain, call Reload first.
 // It holds the table metadata, but no manifests.
 type Table struct {
-	w             *Warehouse
-	id            Identity
-	state         state
-	retention     time.Duration // of snapshots, from the last Maintain
-	compaction    compactionSchedule
-	gc            gcSchedule
-	expiryFailure error
+	w               *Warehouse
+	id              Identity
+	state           state
+	retention       time.Duration // of snapshots, from the last Maintain
+	compaction      compactionSchedule
+	gc              gcSchedule
+	expiryFailure   error
+	expiryConflicts conflictCount
 }
 
 func newTable(w *Warehouse, id Identity) *Table {
