@@ -1,6 +1,7 @@
 package iceberg
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/node/internal/iceberg/spec"
 	"github.com/streambus/streambus/node/internal/iceberg/table"
+	"github.com/streambus/streambus/objstore"
 )
 
 const (
@@ -29,6 +31,11 @@ type preparedCommit struct {
 	change  table.Change
 	letters []spec.DataFile
 	gaps    []icebergstatus.Gap
+	empty   bool // it only tests whether commits succeed
+
+	// The round that retries the commit takes these over.
+	backlog    bool
+	partialErr error
 }
 
 // commitBase is the state from which a round translates.
@@ -62,20 +69,32 @@ func (r *round) commit(ctx context.Context) error {
 	if change.Schema == nil && change.Transform == r.rows.Transform() && string(text) == base.progress {
 		return nil
 	}
-	return r.submit(ctx, &preparedCommit{base: base, began: r.began, change: change, letters: r.letters, gaps: r.gaps})
+	return r.submit(ctx, &preparedCommit{
+		base: base, began: r.began, change: change, letters: r.letters, gaps: r.gaps, backlog: r.backlog, partialErr: r.partialErr,
+	})
 }
 
 // retryFailedCommit must succeed before records are uploaded again. No sweep runs while commits fail, so each round would otherwise leave
 // a copy of the backlog. An obsolete commit is replaced by an empty one.
 func (r *round) retryFailedCommit(ctx context.Context) error {
-	valid, err := r.revalidate(ctx, r.failedCommit)
+	p := r.failedCommit
+	state, err := r.revalidate(ctx, p)
 	if err != nil {
 		return err
 	}
-	if valid {
-		return r.submit(ctx, r.failedCommit)
+	if state == commitObsolete {
+		p = &preparedCommit{base: r.base(), began: r.began, backlog: true, empty: true}
 	}
-	return r.submit(ctx, &preparedCommit{base: r.base(), began: r.began})
+	r.backlog = p.backlog
+	r.emptyCommit = p.empty
+	if state == commitApplied {
+		r.noteCommitted(p)
+	} else if err := r.submit(ctx, p); err != nil {
+		return err
+	}
+	err = r.loadProgress(ctx)
+	r.partialErr = cmp.Or(r.partialErr, p.partialErr)
+	return err
 }
 
 // submit commits p, or keeps it for the next round.
@@ -84,10 +103,13 @@ func (r *round) submit(ctx context.Context, p *preparedCommit) error {
 		r.failedCommit = p
 		return fmt.Errorf("commit failed: %w", err)
 	}
+	r.noteCommitted(p)
+	return nil
+}
+
+func (r *round) noteCommitted(p *preparedCommit) {
 	r.failedCommit = nil
-	if p.change.Properties != nil { // an empty commit is no progress, so a further failure must back off
-		r.report.Committed = true
-	}
+	r.report.Committed = !p.empty
 	for _, f := range p.change.Files {
 		r.report.Records += f.Records
 		r.report.Bytes += f.Bytes
@@ -98,7 +120,6 @@ func (r *round) submit(ctx context.Context, p *preparedCommit) error {
 	for _, gap := range p.gaps {
 		r.s.o.Logger.Warn("gap in an Iceberg table", "topic", r.topic.Name, "partition", gap.Partition, "kind", gap.Kind, "from", gap.From, "to", gap.To)
 	}
-	return nil
 }
 
 func (r *round) commitOverConflicts(ctx context.Context, p *preparedCommit) error {
@@ -107,18 +128,37 @@ func (r *round) commitOverConflicts(ctx context.Context, p *preparedCommit) erro
 		if !errors.Is(err, table.ErrConflict) || attempt == maxCommitAttempts {
 			return err
 		}
-		if valid, reloadErr := r.revalidate(ctx, p); !valid {
-			return errors.Join(err, reloadErr)
+		switch state, checkErr := r.revalidate(ctx, p); {
+		case checkErr != nil || state == commitObsolete:
+			return errors.Join(err, checkErr)
+		case state == commitApplied:
+			return nil
 		}
 	}
 }
 
-// revalidate reloads the table, and reports whether p can still be committed.
-func (r *round) revalidate(ctx context.Context, p *preparedCommit) (bool, error) {
+// commitState is what has become of a commit that returned an error.
+type commitState int
+
+const (
+	commitObsolete commitState = iota
+	commitRetriable
+	commitApplied // or another committer's, with the same result
+)
+
+// revalidate reloads the table, and compares it with p.
+func (r *round) revalidate(ctx context.Context, p *preparedCommit) (commitState, error) {
 	// The directory may have been restored from a copy. The reload comes last, to leave other engines the least time for a conflict.
-	filesExist := r.checkFiles(ctx, r.topic.table, p.change.Files) == nil && r.checkFiles(ctx, r.topic.deadLetterTable(), p.letters) == nil
+	filesErr := cmp.Or(r.checkFiles(ctx, r.topic.table, p.change.Files), r.checkFiles(ctx, r.topic.deadLetterTable(), p.letters))
 	if err := r.rows.track(r.rows.Reload(ctx)); err != nil {
-		return false, err
+		return commitObsolete, err
 	}
-	return filesExist && r.s.o.Env.Clock.Now().Sub(p.began) < maxPreparedAge && reflect.DeepEqual(p.base, r.base()), nil
+	current := r.base()
+	switch {
+	case !p.empty && current.progress != p.base.progress && current.progress == p.change.Properties[progressProperty]:
+		return commitApplied, nil
+	case errors.Is(filesErr, objstore.ErrNotFound), r.s.o.Env.Clock.Now().Sub(p.began) >= maxPreparedAge, !reflect.DeepEqual(p.base, current):
+		return commitObsolete, nil
+	}
+	return commitRetriable, filesErr
 }

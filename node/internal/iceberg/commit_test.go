@@ -116,11 +116,18 @@ func TestObsoleteCommitIsNeverApplied(t *testing.T) {
 	}
 }
 
-func TestCommitWithALostResponseIsAppliedOnce(t *testing.T) {
-	c := newCommitTest(t)
-	change := table.Change{Files: c.round.files, Properties: map[string]string{progressProperty: `{"version":1,"positions":[{"offset":2}]}`}}
-	c.round.failedCommit = &preparedCommit{base: c.round.base(), began: c.round.began, change: change}
-	c.otherCommits(change)
-	c.check(c.round.retryFailedCommit(t.Context()))
-	c.expectRows(1)
+func TestFailedCommitIsAppliedAndCountedOnce(t *testing.T) {
+	for _, responseLost := range []bool{false, true} {
+		c := newCommitTest(t)
+		change := table.Change{Files: c.round.files, Properties: map[string]string{progressProperty: `{"version":1,"positions":[{"offset":2}]}`}}
+		c.round.failedCommit = &preparedCommit{base: c.round.base(), began: c.round.began, change: change, letters: c.round.letters}
+		if responseLost {
+			c.otherCommits(change)
+		}
+		c.check(c.round.retryFailedCommit(t.Context()))
+		c.expectRows(1)
+		if got := c.round.report; !got.Committed || got.Records != 1 || got.DeadLetters != 1 {
+			t.Errorf("response lost: %t, report: %+v", responseLost, got)
+		}
+	}
 }

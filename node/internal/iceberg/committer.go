@@ -102,7 +102,7 @@ func (c *committer) step(parent context.Context, r *round) {
 	r.report.Topic = r.topic.Name
 	r.report.Took = o.Env.Clock.Now().Sub(r.began)
 	r.report.Err = errors.Join(err, r.partialErr)
-	if r.report.Err != nil {
+	if r.report.Err != nil || r.partitions == nil {
 		r.fetchEndOffsets(parent)
 	}
 	c.publish(r)

@@ -38,6 +38,7 @@ func (c *committer) publish(r *round) {
 	status := *c.status.Load()
 	status.CommitIntervalMs = r.topic.config.CommitInterval.Milliseconds()
 	switch err := r.report.Err; {
+	case err == nil && r.emptyCommit: // the catalog may still refuse records
 	case err == nil:
 		status.State = icebergstatus.Running
 		status.Error = ""
@@ -91,7 +92,7 @@ func (c *committer) publishMaintenance(err error) {
 }
 
 func (c *committer) publishTotals(status *publishedStatus) {
-	if c.rows.current {
+	if c.rows.Table != nil {
 		totals := c.rows.Totals()
 		status.Table = c.rows.Name()
 		status.Records = totals.Records

@@ -18,3 +18,12 @@ func TestFirstFailedRoundIsReportedOnlyIfItWasSlow(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyCommitDoesNotEndAFailure(t *testing.T) {
+	c := &committer{}
+	c.status.Store(&publishedStatus{Topic: icebergstatus.Topic{State: icebergstatus.Failing, Error: "refused"}})
+	c.publish(&round{topic: &topic{}, emptyCommit: true})
+	if got := c.status.Load(); got.State != icebergstatus.Failing || got.Error != "refused" {
+		t.Errorf("status: %+v", got)
+	}
+}

@@ -78,6 +78,9 @@ func (r *round) appendPending(ctx context.Context) error {
 			return err
 		}
 	}
+	if lost := lacking - int64(len(files)); lost > 0 {
+		r.s.o.Logger.Warn("accepting the loss of Iceberg dead letters, because iceberg.mode was set again", "topic", r.topic.Name, "files", lost)
+	}
 	return r.deadLetters.Commit(ctx, table.Change{
 		Files: files, Properties: map[string]string{receivedFilesProperty: strconv.FormatInt(r.progress.DeadLetterFiles, 10)},
 	})

@@ -32,7 +32,7 @@ func (s *Service) endOffsetsOf(name string) endOffsets {
 	return ends
 }
 
-// fetchEndOffsets asks the leaders for the end offsets that a failed round lacks. The lag would otherwise stand still during an outage.
+// fetchEndOffsets asks the leaders for the end offsets that a failed or retrying round lacks, so that the lag grows during an outage.
 func (r *round) fetchEndOffsets(ctx context.Context) {
 	leaders := map[int32]bool{}
 	for i, p := range r.topic.Partitions {

@@ -34,6 +34,7 @@ type round struct {
 
 	awaitsSchema *partitionPosition
 	backlog      bool  // a partition has more records, and no error
+	emptyCommit  bool  // the round has only tested whether commits succeed
 	partialErr   error // the first error that did not prevent the commit
 	report       icebergstatus.Round
 }
@@ -46,12 +47,8 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	if r.failedCommit != nil {
-		if err := r.retryFailedCommit(ctx); err != nil {
-			return err
-		}
-		if err := r.loadProgress(ctx); err != nil {
-			return err
-		}
+		// The retry is the whole round. A catalog that limits the rate of commits would refuse a second one, in every round from now on.
+		return r.retryFailedCommit(ctx)
 	}
 	r.layout = translate.Layout{
 		Typed: r.topic.config.Mode == config.IcebergSchema, Transform: spec.Transform(r.topic.config.PartitionBy),
