@@ -5,12 +5,9 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/icebergstatus"
 	"github.com/streambus/streambus/internal/testwait"
@@ -157,21 +154,7 @@ func TestIcebergFollowsAnUncleanElection(t *testing.T) {
 
 func testIcebergUncleanElection(t *testing.T, logStart int64) {
 	w := newIcebergTest(t)
-	w.startOn(diskWith(t, oldSecret))
-	disks := map[int]env.FS{2: diskWith(t, oldSecret), 3: diskWith(t, oldSecret)}
-	startBroker := func(id int) *Node {
-		return startNode(t, disks[id], w.settings(fmt.Sprint("node.id=", id), "process.roles=broker", "controller.quorum.bootstrap.servers="+clusterAddr(t, w.node))...)
-	}
-	first := startBroker(2)
-	second := startBroker(3)
-	w.create(1, 1, "unclean.leader.election.enable=true", "min.insync.replicas=1", "internal.segment.bytes=100", "retention.bytes=1")
-	_, err := kadm.NewClient(w.client).AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"orders": {0: {2, 3}}})
-	w.check(err)
-	await(t, "the reassignment", []*Node{w.node}, func(image *controller.Image) bool {
-		p := partitionOf(image, "orders")
-		return len(p.Replicas) == 2 && len(p.ISR) == 2
-	})
-	w.client = client(t, w.node, kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(10*time.Millisecond))
+	first, second, startBroker := w.startTwoReplicas("internal.segment.bytes=100", "retention.bytes=1")
 	w.send("a")
 	stopNode(t, second)
 	w.send("b", "c")
@@ -189,6 +172,8 @@ func testIcebergUncleanElection(t *testing.T, logStart int64) {
 	gaps := []string{"truncated 1-3"}
 	if logStart > 1 {
 		gaps = append(gaps, fmt.Sprint("deleted 1-", logStart))
+	} else { // the truncation reaches the log start offset
+		gaps = append(gaps, "unverified 0-1")
 	}
 	w.expect("abc"+"wxyz"[logStart-1:], gaps...)
 }

@@ -67,6 +67,8 @@ const (
 	Compacted GapKind = "compacted"
 	// Truncated offsets were translated, and then removed from the log, as by an unclean election. The table has them twice once the log reuses them.
 	Truncated GapKind = "truncated"
+	// Unverified offsets were deleted before a truncation was detected, which may have begun among them.
+	Unverified GapKind = "unverified"
 )
 
 // Gap is a range of offsets in which a table differs from its topic.

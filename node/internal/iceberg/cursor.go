@@ -77,8 +77,13 @@ func (c *cursor) open(p *partition.Partition) (err error) {
 		endOf := func(epoch kafkaproto.LeaderEpoch) (replication.EpochEnd, error) {
 			return p.EpochEnd(c.leaderEpoch, epoch)
 		}
+		translated := c.Position.Offset
 		if err := c.followTruncation(endOf); err != nil {
 			return err
+		}
+		// The log has no epochs below its start, so a truncation that reaches the start may have gone further.
+		if at := c.Position.Offset; at < translated && at == start.Offset && at > 0 {
+			c.addGap(icebergstatus.Unverified, 0, at)
 		}
 	}
 	if c.Position.Offset < start.Offset {

@@ -209,7 +209,8 @@ func (t *table) checkAbsent(p *partition, v tableView, stable int64) error {
 		case !rec.placed() || rec.outcome() != committed || offset >= stable:
 		case offset >= p.deletedTo && !t.optional[rec.id]:
 			return fmt.Errorf("%v is missing", rec)
-		case offset >= v.position.InitialEnd && !v.gapsDropped && v.countGaps(offset, icebergstatus.Deleted, icebergstatus.Compacted) == 0:
+		case offset >= v.position.InitialEnd && !v.gapsDropped &&
+			v.countGaps(offset, icebergstatus.Deleted, icebergstatus.Compacted, icebergstatus.Unverified) == 0:
 			return fmt.Errorf("%v is missing, and no gap reports it", rec)
 		}
 	}
@@ -223,6 +224,8 @@ func (t *table) checkGaps(p *partition, v tableView) error {
 		case g.Kind == icebergstatus.Deleted && (unheld || deleted(p) || t.inAbandoned(p, deleted)):
 		case g.Kind == icebergstatus.Compacted && unheld && p.topic.hasRecord(func(rec *record) bool { return rec.compactable }):
 		case g.Kind == icebergstatus.Truncated && len(t.abandoned) > 0:
+		case g.Kind == icebergstatus.Unverified &&
+			slices.ContainsFunc(v.gaps, func(other icebergstatus.Gap) bool { return other.Kind == icebergstatus.Truncated && other.From == g.To }):
 		default:
 			return fmt.Errorf("the %s gap from %d to %d has no cause", g.Kind, g.From, g.To)
 		}

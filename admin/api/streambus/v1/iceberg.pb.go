@@ -404,7 +404,7 @@ func (x *IcebergPartition) GetError() string {
 // IcebergGap is a range of offsets in which a table differs from its topic.
 type IcebergGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// deleted, compacted or truncated.
+	// deleted, compacted, truncated or unverified.
 	Kind      string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Partition int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	From      int64  `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
