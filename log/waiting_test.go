@@ -219,6 +219,7 @@ func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
 	}
 	full.Store(false)
 	testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
+	testwait.Until(t, "the writer has reopened its queue", func() bool { return e.waitWritten(item{}) == nil })
 	if r := mustAppend(t, l, spec{}); r.First != 6 {
 		t.Fatalf("appended at %d", r.First)
 	}
