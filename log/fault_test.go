@@ -103,6 +103,7 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 			}
 			full.Store(false)
 			testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
+			testwait.Until(t, "the writer has reopened its queue", func() bool { return e.waitWritten(item{}) == nil })
 			r := mustAppend(t, l, spec{n: 1, size: 10, pid: 9, seq: 3})
 			if r.First != 3 {
 				t.Fatalf("appended at %d", r.First)
