@@ -62,6 +62,14 @@ const (
 	NamedTooEarly
 	// NoCounter: a manifest does not say how often it was written, so that the store can't tell one from an earlier one with the same content.
 	NoCounter
+	// LeaseForAllWrites: without a controller, leaders reject acks=all writes and coordinators reject requests, although the ISR follows them.
+	LeaseForAllWrites
+	// UncleanElectionByOrder: an unclean election takes the first running replica of the assignment without comparing logs.
+	UncleanElectionByOrder
+	// SurvivorsIgnored: after a power failure, a partition waits for a dead ISR member although the running replicas are provably complete.
+	SurvivorsIgnored
+	// JoinsWithoutFetch: a follower rejoins the ISR on the strength of a fetch from before it was removed.
+	JoinsWithoutFetch
 	bugs
 )
 
@@ -80,6 +88,7 @@ var names = [bugs]string{
 	"last stable offset too early", "aborted transactions forgotten", "batch behind its marker", "coordinator not asked", "epoch not raised",
 	"outcome of a marker lost", "markers of deleted partitions awaited",
 	"partitions free too early", "owner by epoch", "acknowledgements answered early", "former leaders store deliveries", "objects named too early", "manifests without a counter",
+	"lease required for all writes", "unclean election by assignment order", "complete survivors ignored", "joins the ISR without a fetch",
 }
 
 func (b Bug) String() string { return names[b] }
