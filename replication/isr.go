@@ -59,6 +59,8 @@ type tracked struct {
 	fetched     time.Time         // its last fetch, not counting repetitions while it was behind
 	leaderEnd   kafkaproto.Offset // the leader's end at that fetch
 	flush       flushTimer
+	// removed is set from its removal from the ISR until its next fetch. applying is set by a fetch, until Propose has considered it.
+	removed, applying bool
 }
 
 // flushTimer measures how long a follower takes to flush what it has written.
@@ -126,6 +128,9 @@ func (s *ISR) applyDecision(d Decided, now time.Time) {
 			// A replica may join before it has reached the leader's end. Without this it would have to leave again at once.
 			t.caughtUp = now
 		}
+		if !slices.Contains(d.ISR, id) && slices.Contains(s.decided.ISR, id) {
+			t.removed = true
+		}
 		next = append(next, t)
 	}
 	s.decided, s.tracked, s.pending = d, next, nil
@@ -161,6 +166,8 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 	case t.leaderEnd >= 0 && e.Written >= t.leaderEnd && t.fetched.After(t.caughtUp):
 		t.caughtUp = t.fetched
 	}
+	t.removed = false
+	t.applying = true
 	t.flush.observe(now, e)
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
 	// A pipelined fetch repeats the offset while the records up to t.leaderEnd are in transit. If it raised t.leaderEnd, a follower of a
@@ -183,8 +190,12 @@ func (t *tracked) flushStalled(v View) bool {
 	return v.Durable && !t.flush.since.IsZero() && v.Now.Sub(t.flush.since) > v.Lag
 }
 
-// eligible returns whether a replica's broker may be in an ISR, has not registered again since its last fetch, and flushes.
+// eligible returns whether a replica's broker may be in an ISR, and whether the replica flushes and has fetched since it was removed
+// and since its broker last registered.
 func (t *tracked) eligible(v View) bool {
+	if t.removed && !planted.Is(planted.JoinsWithoutFetch) {
+		return false
+	}
 	i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.ID == t.id })
 	return i >= 0 && v.Peers[i].Active && (t.brokerEpoch == AnyBrokerEpoch || t.brokerEpoch == v.Peers[i].Epoch) && !t.flushStalled(v)
 }
@@ -205,6 +216,11 @@ func (t *tracked) hasCommitted(v View) bool {
 
 // Propose returns a proposal if the ISR should change, and false if it should not or if a proposal is in flight already. The returned
 // proposal is then in flight.
+//
+// A replica joins only in response to a fetch, and each fetch is considered once. The ends of an older fetch do not show that the
+// follower is still there: they keep satisfying hasCommitted while the partition is idle, or while it is under min ISR and the high
+// watermark stands still. A follower outside the ISR is read in each of its fetch requests, so it applies again within
+// replica.fetch.wait.max.ms.
 func (s *ISR) Propose(v View) (Proposal, bool) {
 	if s.pending != nil {
 		return Proposal{}, false
@@ -219,10 +235,13 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 			p.Leaves = append(p.Leaves, id)
 		case in:
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
-		case t.eligible(v) && t.hasCommitted(v):
+		case (t.applying || planted.Is(planted.JoinsWithoutFetch)) && t.eligible(v) && t.hasCommitted(v):
 			p.Joins = append(p.Joins, id)
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
 		}
+	}
+	for i := range s.tracked {
+		s.tracked[i].applying = false
 	}
 	if len(p.Joins)+len(p.Leaves) == 0 {
 		return Proposal{}, false
