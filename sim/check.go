@@ -30,6 +30,7 @@ type checks struct {
 	leaders            map[leadership]leaderOf
 	txns               transactionChecks
 	queue              queueChecks
+	live               *liveness // nil outside the liveness phase
 }
 
 // partHistory is what was seen of a partition.
@@ -46,6 +47,8 @@ type partHistory struct {
 	latest    listed                         // of the latest leader epoch
 	committed []record                       // what is committed, by offset from fixedFrom on
 	compared  map[*process]kafkaproto.Offset // up to where a replica was compared
+	complete  completeReplicas
+	forced    bool // an operator has requested an unclean election
 }
 
 type ackedRecord struct {
@@ -161,6 +164,10 @@ func (c *checks) metadata(old, next *controller.Image, events []controller.Event
 		id := kafkaproto.TopicPartition{Topic: change.Topic, Partition: change.Partition.ID}
 		if before, known := old.Partition(id); known {
 			c.changed(id, cmp.Or(latest[id], before), &change.Partition)
+			c.part(id).complete.update(c.s, next, &change.Partition)
+			if c.live != nil {
+				c.live.changed(id, cmp.Or(latest[id], before), &change.Partition)
+			}
 		}
 		latest[id] = &change.Partition
 	}
@@ -183,7 +190,10 @@ func (c *checks) changed(id kafkaproto.TopicPartition, old, p *controller.Partit
 		!slices.Contains(p.Replicas, old.Leader) && p.LeaderEpoch == old.LeaderEpoch+1
 	if p.Leader >= 0 && p.Leader != old.Leader && !slices.Contains(old.ISR, p.Leader) && !slices.Contains(old.ELR, p.Leader) &&
 		!slices.Contains(old.LastKnownELR, p.Leader) && !joined {
-		if !h.rules.unclean {
+		if c.live != nil {
+			c.live.checkUncleanElection(h, p)
+		}
+		if !h.rules.unclean && !h.forced {
 			c.fail("%s: node %d was elected, which is neither in the ISR %v nor eligible %v", c.s.name(id), p.Leader, old.ISR, old.ELR)
 		}
 		c.waive(h, fmt.Sprintf("node %d was elected though it may lack records", p.Leader))

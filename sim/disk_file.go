@@ -4,6 +4,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"time"
 )
 
 func newRand(d dice) *rand.Rand { return rand.New(d) }
@@ -98,7 +99,7 @@ func (f *diskFile) SyncData() error {
 	d.mu.Unlock()
 	op := &diskOp{apply: func() { f.f.endSync(from, bytes) }}
 	if inWAL(f.name) {
-		d.wait("sync", d.takes(streamSync, usualSync), op)
+		d.wait("sync", d.takes(streamSync, usualSync)+time.Duration(d.n.syncDelay.Load()), op)
 		return nil
 	}
 	d.mu.Lock()

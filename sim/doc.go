@@ -6,5 +6,5 @@
 // sim/README.md explains the output of a failure.
 //
 // Read the event loop in sim.go, then plan.go, which expands a seed. node.go, disk.go, network.go and quorum.go model the environment;
-// producer.go and member*.go the clients; and faults.go the faults.
+// producer.go and member*.go the clients; and faults.go the faults. outage.go and liveness.go are the liveness phase.
 package sim

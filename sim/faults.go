@@ -112,7 +112,7 @@ func (s *Sim) scheduleFaults(from, until time.Duration) {
 // causeFault begins a fault, and ends it after a while.
 func (s *Sim) causeFault(f fault) {
 	d := dice{s, streamFault, 1}
-	n := s.nodes[1+d.below(len(s.nodes)-1)]
+	n := s.quorum.members[d.below(len(s.quorum.members))]
 	last := d.latency(50*time.Millisecond, 12*time.Second)
 	s.check.faults++
 	switch f {
@@ -128,7 +128,7 @@ func (s *Sim) causeFault(f fault) {
 		s.restart(n, d)
 	case faultKillAll:
 		s.note("fault", "all processes are killed")
-		for _, n := range s.nodes[1:] {
+		for _, n := range s.quorum.members {
 			s.check.crashed(false)
 			n.kill(false)
 			s.later(d.latency(20*time.Millisecond, 3*time.Second), "restart", n.start)
@@ -180,11 +180,16 @@ func (s *Sim) dieAtMarkers(from, to *node, m *mover, d dice) {
 	}
 }
 
-// crash kills a process, or cuts its machine's power, and starts it again later.
+// crash kills a process, or cuts its machine's power, and starts it again later. That start may crash too.
 func (s *Sim) crash(n *node, power bool, d dice) {
 	if n.process != nil && !s.tooManyDown() {
 		s.check.crashed(power)
 		n.kill(power)
+		if d.percent(25) && !n.dedicated {
+			crash := randomStartCrash(d)
+			crash.power = crash.power && power
+			n.startCrashes = append(n.startCrashes, crash)
+		}
 		s.later(d.latency(20*time.Millisecond, 10*time.Second), "restart", n.start)
 	}
 }
@@ -192,12 +197,12 @@ func (s *Sim) crash(n *node, power bool, d dice) {
 // tooManyDown tells whether a fault that stops another node is to be skipped, because it would leave no majority. Some of them are not skipped.
 func (s *Sim) tooManyDown() bool {
 	down := 0
-	for _, n := range s.nodes[1 : 1+s.plan.nodes] {
+	for _, n := range s.quorum.voters {
 		if n.process == nil {
 			down++
 		}
 	}
-	return 2*(down+1) >= s.plan.nodes && !(dice{s, streamFault, 2}).percent(30)
+	return 2*(down+1) >= len(s.quorum.voters) && !(dice{s, streamFault, 2}).percent(30)
 }
 
 func (s *Sim) pauseFor(n *node, last time.Duration) {
@@ -217,7 +222,7 @@ func (s *Sim) pauseFor(n *node, last time.Duration) {
 
 // restart stops a node cleanly and starts it again.
 func (s *Sim) restart(n *node, d dice) {
-	if n.process == nil || s.tooManyDown() {
+	if n.process == nil || n.dedicated || s.tooManyDown() {
 		return
 	}
 	stopping := n.process
@@ -237,12 +242,12 @@ func (s *Sim) restart(n *node, d dice) {
 
 // cutFor cuts links: all of a node's, with or without those to clients; one direction; or those between two nodes.
 func (s *Sim) cutFor(f fault, n *node, d dice, last time.Duration) {
-	other := s.nodes[1+d.below(len(s.nodes)-1)]
+	other := s.quorum.members[d.below(len(s.quorum.members))]
 	var links [][2]int32
 	switch f {
 	case faultIsolate:
 		clients := d.percent(50)
-		for _, o := range s.nodes[1:] {
+		for _, o := range s.quorum.members {
 			if o != n {
 				links = append(links, [2]int32{n.id, o.id}, [2]int32{o.id, n.id})
 			}
@@ -316,11 +321,11 @@ func (d *disk) setFull(full bool) {
 func (s *Sim) powerFailure() {
 	s.note("fault", "the power fails everywhere")
 	d := dice{s, streamFault, 3}
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.quorum.members {
 		s.check.crashed(true)
 		n.kill(true)
 	}
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.quorum.members {
 		s.later(d.between(100*time.Millisecond, 3*time.Second), "restart", n.start)
 	}
 }
@@ -333,7 +338,11 @@ func (s *Sim) endFaults() {
 	clear(s.net.slow)
 	s.net.drop = 0
 	s.net.heal()
-	for _, n := range s.nodes[1:] {
+	if s.store != nil {
+		s.store.calm.Store(true)
+	}
+	for _, n := range s.quorum.members {
+		n.startCrashes = nil
 		n.disk.setSlow(0)
 		n.disk.setFull(false)
 		if n.paused {

@@ -140,12 +140,18 @@ type submitted struct {
 }
 
 // submit sends a command to the active controller, as quorum.Submit does. done is called on the goroutine of Run.
-func (l *process) submit(cmd controller.Command, done func(any, error)) { l.try(cmd, 0, done) }
+func (l *process) submit(cmd controller.Command, done func(any, error)) {
+	l.try(cmd, 0, func() bool { return false }, done)
+}
 
-func (l *process) try(cmd controller.Command, tries int, done func(any, error)) {
+// try sends a command and retries it until the caller has given up. done is not called then.
+func (l *process) try(cmd controller.Command, tries int, givenUp func() bool, done func(any, error)) {
+	if tries > 0 && givenUp() {
+		return
+	}
 	again := func() {
 		wait := backoff.Delay(5*time.Millisecond, 80*time.Millisecond, tries)
-		l.s.after(wait, &event{owner: l.n, process: l, what: "submit again", do: func() { l.try(cmd, tries+1, done) }})
+		l.s.after(wait, &event{owner: l.n, process: l, what: "submit again", do: func() { l.try(cmd, tries+1, givenUp, done) }})
 	}
 	if l.leader == 0 {
 		again()
@@ -216,7 +222,7 @@ func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
 func (l *process) Submit(ctx context.Context, cmd controller.Command) (any, error) {
 	answer := make(chan outcome, 1)
 	l.s.after(0, &event{owner: l.n, process: l, what: "submit", do: func() {
-		l.submit(cmd, func(v any, err error) { answer <- outcome{value: v, err: err} })
+		l.try(cmd, 0, func() bool { return ctx.Err() != nil }, func(v any, err error) { answer <- outcome{value: v, err: err} })
 	}})
 	select {
 	case o := <-answer:

@@ -16,6 +16,11 @@ type network struct {
 	drop  int                        // of ten thousand messages, how many break their connection
 	conns map[conn]*pipe
 	asked uint64 // counts requests
+
+	// The faults of an outage (outage.go), which outlast the timers that end other faults.
+	severed map[[2]int32]bool // like cut
+	blocked map[[2]int32]bool // a firewall drops requests in this direction, but not responses
+	latency time.Duration     // of every message between two nodes
 }
 
 // clientHost is where all clients are.
@@ -58,6 +63,7 @@ const (
 func (n *network) init(s *Sim) {
 	n.s = s
 	n.cut, n.slow, n.conns = map[[2]int32]int{}, map[[2]int32]time.Duration{}, map[conn]*pipe{}
+	n.severed, n.blocked = map[[2]int32]bool{}, map[[2]int32]bool{}
 }
 
 func (n *network) pipe(c conn) *pipe {
@@ -70,10 +76,21 @@ func (n *network) pipe(c conn) *pipe {
 }
 
 // isCut tells whether messages from one host to another wait. A host always reaches itself.
-func (n *network) isCut(from, to int32) bool { return from != to && n.cut[[2]int32{from, to}] > 0 }
+func (n *network) isCut(from, to int32) bool {
+	link := [2]int32{from, to}
+	return from != to && (n.cut[link] > 0 || n.severed[link])
+}
+
+// delivers reports whether requests from one host reach another.
+func (n *network) delivers(from, to int32) bool {
+	return !n.isCut(from, to) && !n.blocked[[2]int32{from, to}]
+}
+
+// connects reports whether a host gets responses to its requests.
+func (n *network) connects(from, to int32) bool { return n.delivers(from, to) && !n.isCut(to, from) }
 
 // joined tells whether messages get through in both directions.
-func (n *network) joined(a, b int32) bool { return !n.isCut(a, b) && !n.isCut(b, a) }
+func (n *network) joined(a, b int32) bool { return n.delivers(a, b) && n.delivers(b, a) }
 
 // send calls deliver when the message arrives, or lost when it is certain that it will not. deliver must check whether a process runs there.
 // send is called on the goroutine of Run.
@@ -100,6 +117,8 @@ func (n *network) carry(m *message, p *pipe, r dice) {
 	d := r.latency(firstHop, usualHop)
 	if m.c.from == m.c.to {
 		d = 5 * time.Microsecond
+	} else if m.c.from != clientHost && m.c.to != clientHost {
+		d += n.latency
 	}
 	if most := n.slow[[2]int32{m.c.from, m.c.to}]; most > 0 {
 		d += r.between(0, most)
@@ -199,6 +218,10 @@ func (s *Sim) ask(from, to int32, lane string, handle func(l *process, reply fun
 	s.net.asked++
 	r := &rpc{s: s, id: s.net.asked, c: conn{from, to, lane}, done: done}
 	lost := func() { r.finish(nil, errNet) }
+	if s.net.blocked[[2]int32{from, to}] {
+		s.later(dice{s, streamNet, from}.between(breakMin, breakMost), "no connection", lost)
+		return r
+	}
 	n := s.node(to)
 	target, p := n.process, s.net.pipe(r.c)
 	attempt := p.attempt

@@ -24,19 +24,27 @@ import (
 
 // node is a computer with its disk, and the process that runs on it.
 type node struct {
-	s        *Sim
-	id       int32
-	disk     *disk
-	process  *process // nil: no process
-	starts   int
-	previous controller.PreviousRun // stands for the broker epoch in meta.properties
-	powered  bool                   // the computer runs, so that connections to a dead process are refused
-	paused   bool
-	absent   bool     // it has not joined or has left, so nothing starts it
-	older    bool     // its next process is of the release before
-	stash    []*event // that wait until the process is resumed
-	drift    float64
-	jump     time.Duration
+	s       *Sim
+	id      int32
+	disk    *disk
+	process *process // nil: no process
+	starts  int
+	powered bool // the computer runs, so that connections to a dead process are refused
+	paused  bool
+	absent  bool     // it has not joined or has left, so nothing starts it
+	older   bool     // its next process is of the release before
+	stash   []*event // that wait until the process is resumed
+	drift   float64
+	jump    time.Duration
+
+	dedicated    bool            // a controller without a broker
+	startCrashes []startCrash    // of its next starts
+	endTimes     []time.Duration // of its earlier processes
+
+	// The faults of an outage (outage.go), which outlast the timers that end other faults.
+	lost      bool         // nothing starts it
+	frozen    bool         // nothing resumes it
+	syncDelay atomic.Int64 // added to every sync, in nanoseconds
 }
 
 // process is one process of a node, from its start to its end. What its goroutines do after that has no effect.
@@ -87,6 +95,12 @@ type quorumMember struct {
 	imagesCame chan struct{}
 }
 
+func (n *node) init(s *Sim) {
+	n.s = s
+	n.drift = 1 + float64(dice{s, streamEnv, n.id}.below(401)-200)/1e6
+	n.disk = newDisk(s, n)
+}
+
 func (n *node) unstash(e *event) bool {
 	for i, s := range n.stash {
 		if s == e {
@@ -101,6 +115,9 @@ func (n *node) unstash(e *event) bool {
 func (n *node) pause() { n.paused = true }
 
 func (n *node) resume() {
+	if n.frozen {
+		return
+	}
 	n.paused = false
 	n.s.mu.Lock()
 	defer n.s.mu.Unlock()
@@ -112,7 +129,7 @@ func (n *node) resume() {
 
 // start starts a process.
 func (n *node) start() {
-	if n.process != nil || n.absent {
+	if n.process != nil || n.absent || n.lost {
 		return
 	}
 	n.starts++
@@ -126,6 +143,11 @@ func (n *node) start() {
 	l.lease.Store(&time.Time{})
 	n.process = l
 	n.s.note(n.name(), "starts, process %d", l.no)
+	if n.dedicated {
+		l.opened = true
+		return
+	}
+	l.step(stepOpening, dice{n.s, streamCrash, n.id}.between(0, usualSync), func() {})
 	go l.run(n.disk)
 }
 
@@ -133,30 +155,45 @@ func (n *node) name() string { return "node" + string(rune('0'+n.id)) }
 
 // run opens the parts of the product that a process has, and closes them in the end.
 func (l *process) run(d *disk) {
-	if err := l.open(d); err != nil {
+	e := env.Env{Clock: l.clock, Rand: nodeRand{dice{l.s, streamEnv, l.n.id}}, FS: d}
+	if err := l.open(e); err != nil {
 		l.s.after(0, &event{process: l, what: "start failed", do: func() {
 			l.startFailed(err)
 		}})
+		<-l.ended
 	} else {
-		l.s.after(0, &event{owner: l.n, process: l, what: "opened", do: l.register})
-		l.follow()
+		l.runBroker(e)
 	}
-	<-l.ended
-	if l.engine != nil {
-		l.host.Close()
-		l.deliveries.Close()
-		l.shares.Close()
-		l.txns.Close()
-		l.manager.Close()
-		if l.carrier != nil {
-			l.carrier.Close()
-		}
-		_ = l.engine.Close()
+	if l.carrier != nil {
+		l.carrier.Close()
+	}
+	if l.engine != nil && l.engine.Close() == nil && l.epoch > 0 {
+		l.storeEpoch(true)
 	}
 	if l.dir != nil {
 		_ = l.dir.Close()
 	}
 	l.s.after(0, &event{process: l, what: "stopped", do: l.stopped})
+}
+
+// runBroker waits for the metadata, begins the registration, and follows the metadata until the process ends.
+func (l *process) runBroker(e env.Env) {
+	loaded := make(chan struct{})
+	l.step(stepOpened, 0, func() { l.awaitMetadata(loaded) })
+	select {
+	case <-loaded:
+	case <-l.ended:
+		return
+	}
+	previous, current := l.previousRun()
+	l.openBroker(e, !current)
+	l.step(stepMetadataLoaded, 0, func() { l.register(previous) })
+	l.follow()
+	l.host.Close()
+	l.deliveries.Close()
+	l.shares.Close()
+	l.txns.Close()
+	l.manager.Close()
 }
 
 // startFailed ends a process that could not open its directory. On a full disk that may be: it is started again, as a
@@ -171,13 +208,12 @@ func (l *process) startFailed(err error) {
 	l.s.later(time.Second, "restart", l.n.start)
 }
 
-func (l *process) open(d *disk) (err error) {
+func (l *process) open(e env.Env) (err error) {
 	s := l.s
-	e := env.Env{Clock: l.clock, Rand: nodeRand{dice{s, streamEnv, l.n.id}}, FS: d}
 	if l.dir, err = log.OpenDirectory(e, "data", l.n.id); err != nil {
 		return err
 	}
-	engine, err := log.Open(log.Options{
+	l.engine, err = log.Open(log.Options{
 		Directory: l.dir, Env: e, FlushPolicy: s.plan.policy.flush(), FlushInterval: s.plan.flushInterval, FileBytes: s.plan.fileBytes,
 		WALIO: []log.WALIO{log.WALBuffered, log.WALDirect}[mix(s.plan.seed)>>l.n.id&1], RecentBytes: 64 << 10, PaceSyncs: true,
 		ReserveBytes: 1 << 20, RetentionInterval: s.plan.retentionInterval(), CleanInterval: 3 * time.Second, Events: log.Events{
@@ -195,14 +231,17 @@ func (l *process) open(d *disk) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := l.openCarrier(e); err != nil {
-		return err
-	}
+	return l.openCarrier(e)
+}
+
+// openBroker creates the partition manager and the coordinators.
+func (l *process) openBroker(e env.Env, unproven bool) {
+	s := l.s
 	l.fetches = newFetchServer(l)
 	l.courier = l.newCourier()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier, Carrier: l.carrier, Unproven: !l.clean,
-		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
+		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven,
+		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})
 	l.openShares(e)
@@ -212,8 +251,6 @@ func (l *process) open(d *disk) (err error) {
 		Timer: func(key string) any { return groups.TimerFired{Key: key} }, Writes: groups.Writes, Courier: l.state,
 	})
 	l.openTransactions(e)
-	l.engine = engine
-	return nil
 }
 
 // fromInside fails the run. It may be called on the product's goroutines.
@@ -221,57 +258,11 @@ func (s *Sim) fromInside(format string, args ...any) {
 	s.later(0, "finding", func() { s.check.fail(format, args...) })
 }
 
-// register registers the broker, lets it follow the metadata, and unfences it: what package node does at its start.
-func (l *process) register() {
-	l.opened = true
-	if l.fed == 0 { // not before the metadata is known, as quorum.WaitReady has it
-		l.s.after(5*time.Millisecond, &event{owner: l.n, process: l, what: "wait for the quorum", do: l.register})
-		return
-	}
-	c := controller.RegisterBroker{ID: l.n.id, Clean: l.clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id)}
-	c.Incarnation[0], c.Incarnation[1], c.Incarnation[2] = byte(l.n.id), byte(l.no), 1
-	c.Features = l.features()
-	if !l.older {
-		c.Previous = new(l.n.previous)
-	}
-	id := l.dir.ID()
-	c.Directories = [][16]byte{id}
-	c.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}}
-	l.submit(c, func(v any, err error) {
-		if err != nil {
-			l.s.check.fail("%s can't register: %v", l.n.name(), err)
-			return
-		}
-		l.epoch = v.(controller.RegisterBrokerAnswer).Epoch
-		l.n.previous = controller.PreviousRun{Epoch: l.epoch}
-		l.queueMu.Lock()
-		l.watching = true
-		l.queueMu.Unlock()
-		select {
-		case l.imagesCame <- struct{}{}:
-		default:
-		}
-		l.whenSeen(l.fed, func() {
-			l.submit(controller.UnfenceBroker{ID: l.n.id, Epoch: l.epoch}, func(_ any, err error) {
-				l.s.note(l.n.name(), "serves, epoch %d: %v", l.epoch, err)
-				l.serving = true
-				l.beat()
-			})
-		})
-	})
-}
-
 // newest is the image of the last batch that has come, seen or not.
 func (l *process) newest() *controller.Image {
 	l.queueMu.Lock()
 	defer l.queueMu.Unlock()
 	return l.received
-}
-
-// beat sends heartbeats for as long as the process lives.
-func (l *process) beat() {
-	l.submit(controller.BrokerHeartbeat{ID: l.n.id, Epoch: l.epoch}, func(any, error) {})
-	l.s.after(l.clock.wait(heartbeatTime), &event{owner: l.n, process: l, what: "heartbeat", do: l.beat})
 }
 
 // kill ends the process at once. power: the computer loses power too, so that data may be lost that was not synced.
@@ -289,7 +280,7 @@ func (n *node) kill(power bool) {
 		how = "loses power"
 	}
 	n.s.note(n.name(), "%s", how)
-	l.alive, n.process = false, nil
+	l.exit()
 	old := n.loseDisk(power)
 	l.end()
 	old.release()
@@ -312,6 +303,12 @@ func (n *node) loseDisk(power bool) *disk {
 	kept := []int{0, 30, 70, 100}[d.below(4)]
 	n.disk = old.clone(power, kept, d)
 	return old
+}
+
+// exit detaches the process from its node.
+func (l *process) exit() {
+	l.alive, l.n.process = false, nil
+	l.n.endTimes = append(l.n.endTimes, l.s.now())
 }
 
 func (l *process) end() {
@@ -342,8 +339,7 @@ func (n *node) shutDown() {
 // stopped is called when a process has stopped cleanly.
 func (l *process) stopped() {
 	l.s.note(l.n.name(), "has stopped")
-	l.n.previous.CleanShutdown = true
-	l.alive, l.n.process = false, nil
+	l.exit()
 	old := l.n.disk
 	old.abandon()
 	l.n.disk = old.clone(false, 100, dice{l.s, streamCrash, l.n.id})

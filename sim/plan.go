@@ -32,10 +32,11 @@ func (p policy) flush() log.FlushPolicy {
 
 // Options choose what a run is like. The zero value leaves everything to the seed.
 type Options struct {
-	Seed    uint64
-	Length  time.Duration // of the part with faults; 0: between 15 s and a minute
-	Powered bool          // all nodes lose power at once, with all topics under `always`
-	Tiered  bool          // all topics are tiered, to a store that fails
+	Seed     uint64
+	Length   time.Duration // of the part with faults; 0: between 15 s and a minute
+	Powered  bool          // all nodes lose power at once, with all topics under `always`
+	Tiered   bool          // all topics are tiered, to a store that fails
+	Liveness bool          // an outage follows the random faults, and the nodes outside it must make progress (liveness.go)
 	// Trace gets every line of the event log at once.
 	Trace func(string)
 }
@@ -44,8 +45,9 @@ type Options struct {
 type plan struct {
 	seed          uint64
 	length        time.Duration // with faults
-	nodes         int
-	policy        policy // of the brokers
+	nodes         int           // brokers
+	outage        *outage       // nil: no liveness phase
+	policy        policy        // of the brokers
 	config        *config.Config
 	flushInterval time.Duration
 	fileBytes     int64
@@ -147,6 +149,9 @@ func makePlan(o Options) plan {
 			p.cleanups = append(p.cleanups, c)
 		}
 	}
+	if o.Liveness {
+		p.addOutage(d)
+	}
 	return p
 }
 
@@ -189,7 +194,7 @@ func (t topicPlan) configs() map[string]*string {
 	return out
 }
 
-func makeConfig(d *planDice, p policy) *config.Config {
+func makeConfig(d *planDice, p policy, overrides ...string) *config.Config {
 	set := []string{
 		"log.flush.policy=" + p.String(), "remote.log.storage.system.enable=true",
 		fmt.Sprintf("replica.lag.time.max.ms=%d", 1000+1000*d.below(4)),
@@ -197,7 +202,7 @@ func makeConfig(d *planDice, p policy) *config.Config {
 		fmt.Sprintf("replica.fetch.backoff.ms=%d", 50+50*d.below(5)),
 		fmt.Sprintf("num.replica.fetchers=%d", 1+d.below(2)),
 	}
-	c, _, err := config.Load(config.Sources{Set: set})
+	c, _, err := config.Load(config.Sources{Set: append(set, overrides...)})
 	if err != nil {
 		panic(err) // the properties above are wrong
 	}
@@ -231,6 +236,9 @@ func (p *plan) text() string {
 	fmt.Fprintf(&b, "%d times a partition moves; an operator, and reads from followers: %v\n", p.moves, p.operated())
 	fmt.Fprintf(&b, "topics with cleanup: %+v\n", p.cleanups)
 	fmt.Fprintf(&b, "faults: %s\n", p.faults)
+	if p.outage != nil {
+		fmt.Fprintf(&b, "outage: %s\n", p.outage)
+	}
 	return b.String()
 }
 

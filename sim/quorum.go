@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -12,12 +13,17 @@ import (
 // batches of deposed leaders that are committed late or not at all. The controller's machine in it is the real one.
 type quorum struct {
 	s      *Sim
+	voters []*node
+	// members are all nodes: the brokers, then the dedicated controllers.
+	members []*node
+
 	image  *controller.Image // committed
 	index  uint64            // of the last entry of the log
 	log    []committed
 	term   uint64
-	leader *process // nil: nobody
-	ready  bool     // the leader's machine takes commands
+	leader *process      // nil: nobody
+	since  time.Duration // when it was elected
+	ready  bool          // the leader's machine takes commands
 
 	machine *controller.Machine
 	flight  *round
@@ -70,9 +76,19 @@ const (
 	heartbeatTime = 500 * time.Millisecond
 )
 
+// firstControllerID is the id of the first dedicated controller, above those of all brokers.
+const firstControllerID = 7
+
 func (q *quorum) init(s *Sim) {
 	q.s, q.image = s, controller.NewImage()
 	q.timers, q.deadFor = map[string]*event{}, map[int32]int64{}
+	q.voters, q.members = s.nodes[1:1+s.plan.nodes], slices.Clone(s.nodes[1:])
+	for i := 0; s.plan.outage != nil && i < s.plan.outage.controllers; i++ {
+		n := &node{id: firstControllerID + int32(i), dedicated: true}
+		n.init(s)
+		q.members = append(q.members, n)
+		q.voters = q.members[len(s.nodes)-1:]
+	}
 	s.later(0, "quorum", q.tick)
 }
 
@@ -83,25 +99,27 @@ func up(n *node) bool { return n.process != nil && !n.paused }
 
 // majority says whether a node reaches more than half of the voters.
 func (q *quorum) majority(n *node) bool {
-	voters := q.s.nodes[1 : 1+q.s.plan.nodes]
-	if !up(n) || int(n.id) > len(voters) {
+	if !up(n) || !slices.Contains(q.voters, n) {
 		return false
 	}
 	votes := 0
-	for _, other := range voters {
+	for _, other := range q.voters {
 		if up(other) && q.s.net.joined(n.id, other.id) {
 			votes++
 		}
 	}
-	return 2*votes > len(voters)
+	return 2*votes > len(q.voters)
 }
+
+// active reports whether there is a leader that can commit.
+func (q *quorum) active() bool { return q.leader != nil && q.leader.alive && q.majority(q.leader.n) }
 
 // tick is called regularly. It begins an election if there is no leader, and sends everybody what is committed.
 func (q *quorum) tick() {
 	if !q.s.stoppedForGood() {
 		q.s.later(quorumTick, "quorum", q.tick)
 	}
-	if (q.leader == nil || !q.leader.alive || !q.majority(q.leader.n)) && !q.running {
+	if !q.active() && !q.running {
 		q.running = true
 		q.s.later(q.dice().between(100*time.Millisecond, 900*time.Millisecond), "election", q.elect)
 	}
@@ -139,11 +157,11 @@ func (q *quorum) tellAll() {
 func (q *quorum) elect() {
 	forced := q.forced
 	q.running, q.forced = false, false
-	if !forced && q.leader != nil && q.leader.alive && q.majority(q.leader.n) && q.dice().percent(90) {
+	if !forced && q.active() && q.dice().percent(90) {
 		return // it came back in time
 	}
 	var able []*node
-	for _, n := range q.s.nodes[1:] {
+	for _, n := range q.voters {
 		if q.majority(n) {
 			able = append(able, n)
 		}
@@ -155,6 +173,7 @@ func (q *quorum) elect() {
 	n := able[q.dice().below(len(able))]
 	q.term += 1 + uint64(q.dice().below(2))
 	q.leader = n.process
+	q.since = q.s.now()
 	q.s.note("quorum", "node %d leads in term %d", n.id, q.term)
 	q.tellAll()
 	term := q.term
@@ -283,7 +302,7 @@ func (q *quorum) decide() {
 		}
 		r.replies = append(r.replies, res.Replies[0])
 	}
-	took := q.dice().latency(300*time.Microsecond, 15*time.Millisecond)
+	took := q.dice().latency(300*time.Microsecond, 15*time.Millisecond) + 2*q.s.net.latency
 	if len(events) == 0 {
 		q.s.later(took, "verify", func() { q.verified(r, base.LastIndex()) })
 		return
@@ -299,7 +318,7 @@ func (q *quorum) decide() {
 
 // verified answers commands that changed nothing. It needs a majority that confirms the leader.
 func (q *quorum) verified(r *round, index uint64) {
-	if q.leader == nil || !q.leader.alive || q.term != r.term || !q.majority(q.leader.n) {
+	if !q.active() || q.term != r.term {
 		fail(r.calls, errRetry)
 		return
 	}
@@ -319,7 +338,7 @@ func (q *quorum) commit(r *round) {
 	if q.flight != r {
 		return
 	}
-	if !q.leader.alive || !q.majority(q.leader.n) {
+	if !q.active() {
 		q.s.later(20*time.Millisecond, "commit", func() { q.commit(r) })
 		return
 	}

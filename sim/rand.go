@@ -22,6 +22,7 @@ const (
 	streamStore
 	streamMoves
 	streamOperator
+	streamOutage
 )
 
 type streamKey struct {

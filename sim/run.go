@@ -65,8 +65,8 @@ func runPlan(o Options, p plan) Result {
 	s.nodes = []*node{nil}
 	s.operator.s = s
 	for id := 1; id <= p.nodes || id == p.nodes+1 && p.operated(); id++ {
-		n := &node{s: s, id: int32(id), drift: 1 + float64(dice{s, streamEnv, int32(id)}.below(401)-200)/1e6}
-		n.disk, n.absent, n.older = newDisk(s, n), id > p.nodes, p.operated()
+		n := &node{id: int32(id), absent: id > p.nodes, older: p.operated()}
+		n.init(s)
 		s.nodes = append(s.nodes, n)
 	}
 	s.quorum.init(s)
@@ -84,7 +84,7 @@ func (s *Sim) result(o Options) Result {
 }
 
 func (s *Sim) run() {
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.quorum.members {
 		s.later(dice{s, streamPlan, n.id}.between(0, 300*time.Millisecond), "start", n.start)
 	}
 	if !s.runUntil(bootTime, s.allServe) {
@@ -116,8 +116,11 @@ func (s *Sim) run() {
 		return
 	}
 	s.endFaults()
-	if s.store != nil {
-		s.store.calm.Store(true)
+	if s.plan.outage != nil {
+		s.plan.outage.run(s)
+		if s.check.failed() {
+			return
+		}
 	}
 	s.stopping = true
 	if !s.runUntil(s.now()+settleTime, s.hasRecovered) {
@@ -323,7 +326,7 @@ func (s *Sim) failNotRecovered() {
 // killAll ends all processes, so that no goroutine is left when the next run begins.
 func (s *Sim) killAll() {
 	s.over = true
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.quorum.members {
 		if n.process == nil {
 			continue
 		}

@@ -27,7 +27,7 @@ type Sim struct {
 	trace  trace
 	counts map[streamKey]uint64
 
-	nodes     []*node // by id; the first is nil
+	nodes     []*node // the brokers by id; the first is nil
 	net       network
 	quorum    quorum
 	store     *store // nil: no topic is tiered
@@ -222,6 +222,9 @@ func (s *Sim) watchQuiet() {
 
 // node finds a node by its id; nil where the metadata names none.
 func (s *Sim) node(id int32) *node {
+	if id >= firstControllerID {
+		return s.quorum.voters[id-firstControllerID]
+	}
 	if id < 1 || int(id) >= len(s.nodes) {
 		return nil
 	}

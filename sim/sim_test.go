@@ -22,6 +22,7 @@ var (
 	traceFlag = flag.String("trace", "", "file for every event of TestManySeeds' last seed")
 	powerFlag = flag.Bool("powered", false, "in every seed of TestManySeeds the power of all nodes fails at once")
 	storeFlag = flag.Bool("tiered", false, "every seed of TestManySeeds has an object store that fails")
+	liveFlag  = flag.Bool("liveness", false, "every seed of TestManySeeds has a liveness phase")
 )
 
 func TestMain(m *testing.M) {
@@ -134,7 +135,7 @@ func TestManySeeds(t *testing.T) {
 	began, bad := time.Now(), 0
 	var acked, faults int
 	for i := range *countFlag {
-		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag}
+		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag, Liveness: *liveFlag}
 		if *traceFlag != "" && i == *countFlag-1 {
 			f, err := os.Create(*traceFlag)
 			if err != nil {

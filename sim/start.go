@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/partition"
+)
+
+// The start of a broker, in the order of package node (Node.register and brokerSession). Each step is an event of its own, so that a crash
+// between any two leaves the disk and the metadata as it would on a real node.
+
+// startStep is a point in the start of a broker at which it can crash.
+type startStep uint8
+
+const (
+	stepOpening        startStep = iota // the log is being recovered
+	stepOpened                          // it waits for the metadata
+	stepMetadataLoaded                  // it has read its previous run, and has not registered
+	stepRegistering                     // the request is on its way, and may still be committed
+	stepRegistered                      // the controller has the new broker epoch, the directory has the old one
+	stepEpochStored
+	stepApplied // the partitions are open, and may have reported their logs
+	stepUnfencing
+	stepServing
+	startSteps
+)
+
+func (s startStep) String() string {
+	return [startSteps]string{
+		"opening", "opened", "metadata loaded", "registering", "registered", "epoch stored", "metadata applied", "unfencing", "serving",
+	}[s]
+}
+
+// startCrash ends a process when its start reaches a step.
+type startCrash struct {
+	step  startStep
+	power bool
+	final bool // the node stays down until the outage ends
+}
+
+func randomStartCrash(d interface{ below(int) int }) startCrash {
+	return startCrash{step: startStep(d.below(int(startSteps))), power: d.below(2) == 0}
+}
+
+func (c startCrash) String() string {
+	return fmt.Sprintf("{%s, power %v, final %v}", c.step, c.power, c.final)
+}
+
+// survives reports whether the process gets past a step. If it does not, the node starts again after a while.
+func (l *process) survives(step startStep) bool {
+	n := l.n
+	if len(n.startCrashes) == 0 || n.startCrashes[0].step != step {
+		return true
+	}
+	crash := n.startCrashes[0]
+	n.startCrashes = n.startCrashes[1:]
+	l.s.note("fault", "node %d crashes during its start: %s", n.id, step)
+	l.s.check.crashed(crash.power)
+	n.kill(crash.power)
+	n.lost = crash.final
+	l.s.later(dice{l.s, streamCrash, n.id}.latency(20*time.Millisecond, 5*time.Second), "restart", n.start)
+	return false
+}
+
+// step continues the start after a delay, unless the process crashes there.
+func (l *process) step(step startStep, delay time.Duration, next func()) {
+	l.s.after(delay, &event{owner: l.n, process: l, what: step.String(), do: func() {
+		if l.survives(step) {
+			next()
+		}
+	}})
+}
+
+// awaitMetadata closes loaded when the process has the committed metadata, like quorum.WaitReady.
+func (l *process) awaitMetadata(loaded chan<- struct{}) {
+	l.opened = true
+	if l.fed == 0 {
+		l.waitFed = append(l.waitFed, indexWait{1, func() { l.awaitMetadata(loaded) }})
+		return
+	}
+	l.s.after(0, &event{owner: l.n, process: l, what: "metadata", do: func() { close(loaded) }})
+}
+
+const (
+	noteBrokerEpoch     = "streambus.broker.epoch"
+	cleanShutdownSuffix = " stopped"
+)
+
+// previousRun reads the directory's note. current is set if it proves that the directory is no older copy.
+func (l *process) previousRun() (run controller.PreviousRun, current bool) {
+	text, stopped := strings.CutSuffix(l.dir.Note(noteBrokerEpoch), cleanShutdownSuffix)
+	run.Epoch, _ = strconv.ParseInt(text, 10, 64) // 0 for a new directory
+	run.CleanShutdown = stopped && l.clean
+	latest, registered := l.newest().Broker(l.n.id)
+	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
+}
+
+func (l *process) storeEpoch(cleanShutdown bool) {
+	note := strconv.FormatInt(l.epoch, 10)
+	if cleanShutdown {
+		note += cleanShutdownSuffix
+	}
+	if err := l.dir.SetNote(noteBrokerEpoch, note); err != nil {
+		l.s.note(l.n.name(), "cannot store the broker epoch: %v", err)
+	}
+}
+
+func (l *process) register(previous controller.PreviousRun) {
+	c := controller.RegisterBroker{
+		ID: l.n.id, Clean: l.clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id),
+		Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(), Directories: [][16]byte{l.dir.ID()},
+		Listeners: []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}},
+	}
+	if !l.older {
+		c.Previous = &previous
+	}
+	l.submit(c, func(v any, err error) {
+		if err != nil {
+			l.s.check.fail("%s can't register: %v", l.n.name(), err)
+			return
+		}
+		l.step(stepRegistered, 0, func() {
+			l.epoch = v.(controller.RegisterBrokerAnswer).Epoch
+			l.storeEpoch(false)
+			l.step(stepEpochStored, 0, l.watch)
+		})
+	})
+	l.step(stepRegistering, 0, func() {})
+}
+
+// processNumber returns the number of the process that made a registration.
+func processNumber(b *controller.Broker) int { return int(b.Incarnation[1]) }
+
+// watch lets the partition manager and the coordinators follow the metadata.
+func (l *process) watch() {
+	l.queueMu.Lock()
+	l.watching = true
+	l.queueMu.Unlock()
+	select {
+	case l.imagesCame <- struct{}{}:
+	default:
+	}
+	l.whenSeen(l.fed, func() { l.step(stepApplied, 0, l.unfence) })
+}
+
+func (l *process) unfence() {
+	l.submit(controller.UnfenceBroker{ID: l.n.id, Epoch: l.epoch}, func(_ any, err error) {
+		l.s.note(l.n.name(), "serves, epoch %d: %v", l.epoch, err)
+		l.serving = true
+		l.step(stepServing, 0, l.beat)
+	})
+	l.step(stepUnfencing, 0, func() {})
+}
+
+// beat sends heartbeats for as long as the process lives. Each is retried for the length of a session.
+func (l *process) beat() {
+	deadline := l.s.now() + sessionTime
+	l.try(controller.BrokerHeartbeat{ID: l.n.id, Epoch: l.epoch}, 0, func() bool { return l.s.now() >= deadline }, func(any, error) {})
+	l.s.after(l.clock.wait(heartbeatTime), &event{owner: l.n, process: l, what: "heartbeat", do: l.beat})
+}
