@@ -44,6 +44,7 @@ func handleFetch(s *Server, r *request) {
 		f.answerError(err)
 		return
 	}
+	f.session.contact.Requested(f.replica >= 0 && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
 	r.releaseFrame()
 	f.answerOrWait()
 }
@@ -144,6 +145,7 @@ func (f *fetch) newSession(byTopicID bool) *fetchSession {
 	if s.follower && f.r.may(clusterAction, theCluster) {
 		quota = followerSessions
 		s.privileged = true
+		s.contact = new(partition.FollowerSession)
 	}
 	s.charge = f.s.memory.charge(f.r.conn, quota)
 	return s

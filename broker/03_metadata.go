@@ -11,6 +11,7 @@ package broker
 //     first request for it with a retriable error. Here the response has the topic, because Submit returns when this node has it.
 //   - Version 0 omits brokers that are not alive, and says REPLICA_NOT_AVAILABLE.
 //   - A crashed broker stays listed for one session timeout, as in Kafka, but leads no partitions.
+//   - An isolated broker does not name itself as a leader (isolation.go).
 //   - The controller is any broker that takes admin requests, as with KRaft: each forwards them.
 
 import (
@@ -43,7 +44,7 @@ func handleMetadata(s *Server, r *request) {
 	}
 	m := describer{
 		topology: topologyFor(r.conn, s.quorum.Image()), r: r, version: req.Version,
-		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations,
+		tellsOperations: req.Version >= 8 && req.IncludeTopicAuthorizedOperations, isolation: newIsolation(s.partitions, s.nodeID),
 	}
 	if sentOn(r, m.image) != nil {
 		if resp := metadataOfSource(r, req, m.image); resp != nil {
@@ -72,6 +73,10 @@ func handleMetadata(s *Server, r *request) {
 		}
 	} else {
 		resp.Topics = m.asked(req, failed)
+	}
+	if m.isolation.redirects(r.conn) {
+		m.isolation.unlist(resp)
+		defer r.conn.drain()
 	}
 	r.reply(resp)
 }
@@ -122,6 +127,7 @@ type describer struct {
 	r               *request
 	version         int16
 	tellsOperations bool
+	isolation       *isolation
 }
 
 func (m describer) brokers(l Liveness) []kmsg.MetadataResponseBroker {
@@ -194,7 +200,7 @@ func (m describer) topic(t *controller.Topic, free []kmsg.MetadataResponseTopicP
 	out.AuthorizedOperations = m.operationsOn(t.Name)
 	out.Partitions = slices.Grow(free[:0], len(t.Partitions))
 	for _, p := range t.Partitions {
-		out.Partitions = append(out.Partitions, m.partition(p))
+		out.Partitions = append(out.Partitions, m.partition(t.ID, p))
 	}
 	return out
 }
@@ -225,9 +231,12 @@ func (m describer) operationsOn(topic string) int32 {
 	return m.r.operations(kmsg.ACLResourceTypeTopic, topic, topicOperations)
 }
 
-func (m describer) partition(p *controller.Partition) kmsg.MetadataResponseTopicPartition {
+func (m describer) partition(topic kafkaproto.TopicID, p *controller.Partition) kmsg.MetadataResponseTopicPartition {
 	out := kmsg.NewMetadataResponseTopicPartition()
 	leader, noListener := m.leader(p)
+	if m.isolation.hides(kafkaproto.TopicPartition{Topic: topic, Partition: p.ID}, p.Leader) {
+		leader = controller.NoLeader
+	}
 	out.Partition, out.Leader, out.LeaderEpoch = int32(p.ID), leader, int32(p.LeaderEpoch)
 	out.Replicas, out.ISR, out.OfflineReplicas = p.Replicas, p.ISR, m.offline(p.Replicas)
 	if m.version == 0 {

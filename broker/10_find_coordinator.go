@@ -50,8 +50,14 @@ type coordinator struct {
 func handleFindCoordinator(s *Server, r *request) {
 	req := r.req.(*kmsg.FindCoordinatorRequest)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
+	isolation := newIsolation(s.partitions, s.nodeID)
+	defer func() {
+		if isolation.redirects(r.conn) {
+			r.conn.drain()
+		}
+	}()
 	if req.Version < batchedCoordinators {
-		c := s.findCoordinator(r, req, req.CoordinatorKey)
+		c := s.findCoordinator(r, req, req.CoordinatorKey, isolation)
 		resp.NodeID, resp.Host, resp.Port = c.id, c.at.Host, c.at.Port
 		resp.ErrorCode, resp.ErrorMessage = kafkaproto.Code(c.err), coordinatorMessage(c.err)
 		if c.err == nil {
@@ -62,7 +68,7 @@ func handleFindCoordinator(s *Server, r *request) {
 	}
 	resp.Coordinators = make([]kmsg.FindCoordinatorResponseCoordinator, len(req.CoordinatorKeys))
 	for i, key := range req.CoordinatorKeys {
-		c := s.findCoordinator(r, req, key)
+		c := s.findCoordinator(r, req, key, isolation)
 		out := &resp.Coordinators[i]
 		out.Default()
 		out.Key, out.NodeID, out.Host, out.Port, out.ErrorCode = key, c.id, c.at.Host, c.at.Port, kafkaproto.Code(c.err)
@@ -81,7 +87,7 @@ func coordinatorMessage(err error) *string {
 	return kmsg.StringPtr(kafkaproto.ErrorForCode(kafkaproto.Code(err)).Text)
 }
 
-func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, key string) coordinator {
+func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, key string, isolation *isolation) coordinator {
 	none := coordinator{id: controller.NoLeader, at: controller.Listener{Port: -1}}
 	name := kafkaproto.OffsetsTopic
 	switch req.CoordinatorType { // 0 in version 0
@@ -111,8 +117,9 @@ func (s *Server) findCoordinator(r *request, req *kmsg.FindCoordinatorRequest, k
 		return none
 	}
 	t := topologyFor(r.conn, s.quorum.Image())
-	leader := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))].Leader
-	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) {
+	p := topic.Partitions[kafkaproto.CoordinatorPartition(key, int32(len(topic.Partitions)))]
+	leader := p.Leader
+	if b, ok := t.image.Broker(leader); ok && t.isAlive(leader) && !isolation.hides(kafkaproto.TopicPartition{Topic: topic.ID, Partition: p.ID}, leader) {
 		at, _ := t.address(b)
 		return coordinator{id: t.target(leader), at: at}
 	}

@@ -212,12 +212,13 @@ func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
-		ReplicaID: f.replica, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
-		Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,
+		ReplicaID: f.replica, Session: f.session.contact, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
+		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,
 	})
 	p.gotCorrupt = false
 	if p.result.Err != nil {
 		p.part.CountFetch(0, f.replica >= 0, true)
+		f.session.contact.Forget(p.part)
 		p.part = nil // look it up again next time
 	}
 	if p.result.Read == nil {
@@ -269,6 +270,9 @@ func (f *fetch) finish(mayBlock bool) {
 	if f.waiter != nil {
 		f.session.parking.setWake(nil)
 		f.timer.Stop()
+	}
+	if contact := f.session.contact; contact != nil {
+		contact.Responding(f.s.env.Clock.Now())
 	}
 	f.answer(mayBlock)
 }

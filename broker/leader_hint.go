@@ -18,15 +18,18 @@ func (s *Server) newLeader(image *controller.Image, key sessionKey, id int32, ep
 	if image.Standby() != nil || epoch-epochIn(image, key) >= controller.MirrorEpochGap/2 {
 		return -1, kafkaproto.NoLeaderEpoch // see standby.go; a partition learns before the image that its cluster has become a standby
 	}
-	if id >= 0 {
-		return id, epoch
+	if id < 0 {
+		topic, err := findTopic(image, key)
+		if err != nil || !hasPartition(topic, key.partition) {
+			return -1, kafkaproto.NoLeaderEpoch
+		}
+		p := topic.Partitions[key.partition]
+		id, epoch = p.Leader, p.LeaderEpoch
 	}
-	topic, err := findTopic(image, key)
-	if err != nil || key.partition < 0 || int(key.partition) >= len(topic.Partitions) {
+	if id == s.nodeID && s.partitions.LeaseExpired() { // it may have been replaced
 		return -1, kafkaproto.NoLeaderEpoch
 	}
-	p := topic.Partitions[key.partition]
-	return p.Leader, p.LeaderEpoch
+	return id, epoch
 }
 
 // epochIn returns the leader epoch of a partition, 0 if the image lacks it.

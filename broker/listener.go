@@ -25,6 +25,7 @@ func (s *Server) Serve(l net.Listener, listenerName string) {
 	s.startSweeperLocked()
 	s.mu.Unlock()
 	defer s.running.Done()
+	s.producerIDs.reserve(s)
 	var failures int
 	var rate connectionRate
 	options := s.listenerOptions[listenerName]
@@ -163,6 +164,7 @@ func (s *Server) sweep() {
 	var victims []victim
 	var authenticated []*conn
 	s.memory.sweepAccounts()
+	s.producerIDs.reserve(s)
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait()
 	handedOver := takeHandover(s.quorum)
 	s.mu.Lock()

@@ -2,60 +2,129 @@ package broker
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// producerIDs has the block of ids that the controller has given to this broker. It gets another block when all of them are used.
+const (
+	// producerIDMillis bounds the wait for a block.
+	producerIDMillis = 5000
+	// minReservedProducerIDs is how many new producers a broker of a cluster can always start without a controller.
+	minReservedProducerIDs = 500
+)
+
+// producerIDs has the blocks of ids that the controller has given to this broker.
 type producerIDs struct {
-	// lock guards the fields below, also while the broker waits for a block. It has one element, and a goroutine that takes it owns the
-	// lock. Unlike with a mutex, a goroutine can stop waiting when its context ends.
-	lock              chan struct{}
-	nextID, remaining int64
+	mu      sync.Mutex
+	blocks  []producerIDBlock
+	request *blockRequest // in flight; nil if there is none
 }
 
-func newProducerIDs() producerIDs {
-	p := producerIDs{lock: make(chan struct{}, 1)}
-	p.lock <- struct{}{}
-	return p
+// producerIDBlock is a range of unused ids. It is never empty.
+type producerIDBlock struct{ next, end int64 }
+
+type blockRequest struct {
+	done chan struct{}
+	err  error // set before done is closed
 }
 
 // next returns an id that no other producer ever gets. If the controller gives no block, the error is COORDINATOR_LOAD_IN_PROGRESS, after
 // which clients try again.
 func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerID, error) {
-	select {
-	case <-p.lock:
-	case <-ctx.Done():
-		return 0, kafkaproto.ErrCoordinatorLoadInProgress
-	}
-	defer func() { p.lock <- struct{}{} }()
-	// After a link has raised the ids, the rest of the block may be ids of the other cluster.
-	if p.remaining == 0 || s.quorum.Image().NextProducerID()-p.nextID >= controller.ProducerIDStride {
-		if err := p.refill(s); err != nil {
-			s.log.Warn("cannot allocate producer ids", "error", err)
+	for {
+		id, request := p.take(s)
+		if request == nil {
+			return id, nil
+		}
+		if s.partitions != nil && s.partitions.LeaseExpired() { // another broker may have ids left
+			return 0, kafkaproto.ErrCoordinatorLoadInProgress
+		}
+		select {
+		case <-request.done:
+		case <-ctx.Done():
+			return 0, kafkaproto.ErrCoordinatorLoadInProgress
+		}
+		if request.err != nil {
+			s.log.Warn("cannot allocate producer ids", "error", request.err)
 			return 0, kafkaproto.ErrCoordinatorLoadInProgress
 		}
 	}
-	id := p.nextID
-	p.nextID++
-	p.remaining--
+}
+
+// take returns an id, or else the request to wait for.
+func (p *producerIDs) take(s *Server) (kafkaproto.ProducerID, *blockRequest) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.remaining(s.quorum.Image()) == 0 {
+		return 0, p.requestBlock(s)
+	}
+	b := &p.blocks[0]
+	id := b.next
+	b.next++
+	if b.next == b.end {
+		p.blocks = p.blocks[1:]
+	}
 	return kafkaproto.ProducerID(id), nil
 }
 
-// producerIDMillis bounds the wait for a block.
-const producerIDMillis = 5000
+// reserve requests a block before it is needed, unless the broker is a cluster by itself and so cannot lose its controller.
+// It does not block.
+func (p *producerIDs) reserve(s *Server) {
+	if s.liveness == nil {
+		return
+	}
+	image := s.quorum.Image()
+	active, _, known := s.quorum.Leader()
+	alone := active == s.nodeID
+	for b := range image.Brokers() {
+		if alone = alone && b.ID == s.nodeID; !alone {
+			break
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if known && !alone && p.remaining(image) < minReservedProducerIDs {
+		p.requestBlock(s)
+	}
+}
 
-func (p *producerIDs) refill(s *Server) error {
+// remaining counts the usable ids. After a link has raised the ids, older blocks may hold ids of the other cluster. p.mu is held.
+func (p *producerIDs) remaining(image *controller.Image) (n int64) {
+	p.blocks = slices.DeleteFunc(p.blocks, func(b producerIDBlock) bool { return image.NextProducerID()-b.next >= controller.ProducerIDStride })
+	for _, b := range p.blocks {
+		n += b.end - b.next
+	}
+	return n
+}
+
+// requestBlock returns the request in flight, or starts one. p.mu is held.
+func (p *producerIDs) requestBlock(s *Server) *blockRequest {
+	if p.request != nil {
+		return p.request
+	}
+	request := &blockRequest{done: make(chan struct{})}
+	p.request = request
+	go func() { // ends with the server's context
+		defer close(request.done)
+		block, err := p.allocate(s)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.request = nil
+		request.err = err
+		if err == nil {
+			p.blocks = append(p.blocks, producerIDBlock{int64(block.First), int64(block.First) + int64(block.Count)})
+		}
+	}()
+	return request
+}
+
+func (p *producerIDs) allocate(s *Server) (controller.AllocateProducerIDsAnswer, error) {
 	broker, ok := s.quorum.Image().Broker(s.nodeID)
 	if !ok {
-		return kafkaproto.ErrBrokerIDNotRegistered
+		return controller.AllocateProducerIDsAnswer{}, kafkaproto.ErrBrokerIDNotRegistered
 	}
-	command := controller.AllocateProducerIDs{BrokerID: s.nodeID, BrokerEpoch: broker.Epoch}
-	block, err := submit[controller.AllocateProducerIDsAnswer](s, command, producerIDMillis)
-	if err != nil {
-		return err
-	}
-	p.nextID, p.remaining = int64(block.First), int64(block.Count)
-	return nil
+	return submit[controller.AllocateProducerIDsAnswer](s, controller.AllocateProducerIDs{BrokerID: s.nodeID, BrokerEpoch: broker.Epoch}, producerIDMillis)
 }

@@ -227,7 +227,6 @@ func NewServer(o Options) *Server {
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),
 		limits:             readLimits(o.Config, budget),
 		crowd:              taskpool.Pool{Background: true},
-		producerIDs:        newProducerIDs(),
 		clientMetrics:      clientmetrics.NewManager(),
 		connections: connections{
 			listeners:   map[net.Listener]string{},

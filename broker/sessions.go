@@ -81,7 +81,8 @@ type fetchSession struct {
 	id          int32 // 0: not in the cache
 	byTopicID   bool
 	follower    bool
-	privileged  bool // a follower with the right to replicate
+	privileged  bool                       // a follower with the right to replicate
+	contact     *partition.FollowerSession // nil unless it is privileged
 	partitions  map[sessionKey]*sessionPartition
 	first       *sessionPartition
 	last        *sessionPartition
@@ -131,6 +132,7 @@ func (f *fetchSession) remove(key sessionKey) {
 	if p := f.partitions[key]; p != nil {
 		delete(f.partitions, key)
 		f.footprint.remove(key)
+		f.contact.Forget(p.part)
 		p.endWatch()
 		f.unpark(p)
 		f.unlink(p)

@@ -40,7 +40,7 @@ type Check struct {
 }
 
 var (
-	quorumLost = &Check{"quorum_lost", Critical, "The responding node cannot reach an active controller",
+	quorumLost = &Check{"quorum_lost", Critical, "The responding node cannot reach an active controller, so topics, leaders and ISRs cannot change",
 		"Ask another node, because this one may be cut off. If none has a controller, start or reconnect a majority of the voters. " +
 			"Only if they are permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks", "NoController"}
 	diskFailed = &Check{"disk_failed", Critical, "Log directories have failed",
@@ -136,7 +136,7 @@ const (
 
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
-	quorumLost, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
+	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	icebergCommitFailing, icebergLag, icebergGap,

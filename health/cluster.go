@@ -150,6 +150,8 @@ type ObjectStores struct {
 type ReplicaFaults struct {
 	// Unserved are the partitions that the node should lead and cannot serve.
 	Unserved []PartitionIssue `json:"unserved,omitempty"`
+	// Suspended are the partitions that the node leads without authority, because it reaches neither the controller nor their replicas.
+	Suspended []PartitionIssue `json:"suspended,omitempty"`
 	// Differing are the partitions in which the node's consistency check found a difference.
 	Differing []PartitionIssue `json:"differing,omitempty"`
 }

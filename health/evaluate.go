@@ -259,6 +259,8 @@ func (c *Cluster) issuesByReplica(of func(*NodeStatus) []PartitionIssue) map[rep
 
 func (fs *findings) checkPartitions(c *Cluster) {
 	unserved := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.ReplicaFaults.Unserved })
+	suspended := c.issuesByReplica(func(n *NodeStatus) []PartitionIssue { return n.ReplicaFaults.Suspended })
+	nodes := c.nodesByID()
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
 			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)
@@ -272,6 +274,7 @@ func (fs *findings) checkPartitions(c *Cluster) {
 			fs.add(partitionOffline, t.partitionObject(p), "its leader, broker %d, cannot serve it: %s", p.Leader, reason)
 			continue
 		}
+		fs.checkAwaitsController(c, nodes, suspended, t, p)
 		if len(p.ISR) < t.minISR(p) {
 			fs.add(underMinISR, t.partitionObject(p), "replicas %v, ISR %v, min.insync.replicas=%d", p.Replicas, p.ISR, t.MinISR)
 			fs.outage.attribute(underMinISR, p.outOfSync()...)

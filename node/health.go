@@ -23,7 +23,9 @@ func (o *Options) version() string {
 }
 
 func connectMonitor(n *Node) {
-	n.monitor.Connect(monitor.Options{Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers})
+	n.monitor.Connect(monitor.Options{
+		Clock: n.o.Env.Clock, Config: n.o.Config, NodeID: n.settings.nodeID, Quorum: n.quorum, Peers: n.peers, Partitions: n.manager, Liveness: n.liveness,
+	})
 }
 
 // startMonitoring is the last step of a start: the node reports itself as up from here on. The functions are nil without a broker.

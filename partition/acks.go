@@ -170,6 +170,8 @@ func (p *Partition) answerReady(pd *pending) bool {
 		pd.result.Err, pd.result.LeaderID, pd.result.LeaderEpoch = p.unavailable, p.metadataLeader.id, p.metadataLeader.epoch
 	case pd.next <= p.leader.Target(pd.acks):
 		pd.result.Err = p.leader.Outcome(pd.acks)
+	case p.manager.authority.suspended(p):
+		pd.result.Err = errUnconfirmedLeader
 	default:
 		return false
 	}

@@ -126,8 +126,8 @@ func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
 	if err := replication.CheckEpoch(asked, p.metadataLeader.epoch); err != nil {
 		return err
 	}
-	if p.insync != nil && !p.manager.holds() {
-		return errLeaseOver
+	if p.manager.authority.of(p) != replication.Confirmed {
+		return errUnconfirmedLeader
 	}
 	if p.tiering.Load().mustWait() {
 		return errStoreFirst
@@ -140,13 +140,6 @@ func (p *Partition) admit(acks int16, asked kafkaproto.LeaderEpoch) error {
 
 // errHeld is an error after which clients try again, so they go on if the way back is cancelled.
 var errHeld error = kafkaproto.ErrNotEnoughReplicas.With("the cluster rejects writes during streambus import back")
-
-// errLeaseOver is the answer to writes when the controller has not answered this broker for the time of a session: another replica may
-// be the leader by now.
-var errLeaseOver error = kafkaproto.ErrNotLeaderOrFollower.With("this broker's session with the controller has expired")
-
-// holds returns true while the lease lasts: until then no other node can lead the partitions that this node leads.
-func (m *Manager) holds() bool { return m.lease == nil || m.now().Before(m.lease()) }
 
 // submit appends the batches, and answers when the acks are complete.
 func (p *Partition) submit(pd *pending, a log.Append) {

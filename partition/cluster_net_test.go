@@ -17,6 +17,7 @@ type fakeNet struct {
 	mu   sync.Mutex
 	rng  *rand.Rand
 	cut  [4]bool // from everyone else
+	dead [4]bool // refuses connections
 	drop int     // percent of answers that get lost
 	slow time.Duration
 
@@ -62,6 +63,19 @@ func (f *fakeNet) isolate(node int32, cut bool) {
 	f.mu.Lock()
 	f.cut[node] = cut
 	f.mu.Unlock()
+}
+
+// stop cuts a node off in a way that the others can tell from a network partition.
+func (f *fakeNet) stop(node int32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.cut[node], f.dead[node] = true, true
+}
+
+func (f *fakeNet) refuses(node int32) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.dead[node]
 }
 
 // fate is how long a message takes and whether it gets lost.
@@ -199,6 +213,7 @@ type served struct {
 	end   chan struct{} // of the fetch that waits
 	mu    sync.Mutex    // one fetch at a time
 
+	contact                 FollowerSession
 	sentRecords, reportOnly bool // see kafkaproto.TagPipelined
 }
 
@@ -251,6 +266,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	end := session.end
 	s.mu.Unlock()
 	admitted()
+	session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
 	resp.SessionID = id
 	session.reportOnly = session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	knowsAllFlushed := s.n.id != 2 // that one is of an earlier release
@@ -267,7 +283,9 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	}
 	for _, t := range req.ForgottenTopics {
 		for _, p := range t.Partitions {
-			delete(session.parts, kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p)})
+			key := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p)}
+			delete(session.parts, key)
+			session.contact.Forget(s.n.c.on(s.n.id, key))
 		}
 	}
 	if len(session.parts) == 0 {
@@ -292,6 +310,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 		}
 		if enough || last {
 			session.sentRecords = withRecords(resp.Topics) > 0
+			session.contact.Responding(time.Now())
 			return resp
 		}
 		select {
@@ -320,7 +339,7 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	}
 	resp.Topics = nil
 	for key, part := range session.parts {
-		out, told := s.read(key, part, req)
+		out, told := s.read(key, part, req, &session.contact)
 		if session.reportOnly {
 			out.RecordBatches = nil
 		}
@@ -338,7 +357,7 @@ func (s *fetchServer) look(from *clusterNode, session *served, req *kmsg.FetchRe
 	return enough, true
 }
 
-func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req *kmsg.FetchRequest) (out kmsg.FetchResponseTopicPartition, told bool) {
+func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req *kmsg.FetchRequest, contact *FollowerSession) (out kmsg.FetchResponseTopicPartition, told bool) {
 	out = kmsg.NewFetchResponseTopicPartition()
 	out.Partition = int32(key.Partition)
 	out.HighWatermark = -1
@@ -351,7 +370,7 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
 		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, FlushedEnd: part.flushed,
-		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags),
+		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags), Session: contact,
 	}
 	res := p.Read(r)
 	out.HighWatermark, out.LogStartOffset = int64(res.HighWatermark), int64(res.LogStart)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +56,9 @@ type clusterNode struct {
 	manager *Manager
 	retried sync.Map // operations that Events.Retrying has reported
 	missed  bool     // images, while it was cut off
+
+	frozen       bool // it gets no metadata, but reaches the other brokers
+	leaseExpired atomic.Bool
 
 	outside sync.RWMutex // held to read while something is done that others see
 	alive   bool
@@ -138,7 +142,7 @@ func (n *clusterNode) see(next *controller.Image, changes controller.Changes) {
 	if n == nil || n.manager == nil {
 		return
 	}
-	if n.c.net.isCut(n.id, 0) {
+	if n.frozen || n.c.net.isCut(n.id, 0) {
 		n.missed = true
 		return
 	}
@@ -154,6 +158,14 @@ func (n *clusterNode) Submit(_ context.Context, cmd controller.Command) (any, er
 		return nil, kafkaproto.ErrNotController
 	}
 	return n.c.command(cmd)
+}
+
+// lease is short, so that the manager notices leaseExpired soon.
+func (n *clusterNode) lease() time.Time {
+	if n.leaseExpired.Load() {
+		return time.Unix(1, 0)
+	}
+	return time.Now().Add(time.Second)
 }
 
 func (n *clusterNode) isAlive() bool {
@@ -190,6 +202,7 @@ func (n *clusterNode) start() {
 	n.c.mu.Lock()
 	n.manager = NewManager(Options{
 		Env: e, NodeID: n.id, Dirs: []Dir{{Path: "data", Directory: n.dir, Engine: n.engine}}, Config: cfg, Quorum: n, Peers: link{n}, Carrier: n.carrier,
+		Lease: n.lease, Stopped: n.c.net.refuses,
 		Events: Events{
 			Offline:  func(ids []kafkaproto.TopicPartition, err error) { t.Errorf("offline: %v: %v", ids, err) },
 			Retrying: func(operation string, _ error, _ ...any) { n.retried.Store(operation, true) },

@@ -119,7 +119,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 			return
 		}
 		if f.throttled() {
-			r.m.incoming.took(len(records), now)
+			r.m.throttles.incoming.took(len(records), now)
 		}
 		t := appending{f, make(chan error, 1)}
 		held, err := f.append(records, inline, func(err error) { t.written <- err })

@@ -15,6 +15,9 @@ type inSync struct {
 	isr      replication.ISR
 	replicas []int32
 	queued   bool // the proposal in flight waits for the manager to send it
+
+	sessions  followerSessions
+	suspended bool // the leader had no authority at the last check (authority.go)
 }
 
 func decidedOf(p *controller.Partition) replication.Decided {
@@ -95,7 +98,10 @@ func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch,
 			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
 			moved = p.propose() || moved
-			member = p.insync != nil && slices.Contains(p.insync.isr.Members(), r.ReplicaID)
+			if s := p.insync; s != nil {
+				s.sessions.set(r.ReplicaID, r.Session)
+				member = slices.Contains(s.isr.Members(), r.ReplicaID)
+			}
 		}
 	}
 	res.HighWatermark = p.leader.HighWatermark()

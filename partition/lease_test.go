@@ -1,42 +1,143 @@
 package partition
 
 import (
-	"sync/atomic"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
 
-// A leader that the controller has not heard for a session's time may have been replaced: it takes no writes, but what is
-// committed can be read.
-func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
-	c := startCluster(t, "always")
-	id := kafkaproto.TopicPartition{Topic: c.topic("orders", 1)}
+// leaselessLeader returns a partition with one committed record, whose leader, node 1, has lost its lease and keeps its ISR.
+func leaselessLeader(t *testing.T, settings ...string) (*testCluster, kafkaproto.TopicPartition) {
+	c := startCluster(t, "always", append([]string{"replica.lag.time.max.ms=3600000"}, settings...)...)
+	c.timeout = time.Hour
+	id := kafkaproto.TopicPartition{Topic: c.topicOn("orders", 1, 2, 3)}
 	c.mustProduce(id, "one")
-	var until atomic.Pointer[time.Time]
-	set := func(d time.Duration) { at := time.Now().Add(d); until.Store(&at) }
-	set(-time.Second)
-	m := c.nodes[c.state(id).Leader].manager
-	m.lease = func() time.Time { return *until.Load() }
+	c.nodes[1].leaseExpired.Store(true)
+	c.awaitAuthority(id, replication.Confirmed)
+	return c, id
+}
+
+func (c *testCluster) awaitAuthority(id kafkaproto.TopicPartition, want replication.Authority) {
+	c.t.Helper()
+	testwait.Until(c.t, "the leader's authority", func() bool { return c.nodes[1].manager.Authority(id) == want })
+}
+
+func poll(p *Partition, offset kafkaproto.Offset) (bytes int, err error) {
+	res := p.Read(ReadRequest{Offset: offset, MaxBytes: 1 << 20, MinOneBatch: true, Polling: true, ReplicaID: -1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	if res.Err != nil {
+		return 0, res.Err
+	}
+	defer res.Read.Release()
+	return res.Read.Bytes, nil
+}
+
+func TestLeaderWithoutLeaseServesWhileItsISRFollows(t *testing.T) {
+	c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
+	for i, acks := range []int16{replication.AcksLeader, replication.AcksAll} {
+		if got := c.produceTo(1, id, acks, batch("two")); got.Err != nil || got.BaseOffset != kafkaproto.Offset(1+i) {
+			t.Errorf("acks=%d: %+v", acks, got)
+		}
+	}
+	p := c.on(1, id)
+	if _, err := poll(p, 3); err != nil {
+		t.Errorf("a consumer at the end: %v", err)
+	}
+	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
+		t.Errorf("a coordinator: %v", err)
+	}
+}
+
+// A leader that reaches neither the controller nor its followers may have been replaced. It takes no writes, but committed records
+// can be read.
+func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
+	c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
+	p := c.on(1, id)
+	woken := make(chan struct{})
+	w := NewOneTimeWaiter(func() { close(woken) })
+	c.net.isolate(1, true)
+	p.Wait(w)
+	if got := c.produceTo(1, id, replication.AcksAll, batch("waits")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+		t.Errorf("a waiting write: %v", got.Err)
+	}
+	c.awaitAuthority(id, replication.Isolated)
+	testwait.Until(t, "a consumer at the end is sent away", func() bool {
+		_, err := poll(p, 1)
+		return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower)
+	})
+	<-woken
 	for _, acks := range []int16{replication.AcksAll, replication.AcksLeader} {
-		if got := c.produceTo(c.state(id).Leader, id, acks, batch("two")); kafkaproto.Code(got.Err) != kafkaproto.ErrNotLeaderOrFollower.Num {
+		if got := c.produceTo(1, id, acks, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
 			t.Errorf("acks=%d: %v", acks, got.Err)
 		}
 	}
-	p := c.on(c.state(id).Leader, id)
-	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); kafkaproto.Code(err) != kafkaproto.ErrNotLeaderOrFollower.Num {
+	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
 		t.Errorf("a coordinator: %v", err)
 	}
-	read := p.Read(ReadRequest{Offset: 0, MaxBytes: 1 << 20, MinOneBatch: true, ReplicaID: -1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-	if read.Err != nil || read.Read.Bytes == 0 {
-		t.Errorf("reading: %+v", read)
+	if bytes, err := poll(p, 0); err != nil || bytes == 0 {
+		t.Errorf("reading: %d bytes, %v", bytes, err)
 	}
-	read.Read.Release()
-	set(time.Hour)
-	if got := c.mustProduce(id, "four"); got != 1 {
-		t.Errorf("the next record went to offset %d", got)
+	if _, err := poll(p, 100); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
+		t.Errorf("a consumer that has read further at a new leader: %v", err)
+	}
+
+	c.net.isolate(1, false) // the followers return, but not the controller
+	if _, err := poll(p, c.mustProduce(id, "four")+1); err != nil {
+		t.Errorf("a consumer after the followers have returned: %v", err)
+	}
+}
+
+// The contact timeout is an hour, so only the followers' last requests can tell the leader.
+func TestReplacedLeaderLearnsItFromItsFollowers(t *testing.T) {
+	c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
+	c.mu.Lock()
+	old := c.nodes[1].manager
+	c.nodes[1].frozen = true
+	c.mu.Unlock()
+	c.do(controller.FenceBroker{ID: 1, Epoch: c.nodes[1].epoch})
+	testwait.Until(t, "the old leader is isolated", func() bool { return old.Authority(id) == replication.Isolated })
+	if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+		t.Errorf("acks=1: %v", got.Err)
+	}
+}
+
+func TestISROfOneNeedsToKnowThatTheOtherReplicasHaveStopped(t *testing.T) {
+	c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
+	for _, n := range c.nodes[2:] {
+		c.net.isolate(n.id, true)
+		c.do(controller.FenceBroker{ID: n.id, Epoch: n.epoch})
+	}
+	c.inSync(id, 1)
+	c.awaitAuthority(id, replication.Isolated)
+	if got := c.produceTo(1, id, replication.AcksAll, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+		t.Errorf("while the others are silent: %v", got.Err)
+	}
+	c.net.stop(2)
+	c.net.stop(3)
+	if got := c.produceTo(1, id, replication.AcksAll, batch("two")); got.Err != nil || got.BaseOffset != 1 {
+		t.Errorf("after they have stopped: %+v", got)
+	}
+}
+
+// A process that resumes after a pause finds requests in its sockets that are as old as the pause.
+func TestOldRequestsDoNotProveThatAFollowerIsThere(t *testing.T) {
+	var s FollowerSession
+	before, after := time.Unix(100, 0), time.Unix(200, 0)
+	s.Responding(before)
+	s.Requested(true)
+	s.Responding(after) // to the request that was waiting during the pause
+	s.Requested(false)  // pipelined behind that one
+	if s.followedAfter(before) {
+		t.Error("a request from before the pause counts")
+	}
+	s.Responding(after)
+	s.Requested(true)
+	if !s.followedAfter(before) {
+		t.Error("a request after the pause does not count")
 	}
 }
 
@@ -44,6 +145,6 @@ func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
 func TestALeaseDoesNotMatterToASingleReplica(t *testing.T) {
 	c := startCluster(t, "always")
 	id := kafkaproto.TopicPartition{Topic: c.topicOn("alone", 1)}
-	c.nodes[1].manager.lease = func() time.Time { return time.Time{} }
+	c.nodes[1].leaseExpired.Store(true)
 	c.mustProduce(id, "one")
 }

@@ -36,9 +36,13 @@ type Options struct {
 	Peers  Peers
 	// Carrier takes the logs of tiered topics to an object store; nil without one.
 	Carrier *carrier.Carrier
-	// Lease returns until when this broker may accept writes as a leader (quorum.Lease). After that, other nodes may lead its partitions.
-	// nil: there is no limit. It is called for each append and must be cheap.
+	// Lease returns until when the controller does not replace this broker for being silent (quorum.Lease). After that, a partition accepts
+	// writes only while its followers confirm the leader (replication.Authority). nil: there is no limit. It is called for each append
+	// and must be cheap.
 	Lease func() time.Time
+	// Stopped reports whether a broker's host has recently refused a connection. It is called only without a lease, and must not block.
+	// May be nil.
+	Stopped func(broker int32) bool
 }
 
 // Events are called when something happens that an operator may want to know. Each may be nil; none may block.
@@ -53,6 +57,8 @@ type Events struct {
 	Moved func(id kafkaproto.TopicPartition, to string)
 	// BadConfig: a topic's configs are invalid, so the broker's defaults apply to it.
 	BadConfig func(topic string, err error)
+	// LeaseChanged: the lease has expired or was renewed, or a broker without one has begun or ceased to reject writes.
+	LeaseChanged func(expired bool, l Leaderships)
 	// Retrying: a background operation failed and will be retried. attrs are slog attributes.
 	Retrying func(operation string, err error, attrs ...any)
 }
@@ -71,14 +77,14 @@ type Manager struct {
 	quorum    Quorum
 	peers     Peers
 	lease     func() time.Time
+	authority authorityChecker
 	carrier   *carrier.Carrier
 	replica   replicaSettings
 	proposals proposals
 	fetchers  fetchers
 	suspects  suspects
 	movers    movers
-	incoming  throttle        // limits what throttled replicas of this node fetch
-	outgoing  throttle        // limits what throttled followers read from this node
+	throttles replicationThrottles
 	moving    throttle        // limits what is copied between directories
 	ctx       context.Context // until Close
 	end       context.CancelFunc
@@ -122,6 +128,10 @@ func NewManager(o Options) *Manager {
 	m.proposals.logs.m = m
 	m.suspects.unprovenStart = o.Unproven
 	m.setThrottles()
+	m.authority = authorityChecker{m: m, stopped: o.Stopped, contactTimeout: contactTimeout(o.Config)}
+	if m.lease != nil {
+		m.authority.checkAfter(authorityCheckInterval)
+	}
 	if m.quorum != nil {
 		m.applying.Lock()
 		m.checkISRsLater()
@@ -181,6 +191,7 @@ func compareTopics(a, b kafkaproto.TopicID) int { return bytes.Compare(a[:], b[:
 // engines stay open.
 func (m *Manager) Close() {
 	m.end()
+	m.authority.close()
 	m.fetchers.close()
 	m.proposals.close()
 	m.suspects.close()

@@ -251,12 +251,14 @@ type snapshot struct {
 	metadataLeader leaderHint
 	high           kafkaproto.Offset
 	caughtUp       bool
+	suspended      bool // another leader may have committed more (authority.go)
 }
 
 // snapshot returns the state for a request that names a leader epoch (-1: none). err is set if the request can't be served.
 func (p *Partition) snapshot(asked kafkaproto.LeaderEpoch) snapshot {
 	p.mu.Lock()
 	v := snapshot{err: p.unavailable, metadataLeader: p.metadataLeader, high: p.high(), caughtUp: p.leader.CaughtUp()}
+	v.suspended = p.manager.authority.suspended(p)
 	p.mu.Unlock()
 	if v.err == nil {
 		v.err = replication.CheckEpoch(asked, v.metadataLeader.epoch)

@@ -17,6 +17,9 @@ type ReadRequest struct {
 	MinOneBatch   bool // the first batch is returned even if it is larger than MaxBytes
 	ReadCommitted bool
 	Undelayed     bool // ignore delivery.delay.ms, as followers always do
+	// Polling is set for a client that waits for new records. At the end of the committed records, a leader without authority answers
+	// it with NOT_LEADER_OR_FOLLOWER, because an empty response would keep it here while another leader accepts records.
+	Polling bool
 	// CurrentLeaderEpoch is the epoch that the reader believes in, LastFetchedEpoch that of the last record it has;
 	// -1 for none.
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch
@@ -29,6 +32,8 @@ type ReadRequest struct {
 	FollowerStart kafkaproto.Offset
 	// BrokerEpoch is the epoch of that broker's registration; 0 or negative if unknown.
 	BrokerEpoch int64
+	// Session is that replica's fetch session. Without one, the fetch does not confirm a leader whose lease has expired.
+	Session *FollowerSession
 	// Suspect is set if that replica has received records at Offset whose CRC was wrong.
 	Suspect bool
 	// Offer is what that replica serves to consumers.
@@ -90,6 +95,9 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 		if r.Suspect {
 			p.manager.suspects.add(p, r.Offset)
 		}
+	} else if r.Polling && v.suspended && (r.Offset >= v.high || r.ReadCommitted && r.Offset >= p.lastStable(v.high)) {
+		res.Err = errUnconfirmedLeader
+		return res
 	}
 	ends := p.log().Ends()
 	if res.Diverging, res.Err = p.position(&r, ends); res.Err != nil {
@@ -125,7 +133,7 @@ func (p *Partition) readForFollower(r *ReadRequest, bound kafkaproto.Offset, res
 	}
 	p.readUpTo(r, bound, &res)
 	if throttled && res.Read != nil {
-		p.manager.outgoing.took(res.Read.Bytes, p.manager.now())
+		p.manager.throttles.outgoing.took(res.Read.Bytes, p.manager.now())
 	}
 	return res
 }

@@ -80,11 +80,17 @@ func throttleRate(c *config.Config, name string) int64 {
 	return math.MaxInt64
 }
 
+// replicationThrottles limit the traffic of throttled replicas.
+type replicationThrottles struct {
+	incoming throttle // what the replicas of this node fetch
+	outgoing throttle // what followers read from this node
+}
+
 // setThrottles applies the rates that are configured now.
 func (m *Manager) setThrottles() {
 	now := m.now()
-	m.incoming.set(throttleRate(m.config, "follower.replication.throttled.rate"), now)
-	m.outgoing.set(throttleRate(m.config, "leader.replication.throttled.rate"), now)
+	m.throttles.incoming.set(throttleRate(m.config, "follower.replication.throttled.rate"), now)
+	m.throttles.outgoing.set(throttleRate(m.config, "leader.replication.throttled.rate"), now)
 	m.moving.set(throttleRate(m.config, "replica.alter.log.dirs.io.max.bytes.per.second"), now)
 }
 
@@ -128,7 +134,7 @@ func (f *following) throttleWait(now time.Time) time.Duration {
 	if !f.throttled() {
 		return 0
 	}
-	return f.p.manager.incoming.wait(now)
+	return f.p.manager.throttles.incoming.wait(now)
 }
 
 // throttled returns whether this follower is named in the topic's list, and lacks committed records.
@@ -154,5 +160,5 @@ func (p *Partition) throttleFollower(r *ReadRequest) (wait, throttled bool) {
 	if inSync {
 		return false, false
 	}
-	return p.manager.outgoing.wait(p.manager.now()) > 0, true
+	return p.manager.throttles.outgoing.wait(p.manager.now()) > 0, true
 }

@@ -30,7 +30,7 @@ type Options struct {
 	NodeID     int32
 	Partitions *partition.Manager
 	Controller store.Controller
-	// Lease returns the time until which the broker may act as the leader of its partitions.
+	// Lease is the partition.Options.Lease of Partitions.
 	Lease func() time.Time
 	// SyncMetadata returns nil once the controller's image has everything that was committed before the call.
 	SyncMetadata func(context.Context) error

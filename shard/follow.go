@@ -45,7 +45,6 @@ func (h *Host) nextView(old *view, topic *controller.Topic) (now *view, left []*
 		if i < len(old.shards) {
 			was = old.shards[i]
 		}
-		now.replicated = now.replicated || len(part.Replicas) > 1
 		leads := part.Leader == h.o.NodeID && topic.MirroredBy() == ""
 		if was != nil && leads && was.id.Topic == topic.ID && was.epoch == part.LeaderEpoch {
 			now.shards[i] = was

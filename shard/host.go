@@ -10,6 +10,7 @@ import (
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/replication"
 )
 
 // Defaults and bounds of Options.
@@ -35,10 +36,9 @@ type Host struct {
 
 // view is the topic as this node knows it at one moment. It is immutable.
 type view struct {
-	topic      kafkaproto.TopicID
-	count      int32    // partitions of the topic; 0: it does not exist
-	shards     []*shard // by partition; nil where this node does not lead
-	replicated bool     // other nodes have replicas, and may lead
+	topic  kafkaproto.TopicID
+	count  int32    // partitions of the topic; 0: it does not exist
+	shards []*shard // by partition; nil where this node does not lead
 }
 
 // NewHost makes a Host without shards: Apply brings them.
@@ -198,10 +198,15 @@ func (h *Host) shard(partition int32) (*shard, error) {
 		return nil, kafkaproto.ErrCoordinatorNotAvailable
 	case v.shards[partition] == nil:
 		return nil, kafkaproto.ErrNotCoordinator
-	case v.replicated && h.o.Lease != nil && !h.o.Env.Clock.Now().Before(h.o.Lease()):
+	case !h.confirmed(v.shards[partition].id):
 		return nil, kafkaproto.ErrNotCoordinator
 	}
 	return v.shards[partition], nil
+}
+
+// confirmed reports whether this node may act as the leader of a partition. The lease saves the lookup.
+func (h *Host) confirmed(id kafkaproto.TopicPartition) bool {
+	return h.o.Lease == nil || h.o.Env.Clock.Now().Before(h.o.Lease()) || h.o.Partitions.Authority(id) == replication.Confirmed
 }
 
 // Close ends all shards. Everybody who waits is answered with NOT_COORDINATOR. Close returns when no shard runs any more.

@@ -35,8 +35,8 @@ type Options struct {
 	// Writes tells inputs that always lead to records. While the disk is full they are refused before the machine sees them. Else the log
 	// would refuse the records, the machine would be dropped, and all its clients would wait for the next load. May be nil.
 	Writes func(input any) bool
-	// Lease is the time until which no other node can have taken over this node's partitions; nil: for ever. After it a coordinator whose
-	// topic has other replicas answers nothing, because another one may know more. It is called for each input.
+	// Lease is the partition.Options.Lease of Partitions. After it has expired, a coordinator serves only while the followers of its
+	// partition confirm it, because a successor may know more. It is called for each input.
 	Lease func() time.Time
 
 	// Courier delivers what machines send; nil if they send nothing.

@@ -24,6 +24,7 @@ type session struct {
 	order   []kafkaproto.TopicPartition
 	parts   map[kafkaproto.TopicPartition]*sessionPart
 	waiting *pendingFetch
+	contact partition.FollowerSession
 
 	sentRecords bool // in the last response
 }
@@ -65,7 +66,8 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		reply(resp)
 		return
 	}
-	p.session.update(req)
+	p.session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
+	p.session.update(req, f.l.manager)
 	p.reportOnly = p.session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	newWaiter := partition.NewReplicaWaiter
 	if f.l.s.plan.operated() {
@@ -111,7 +113,7 @@ func (p *pendingFetch) open() int16 {
 	return 0
 }
 
-func (s *session) update(req *kmsg.FetchRequest) {
+func (s *session) update(req *kmsg.FetchRequest, m *partition.Manager) {
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}
@@ -127,6 +129,9 @@ func (s *session) update(req *kmsg.FetchRequest) {
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p)}
 			delete(s.parts, id)
+			if forgotten, err := m.Partition(id); err == nil {
+				s.contact.Forget(forgotten)
+			}
 			s.order = slices.DeleteFunc(s.order, func(o kafkaproto.TopicPartition) bool { return o == id })
 		}
 	}
@@ -198,6 +203,7 @@ func (p *pendingFetch) answer(resp *kmsg.FetchResponse) {
 			}
 		}
 	}
+	p.session.contact.Responding(p.f.l.clock.Now())
 	p.reply(resp)
 }
 
@@ -214,7 +220,7 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
 		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, FlushedEnd: part.flushed, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
-		Cursor: &part.cursor,
+		Cursor: &part.cursor, Session: &p.session.contact,
 	}
 	if p.reportOnly {
 		r.MaxBytes, r.MinOneBatch = 0, false

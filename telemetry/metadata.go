@@ -70,6 +70,16 @@ func (m *Metrics) PartitionEvents() partition.Events {
 		Damaged: func(ids []kafkaproto.TopicPartition, err error) {
 			l.Error("corrupt replicas are leaving the ISR to re-replicate from other brokers", "count", len(ids), "first", ids[0].String(), m.topicAttr(ids[0]), "error", err)
 		},
+		LeaseChanged: func(expired bool, led partition.Leaderships) {
+			switch {
+			case led.Suspended > 0:
+				l.Error("no contact with the controller or the followers, rejecting writes until either returns", "partitions", led.Suspended, "still_served", led.Confirmed)
+			case expired:
+				l.Warn("no contact with the controller, serving partitions while their followers fetch", "partitions", led.Confirmed)
+			default:
+				l.Info("contact with the controller restored")
+			}
+		},
 		Moved: func(id kafkaproto.TopicPartition, to string) {
 			l.Info("replica moved to another log directory", m.topicAttr(id), "log", id.String(), "dir", to)
 		},

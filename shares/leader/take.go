@@ -149,7 +149,7 @@ func (h *held) readEnough(from kafkaproto.Offset, e enough, o *Options, w *Wante
 func (h *held) read(from kafkaproto.Offset, e enough, o *Options, w *Wanted) found {
 	res := h.part.Read(partition.ReadRequest{
 		Offset: from, MaxBytes: w.MaxBytes, MinOneBatch: w.OneBatch, ReadCommitted: o.ReadCommitted, CurrentLeaderEpoch: h.epoch,
-		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &h.cursor,
+		LastFetchedEpoch: kafkaproto.NoLeaderEpoch, ReplicaID: -1, Cursor: &h.cursor, Polling: true,
 	})
 	if errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) { // the log begins later, or has lost its end
 		start, err := h.part.ListOffset(partition.ListRequest{Timestamp: partition.EarliestTimestamp, CurrentLeaderEpoch: h.epoch})

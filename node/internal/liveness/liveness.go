@@ -3,6 +3,8 @@
 // A client requests metadata within a millisecond of its leader's death, before the controller can have noticed. If the response names
 // the dead leader again, the client may not retry for seconds (five with franz-go). So before each response that names brokers, the node
 // pings the brokers it is connected to. If one is dead, the response waits until the controller has fenced it and elected new leaders.
+//
+// A broker without a controller also learns here which other brokers have stopped, and whether it reaches any (probe.go).
 package liveness
 
 import (
@@ -43,11 +45,12 @@ type Monitor struct {
 	mu       sync.Mutex
 	suspects map[int32]suspect
 	departed map[int32]time.Time // until when Metadata lists a fenced broker
+	probes   map[int32]probeResult
 }
 
 // New returns a monitor whose background work stops with ctx.
 func New(ctx context.Context, o Options) *Monitor {
-	m := &Monitor{o: o, ctx: ctx, suspects: map[int32]suspect{}, departed: map[int32]time.Time{}}
+	m := &Monitor{o: o, ctx: ctx, suspects: map[int32]suspect{}, departed: map[int32]time.Time{}, probes: map[int32]probeResult{}}
 	m.pings = rounds.Group{Work: m.pingAll, Go: o.Go}
 	return m
 }

@@ -172,6 +172,7 @@ func (l *Local) collect() {
 	if s.Partitions != nil {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		status.ReplicaFaults.Unserved = s.unservedPartitions()
+		status.ReplicaFaults.Suspended = s.suspendedPartitions()
 		s.addTiering(&status)
 		status.SchemaRegistry.ConfigIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {

@@ -22,6 +22,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/rounds"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/node/internal/liveness"
+	"github.com/streambus/streambus/partition"
 	"github.com/streambus/streambus/peer"
 )
 
@@ -43,7 +45,10 @@ type Options struct {
 	Config *config.Config
 	NodeID int32
 	Quorum *quorum.Quorum
-	Peers  *peer.Pool // nil without a broker
+	// The rest is nil without a broker.
+	Peers      *peer.Pool
+	Partitions *partition.Manager
+	Liveness   *liveness.Monitor
 }
 
 // Monitor answers health requests. Concurrent requests share one collection.

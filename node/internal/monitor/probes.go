@@ -9,19 +9,37 @@ import (
 	"github.com/streambus/streambus/health"
 )
 
-// InCluster returns an error if a disk is stalled, if the node knows no active controller, or if its broker may not accept writes.
+// InCluster returns an error unless the node serves clients. A broker does not need a controller for that.
 func (m *Monitor) InCluster() error {
 	if len(m.Local.stalls()) > 0 {
 		return errors.New("disk_stalled: a disk does not complete writes")
 	}
 	q := m.o.Quorum
-	if _, _, ok := q.Leader(); !ok {
-		return errors.New("the node reaches no active controller")
+	if m.o.Partitions == nil {
+		if _, _, ok := q.Leader(); !ok {
+			return errors.New("the node reaches no active controller")
+		}
+		return nil
 	}
-	if isBroker := m.o.Peers != nil; isBroker && (!q.Image().Active(m.o.NodeID) || m.o.Clock.Now().After(q.Lease())) {
-		return errors.New("the broker is fenced, or its session with the controller has expired")
+	if !q.Image().Active(m.o.NodeID) {
+		return errors.New("the broker is fenced")
 	}
-	return nil
+	return m.servesWithoutController()
+}
+
+// servesWithoutController judges a broker whose lease has expired. One replicated partition that it serves makes it ready, because taking
+// it out of rotation would stop that too. A broker that leads nothing still directs clients to the others, if it reaches them.
+func (m *Monitor) servesWithoutController() error {
+	led, expired := m.o.Partitions.Leaderships()
+	switch {
+	case !expired || led.Confirmed > 0:
+		return nil
+	case led.Suspended > 0:
+		return errors.New("the broker reaches no active controller, and its followers do not fetch")
+	case led.Unreplicated > 0 || m.o.Liveness.ReachesAnyBroker(m.o.NodeID):
+		return nil
+	}
+	return errors.New("the broker reaches no active controller and no other broker")
 }
 
 // CaughtUp returns an error until this broker has been in the ISR of all its partitions that have a leader, and nil from then on: a readiness

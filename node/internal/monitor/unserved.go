@@ -5,6 +5,7 @@ import (
 
 	"github.com/streambus/streambus/health"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/replication"
 )
 
 // unservedPartitions returns the partitions that the metadata has this node lead, and whose requests it rejects.
@@ -17,6 +18,21 @@ func (s *Sources) unservedPartitions() (issues []health.PartitionIssue) {
 			if reason := s.whyUnserved(kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}); reason != "" {
 				issues = append(issues, health.PartitionIssue{Topic: t.Name, Partition: int32(p.ID), Detail: reason})
 			}
+		}
+	}
+	return issues
+}
+
+// suspendedPartitions returns the partitions that this node leads without authority.
+func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
+	if !s.Partitions.LeaseExpired() {
+		return nil
+	}
+	for _, p := range s.Partitions.Partitions() {
+		if s.Partitions.Authority(p.ID()) != replication.Confirmed {
+			issues = append(issues, health.PartitionIssue{
+				Topic: p.TopicName(), Partition: int32(p.ID().Partition), Detail: "reaches no controller, and not all its followers fetch",
+			})
 		}
 	}
 	return issues

@@ -10,6 +10,7 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
+	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/registry/internal/state"
 )
 
@@ -122,16 +123,16 @@ func positionAt(p *partition.Partition, offset kafkaproto.Offset) position {
 	return position{Topic: p.ID().Topic, Offset: offset, Epoch: partition.EpochBelow(p, offset)}
 }
 
-// read reports a high watermark that covers every acknowledged write: ListOffset fails until a new leader has caught up, and the lease excludes
-// a deposed one.
+// read reports a high watermark that covers every acknowledged write: ListOffset fails until a new leader has caught up, and a deposed one
+// loses its authority.
 func (l *Leader) read(p *partition.Partition, req *request, resp *response) error {
 	latest, err := p.ListOffset(partition.ListRequest{Timestamp: partition.LatestTimestamp, CurrentLeaderEpoch: kafkaproto.NoLeaderEpoch})
 	if err != nil {
 		return err
 	}
 	now := l.clock.Now()
-	if !now.Before(l.lease()) {
-		return errors.New("the leader's session with the controller has expired")
+	if !now.Before(l.lease()) && l.partitions.Authority(p.ID()) != replication.Confirmed {
+		return errors.New("the leader reaches neither the controller nor its followers")
 	}
 	ends, err := p.LogEnds(latest.LeaderEpoch)
 	if err != nil {

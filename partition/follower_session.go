@@ -1,0 +1,97 @@
+package partition
+
+import (
+	"sync"
+	"time"
+)
+
+// FollowerSession tells the partitions of one fetch session until when their follower has provably followed them. A leader without a lease
+// needs that (replication.Authority), and cannot learn it from reads, because a fetch skips idle partitions.
+//
+// The arrival of a request proves nothing: it may have waited in a socket while this process was paused. But a follower sends a request
+// only after it has received the response to the previous one or, if it pipelines, to the one before that (maxInFlight). So a request proves
+// that the follower was there when that response was sent.
+//
+// The zero value is a new session. The methods do nothing on nil, which stands for a consumer's session.
+type FollowerSession struct {
+	mu        sync.Mutex
+	responded [2]time.Time // the last response, and the one before
+	followed  time.Time
+}
+
+// Requested records a fetch request, after the previous one has been answered. allReceived is set if it has kafkaproto.TagAllReceived.
+func (s *FollowerSession) Requested(allReceived bool) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if allReceived {
+		s.followed = s.responded[0]
+	} else {
+		s.followed = s.responded[1]
+	}
+}
+
+// Responding records the time before a response is sent.
+func (s *FollowerSession) Responding(now time.Time) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.responded = [2]time.Time{now, s.responded[0]}
+}
+
+// Forget records that the session no longer fetches p, which may be nil.
+func (s *FollowerSession) Forget(p *Partition) {
+	if s == nil || p == nil {
+		return
+	}
+	p.mu.Lock()
+	if p.insync != nil {
+		p.insync.sessions.remove(s)
+	}
+	p.manager.authority.updateAndUnlock(p)
+}
+
+func (s *FollowerSession) followedAfter(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.followed.After(t)
+}
+
+// followerSessions has the session in which each follower has last read a partition in the current leader epoch. Partition.mu guards it.
+type followerSessions []replicaSession
+
+type replicaSession struct {
+	replica int32
+	session *FollowerSession // nil: none
+}
+
+func (f *followerSessions) set(replica int32, s *FollowerSession) {
+	for i := range *f {
+		if (*f)[i].replica == replica {
+			(*f)[i].session = s
+			return
+		}
+	}
+	*f = append(*f, replicaSession{replica, s})
+}
+
+func (f followerSessions) remove(s *FollowerSession) {
+	for i := range f {
+		if f[i].session == s {
+			f[i].session = nil
+		}
+	}
+}
+
+func (f followerSessions) followedAfter(replica int32, t time.Time) bool {
+	for _, r := range f {
+		if r.replica == replica {
+			return r.session != nil && r.session.followedAfter(t)
+		}
+	}
+	return false
+}
