@@ -21,11 +21,15 @@ var ErrClosed = errors.New("embedded: cluster is closed")
 
 // Cluster is a set of nodes in this process. Its methods are safe for concurrent use.
 type Cluster struct {
-	options  Options
-	nodes    []*Node
-	dirLock  io.Closer // nil in memory
-	wrapFS   env.FSWrapper
-	isolated bool // see env.WithIsolation
+	options Options
+	nodes   []*Node
+	dirLock io.Closer // nil in memory
+
+	// Settings of this module's tests, from the context of Start.
+	wrapFS               env.FSWrapper
+	wrapNet              env.NetWrapper
+	isolated             bool
+	dedicatedControllers int
 
 	closed     context.Context // ends when Close begins
 	markClosed context.CancelCauseFunc
@@ -43,7 +47,10 @@ func Start(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded: %w", err)
 	}
-	c := &Cluster{options: o, wrapFS: env.FSWrapperOf(ctx), isolated: env.Isolated(ctx)}
+	c := &Cluster{
+		options: o, wrapFS: env.FSWrapperOf(ctx), wrapNet: env.NetWrapperOf(ctx), isolated: env.Isolated(ctx),
+		dedicatedControllers: env.DedicatedControllers(ctx),
+	}
 	c.closed, c.markClosed = context.WithCancelCause(context.Background())
 	c.ended, c.end = context.WithCancelCause(context.Background())
 	if err := c.start(ctx); err != nil {

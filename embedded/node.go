@@ -44,6 +44,10 @@ func newNode(c *Cluster, id int) *Node {
 	return &Node{cluster: c, id: id, storage: newStorage(c.options, id)}
 }
 
+func (n *Node) isBroker() bool { return n.id <= n.cluster.options.Nodes-n.cluster.dedicatedControllers }
+
+func (n *Node) isController() bool { return n.cluster.dedicatedControllers == 0 || !n.isBroker() }
+
 // ID returns the node's broker ID.
 func (n *Node) ID() int { return n.id }
 
@@ -131,6 +135,7 @@ func (n *Node) start(ctx context.Context) error {
 	if n.cluster.isolated {
 		e.Net = isolatedNetwork{p.network, n.cluster}
 	}
+	e.Net = n.cluster.wrapNet(n.id, e.Net)
 	logger := slog.New(mutingHandler{n.cluster.options.Logger.Handler(), &p.killed}).With("node.id", n.id)
 	p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv)})
 	if err != nil {

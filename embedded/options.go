@@ -106,7 +106,9 @@ func (o Options) scheme(listener string) string {
 func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 	var voters []string
 	for _, voter := range n.cluster.nodes {
-		voters = append(voters, fmt.Sprintf("%d@%s", voter.id, voter.clusterPort.addr()))
+		if voter.isController() {
+			voters = append(voters, fmt.Sprintf("%d@%s", voter.id, voter.clusterPort.addr()))
+		}
 	}
 	properties := map[string]string{
 		"node.id":                        strconv.Itoa(n.id),
@@ -117,6 +119,12 @@ func (n *Node) loadConfig() (*config.Config, []config.Warning, error) {
 		"cluster.listener":               n.clusterPort.addr(),
 		"controller.quorum.voters":       strings.Join(voters, ","),
 		"admin.listener":                 "",
+	}
+	switch {
+	case !n.isController():
+		properties["process.roles"] = "broker"
+	case !n.isBroker():
+		properties["process.roles"] = "controller"
 	}
 	if n.adminPort != nil {
 		properties["admin.listener"] = n.adminPort.addr()

@@ -79,7 +79,7 @@ func (c *Cluster) createTopics(ctx context.Context) error {
 
 func (c *Cluster) checkBrokers(image *controller.Image) error {
 	for _, n := range c.nodes {
-		if b, ok := image.Broker(int32(n.id)); !ok || !b.Active() {
+		if b, ok := image.Broker(int32(n.id)); n.isBroker() && (!ok || !b.Active()) {
 			return fmt.Errorf("broker %d is not active", n.id)
 		}
 	}
