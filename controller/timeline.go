@@ -26,6 +26,8 @@ type Timeline struct {
 	Token     WriterToken
 	// WarehouseToken is Token for the Iceberg warehouse, which may be another store.
 	WarehouseToken WriterToken
+	// TokenHistory and WarehouseTokenHistory have the predecessors of those tokens.
+	TokenHistory, WarehouseTokenHistory TokenHistory
 	// InheritsManifests is set if the timeline was forked without a restore, so that its first manifests derive from its parent's.
 	InheritsManifests bool
 	// RestoreID identifies the restore from which the logs come, or is empty. Two restores of the same point have different ids.
@@ -43,6 +45,8 @@ func (img *Image) Timeline() Timeline {
 	t.ForkedAt = kafkaproto.Timestamp(at)
 	t.Token = parseWriterToken(img.Config(writerTokenConfig, storeToken))
 	t.WarehouseToken = parseWriterToken(img.Config(writerTokenConfig, warehouseToken))
+	t.TokenHistory = TokenHistory{img.Config(writerTokenConfig, storeToken+historySuffix)}
+	t.WarehouseTokenHistory = TokenHistory{img.Config(writerTokenConfig, warehouseToken+historySuffix)}
 	t.InheritsManifests = records["inherits"] == t.ID
 	return t
 }

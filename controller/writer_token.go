@@ -23,7 +23,7 @@ const (
 // WriterToken is the cluster's claim to its timeline in the object store. node/internal/ownership describes the protocol.
 type WriterToken struct {
 	Sequence uint64 // 0 before the first token
-	ID       string // random
+	ID       string // random; see Branch
 	Replaces string // ID of the token that the store had when this one was issued
 	IssuedAt kafkaproto.Timestamp
 	// Recovered is set after a quorum recovery or a metadata restore, which may have lost later tokens.
@@ -61,7 +61,8 @@ func (c SwapWriterToken) decide(d *decision, name string) {
 	if c.Old == c.New || c.Old != parseWriterToken(d.img.Config(writerTokenConfig, name)) {
 		return
 	}
-	events := c.New.events(d.img, name)
+	history := TokenHistory{d.img.Config(writerTokenConfig, name+historySuffix)}
+	events := append(c.New.events(d.img, name), d.img.configEvents(ConfigResource{writerTokenConfig, name + historySuffix}, history.after(c.Old, c.New))...)
 	if c.Fork != 0 {
 		id := fmt.Sprintf("%016x", c.Fork)
 		events = append(events, forkEvents(d.img.Timeline(), c.Old.IssuedAt)...)

@@ -3,7 +3,8 @@
 //
 // A node advances the token by committing a random successor to the metadata, and then replacing the store's token with a conditional write.
 // The metadata comes first, so the store is never ahead of its owner, whatever crashes or gets lost. Any node can complete the second step.
-// A cluster is therefore stale exactly if the store has another token whose sequence number is not lower than its own.
+// A cluster is therefore stale exactly if the store has a token that the cluster has not issued. An earlier token of its own, as in a copied
+// bucket or a store that it returns to, is no conflict. controller.TokenHistory tells the two apart; sequence numbers cannot.
 //
 // A clone that was made a moment ago has the current token. So a node writes nothing until it has seen the store take a token that was
 // issued after its start. It asks for one by adding a challenge to the store's token, and a running node that may write responds by

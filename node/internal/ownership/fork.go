@@ -8,7 +8,7 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// revocationLead puts a revoking token ahead of any that the previous owner has issued and not yet stored.
+// revocationLead puts a revoking token ahead of any that the previous owner has issued and not yet stored. Release 0.4.0 needs that.
 const revocationLead = 1 << 32
 
 var errNoConflict = errors.New("no other cluster owns timeline")

@@ -22,6 +22,9 @@ type cluster struct {
 	bucket  *objstore.Mem
 	machine *controller.Machine
 	fault   func() (applied bool, err error)
+
+	warehouse bool // its guards use the Iceberg warehouse's token
+	noHistory bool // its controller records no token history, like release 0.4.0
 }
 
 func noFault() (bool, error) { return true, nil }
@@ -42,7 +45,7 @@ func (c *cluster) check(err error) {
 }
 
 func (c *cluster) from(image *controller.Image) *cluster {
-	return &cluster{c.T, c.clock, c.bucket, controller.NewMachine(image, controller.Defaults{}), noFault}
+	return &cluster{c.T, c.clock, c.bucket, controller.NewMachine(image, controller.Defaults{}), noFault, c.warehouse, c.noHistory}
 }
 
 func (c *cluster) clone() *cluster { return c.from(c.machine.Image()) }
@@ -59,11 +62,11 @@ func (c *cluster) start() *Guard {
 	image := c.machine.Image()
 	g := New(c.Context(), Options{
 		Env: e, Logger: slog.New(slog.DiscardHandler), Store: c.bucket.Store("", objstore.Options{Env: e, Attempts: 1}),
-		Image: func() *controller.Image { return image }, ActiveController: func() bool { return true },
+		Image: func() *controller.Image { return image }, ActiveController: func() bool { return true }, Warehouse: c.warehouse,
 		Submit: func(_ context.Context, command controller.Command) (any, error) {
 			applied, err := c.fault()
 			if applied {
-				c.check(c.machine.Replay(c.machine.Step(c.clock.Now(), controller.Input{Ticket: 1, Command: command}).Records))
+				c.apply(command)
 			}
 			if err == nil {
 				image = c.machine.Image()

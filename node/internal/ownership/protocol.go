@@ -67,7 +67,8 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 	}
 	current := stored.exists() && stored.ID == own.ID
 	c.owner = c.owner || current && own.ID != c.initial
-	unfinished := stored.ID == own.Replaces && (stored.exists() || own.ID != c.initial) && !own.Recovered
+	// A token from before the start needs a challenge, even if it replaces the store's: it may have been issued for a copy of this store.
+	unfinished := stored.ID == own.Replaces && own.ID != c.initial && !own.Recovered
 	switch {
 	case !current && (c.owner || unfinished):
 		return false, g.write(ctx, stored.replacedBy(own))
@@ -86,15 +87,17 @@ func (g *Guard) step(ctx context.Context, now time.Time) (permitted bool, err er
 
 // compare reads both tokens. It returns errStale or errForked if the cluster does not own the guard's timeline.
 func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored storedToken, err error) {
+	var foreign bool
 	for {
-		own = g.token()
+		var history controller.TokenHistory
+		own, history = g.tokenAndHistory()
 		if g.forked() {
 			return own, stored, errForked
 		}
 		if stored, err = g.read(ctx); err != nil {
 			return own, stored, err
 		}
-		if stored.supersedes(own) { // or this node's metadata lags
+		if foreign = stored.foreign(own, history); foreign { // or this node's metadata lags
 			if err := g.syncMetadata(ctx); err != nil && !olderController(err) {
 				return own, stored, err
 			}
@@ -103,7 +106,7 @@ func (g *Guard) compare(ctx context.Context) (own controller.WriterToken, stored
 			break
 		}
 	}
-	if stale := stored.supersedes(own) && !own.Recovered; stored.exists() && !g.stale.Swap(stale) && stale {
+	if stale := foreign && !own.Recovered; stored.exists() && !g.stale.Swap(stale) && stale {
 		g.o.Logger.Error("timeline conflict", "timeline", g.timeline, "error", errStale)
 	}
 	if g.stale.Load() {
@@ -141,9 +144,15 @@ func (g *Guard) issue(ctx context.Context, own controller.WriterToken, stored st
 	return g.submit(ctx, controller.SwapWriterToken{Old: own, New: g.successor(own, stored)})
 }
 
+// successor returns the token that follows own. Only a node that owns the timeline continues the branch: any other may be a clone's.
+// The caller holds g.mu, unless it passes no stored token.
 func (g *Guard) successor(own controller.WriterToken, stored storedToken) controller.WriterToken {
+	branch := g.randomID()
+	if stored.exists() && g.claim.owner {
+		branch = own.Branch()
+	}
 	return controller.WriterToken{
-		Sequence: max(own.Sequence, stored.Sequence) + 1, ID: g.randomID(), Replaces: stored.ID,
+		Sequence: max(own.Sequence, stored.Sequence) + 1, ID: branch + g.randomID(), Replaces: stored.ID,
 		IssuedAt: kafkaproto.Timestamp(g.o.Env.Clock.Now().UnixMilli()),
 	}
 }
@@ -170,10 +179,16 @@ func (g *Guard) Release(ctx context.Context) error {
 }
 
 func (g *Guard) token() controller.WriterToken {
+	own, _ := g.tokenAndHistory()
+	return own
+}
+
+func (g *Guard) tokenAndHistory() (controller.WriterToken, controller.TokenHistory) {
+	t := g.o.Image().Timeline()
 	if g.o.Warehouse {
-		return g.o.Image().Timeline().WarehouseToken
+		return t.WarehouseToken, t.WarehouseTokenHistory
 	}
-	return g.o.Image().Timeline().Token
+	return t.Token, t.TokenHistory
 }
 
 func (g *Guard) randomID() string { return fmt.Sprintf("%016x", g.o.Env.Rand.Uint64()) }

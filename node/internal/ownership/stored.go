@@ -32,9 +32,9 @@ type storedToken struct {
 
 func (s storedToken) exists() bool { return s.version != objstore.Absent }
 
-// supersedes reports whether the store's token is neither own nor older.
-func (s storedToken) supersedes(own controller.WriterToken) bool {
-	return s.exists() && s.ID != own.ID && s.Sequence >= own.Sequence
+// foreign reports whether the store has a token that is neither own nor one of its predecessors.
+func (s storedToken) foreign(own controller.WriterToken, history controller.TokenHistory) bool {
+	return s.exists() && !history.Includes(own, controller.WriterToken{Sequence: s.Sequence, ID: s.ID})
 }
 
 // replacedBy returns the object with which a token replaces s.
