@@ -67,7 +67,7 @@ type restore struct {
 	found    Restored
 }
 
-// restoredLog is a log while it is written.
+// restoredLog is a log while it is restored.
 type restoredLog struct {
 	*history
 	id      kafkaproto.TopicPartition
@@ -261,15 +261,20 @@ func (r *restore) createLogs() error {
 }
 
 func (r *restore) addLog(l *log.Log) {
-	h := r.logs[l.ID()]
-	out := &restoredLog{history: h, id: l.ID(), log: l, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+	out := newRestoredLog(l.ID(), r.logs[l.ID()], r.image)
+	out.log = l
 	r.open[l.ID()] = out
-	if h.topic == kafkaproto.OffsetsTopic {
+	if out.topic == kafkaproto.OffsetsTopic {
 		out.commits = newCommits()
 	}
-	if t, _ := r.image.TopicByID(l.ID().Topic); t.Origin != nil {
-		out.origin = *t.Origin
+}
+
+func newRestoredLog(id kafkaproto.TopicPartition, h *history, image *controller.Image) *restoredLog {
+	l := &restoredLog{history: h, id: id, next: h.begin, markers: map[kafkaproto.ProducerID]kafkaproto.Timestamp{}}
+	if t, _ := image.TopicByID(id.Topic); t.Origin != nil {
+		l.origin = *t.Origin
 	}
+	return l
 }
 
 // adopt makes a log continue after its tiered objects.
@@ -320,6 +325,16 @@ func (l *restoredLog) lastMarker(o *outcomes, id kafkaproto.ProducerID, now kafk
 	return o.lastCompleted(int64(id), now)
 }
 
+// correctMarker applies outcomes.correct to the log's next batch, if that is a marker of this cluster's coordinators.
+func (l *restoredLog) correctMarker(o *outcomes, b kafkaproto.Batch) error {
+	if !b.IsControl() || l.mirrored(b) {
+		return nil
+	}
+	err := o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp()))
+	l.markers[b.ProducerID()] = b.MaxTimestamp()
+	return err
+}
+
 // append writes the batches of a part.
 func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 	if !l.begun && len(data) > 0 {
@@ -343,11 +358,8 @@ func (l *restoredLog) append(o *outcomes, data []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if b.IsControl() && !l.mirrored(b) {
-			if err := o.correct(l.place(), b, l.lastMarker(o, b.ProducerID(), b.MaxTimestamp())); err != nil {
-				return 0, err
-			}
-			l.markers[b.ProducerID()] = b.MaxTimestamp()
+		if err := l.correctMarker(o, b); err != nil {
+			return 0, err
 		}
 		if l.commits != nil {
 			if err := l.commits.add(b); err != nil {

@@ -19,6 +19,12 @@ import (
 // finalAfter is how long before a restore point a round must be for its objects to be final. It also covers outcomes.lastCompleted.
 const finalAfter = 4 * skewMillis
 
+// recentlyTiered reports whether a log may have objects that are not final at a restore point.
+func (h *history) recentlyTiered(at kafkaproto.Timestamp) bool {
+	pinnedEarlier := h.state.Since != 0 && h.state.Since <= at-finalAfter
+	return h.manifest != nil && h.newest > at-finalAfter && !pinnedEarlier
+}
+
 // cutTiers shortens the manifests of the node's logs.
 func (r *restore) cutTiers(ctx context.Context) error {
 	if _, ok := r.image.Topic(kafkaproto.TransactionsTopic); !ok {
@@ -26,8 +32,7 @@ func (r *restore) cutTiers(ctx context.Context) error {
 	}
 	recent := map[kafkaproto.TopicPartition]*piece{}
 	for id, l := range r.open {
-		pinnedEarlier := l.state.Since != 0 && l.state.Since <= r.at-finalAfter
-		if l.manifest != nil && l.origin.Link == "" && l.newest > r.at-finalAfter && !pinnedEarlier {
+		if l.origin.Link == "" && l.recentlyTiered(r.at) {
 			recent[id] = nil
 		}
 	}

@@ -53,7 +53,8 @@ func (d outcome) follows(marker kafkaproto.Timestamp) bool {
 	return d.at > marker || d.at == marker && d.previous >= marker
 }
 
-// remembered is how long before the restore decisions may matter: markers are written right after them, unless a partition has no leader.
+// remembered is how long before the restore a completed decision may matter. One that is still its producer's last record matters at any
+// age: a partition that accepts no writes lacks its marker.
 const remembered = 10 * time.Minute
 
 func newOutcomes(at kafkaproto.Timestamp) *outcomes {
@@ -94,6 +95,9 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 		return err
 	}
 	o.latest[key.TransactionalID], o.ids[v.ProducerID] = &txnState{v, from}, key.TransactionalID
+	if all := o.decided[v.ProducerID]; len(all) > 0 && all[len(all)-1].at < o.at-millis(remembered) {
+		o.decided[v.ProducerID] = all[:len(all)-1]
+	}
 	var previous kafkaproto.Timestamp
 	if all := o.decided[v.ProducerID]; len(all) > 0 {
 		last := &all[len(all)-1]
@@ -102,7 +106,7 @@ func (o *outcomes) add(from kafkaproto.TopicPartition, r kafkaproto.Record) erro
 		}
 		previous = last.completed
 	}
-	if ends(v.State) && kafkaproto.Timestamp(v.LastUpdateTimestamp) >= o.at-kafkaproto.Timestamp(remembered.Milliseconds()) {
+	if ends(v.State) {
 		o.decided[v.ProducerID] = append(o.decided[v.ProducerID], outcome{
 			epoch: v.ProducerEpoch, raises: v.ClientTransactionVersion >= 2, commit: v.State == kmsg.TransactionStatePrepareCommit,
 			at: kafkaproto.Timestamp(v.LastUpdateTimestamp), places: placesOf(v), previous: previous,
@@ -164,17 +168,26 @@ func (o *outcomes) correct(where place, marker kafkaproto.Batch, after kafkaprot
 	return nil
 }
 
+// decision returns the decision about a transaction that is open in a partition, or nil. epoch is that of its records, and after is the time
+// of the producer's last marker there.
+func (o *outcomes) decision(where place, producer kafkaproto.ProducerID, epoch kafkaproto.ProducerEpoch, after kafkaproto.Timestamp) *outcome {
+	all := o.decided[int64(producer)]
+	for i, d := range all {
+		if d.places[where] && (d.raises && d.epoch == int16(epoch)+1 || !d.raises && d.epoch == int16(epoch) && d.follows(after)) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
 // marker returns the marker that a partition lacks for a transaction that is open there, nil if its coordinator will send one. after is the time of the
 // producer's last marker there.
 func (o *outcomes) marker(where place, p log.ProducerState, after kafkaproto.Timestamp) kafkaproto.Batch {
 	id, epoch := int64(p.ID), int16(p.Epoch)
 	now := o.latest[o.ids[id]]
 	current := now != nil && now.ProducerID == id
-	for i, d := range o.decided[id] {
-		if !d.places[where] || d.raises && d.epoch != epoch+1 || !d.raises && (d.epoch != epoch || !d.follows(after)) {
-			continue
-		}
-		if current && ends(now.State) && i == len(o.decided[id])-1 {
+	if d := o.decision(where, p.ID, p.Epoch, after); d != nil {
+		if all := o.decided[id]; current && ends(now.State) && d == &all[len(all)-1] {
 			return nil
 		}
 		kind := kafkaproto.ControlAbort

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -26,7 +27,7 @@ type Topic struct {
 
 	c     *Catalog
 	point Point
-	plan  *plan
+	plan  *plan // also has the topics that are restored with this one, and __transaction_state
 	found *controller.Topic
 }
 
@@ -43,25 +44,45 @@ func (c *Catalog) Topic(p Point, name string) (*Topic, error) {
 }
 
 // Plan locates the topic's records, so that gaps are known before anything is written. Read calls it if needed.
-func (t *Topic) Plan(ctx context.Context) error {
-	pl, err := t.c.settled(ctx, t.point, func(other *controller.Topic) bool { return other.ID == t.found.ID })
+func (t *Topic) Plan(ctx context.Context) error { return PlanTopics(ctx, t) }
+
+// PlanTopics is Plan for one or more topics of the same catalog and point. They get the same At, so a transaction is in all of them or in none.
+func PlanTopics(ctx context.Context, topics ...*Topic) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	pl, err := topics[0].c.planWithOutcomes(ctx, topics[0].point, func(other *controller.Topic) bool {
+		return slices.ContainsFunc(topics, func(t *Topic) bool { return t.found.ID == other.ID })
+	})
 	if err != nil {
 		return err
 	}
-	if len(pl.logs) == 0 {
-		pl.gaps = append(pl.gaps, t.Name+": the topic was new, and had not been backed up yet")
+	var rejected []string
+	for _, t := range topics {
+		t.At = pl.At
+		t.Gaps = slices.DeleteFunc(slices.Clone(pl.gaps), func(gap string) bool {
+			return slices.ContainsFunc(topics, func(other *Topic) bool {
+				return other.found.ID != t.found.ID && strings.Contains(gap, other.found.ID.String()) // see history.name
+			})
+		})
+		if _, ok := pl.image.TopicByID(t.found.ID); !ok {
+			t.Gaps = append(t.Gaps, t.Name+": the topic was new, and had not been backed up yet")
+		}
+		if !t.AcceptGaps {
+			rejected = append(rejected, t.Gaps...)
+		}
 	}
-	t.At = pl.At
-	t.Gaps = pl.gaps
-	if len(t.Gaps) > 0 && !t.AcceptGaps {
-		return gapsError(t.Gaps)
+	if len(rejected) > 0 {
+		return gapsError(slices.Compact(slices.Sorted(slices.Values(rejected))))
 	}
-	t.plan = pl
+	for _, t := range topics {
+		t.plan = pl
+	}
 	return nil
 }
 
-// Read calls emit with all records except those of aborted and open transactions, each partition's in order. dir is an empty directory for
-// temporary files.
+// Read calls emit with the records that a read_committed consumer would get from a restored cluster, each partition's in order. dir is an
+// empty directory for temporary files.
 func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(partition int32, r kafkaproto.Record) error) error {
 	if t.plan == nil {
 		if err := t.Plan(ctx); err != nil {
@@ -73,13 +94,10 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 		return err
 	}
 	defer tiered.Close()
-	logs := t.plan.logs
 	skip := recordIn(&t.Gaps, t.AcceptGaps)
-	readers := make([]committedReader, t.Partitions)
+	logs := t.plan.logsOf(t.found.ID)
+	readers := newCommittedReaders(t.plan, logs, emit)
 	for id, h := range logs {
-		r := &readers[id.Partition]
-		r.start = h.start
-		r.emit = func(rec kafkaproto.Record) error { return emit(int32(id.Partition), rec) }
 		if h.manifest == nil {
 			continue
 		}
@@ -88,122 +106,24 @@ func (t *Topic) Read(ctx context.Context, e env.Env, dir string, emit func(parti
 			if err != nil {
 				err = skipCorrupt(skip, err)
 			} else {
-				err = r.take(&history{end: o.Next}, batches)
+				err = readers[id].take(&history{end: o.Next}, batches)
 			}
 			if err != nil {
 				return err
 			}
 		}
 	}
-	err = t.c.eachPiece(ctx, t.c.needed(logs, t.plan.timestamp()), pieceReader{
-		wants: func(id chunkID, p *piece) bool { return logs[p.log()] != nil && logs[p.log()].needs(rankOf(id, p), p) },
-		take: func(id kafkaproto.TopicPartition, batches []byte) error {
-			return readers[id.Partition].take(logs[id], batches)
-		},
-		skip: skip,
-	})
-	for i := 0; err == nil && i < len(readers); i++ {
-		err = readers[i].finish()
+	if err := t.c.readLogs(ctx, t.plan, logs, 0, skip, readers.take); err != nil {
+		return err
 	}
-	return err
-}
-
-// committedReader gives the records of committed transactions, and those of none, in the order of their offsets.
-type committedReader struct {
-	start   kafkaproto.Offset
-	next    kafkaproto.Offset
-	waiting []waitingBatch
-	emit    func(kafkaproto.Record) error
-}
-
-type waitingBatch struct {
-	kafkaproto.Batch
-	state txnOutcome
-}
-
-type txnOutcome int8
-
-const (
-	open txnOutcome = iota
-	committed
-	aborted
-)
-
-// take takes in the batches of a part.
-func (r *committedReader) take(h *history, data []byte) error {
-	data, next, err := h.trim(data, r.next)
+	decided, err := t.c.outcomesOf(ctx, t.plan, readers.undecided(), skip)
 	if err != nil {
 		return err
 	}
-	r.next = next
-	for len(data) > 0 {
-		b, rest, err := kafkaproto.NextBatch(data)
-		if err != nil {
-			return err
-		}
-		data = rest
-		switch {
-		case b.IsControl():
-			if err := r.end(b); err != nil {
-				return err
-			}
-		case b.IsTransactional():
-			r.waiting = append(r.waiting, waitingBatch{b, open})
-		default:
-			r.waiting = append(r.waiting, waitingBatch{b, committed})
-		}
-		if err := r.release(); err != nil {
+	for _, id := range slices.SortedFunc(maps.Keys(readers), kafkaproto.TopicPartition.Compare) {
+		if err := readers[id].finish(decided); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// end notes the outcome of a producer's transaction.
-func (r *committedReader) end(marker kafkaproto.Batch) error {
-	kind, _, err := marker.ControlType()
-	state := aborted
-	if kind == kafkaproto.ControlCommit {
-		state = committed
-	}
-	for i := range r.waiting {
-		if w := &r.waiting[i]; w.state == open && w.ProducerID() == marker.ProducerID() {
-			w.state = state
-		}
-	}
-	return err
-}
-
-// finish aborts the transactions that were open at the restore point, and so releases the records after them.
-func (r *committedReader) finish() error {
-	for i := range r.waiting {
-		if r.waiting[i].state == open {
-			r.waiting[i].state = aborted
-		}
-	}
-	return r.release()
-}
-
-// release gives what no open transaction comes before.
-func (r *committedReader) release() error {
-	n := 0
-	for ; n < len(r.waiting) && r.waiting[n].state != open; n++ {
-		if r.waiting[n].state == aborted {
-			continue
-		}
-		err := kafkaproto.Records(r.waiting[n].Batch, func(rec kafkaproto.Record) error {
-			if rec.Offset < r.start {
-				return nil
-			}
-			if b := r.waiting[n]; b.TimestampType() == kafkaproto.LogAppendTime {
-				rec.Timestamp = b.MaxTimestamp()
-			}
-			return r.emit(rec)
-		})
-		if err != nil {
-			return err
-		}
-	}
-	r.waiting = slices.Delete(r.waiting, 0, n)
 	return nil
 }

@@ -1,26 +1,20 @@
 package main
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/streambus/streambus/backup"
 	"github.com/streambus/streambus/cli"
 	"github.com/streambus/streambus/config"
 	"github.com/streambus/streambus/internal/env"
-	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/takeover/disk"
 	"github.com/streambus/streambus/tier/timeline"
 )
@@ -31,7 +25,7 @@ type restoring struct {
 	src        backupSource
 	node       sourceFlags
 	to         string
-	topic      string
+	topics     []string
 	dry        bool
 	metadata   bool
 	acceptGaps bool
@@ -43,13 +37,14 @@ func newBackupRestore(a *app) *cobra.Command {
 	r := &restoring{a: a}
 	c := &cobra.Command{
 		Use:   "restore URL",
-		Short: "Restore a node's data directories, or one topic into a running cluster",
+		Short: "Restore a node's data directories, or topics into a running cluster",
 		Long: `Restores the data directories of one node to the newest restore point, or to --to. Run it on each node with that node's
 configuration and empty directories, then start them all. The restored cluster gets a new timeline in the store, so it never
 modifies the original's backup or tiered data. If the backup lacks any data, the restore fails and lists the gaps.
 A restored node cannot join the original cluster: to replace one node, start it with empty directories instead.
 
-With --topic it writes that topic's committed records into a new topic of a running cluster.
+With --topic it writes that topic's committed records into a new topic of a running cluster. Repeat --topic to restore several
+topics to the same point, so that each transaction is in all of them or in none.
 With --metadata it restores only the metadata, for nodes that have their logs but have lost the raft directory.`,
 		Example: `  streambus backup restore 's3://bucket/prefix?region=eu-west-1' --config server.properties
   streambus backup restore file:///mnt/backup --data-dir ./data --to 2026-05-01T12:00:00Z
@@ -61,7 +56,7 @@ With --metadata it restores only the metadata, for nodes that have their logs bu
 	a.cluster(c)
 	f := c.Flags()
 	f.StringVar(&r.to, "to", "", "restore to this time: 2006-01-02T15:04:05Z, or a duration ago such as 3h")
-	f.StringVar(&r.topic, "topic", "", "restore only this topic, into the cluster at --bootstrap: NAME, or NAME:NEW under another name")
+	f.StringArrayVar(&r.topics, "topic", nil, "restore only this topic, into the cluster at --bootstrap: NAME, or NAME:NEW under another name (repeatable)")
 	f.BoolVar(&r.dry, "dry-run", false, "plan the restore and report gaps, but write nothing")
 	f.BoolVar(&r.metadata, "metadata", false, "restore only the newest metadata, keeping the node's logs")
 	f.BoolVar(&r.acceptGaps, "accept-gaps", false, "restore even if data is missing from the backup")
@@ -76,10 +71,10 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if r.metadata && (r.topic != "" || r.to != "") {
+	if r.metadata && (len(r.topics) > 0 || r.to != "") {
 		return usage(c, errors.New("--metadata cannot be combined with --topic or --to: logs missing from older metadata would be quarantined"))
 	}
-	if r.replicas != 0 && r.topic == "" {
+	if r.replicas != 0 && len(r.topics) == 0 {
 		return usage(c, errors.New("--replication-factor requires --topic"))
 	}
 	cfg, _, err := r.node.load(c)
@@ -109,8 +104,8 @@ func (r *restoring) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	var result cli.Printable
-	if r.topic != "" {
-		result, err = r.restoreTopic(ctx, catalog, point)
+	if len(r.topics) > 0 {
+		result, err = r.restoreTopics(ctx, catalog, point)
 	} else {
 		result, err = r.restoreNode(ctx, args[0], catalog, point, cfg, dirs)
 	}
@@ -182,88 +177,6 @@ func isOtherStore(configured, url string) bool {
 func storeLocation(url string) string {
 	location, _, _ := strings.Cut(url, "?")
 	return strings.TrimRight(location, "/")
-}
-
-// restoreTopic writes a topic's records into a new topic.
-func (r *restoring) restoreTopic(ctx context.Context, catalog *backup.Catalog, point backup.Point) (cli.Printable, error) {
-	from, name, renamed := strings.Cut(r.topic, ":")
-	if !renamed {
-		name = from
-	}
-	topic, err := catalog.Topic(point, from)
-	if err != nil {
-		return nil, err
-	}
-	bar := r.a.progress("B", 0)
-	defer bar.Done()
-	catalog.Progress = bar.Add
-	topic.AcceptGaps = r.acceptGaps
-	if err := topic.Plan(ctx); err != nil {
-		return nil, err
-	}
-	result := &restoredTopic{
-		Cluster: catalog.Cluster, Timeline: catalog.Timeline, Topic: from, As: name, At: topic.At, Partitions: topic.Partitions,
-		Gaps: append([]string{}, topic.Gaps...), dry: r.dry,
-	}
-	if r.dry {
-		return result, nil
-	}
-	dir, err := os.MkdirTemp("", "streambus-restore")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-	if config.IcebergModeOf(topic.Configs) != "" { // this cluster may have no warehouse
-		fmt.Fprintf(r.a.err, "warning: the iceberg.* configs are not restored; to give %s a table, set its iceberg.mode\n", name)
-	}
-	maps.DeleteFunc(topic.Configs, func(key, _ string) bool { return config.IsIcebergKey(key) })
-	w, err := cli.CreateAndFillReplicated(ctx, r.a.target(), name, topic.Partitions, cmp.Or(r.replicas, int16(topic.Replicas)), topic.Configs)
-	if errors.Is(err, kerr.InvalidReplicationFactor) {
-		return nil, fmt.Errorf("%w (the original had %d replicas; see --replication-factor)", err, topic.Replicas)
-	} else if err != nil {
-		return nil, err
-	}
-	err = topic.Read(ctx, env.System(), dir, func(partition int32, rec kafkaproto.Record) error {
-		out := cli.CopiedRecord{Partition: partition, Timestamp: time.UnixMilli(int64(rec.Timestamp)), Key: bytes.Clone(rec.Key), Value: bytes.Clone(rec.Value)}
-		for _, h := range rec.Headers {
-			out.Headers = append(out.Headers, cli.CopiedHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-		}
-		bar.Add(int64(len(rec.Key) + len(rec.Value)))
-		return w.Write(ctx, out)
-	})
-	if err = errors.Join(err, w.Close(ctx)); err != nil {
-		return nil, fmt.Errorf("topic %s is incomplete; delete it before retrying: %w", name, err)
-	}
-	result.Records, result.Bytes = w.Written()
-	result.Gaps = append([]string{}, topic.Gaps...)
-	return result, nil
-}
-
-type restoredTopic struct {
-	Cluster    string    `json:"cluster"`
-	Timeline   string    `json:"timeline"`
-	Topic      string    `json:"topic"`
-	As         string    `json:"as"`
-	At         time.Time `json:"at"`
-	Partitions int       `json:"partitions"`
-	Records    int64     `json:"records"`
-	Bytes      int64     `json:"bytes"`
-	Gaps       []string  `json:"gaps"`
-	dry        bool
-}
-
-// WriteTable prints the gaps, and then a summary.
-func (r *restoredTopic) WriteTable(w io.Writer) error {
-	for _, g := range r.Gaps {
-		fmt.Fprintln(w, g)
-	}
-	if r.dry {
-		_, err := fmt.Fprintf(w, "topic %s of cluster %s would be restored as it was at %s, as %s\n", r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As)
-		return err
-	}
-	_, err := fmt.Fprintf(w, "topic %s of cluster %s is restored as it was at %s, as %s: %d records (%s) in %d partitions\n",
-		r.Topic, r.Cluster, r.At.Format(time.RFC3339), r.As, r.Records, cli.FormatBytes(r.Bytes), r.Partitions)
-	return err
 }
 
 type restoredNode struct {

@@ -1,6 +1,44 @@
 package main
 
-import "testing"
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/streambus/streambus/internal/testwait"
+)
+
+func TestRestoreSeveralTopicsToOnePoint(t *testing.T) {
+	url := "file://" + t.TempDir()
+	b := "--bootstrap=" + broker(t, "", "backup.enable=true", "backup.interval.ms=5000", "remote.log.storage.url="+url)
+	for _, topic := range []string{"orders", "payments"} {
+		must(t, "", "topic", "create", topic, b)
+		must(t, topic+"\n", "produce", topic, b)
+	}
+	attempt := 0
+	testwait.NoError(t, func() error { // until a round has both records
+		attempt++
+		code, out, stderr := call(t, "", "backup", "restore", url, b, "-o", "json",
+			fmt.Sprint("--topic=orders:orders", attempt), fmt.Sprint("--topic=payments:payments", attempt))
+		var got []restoredTopic
+		if code != exitClean || json.Unmarshal([]byte(out), &got) != nil || len(got) != 2 || got[0].Records+got[1].Records != 2 {
+			return fmt.Errorf("exit code %d: %s%s", code, out, stderr)
+		}
+		if !got[0].At.Equal(got[1].At) {
+			t.Errorf("the topics have different points: %s", out)
+		}
+		return nil
+	})
+	for _, topic := range []string{"orders", "payments"} {
+		if out := must(t, "", "consume", fmt.Sprint(topic, attempt), b, "-e"); out != topic+"\n" {
+			t.Errorf("the copy of %s has %q", topic, out)
+		}
+	}
+	if code, _, stderr := call(t, "", "backup", "restore", url, b, "--topic=orders:same", "--topic=payments:same"); code == exitClean || !strings.Contains(stderr, "twice") {
+		t.Errorf("two topics with one new name: exit code %d: %s", code, stderr)
+	}
+}
 
 func TestRestoreNoticesAnotherStore(t *testing.T) {
 	t.Parallel()
