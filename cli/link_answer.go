@@ -15,6 +15,7 @@ type LinkAnswer wire.LinkAnswer
 type (
 	LinkStatus    = wire.LinkStatus
 	LinkLag       = wire.LinkLag
+	LinkGroup     = wire.LinkGroup
 	LinkPartition = wire.LinkPartition
 )
 
@@ -30,7 +31,29 @@ func (a *LinkAnswer) WriteTable(w io.Writer) error {
 	if err := writeTables(w, a.Links, writeLinkStatus); err != nil {
 		return err
 	}
-	return writeLines(w, "", a.Notes)
+	if err := writeLines(w, "", a.Notes); err != nil || len(a.Groups) == 0 {
+		return err
+	}
+	return writeLinkGroups(w, a.Groups)
+}
+
+func writeLinkGroups(w io.Writer, groups []LinkGroup) error {
+	if _, err := fmt.Fprintln(w); err != nil {
+		return err
+	}
+	t := NewTableWriter(w, "GROUP", "PARTITIONS", "RECORDS-BEHIND", "SECONDS-BEHIND")
+	for _, g := range groups {
+		records := fmt.Sprint(g.RecordsBehind)
+		if g.UnknownPartitions > 0 {
+			records += fmt.Sprintf(" (unknown in %d partitions)", g.UnknownPartitions)
+		}
+		seconds := "unknown"
+		if g.SecondsBehind >= 0 {
+			seconds = fmt.Sprint(g.SecondsBehind)
+		}
+		t.Row(g.Group, g.Partitions, records, seconds)
+	}
+	return t.Flush()
 }
 
 func writeLinkStatus(l *LinkStatus, w io.Writer) error {

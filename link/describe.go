@@ -17,6 +17,7 @@ type report struct {
 	Partitions []partitionReport `json:"partitions"`
 	Problems   []string          `json:"problems,omitempty"`
 	Events     []string          `json:"events,omitempty"`
+	Groups     *groupReport      `json:"groups,omitempty"` // see request.Groups; nil from earlier releases
 	silent     error             // of brokers that have not answered
 }
 
@@ -92,6 +93,9 @@ func (s *Service) report(ctx context.Context, r *request) (any, error) {
 	l, run, err := s.find(ctx, r.Name)
 	if err != nil {
 		return nil, err
+	}
+	if r.Groups {
+		return report{Groups: groupLags{run}.local(ctx, r.Ends)}, nil
 	}
 	if r.Confirm {
 		run.copier.mu.Lock()

@@ -53,7 +53,11 @@ func (s *Service) promote(ctx context.Context, r *request) (any, error) {
 		notes = append(notes, fmt.Sprintf("%d of them had stopped copying, and keep their last consistent state", lag.Stopped))
 	}
 	notes = append(notes, registryCheck{run.source}.notes()...)
-	return done(r, append(notes, all.abortedNotes()...)...), run.takeWrites(ctx, r.DryRun)
+	notes = append(notes, all.abortedNotes()...)
+	lags, groupNotes := groupLags{run}.gather(ctx, all)
+	answer := done(r, append(notes, groupNotes...)...)
+	answer.Groups = lags
+	return answer, run.takeWrites(ctx, r.DryRun)
 }
 
 // abortedNotes name the transactions that a promotion aborts. Another partition may have the marker that commits one.

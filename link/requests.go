@@ -31,6 +31,7 @@ type request struct {
 	Ends    []offset            `json:"ends,omitempty"`
 	Lost    *lostBatches        `json:"lost,omitempty"`
 	Confirm bool                `json:"confirm,omitempty"` // of opReport: see fetcher.recompare
+	Groups  bool                `json:"groups,omitempty"`  // of opReport: selects the groupReport for Ends
 }
 
 // place names a partition as this cluster does.

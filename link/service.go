@@ -59,9 +59,10 @@ type Service struct {
 // running is a link with one set of settings and credentials.
 type running struct {
 	*source
-	copier   *copier
-	problems problems
-	stop     func() // returns when its goroutines have ended
+	copier        *copier
+	problems      problems
+	offsetsCopied copyTimes
+	stop          func() // returns when its goroutines have ended
 }
 
 // New returns a Service that does nothing before Run.
@@ -126,7 +127,9 @@ func (s *Service) start(ctx context.Context, l *controller.Link) *running {
 	all.Go(func() { r.repeat(ctx, "state", stateInterval, r.syncState) })
 	all.Go(func() { r.repeat(ctx, "metadata", metadataInterval, r.syncMetadata) })
 	all.Go(func() { r.repeat(ctx, "authorization", metadataInterval, r.checkAuthorizer) })
-	all.Go(func() { r.repeat(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source}).sync) })
+	all.Go(func() {
+		r.repeat(ctx, "groups", offsetsInterval, (&offsetSync{source: r.source, copied: &r.offsetsCopied}).sync)
+	})
 	return r
 }
 

@@ -20,7 +20,8 @@ type offsetSync struct {
 	*source
 	committed map[groupPartition]offset
 	since     time.Time
-	final     bool // of a switch: an offset that cannot be copied now is an error
+	copied    *copyTimes // may be nil
+	final     bool       // of a switch: an offset that cannot be copied now is an error
 }
 
 type groupPartition struct {
@@ -44,12 +45,22 @@ func (o *offsetSync) sync(ctx context.Context, l *controller.Link) error {
 	if o.committed == nil || o.now().Sub(o.since) > recommitInterval {
 		o.committed, o.since = map[groupPartition]offset{}, o.now()
 	}
-	consumers, shares, err := o.groupReader().readGroups(ctx)
-	return errors.Join(err, o.copyOffsets(ctx, opCommit, consumers), o.copyOffsets(ctx, opShares, shares))
+	began := o.now()
+	consumers, shares, readErr := o.groupReader().readGroups(ctx)
+	listed := slices.Collect(maps.Keys(consumers))
+	incomplete := map[string]bool{}
+	for group, list := range consumers {
+		incomplete[group] = len(list) == 0 // as after an error of its coordinator
+	}
+	err := o.copyOffsets(ctx, opCommit, consumers, incomplete)
+	if o.copied != nil {
+		o.copied.record(began, listed, incomplete, readErr == nil)
+	}
+	return errors.Join(readErr, err, o.copyOffsets(ctx, opShares, shares, map[string]bool{}))
 }
 
-// copyOffsets stores the offsets that have changed. op is opCommit or opShares.
-func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[string][]offset) error {
+// copyOffsets stores the offsets that have changed, and adds the groups of which it could not store all to incomplete. op is opCommit or opShares.
+func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[string][]offset, incomplete map[string]bool) error {
 	image := o.Quorum.Image()
 	if o.dropCommitted(image, offsets); len(offsets) == 0 {
 		return nil
@@ -58,12 +69,18 @@ func (o *offsetSync) copyOffsets(ctx context.Context, op string, offsets map[str
 	ends := o.gather(ctx).byPlace()
 	for group, list := range offsets {
 		offsets[group] = withinCopy(list, ends)
-		if o.final && len(offsets[group]) < len(list) {
+		incomplete[group] = len(offsets[group]) < len(list)
+		if o.final && incomplete[group] {
 			return fmt.Errorf("group %s has offsets in a partition that is not being copied", group)
 		}
 	}
 	o.dropCommitted(image, offsets)
-	return o.commit(ctx, image, op, offsets)
+	err := o.commit(ctx, image, op, offsets)
+	o.dropCommitted(image, offsets)
+	for group := range offsets {
+		incomplete[group] = true
+	}
+	return err
 }
 
 // withinCopy lowers offsets to the ends of their mirrors: a group that was ahead would skip the first records after a promotion.

@@ -155,7 +155,10 @@ func newLinkPromote(a *app) *cobra.Command {
 		Use:   "promote NAME",
 		Short: "Fail over to this cluster after losing the source",
 		Long: `Makes the mirror topics writable with the records copied so far, and aborts open transactions. If a paired source recovers,
-it becomes the standby and moves its unreplicated records to TOPIC.lost.`,
+it becomes the standby and moves its unreplicated records to TOPIC.lost.
+
+Exactly-once processing ends at a promotion: offsets are copied separately from records, so groups may process records twice.
+The command lists how far each group's offsets trail; --dry-run shows that beforehand.`,
 		Example: `  streambus link promote regions --dry-run
   streambus link promote regions`,
 	}

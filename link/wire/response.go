@@ -2,8 +2,21 @@ package wire
 
 // LinkAnswer is the response to every command about links.
 type LinkAnswer struct {
-	Links []LinkStatus `json:"links,omitempty"`
-	Notes []string     `json:"notes,omitempty"` // what was done, or would be
+	Links  []LinkStatus `json:"links,omitempty"`
+	Notes  []string     `json:"notes,omitempty"`  // what was done, or would be
+	Groups []LinkGroup  `json:"groups,omitempty"` // of promote
+}
+
+// LinkGroup says how far the offsets that a link has copied for a consumer group trail.
+type LinkGroup struct {
+	Group      string `json:"group"`
+	Partitions int    `json:"partitions"` // mirrored partitions in which it has an offset
+	// RecordsBehind sums the distances from its offsets to the ends of the mirrors. The group may have processed any of these records at the source.
+	RecordsBehind int64 `json:"records_behind"`
+	// UnknownPartitions are missing from RecordsBehind, because no leader has reported their ends.
+	UnknownPartitions int `json:"unknown_partitions"`
+	// SecondsBehind is the time since its offsets were last copied. -1: unknown, as after a restart of the copying broker.
+	SecondsBehind float64 `json:"seconds_behind"`
 }
 
 // LinkStatus describes a link.

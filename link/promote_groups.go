@@ -1,0 +1,188 @@
+package link
+
+// A promotion reports how far each group's offsets trail. The source is usually gone by then, so the report has only what this cluster
+// knows: how far the offsets are from the ends of the mirrors, and when they were last copied. How many of the records in between the group
+// had processed at the source is unknown.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/link/internal/offsetlog"
+	"github.com/streambus/streambus/link/wire"
+	"github.com/streambus/streambus/partition"
+)
+
+// groupLagTimeout limits how long the report delays a promotion.
+const groupLagTimeout = 5 * time.Second
+
+const exactlyOnceNote = "exactly-once processing ends at a promotion, because offsets and records are copied separately: " +
+	"groups may process records twice, or skip those whose results were not copied"
+
+// groupReport is a broker's part of the report.
+type groupReport struct {
+	Partitions []int32          `json:"partitions"` // of __consumer_offsets, which the broker has read
+	Groups     []wire.LinkGroup `json:"groups"`     // of those partitions
+	// Ages has the seconds since this broker last copied a group's offsets, whichever broker coordinates the group.
+	Ages map[string]float64 `json:"ages"`
+}
+
+// copyTimes has, for each group, the start of the last round that copied all its offsets.
+type copyTimes struct {
+	mu sync.Mutex
+	at map[string]time.Time
+}
+
+// record notes a round. With all set, the round has listed every group of the source, and the others are forgotten.
+func (c *copyTimes) record(began time.Time, listed []string, incomplete map[string]bool, all bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.at
+	if all || old == nil {
+		c.at = map[string]time.Time{}
+	}
+	for _, group := range listed {
+		if !incomplete[group] {
+			c.at[group] = began
+		} else if at, ok := old[group]; ok {
+			c.at[group] = at
+		}
+	}
+}
+
+func (c *copyTimes) ages(now time.Time) map[string]float64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ages := make(map[string]float64, len(c.at))
+	for group, at := range c.at {
+		ages[group] = float64(now.Sub(at).Milliseconds()+1) / 1000
+	}
+	return ages
+}
+
+// groupLags makes the report for one link.
+type groupLags struct{ link *running }
+
+// local reads the partitions of __consumer_offsets that this broker leads. It cannot ask the coordinators, because a standby runs none.
+// ends has the mirrors, with offset -1 where the end is unknown.
+func (g groupLags) local(ctx context.Context, ends []offset) *groupReport {
+	out := &groupReport{Ages: g.link.offsetsCopied.ages(g.link.now())}
+	t, ok := g.link.Quorum.Image().Topic(kafkaproto.OffsetsTopic)
+	if !ok {
+		return out
+	}
+	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout-time.Second) // leaves time to respond with what has been read
+	defer cancel()
+	endOf := map[place]int64{}
+	for _, end := range ends {
+		endOf[end.place] = end.Offset
+	}
+	g.link.eachLed([]*controller.Topic{t}, func(_ *controller.Topic, at place, m partition.Mirror) {
+		offsets, err := offsetlog.Read(ctx, m)
+		if err != nil {
+			g.link.Logger.Warn("reading group offsets failed", "link", g.link.opened.Name, "partition", at.String(), "error", err)
+			return
+		}
+		out.Partitions = append(out.Partitions, at.Partition)
+		out.Groups = append(out.Groups, g.sum(offsets, endOf)...)
+	})
+	return out
+}
+
+// sum adds up the offsets in mirrors of the groups that the link copies.
+func (g groupLags) sum(offsets map[offsetlog.Key]int64, ends map[place]int64) []wire.LinkGroup {
+	sums := map[string]wire.LinkGroup{}
+	for key, committed := range offsets {
+		end, mirrored := ends[place{key.Topic, key.Partition}]
+		if !mirrored || committed < 0 || !g.link.groups.selects(key.Group) {
+			continue
+		}
+		sum := sums[key.Group]
+		sum.Group = key.Group
+		sum.Partitions++
+		if end < 0 {
+			sum.UnknownPartitions++
+		} else {
+			sum.RecordsBehind += max(0, end-committed)
+		}
+		sums[key.Group] = sum
+	}
+	return slices.Collect(maps.Values(sums))
+}
+
+// gather returns the groups, sorted by name, and notes that explain them and say what is unknown. It never fails a promotion.
+func (g groupLags) gather(ctx context.Context, mirrors *report) ([]wire.LinkGroup, []string) {
+	if !g.link.opened.Paired && !g.link.copiesOffsets() {
+		return nil, []string{exactlyOnceNote, "the link copies no offsets (--skip groups), so the source's groups start at their auto.offset.reset"}
+	}
+	image := g.link.Quorum.Image()
+	all, err := g.requestAll(ctx, image, mirrors)
+	partitions := 0
+	if t, ok := image.Topic(kafkaproto.OffsetsTopic); ok {
+		partitions = len(t.Partitions)
+	}
+	byPlace := mirrors.byPlace()
+	for i := range all.Groups {
+		group := &all.Groups[i]
+		group.SecondsBehind = cmp.Or(all.Ages[group.Group], -1)
+		if g.link.opened.Paired && partitions > 0 { // a pair copies __consumer_offsets like any topic
+			if p := byPlace[place{kafkaproto.OffsetsTopic, int32(kafkaproto.CoordinatorPartition(group.Group, int32(partitions)))}]; p != nil {
+				group.SecondsBehind = p.SecondsBehind
+			}
+		}
+	}
+	slices.SortFunc(all.Groups, func(a, b wire.LinkGroup) int { return cmp.Compare(a.Group, b.Group) })
+
+	notes := []string{exactlyOnceNote}
+	if len(all.Groups) > 0 {
+		notes = append(notes, "each listed group resumes RECORDS-BEHIND records before the ends of its partitions, and lacks its commits of the last "+
+			"SECONDS-BEHIND seconds; how many of those records it had processed at the source is unknown")
+	}
+	if unread := partitions - len(all.Partitions); unread > 0 {
+		cause := cmp.Or(summary(lines(err)), "they have no leader, or reading them failed or timed out")
+		notes = append(notes, fmt.Sprintf("the groups of %d of the %d partitions of %s are unknown: %s", unread, partitions, kafkaproto.OffsetsTopic, cause))
+	}
+	notes = append(notes, "consumer groups without copied offsets start at their auto.offset.reset")
+	if _, ok := image.Topic(kafkaproto.ShareGroupsTopic); ok {
+		notes = append(notes, "the lag of share groups is unknown: they receive again the records whose acknowledgements were not copied")
+	}
+	return all.Groups, notes
+}
+
+// requestAll merges the reports of the brokers that respond.
+func (g groupLags) requestAll(ctx context.Context, image *controller.Image, mirrors *report) (all groupReport, errs error) {
+	ctx, cancel := context.WithTimeout(ctx, groupLagTimeout)
+	defer cancel()
+	r := request{Groups: true}
+	for _, p := range mirrors.Partitions {
+		r.Ends = append(r.Ends, offset{place: p.place(), Offset: p.End})
+	}
+	all.Ages = map[string]float64{}
+	var mu sync.Mutex
+	inParallel(unfencedBrokers(image), partitionsAtOnce, func(id int32) {
+		part, err := callNode[report](ctx, g.link.source, id, opReport, r)
+		if err == nil && part.Groups == nil {
+			err = fmt.Errorf("broker %d runs an older release", id)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil {
+			errs = errors.Join(errs, err)
+			return
+		}
+		all.Partitions = append(all.Partitions, part.Groups.Partitions...)
+		all.Groups = append(all.Groups, part.Groups.Groups...)
+		for group, age := range part.Groups.Ages {
+			all.Ages[group] = min(age, cmp.Or(all.Ages[group], age))
+		}
+	})
+	return all, errs
+}
