@@ -46,6 +46,9 @@ func runHealthRequest(s *Server, r *request, req health.Request) (any, error) {
 		return r.may(describeTopic, name)
 	}}
 	switch {
+	case req.Local && req.Clock:
+		now := s.env.Clock.Now()
+		return health.ClockReading{ReceivedAt: now, SentAt: now}, nil
 	case req.Local:
 		return s.node.health.LocalStatus(s.ctx), nil
 	case req.Restart != nil:

@@ -139,6 +139,7 @@ var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
 	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
+	clockSkew,
 	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
 	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,

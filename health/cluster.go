@@ -24,6 +24,8 @@ type Cluster struct {
 	Nodes         []NodeStatus // sorted by id
 	Topics        []Topic
 	Features      []Feature
+	// ClockOffsets has the nodes that reported their time, by id.
+	ClockOffsets map[int32]ClockOffset
 }
 
 // Topic is the replication state of a topic.

@@ -28,6 +28,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 	fs.checkReassignments(c)
 	fs.checkReplicationFactors(c)
 	fs.checkRestorePoints(c)
+	fs.checkClocks(c)
 	fs.checkUpgrade(c)
 
 	r := &Report{Status: Healthy, ClusterID: c.ID, Controller: c.Controller, CheckedAt: c.Now, Findings: fs.list(ClusterChecks), Nodes: c.countReplicas()}

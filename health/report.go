@@ -14,6 +14,8 @@ type Request struct {
 	Restart *int32 `json:"restart,omitempty"`
 	// Local selects the broker's own NodeStatus. Only other nodes may ask for it.
 	Local bool `json:"local,omitempty"`
+	// Clock, together with Local, selects the broker's ClockReading. Release 0.4.0 ignores it.
+	Clock bool `json:"clock,omitempty"`
 }
 
 // Healthy is the Status of a report whose findings, if any, are all Info.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/streambus/streambus/broker"
 	"github.com/streambus/streambus/internal/extension"
-	"github.com/streambus/streambus/node/internal/monitor"
 	"github.com/streambus/streambus/security"
 )
 
@@ -43,7 +42,7 @@ func (s clusterServer) isReady() bool {
 func (s clusterServer) serviceHandler(service *extension.Service) func(net.Conn) {
 	switch {
 	case service == extension.NodeStatus:
-		return func(c net.Conn) { monitor.WriteStatus(c, s.node.monitor.Local.Status(s.node.ending)) }
+		return func(c net.Conn) { s.node.monitor.Local.ServeStatus(c, s.node.o.Env.Clock) }
 	case service == extension.SchemaRegistry && s.node.http.registry.service != nil:
 		return func(c net.Conn) { s.node.http.registry.service.ServeBroker(s.node.ending, c) }
 	case service == extension.IcebergTasks && s.node.objects.iceberg != nil:

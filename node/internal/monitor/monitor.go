@@ -140,7 +140,7 @@ func (m *Monitor) collect() {
 		described sync.WaitGroup
 	)
 	described.Go(func() { state, quorumErr = m.o.Quorum.Describe() })
-	statuses := map[int32]*health.NodeStatus{}
+	statuses := map[int32]*response{}
 	members := quorum.Members(m.o.Quorum)
 	m.addStatuses(statuses, members, m.o.Quorum.Image())
 	described.Wait()
@@ -149,7 +149,7 @@ func (m *Monitor) collect() {
 	}
 	var newest uint64
 	for _, s := range statuses {
-		newest = max(newest, s.MetadataIndex)
+		newest = max(newest, s.status.MetadataIndex)
 	}
 	image := m.awaitMetadata(newest)
 	m.addStatuses(statuses, members, image)
@@ -160,8 +160,12 @@ func (m *Monitor) collect() {
 	if quorumErr == nil {
 		c.Controller = state.LeaderID
 	}
+	c.ClockOffsets = map[int32]health.ClockOffset{}
 	for _, id := range slices.Sorted(maps.Keys(statuses)) {
-		s := statuses[id]
+		if offset := statuses[id].clock; offset != nil {
+			c.ClockOffsets[id] = *offset
+		}
+		s := &statuses[id].status
 		s.ID = id
 		s.Voter = members[id]
 		s.VoterLagging = voterLagging(&state, id)
@@ -172,7 +176,7 @@ func (m *Monitor) collect() {
 }
 
 // addStatuses concurrently asks the quorum members and registered brokers that statuses lacks.
-func (m *Monitor) addStatuses(statuses map[int32]*health.NodeStatus, members map[int32]bool, image *controller.Image) {
+func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bool, image *controller.Image) {
 	ids := slices.Collect(maps.Keys(members))
 	for b := range image.Brokers() {
 		ids = append(ids, b.ID)
@@ -180,7 +184,7 @@ func (m *Monitor) addStatuses(statuses map[int32]*health.NodeStatus, members map
 	var requests sync.WaitGroup
 	for _, id := range ids {
 		if statuses[id] == nil {
-			s := new(health.NodeStatus)
+			s := new(response)
 			statuses[id] = s
 			requests.Go(func() { *s = m.status(id) })
 		}

@@ -11,17 +11,38 @@ import (
 
 	"github.com/streambus/streambus/controller/quorum"
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/peer"
 )
 
 const maxStatusBytes = 32 << 20
 
-// WriteStatus serves extension.NodeStatus.
-func WriteStatus(c net.Conn, s health.NodeStatus) {
+// ServeStatus serves extension.NodeStatus. The response is two JSON values: the status, and a health.ClockReading, which release 0.4.0
+// neither sends nor reads.
+func (l *Local) ServeStatus(c net.Conn, clock env.Clock) {
 	defer c.Close()
+	received := clock.Now()
+	status := l.Status(l.ctx)
 	_ = c.SetWriteDeadline(time.Now().Add(statusTimeout))
-	_ = json.NewEncoder(c).Encode(s) // the requesting node reports the failure
+	out := json.NewEncoder(c)
+	if out.Encode(status) == nil { // the requesting node reports a failure
+		_ = out.Encode(health.ClockReading{ReceivedAt: received, SentAt: clock.Now()})
+	}
+}
+
+// response is the outcome of a status request.
+type response struct {
+	status health.NodeStatus
+	clock  *health.ClockOffset // nil if the node reported no time
+}
+
+// timed adds the clock offset to a status that has just arrived, and was requested after a time.
+func (m *Monitor) timed(s health.NodeStatus, reading health.ClockReading, requested time.Time) response {
+	if offset, ok := reading.Offset(requested, m.o.Clock.Now()); ok {
+		return response{s, &offset}
+	}
+	return response{status: s}
 }
 
 func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
@@ -29,19 +50,19 @@ func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
 }
 
 // status returns a node's status, or why there is none, within statusTimeout.
-func (m *Monitor) status(id int32) health.NodeStatus {
+func (m *Monitor) status(id int32) response {
 	ctx, cancel := context.WithTimeout(m.ctx, statusTimeout)
 	defer cancel()
 	if id == m.o.NodeID {
-		return m.LocalStatus(ctx)
+		return response{m.LocalStatus(ctx), &health.ClockOffset{}}
 	}
-	result := make(chan health.NodeStatus, 1)
+	result := make(chan response, 1)
 	go func() { result <- m.requestStatus(ctx, id) }() // CallBroker's timeout applies to each step of the handshake
 	select {
 	case s := <-result:
 		return s
 	case <-ctx.Done():
-		return timedOut(statusTimeout)
+		return response{status: timedOut(statusTimeout)}
 	}
 }
 
@@ -49,29 +70,35 @@ func timedOut(after time.Duration) health.NodeStatus {
 	return withoutStatus(health.NodeUnreachable, fmt.Sprintf("no response within %s", after))
 }
 
-func (m *Monitor) requestStatus(ctx context.Context, id int32) health.NodeStatus {
+func (m *Monitor) requestStatus(ctx context.Context, id int32) response {
+	requested := m.o.Clock.Now()
 	c, err := m.o.Quorum.CallBroker(id, extension.NodeStatus.Name, statusTimeout)
 	if quorum.IsRejection(err) {
-		return m.requestFromBroker(ctx, id, err)
+		return m.addBrokerClock(ctx, id, m.requestFromBroker(ctx, id, err))
 	}
 	if err != nil {
-		return withoutStatus(health.NodeUnreachable, err.Error())
+		return response{status: withoutStatus(health.NodeUnreachable, err.Error())}
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	return readStatus(c)
+	status, reading := readStatus(c)
+	return m.timed(status, reading, requested)
 }
 
 const olderRelease = "it runs an older release"
 
-func readStatus(r io.Reader) (s health.NodeStatus) {
-	switch err := json.NewDecoder(io.LimitReader(r, maxStatusBytes)).Decode(&s); {
+func readStatus(r io.Reader) (s health.NodeStatus, reading health.ClockReading) {
+	in := json.NewDecoder(io.LimitReader(r, maxStatusBytes))
+	switch err := in.Decode(&s); {
 	case errors.Is(err, io.EOF):
-		return withoutStatus(health.NodeUnknown, olderRelease)
+		return withoutStatus(health.NodeUnknown, olderRelease), reading
 	case err != nil:
-		return withoutStatus(health.NodeUnreachable, "reading its status: "+err.Error())
+		return withoutStatus(health.NodeUnreachable, "reading its status: "+err.Error()), reading
 	}
-	return s
+	if in.Decode(&reading) != nil {
+		return s, health.ClockReading{}
+	}
+	return s, reading
 }
 
 // requestFromBroker uses the inter-broker listener. A secured cluster without a cluster secret may not accept forwarded connections.
@@ -87,4 +114,20 @@ func (m *Monitor) requestFromBroker(ctx context.Context, id int32, rejection err
 		return withoutStatus(health.NodeUnknown, err.Error())
 	}
 	return s
+}
+
+// addBrokerClock reads the clock of a broker whose status came from requestFromBroker. It gives up in time to return that status.
+func (m *Monitor) addBrokerClock(ctx context.Context, id int32, s health.NodeStatus) response {
+	if s.State == health.NodeUnknown {
+		return response{status: s}
+	}
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	requested := m.o.Clock.Now()
+	var reading health.ClockReading
+	if extension.Health.Do(ctx, m.o.Peers.Requestor(id, peer.HealthLane), health.Request{Local: true, Clock: true}, &reading) != nil {
+		return response{status: s}
+	}
+	return m.timed(s, reading, requested)
 }

@@ -1,10 +1,13 @@
 package monitor
 
 import (
+	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/streambus/streambus/health"
+	"github.com/streambus/streambus/internal/env"
 )
 
 func TestReadStatus(t *testing.T) {
@@ -13,8 +16,26 @@ func TestReadStatus(t *testing.T) {
 		`{"state":"up","newField":1}`: health.NodeUp,
 		`{"state":"up",`:              health.NodeUnreachable,
 	} {
-		if got := readStatus(strings.NewReader(response)); got.State != want {
+		if got, _ := readStatus(strings.NewReader(response)); got.State != want {
 			t.Errorf("%q: %s, want %s", response, got.State, want)
 		}
+	}
+}
+
+func TestStatusCarriesClockOffset(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	m := &Monitor{o: Options{Clock: env.NewFakeClock(now)}}
+	client, server := net.Pipe()
+	defer client.Close()
+	go newLocal(t.Context(), "v", now).ServeStatus(server, env.NewFakeClock(now.Add(time.Minute)))
+	status, reading := readStatus(client)
+	got := m.timed(status, reading, now.Add(-time.Second))
+	if want := (health.ClockOffset{Min: time.Minute, Max: time.Minute + time.Second}); got.clock == nil || *got.clock != want || status.Version != "v" {
+		t.Errorf("got %+v and %+v, want offset %+v", status, got.clock, want)
+	}
+
+	status, reading = readStatus(strings.NewReader(`{"state":"up"}` + "\n")) // release 0.4.0
+	if got := m.timed(status, reading, now); got.clock != nil || status.State != health.NodeUp {
+		t.Errorf("a node without a time is %s, with offset %+v", status.State, got.clock)
 	}
 }

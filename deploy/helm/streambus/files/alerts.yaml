@@ -147,6 +147,11 @@ groups:
         for: 10m
         annotations:
           summary: "Hanging transactions block read_committed consumers. Confirm with streambus txn find-hanging, then run streambus txn abort, which discards the transaction's records in that partition"
+      - alert: StreambusClockSkew
+        expr: "max(streambus_cluster_health_findings{check=\"clock_skew\"}) > 0"
+        for: 10m
+        annotations:
+          summary: "Node clocks differ, which shifts append times, retention, delayed delivery and the expiry of transactions and tokens, and lets a restore split transactions. Synchronize the clocks of all nodes with NTP; timedatectl or chronyc tracking shows the state. No restart is needed"
       - alert: StreambusIcebergCommitFailing
         expr: "max(streambus_cluster_health_findings{check=\"iceberg_commit_failing\"}) > 0"
         for: 10m
