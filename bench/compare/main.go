@@ -16,17 +16,17 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/streambus/streambus/bench/internal/kafkajars"
 	"github.com/streambus/streambus/internal/wakeful"
 )
 
 // kafkaVersion is the release that is compared with.
-const kafkaVersion = "4.4.0"
+const kafkaVersion = kafkajars.Version
 
 type settings struct {
 	subjects  []string
@@ -53,10 +53,6 @@ type settings struct {
 func main() {
 	wakeful.Relaunch()
 	s := settings{log: os.Stderr}
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		cache = os.TempDir()
-	}
 	plan := fullPlan
 	var subjects string
 	targets := flag.Bool("targets", false, "go through the figures that StreamBus is to reach; what follows marked so belongs to it")
@@ -65,7 +61,7 @@ func main() {
 	flag.StringVar(&s.streambus, "streambus", "", "the binary; empty: built from this checkout")
 	flag.StringVar(&s.before, "before", "", "-targets: the baseline's binary, to compare with instead of Kafka and the ceilings")
 	flag.StringVar(&s.ceiling, "ceiling", "", "-targets: the ceiling's binary; empty: built from this checkout")
-	flag.StringVar(&s.jars, "jars", filepath.Join(cache, "streambus", "kafka-"+kafkaVersion), "directory of Kafka's jars; filled by Maven if it is empty")
+	flag.StringVar(&s.jars, "jars", kafkajars.DefaultDir(), "directory of Kafka's jars; filled by Maven if it is empty")
 	flag.StringVar(&s.dir, "dir", os.TempDir(), "where the brokers keep their data while they run: the disk that is measured")
 	flag.IntVar(&s.rounds, "rounds", 1, "how often all are run forth and back")
 	flag.DurationVar(&s.duration, "duration", 8*time.Second, "of each measured part; -targets: of a round that SIZE does not end before")
@@ -89,6 +85,7 @@ func main() {
 	s.subjects = strings.Split(subjects, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	var err error
 	switch {
 	case *growth != "":
 		err = s.growth(ctx, *growth, causes)

@@ -9,18 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-)
 
-// pom names the modules of a Kafka broker. Maven finds their dependencies.
-const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
-<groupId>compare</groupId><artifactId>compare</artifactId><version>1</version>
-<dependencies>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + kafkaVersion + `</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>` + kafkaVersion + `</version></dependency>
-<dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-slf4j-impl</artifactId><version>2.25.3</version></dependency>
-<dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-core</artifactId><version>2.25.3</version></dependency>
-</dependencies></project>
-`
+	"github.com/streambus/streambus/bench/internal/kafkajars"
+)
 
 // provide builds or downloads the programs to compare.
 func (s *settings) provide(ctx context.Context) error {
@@ -29,7 +20,7 @@ func (s *settings) provide(ctx context.Context) error {
 	}
 	kafka := slices.ContainsFunc(s.subjects, func(n string) bool { return strings.HasPrefix(n, "kafka") })
 	if kafka {
-		if err := s.fetchKafka(ctx); err != nil {
+		if err := kafkajars.Fetch(ctx, s.jars, s.log); err != nil {
 			return err
 		}
 	}
@@ -71,25 +62,6 @@ func (s *settings) build(ctx context.Context, prefix, pkg string, binary *string
 	}
 	*binary = filepath.Join(dir, "streambus", "compare-"+prefix)
 	return s.tool(ctx, "", "go", "build", "-o", *binary, "github.com/streambus/streambus/"+pkg)
-}
-
-func (s *settings) fetchKafka(ctx context.Context) error {
-	if found, _ := filepath.Glob(filepath.Join(s.jars, "kafka_2.13-*.jar")); len(found) > 0 {
-		return nil
-	}
-	if err := os.MkdirAll(s.jars, 0o755); err != nil {
-		return err
-	}
-	dir, err := os.MkdirTemp("", "streambus-pom-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	if err := os.WriteFile(filepath.Join(dir, "pom.xml"), []byte(pom), 0o600); err != nil {
-		return err
-	}
-	fmt.Fprintf(s.log, "fetching Apache Kafka %s into %s\n", kafkaVersion, s.jars)
-	return s.tool(ctx, dir, "mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory="+s.jars)
 }
 
 func (s *settings) tool(ctx context.Context, dir, name string, args ...string) error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/bench"
+	"github.com/streambus/streambus/bench/internal/kafkajars"
 )
 
 // The transaction benchmarks use Kafka's Java client, because its backoff between transactions affects real applications.
@@ -37,7 +38,7 @@ type javaLoad struct {
 
 // startJavaLoad has the JVM compile the load from its source. Its classes are those of Kafka's jars.
 func (s *settings) startJavaLoad(ctx context.Context, name string, code []byte, options ...string) (*javaLoad, error) {
-	if err := s.fetchKafka(ctx); err != nil {
+	if err := kafkajars.Fetch(ctx, s.jars, s.log); err != nil {
 		return nil, err
 	}
 	dir, err := os.MkdirTemp(s.dir, "streambus-load-")
