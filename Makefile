@@ -9,6 +9,7 @@ BIN      := $(CURDIR)/bin/streambus
 FUZZTIME ?= 10s
 BENCH    ?= .
 ROWS     ?=
+SYSTEMS  ?= streambus,kafka
 PAIRS    ?= 5
 SIZE     ?= 2000000000
 OUT      ?= bin/benchmarks.md
@@ -275,6 +276,12 @@ compat-full: build ## Run the client compatibility tests and franz-go's own suit
 .PHONY: failover
 failover: build setup ## Measure failover of three nodes, each fault thirty times, and print the table
 	cd compat-tests && COMPAT_BENCH=1 STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=180m -run='TestFailover|TestControlledRestarts' .
+
+.PHONY: availability
+availability: OUT = bin/availability.md
+availability: build ## Compare outages and lost records with Apache Kafka's under ten faults (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, OUT=file)
+	@go build -o bin/ ./bench/availability
+	@exec bin/availability -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' -out='$(OUT)' $(ARGS)
 
 .PHONY: rehearse
 rehearse: build ## Rehearse disaster recovery from the loss of a disk, all disks, the metadata, a region or a topic (WHAT=raft, TIMES=30)
