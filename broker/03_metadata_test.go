@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -286,4 +287,15 @@ func TestMetadataNamesTheCluster(t *testing.T) {
 			t.Errorf("v%d: cluster id %v", version, id)
 		}
 	}
+}
+
+// An attempt would block the connection, and the client's writes to other topics, until it times out.
+func TestNoTopicIsCreatedOnDemandWithoutAController(t *testing.T) {
+	b := startBroker(t, func(s *brokerSetup) { s.lease = func() time.Time { return time.Unix(1, 0) } })
+	c := b.dial()
+	req := metadataFor(12, "orders")
+	req.AllowAutoTopicCreation = true
+	mustBeCode(t, "Metadata", ask[*kmsg.MetadataResponse](c, req).Topics[0].ErrorCode, kafkaproto.ErrLeaderNotAvailable)
+	coordinator := found(t, ask[*kmsg.FindCoordinatorResponse](c, findCoordinator(6, groupCoordinator, "g")), 0)
+	mustBeCode(t, "FindCoordinator", coordinator.ErrorCode, kafkaproto.ErrCoordinatorNotAvailable)
 }

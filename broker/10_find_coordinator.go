@@ -133,9 +133,7 @@ func (s *Server) coordinatorTopic(name string) *controller.Topic {
 	if t, ok := image.Topic(name); ok {
 		return t
 	}
-	answers, err := submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{
-		Topics: []controller.CreateTopic{s.topicOnDemand(name, image)},
-	}, autoCreateMillis)
+	answers, err := createOnDemand([]controller.CreateTopic{s.topicOnDemand(name, image)}, s)
 	if err == nil && len(answers) == 1 {
 		err = answers[0].Err
 	}

@@ -15,6 +15,15 @@ import (
 // autoCreateMillis is how long a request waits for a topic that it creates.
 const autoCreateMillis = 5000
 
+// createOnDemand creates topics for a request that blocks its connection meanwhile. Without a controller it fails at once: the client
+// repeats the request, and its writes to other topics would otherwise wait behind each attempt.
+func createOnDemand(topics []controller.CreateTopic, s *Server) ([]controller.CreateTopicAnswer, error) {
+	if s.partitions.LeaseExpired() {
+		return nil, kafkaproto.ErrNotController.With("this broker reaches no active controller")
+	}
+	return submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
+}
+
 // createMissing creates the topics that a Metadata request names and that don't exist, if the configuration and the client's rights allow
 // it. It returns the errors for the client by topic. Clients may retry after most of them, but not after those of invalid names and missing
 // rights.
@@ -33,7 +42,7 @@ func (s *Server) createMissing(r *request, req *kmsg.MetadataRequest) map[string
 	if len(topics) == 0 {
 		return failed
 	}
-	answers, err := submit[[]controller.CreateTopicAnswer](s, controller.CreateTopics{Topics: topics}, autoCreateMillis)
+	answers, err := createOnDemand(topics, s)
 	if err != nil {
 		s.log.Warn("cannot auto-create topics", "topics", len(topics), "first", topics[0].Name, "error", err)
 		for _, t := range topics {

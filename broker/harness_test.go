@@ -65,6 +65,7 @@ type brokerSetup struct {
 	verifier  partition.Verifier
 	onDisk    bool
 	keepsISR  bool
+	lease     func() time.Time
 	secure    bool
 	names     *security.PrincipalMapping
 	login     []LoginMechanism
@@ -136,6 +137,7 @@ func startBroker(t testing.TB, options ...brokerOption) *testBroker {
 	if set.keepsISR {
 		managing.Quorum = laterQuorum{b}
 	}
+	managing.Lease = set.lease
 	b.manager = partition.NewManager(managing)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

@@ -24,7 +24,7 @@ type isolation struct {
 
 // newIsolation returns nil while the broker holds a lease.
 func newIsolation(partitions *partition.Manager, self int32) *isolation {
-	if partitions == nil || !partitions.LeaseExpired() {
+	if !partitions.LeaseExpired() {
 		return nil
 	}
 	return &isolation{partitions: partitions, self: self}

@@ -39,7 +39,7 @@ func (p *producerIDs) next(ctx context.Context, s *Server) (kafkaproto.ProducerI
 		if request == nil {
 			return id, nil
 		}
-		if s.partitions != nil && s.partitions.LeaseExpired() { // another broker may have ids left
+		if s.partitions.LeaseExpired() { // another broker may have ids left
 			return 0, kafkaproto.ErrCoordinatorLoadInProgress
 		}
 		select {

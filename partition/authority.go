@@ -48,8 +48,10 @@ func contactTimeout(c *config.Config) time.Duration {
 	return max(c.Duration("broker.session.timeout.ms")*3/4, 3*c.Duration("replica.fetch.wait.max.ms"))
 }
 
-// LeaseExpired reports whether the controller may have replaced this broker for being silent.
-func (m *Manager) LeaseExpired() bool { return m.lease != nil && !m.now().Before(m.lease()) }
+// LeaseExpired reports whether the controller may have replaced this broker for being silent. m is nil on a node without a broker.
+func (m *Manager) LeaseExpired() bool {
+	return m != nil && m.lease != nil && !m.now().Before(m.lease())
+}
 
 // Authority returns what this node may do as the leader of a partition. It is Confirmed for a partition that the node does not lead, whose
 // requests fail for that reason.
