@@ -44,7 +44,9 @@ func handleFetch(s *Server, r *request) {
 		f.answerError(err)
 		return
 	}
-	f.session.contact.Requested(f.replica >= 0 && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
+	if contact := f.session.contact; contact != nil {
+		contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), r.conn.ctx.Done())
+	}
 	r.releaseFrame()
 	f.answerOrWait()
 }

@@ -266,7 +266,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	end := session.end
 	s.mu.Unlock()
 	admitted()
-	session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
+	session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), nil)
 	resp.SessionID = id
 	session.reportOnly = session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	knowsAllFlushed := s.n.id != 2 // that one is of an earlier release

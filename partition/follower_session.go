@@ -12,20 +12,20 @@ import (
 // only after it has received the response to the previous one or, if it pipelines, to the one before that (maxInFlight). So a request proves
 // that the follower was there when that response was sent.
 //
-// The zero value is a new session. The methods do nothing on nil, which stands for a consumer's session.
+// The zero value is a new session.
 type FollowerSession struct {
 	mu        sync.Mutex
 	responded [2]time.Time // the last response, and the one before
 	followed  time.Time
+	closed    <-chan struct{} // of the last request's connection
 }
 
 // Requested records a fetch request, after the previous one has been answered. allReceived is set if it has kafkaproto.TagAllReceived.
-func (s *FollowerSession) Requested(allReceived bool) {
-	if s == nil {
-		return
-	}
+// closed, which may be nil, ends the evidence with the request's connection: a follower closes that when it learns that the leader is fenced.
+func (s *FollowerSession) Requested(allReceived bool, closed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.closed = closed
 	if allReceived {
 		s.followed = s.responded[0]
 	} else {
@@ -35,15 +35,12 @@ func (s *FollowerSession) Requested(allReceived bool) {
 
 // Responding records the time before a response is sent.
 func (s *FollowerSession) Responding(now time.Time) {
-	if s == nil {
-		return
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.responded = [2]time.Time{now, s.responded[0]}
 }
 
-// Forget records that the session no longer fetches p, which may be nil.
+// Forget records that the session no longer fetches p. It does nothing if s or p is nil.
 func (s *FollowerSession) Forget(p *Partition) {
 	if s == nil || p == nil {
 		return
@@ -58,7 +55,12 @@ func (s *FollowerSession) Forget(p *Partition) {
 func (s *FollowerSession) followedAfter(t time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.followed.After(t)
+	select {
+	case <-s.closed:
+		return false
+	default:
+		return s.followed.After(t)
+	}
 }
 
 // followerSessions has the session in which each follower has last read a partition in the current leader epoch. Partition.mu guards it.

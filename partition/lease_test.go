@@ -128,16 +128,21 @@ func TestOldRequestsDoNotProveThatAFollowerIsThere(t *testing.T) {
 	var s FollowerSession
 	before, after := time.Unix(100, 0), time.Unix(200, 0)
 	s.Responding(before)
-	s.Requested(true)
-	s.Responding(after) // to the request that was waiting during the pause
-	s.Requested(false)  // pipelined behind that one
+	s.Requested(true, nil)
+	s.Responding(after)     // to the request that was waiting during the pause
+	s.Requested(false, nil) // pipelined behind that one
 	if s.followedAfter(before) {
 		t.Error("a request from before the pause counts")
 	}
 	s.Responding(after)
-	s.Requested(true)
+	closed := make(chan struct{})
+	s.Requested(true, closed)
 	if !s.followedAfter(before) {
 		t.Error("a request after the pause does not count")
+	}
+	close(closed)
+	if s.followedAfter(before) {
+		t.Error("a request of a closed connection counts")
 	}
 }
 

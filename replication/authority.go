@@ -23,8 +23,8 @@ import "slices"
 //     unclean one can, and the leader would then acknowledge records forever that are truncated when it reconnects. That is why all
 //     replicas are rivals. If the partition has no other replica, it has no rivals either.
 //   - acks=1 and acks=0. They never survive every change of leader, but a replaced leader must not go on accepting them. Its successor
-//     tells it by dropping the partition from its fetch session; if that message is lost, the successor stops counting as a follower
-//     after a timeout that is shorter than a session.
+//     tells it by dropping the partition from its fetch session, or by closing its connection. If that is lost, the successor stops
+//     counting as a follower after a timeout that is shorter than a session.
 //   - Coordinators. Their writes are acks=all writes. A replaced coordinator could answer reads, such as OffsetFetch, from outdated state,
 //     but only for as long as it could accept acks=1.
 //   - Consumers. Records below the high watermark are committed, so every leader serves them. Without authority it only refuses to say

@@ -66,7 +66,7 @@ func (f *fetchServer) serve(req *kmsg.FetchRequest, reply func(any)) {
 		reply(resp)
 		return
 	}
-	p.session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived))
+	p.session.contact.Requested(kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllReceived), nil)
 	p.session.update(req, f.l.manager)
 	p.reportOnly = p.session.sentRecords && kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagPipelined)
 	newWaiter := partition.NewReplicaWaiter
