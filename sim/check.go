@@ -21,6 +21,7 @@ type checks struct {
 	acks     int // acknowledged records
 	read     int // records that consumers were shown
 	progress int // records that members of consumer groups (KIP-848) have committed
+	served   int // probes that had to succeed, and did
 	stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	deleted, compacted int

@@ -13,7 +13,7 @@ import (
 //
 // They are the ISR and the ELR of the last state in which a leader may have committed records. The metadata forgets them: after a power
 // failure it shrinks the ISR and elects leaders that never ran. Such a change does not count here. It does count if the leader ran at any
-// time under the present controller, which cannot know whether it still does.
+// time under the present controller, which cannot know whether it still does, unless all replicas lost power at the same moment.
 type completeReplicas map[int32]int
 
 // update is called for each change of the partition. image is the metadata after it.
@@ -22,7 +22,11 @@ func (c *completeReplicas) update(s *Sim, image *controller.Image, p *controller
 	if !ok {
 		return
 	}
-	if ended, no := s.node(p.Leader).endTimes, processNumber(leader); no <= len(ended) && ended[no-1] <= s.quorum.since {
+	horizon := s.quorum.since
+	if s.check.live != nil {
+		horizon = max(horizon, s.check.live.commonFailure)
+	}
+	if ended, no := s.node(p.Leader).endTimes, processNumber(leader); no <= len(ended) && ended[no-1] <= horizon {
 		return
 	}
 	next := completeReplicas{}

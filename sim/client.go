@@ -136,6 +136,7 @@ type fetched struct {
 // read reads for a consumer, which believes only the leader that its offset is out of range.
 func (l *process) read(p *partition.Partition, r partition.ReadRequest) partition.ReadResult {
 	r.AnyReplica = l.s.plan.operated()
+	r.Polling = true
 	res := p.Read(r)
 	if res.LeaderID != l.n.id && errors.Is(res.Err, kafkaproto.ErrOffsetOutOfRange) {
 		res.Err = kafkaproto.ErrNotLeaderOrFollower

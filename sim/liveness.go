@@ -44,6 +44,8 @@ type liveness struct {
 	s      *Sim
 	prober prober
 	steady bool // the time to adapt is over
+	// commonFailure is when all brokers lost power while they were in sync; 0 if they have not.
+	commonFailure time.Duration
 
 	served        map[partitionService]time.Duration // when a probe last succeeded, or the service was last not owed
 	lastError     map[partitionService]error
@@ -115,8 +117,11 @@ func (v *liveness) electUnclean() {
 		s.check.part(id).forced = true
 	}
 	s.note("operator", "requests an unclean election of %d partitions", len(ids))
-	s.quorum.push(&command{cmd: controller.ElectLeaders{Unclean: true}})
-	if !s.runUntil(s.now()+sessionTime, func() bool { return len(offline()) == 0 }) && !s.check.failed() {
+	for end := s.now() + sessionTime; len(offline()) > 0 && s.now() < end && !s.check.failed(); { // the election may wait for reports
+		s.quorum.push(&command{cmd: controller.ElectLeaders{Unclean: true}})
+		s.runUntil(s.now()+probeInterval+2*s.net.latency, nil)
+	}
+	if len(offline()) > 0 && !s.check.failed() {
 		s.check.fail("liveness: %s has no leader after an unclean election, although a replica is available", s.name(offline()[0]))
 	}
 	for _, id := range ids {
@@ -247,23 +252,37 @@ func (v *liveness) owes(id kafkaproto.TopicPartition, p *controller.Partition, s
 	case v.attached(leader):
 		return !service.replicated() || v.count(p, func(n *node) bool { return v.attached(n) && v.canFetch(n, leader) }) >= v.minISR(id, p)
 	}
-	return v.followed(id, p, leader) && (!service.replicated() || len(p.ISR) >= v.minISR(id, p))
+	return v.followed(id, p, leader, service) && (!service.replicated() || len(p.ISR) >= v.minISR(id, p))
 }
 
-// followed reports whether a leader must serve without the controller: every member of its ISR can fetch from it. If the leader is alone in
-// the ISR, every replica must, because any of them could have been elected.
+// followed reports whether a leader must provide a service without the controller: every member of its ISR can fetch from it. If the leader
+// is alone in the ISR, every replica must, because any of them could have been elected. A replica that refuses connections cannot lead, so
+// it only holds up the requests that wait for it.
 //
-// A replica outside the ISR holds up writes if the leader has proposed to add it and has got no response. It may be unable to fetch only if
-// it failed well before the quorum did.
-func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partition, leader *node) bool {
-	needed := p.Replicas
-	if v.s.plan.outage.staged && len(p.ISR) > 1 {
-		needed = p.ISR
+// A replica outside the ISR counts like a member if the leader has proposed to add it and has got no response. That is ruled out only
+// if it failed well before the quorum did.
+func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partition, leader *node, service service) bool {
+	settled := v.s.plan.outage.staged
+	following, stopped := 0, 0
+	for _, r := range p.Replicas {
+		switch n, member := v.s.node(r), slices.Contains(p.ISR, r); {
+		case current(n, id, p) && v.canFetch(n, leader):
+			if member {
+				following++
+			}
+		case !member && settled && (len(p.ISR) > 1 || v.refuses(n, leader)):
+		case v.refuses(n, leader) && !service.replicated():
+			stopped++
+		default:
+			return false
+		}
 	}
-	return !slices.ContainsFunc(needed, func(r int32) bool {
-		n := v.s.node(r)
-		return !current(n, id, p) || !v.canFetch(n, leader)
-	})
+	return stopped == 0 || following > 1
+}
+
+// refuses reports whether a node's host runs without a process, and refuses the connections of another node.
+func (v *liveness) refuses(n, from *node) bool {
+	return n.process == nil && n.powered && v.s.net.connects(from.id, n.id)
 }
 
 func (v *liveness) minISR(id kafkaproto.TopicPartition, p *controller.Partition) int {
@@ -295,6 +314,9 @@ func (v *liveness) probed(p *probe, err error) {
 		return
 	}
 	v.served[key] = s.now()
+	if v.steady && v.owes(p.id, known, p.service) {
+		s.check.served++
+	}
 	delay := s.plan.outage.syncDelay
 	if v.steady && delay > 0 && took >= delay && v.count(known, func(n *node) bool { return !n.slow() }) >= v.minISR(p.id, known) {
 		v.fail(p.id, "%s took %v, although enough replicas have fast disks", p.service, took)
@@ -306,7 +328,8 @@ func redirects(err error) bool {
 	return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) || lostCoordinator(err)
 }
 
-// trackIsolation notes since when each broker that takes itself for the leader has heard from neither the controller nor a follower.
+// trackIsolation notes since when each broker that takes itself for the leader has heard from neither the controller nor a follower. One that
+// is alone in the ISR, and finds all other replicas stopped, is not isolated.
 func (v *liveness) trackIsolation(id kafkaproto.TopicPartition) {
 	for _, n := range v.s.nodes[1:] {
 		key := partitionLeader{id, n.process}
@@ -324,8 +347,12 @@ func (v *liveness) isolated(n *node, id kafkaproto.TopicPartition) bool {
 		return false
 	}
 	p, ok := n.process.image.Partition(id)
-	return ok && p.Leader == n.id && len(p.Replicas) > 1 &&
-		v.count(p, func(other *node) bool { return other != n && up(other) && v.s.net.delivers(other.id, n.id) }) == 0
+	if !ok || p.Leader != n.id {
+		return false
+	}
+	fetching := v.count(p, func(other *node) bool { return other != n && up(other) && v.s.net.delivers(other.id, n.id) })
+	silent := v.count(p, func(other *node) bool { return other != n && !v.refuses(other, n) })
+	return fetching == 0 && (silent > 0 || len(p.ISR) > 1)
 }
 
 func (v *liveness) isolatedFor(p *probe) time.Duration {

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -51,7 +52,10 @@ type message struct {
 	over    bool
 }
 
-var errNet = errors.New("the connection broke")
+var (
+	errNet     = errors.New("the connection broke")
+	errRefused = fmt.Errorf("%w: refused", errNet)
+)
 
 const (
 	usualHop  = 1200 * time.Microsecond
@@ -229,11 +233,11 @@ func (s *Sim) ask(from, to int32, lane string, handle func(l *process, reply fun
 		refused := attempt < p.refused || n.process == nil || n.process != target || !n.process.listens(lane)
 		if n.powered && refused { // the port is closed, or the connection belonged to an earlier process
 			p.refused = max(p.refused, attempt+1)
-			told := func() {
+			told := func(err error) {
 				p.attempt = max(p.attempt, attempt+1)
-				lost()
+				r.finish(nil, err)
 			}
-			s.net.send(conn{to, from, lane}, told, told)
+			s.net.send(conn{to, from, lane}, func() { told(errRefused) }, func() { told(errNet) })
 			return
 		}
 		if n.process == nil || r.over {

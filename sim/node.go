@@ -240,7 +240,7 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.fetches = newFetchServer(l)
 	l.courier = l.newCourier()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven,
+		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: newStoppedBrokers(l).stopped,
 		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})

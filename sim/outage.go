@@ -273,6 +273,9 @@ func (o *outage) cutPower(s *Sim, d dice) {
 	const maxBootDelay = 3 * sessionTime // a controller fences the brokers that take longer than a session
 	s.note("fault", "the power fails, for the brokers only: %v", o.powerCut.brokersOnly)
 	s.check.faults++
+	if o.recovered && len(o.laggards) == 0 {
+		s.check.live.commonFailure = s.now()
+	}
 	o.reconnect(s)
 	spread := []time.Duration{time.Second, maxBootDelay}[d.below(2)]
 	for _, n := range s.quorum.members {

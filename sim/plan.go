@@ -197,6 +197,7 @@ func (t topicPlan) configs() map[string]*string {
 func makeConfig(d *planDice, p policy, overrides ...string) *config.Config {
 	set := []string{
 		"log.flush.policy=" + p.String(), "remote.log.storage.system.enable=true",
+		fmt.Sprintf("broker.session.timeout.ms=%d", sessionTime.Milliseconds()),
 		fmt.Sprintf("replica.lag.time.max.ms=%d", 1000+1000*d.below(4)),
 		fmt.Sprintf("replica.fetch.wait.max.ms=%d", 100+100*d.below(5)),
 		fmt.Sprintf("replica.fetch.backoff.ms=%d", 50+50*d.below(5)),

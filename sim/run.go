@@ -23,6 +23,7 @@ type Result struct {
 	Acked    int // acknowledged records
 	Read     int // records that consumers were shown
 	Progress int // records that members of consumer groups (KIP-848) have committed
+	Served   int // probes of the liveness phase that had to succeed, and did
 	Stored   int // records that only the object store had in the end
 	// How often a check found a record below the log start, or replaced by compaction.
 	Deleted, Compacted int
@@ -79,7 +80,7 @@ func (s *Sim) result(o Options) Result {
 	return Result{
 		Seed: o.Seed, Findings: s.check.findings, Log: s.trace.text(), Plan: s.plan.text(), Hash: s.trace.hash, Steps: s.steps,
 		Faults: s.check.faults, Acked: s.check.acks, Read: s.check.read, Stored: s.check.stored, Progress: s.check.progress, Length: s.now(),
-		Deleted: s.check.deleted, Compacted: s.check.compacted, Disturbed: s.slowest >= slice,
+		Deleted: s.check.deleted, Compacted: s.check.compacted, Served: s.check.served, Disturbed: s.slowest >= slice,
 	}
 }
 

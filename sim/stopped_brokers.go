@@ -1,0 +1,56 @@
+package sim
+
+import (
+	"errors"
+	"sync"
+	"time"
+)
+
+// stoppedBrokers models how a broker without a lease learns that another one has stopped (node/internal/liveness): it probes in the
+// background, and a refused connection counts for a while. The other broker may have started again by then.
+type stoppedBrokers struct {
+	l *process
+
+	mu     sync.Mutex
+	probes map[int32]stopProbe
+}
+
+type stopProbe struct {
+	running, refused bool
+	finished         time.Duration
+}
+
+const (
+	stopProbeInterval = 250 * time.Millisecond
+	refusalLifetime   = 5 * time.Second
+)
+
+func newStoppedBrokers(l *process) *stoppedBrokers {
+	return &stoppedBrokers{l: l, probes: map[int32]stopProbe{}}
+}
+
+// stopped is partition.Options.Stopped.
+func (b *stoppedBrokers) stopped(id int32) bool {
+	l := b.l
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	last := b.probes[id]
+	age := l.s.now() - last.finished
+	if !last.running && age >= stopProbeInterval {
+		last.running = true
+		b.probes[id] = last
+		l.s.after(0, &event{owner: l.n, process: l, what: "probe a broker", do: func() { b.probe(id) }})
+	}
+	return last.refused && age < refusalLifetime
+}
+
+func (b *stoppedBrokers) probe(id int32) {
+	l := b.l
+	l.s.ask(l.n.id, id, laneAlive, func(_ *process, reply func(any)) { reply(nil) }, func(_ any, err error) {
+		l.s.after(0, &event{owner: l.n, process: l, what: "broker probed", do: func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.probes[id] = stopProbe{refused: errors.Is(err, errRefused), finished: l.s.now()}
+		}})
+	})
+}
