@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/hex"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,25 @@ const (
 	cleanShutdownSuffix = " stopped"
 )
 
+// noteIncarnation is the incarnation of the last process that began to register with the directory. The epoch is known only afterwards, so
+// without this note a crash in between would look like a snapshot from before that start.
+const noteIncarnation = "streambus.broker.incarnation"
+
+// storeIncarnation precedes a registration. A failure is safe, as in storeEpoch.
+func (s *brokerSession) storeIncarnation(d *directory, incarnation [16]byte) {
+	if err := d.dir.SetNote(noteIncarnation, hex.EncodeToString(incarnation[:])); err != nil {
+		s.node.log.Warn("cannot store the broker incarnation", "dir", d.path, "error", err)
+	}
+}
+
+// completeRegistration stores the epoch that the last process did not live to store. It must precede storeIncarnation, which overwrites the
+// evidence. A snapshot from between the two notes is then treated like any other snapshot of the running broker.
+func (s *brokerSession) completeRegistration(d *directory, latest *controller.Broker) {
+	if epoch, _ := d.brokerEpoch(); epoch < latest.Epoch && d.dir.Note(noteIncarnation) == hex.EncodeToString(latest.Incarnation[:]) {
+		s.storeEpochNote(d, strconv.FormatInt(latest.Epoch, 10))
+	}
+}
+
 // brokerEpoch returns 0 for a directory that is new, or that only older releases have used.
 func (d *directory) brokerEpoch() (epoch int64, cleanShutdown bool) {
 	text, stopped := strings.CutSuffix(d.dir.Note(noteBrokerEpoch), cleanShutdownSuffix)
@@ -23,6 +43,13 @@ func (d *directory) brokerEpoch() (epoch int64, cleanShutdown bool) {
 		return 0, false
 	}
 	return epoch, stopped && d.clean
+}
+
+// mayHaveLostWrites reports whether the last process that served from the directory may have left writes unsynced. d.clean alone does not
+// tell: a start that ends before it registers closes the log cleanly, although the controller has not learned of the crash before it.
+func (d *directory) mayHaveLostWrites() bool {
+	epoch, cleanShutdown := d.brokerEpoch()
+	return !d.clean || epoch > 0 && !cleanShutdown
 }
 
 // previousRun reads the epochs of the online directories, and logs those that are older than the broker's registration. current is
@@ -38,6 +65,9 @@ func (s *brokerSession) previousRun() (run controller.PreviousRun, current bool)
 		if registered && !slices.Contains(latest.Directories, d.dir.ID()) {
 			run.CleanShutdown = false // it is new or was unmounted, so its epoch proves nothing either way
 			continue
+		}
+		if registered {
+			s.completeRegistration(d, latest)
 		}
 		epoch, clean := d.brokerEpoch()
 		run.CleanShutdown = run.CleanShutdown && clean && (run.Epoch == 0 || run.Epoch == epoch)
@@ -63,6 +93,10 @@ func (s *brokerSession) storeEpoch(d *directory, cleanShutdown bool) {
 	if cleanShutdown {
 		note += cleanShutdownSuffix
 	}
+	s.storeEpochNote(d, note)
+}
+
+func (s *brokerSession) storeEpochNote(d *directory, note string) {
 	if err := d.dir.SetNote(noteBrokerEpoch, note); err != nil {
 		s.node.log.Warn("cannot store the broker epoch", "dir", d.path, "error", err)
 	}

@@ -53,6 +53,11 @@ const registerPause = 100 * time.Millisecond
 // error.
 func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroker) error {
 	n := s.node
+	for _, d := range n.dirs {
+		if d.engine != nil && d.engine.Failed() == nil {
+			s.storeIncarnation(d, c.Incarnation)
+		}
+	}
 	clock := n.o.Env.Clock
 	end := clock.Now().Add(n.settings.defaults.Session() + time.Second)
 	for {
