@@ -7,6 +7,8 @@ package broker
 // Behaviour:
 //   - Null topics mean all partitions. Then the response lists only those that changed or failed.
 //   - A partition that has the right leader already is ELECTION_NOT_NEEDED.
+//   - An unclean election chooses the most complete running replica, and waits for their reports. If the request's timeout ends first,
+//     the partition is LEADER_NOT_AVAILABLE.
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,7 +43,7 @@ func handleElectLeaders(s *Server, r *request) {
 		}
 		command.Topics = append(command.Topics, t)
 	}
-	answers, err := submit[[]controller.ElectLeadersAnswer](s, command, req.TimeoutMillis)
+	answers, err := elector{s, r, req.TimeoutMillis}.elect(command)
 	if err != nil {
 		r.fail(err)
 		return

@@ -38,6 +38,10 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 		return func(s *Server, _ *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return s.node.forkTimeline(body)
 		}
+	case call == extension.ElectionPreview:
+		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
+			return elector{server: s, request: r}.preview(body)
+		}
 	case call == extension.ExplainACL:
 		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			acls, _ := s.authorizer.(*aclAuthorizer)

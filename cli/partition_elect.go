@@ -6,13 +6,18 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/streambus/streambus/internal/electionpreview"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension"
 )
 
-// ElectionTypes are the ways to choose a leader: the first replica, if it is in sync; or, for a partition without a leader, any live
-// replica, even if it lacks records.
+// ElectionTypes are the ways to choose a leader: the first replica, if it is in sync; or, for a partition without a leader, the most
+// complete running replica, even if it lacks records.
 var ElectionTypes = []string{preferredElection, uncleanElection}
 
 const (
@@ -99,28 +104,85 @@ func ElectLeaders(ctx context.Context, t Target, o ElectLeadersOptions) (Electio
 	for _, p := range partitions {
 		list = append(list, o.plan(p, details[p.topic].Partitions[p.partition]))
 	}
+	if o.DryRun && o.Type == uncleanElection {
+		if err := list.preview(ctx, t); err != nil {
+			return nil, fmt.Errorf("preview elections: %w", err)
+		}
+	}
 	if o.DryRun {
 		return list, nil
 	}
 	list, err = o.elect(ctx, admin, partitions, list)
 	if o.Type == uncleanElection {
-		list.noteLeaders(ctx, admin)
+		err = errors.Join(err, list.noteLeaders(ctx, admin))
 	}
 	return list, err
 }
 
-// noteLeaders replaces the predicted leaders with the elected ones, as far as the metadata shows them. The prediction cannot know which
-// replicas the controller skips because their disk was lost.
-func (l Elections) noteLeaders(ctx context.Context, admin *kadm.Client) {
-	details, _ := admin.ListTopicsWithInternal(Fresh(ctx)) // after an error the predictions stay
-	for i, e := range l {
-		if p, ok := details[e.Topic].Partitions[e.Partition]; ok && e.Result == elected && p.Leader >= 0 {
-			l[i].Next = p.Leader
+// preview replaces the predictions for partitions without a leader with the choice of the controller, which compares the replicas' logs.
+// They stay if it cannot be asked: Apache Kafka and older releases elect in assignment order.
+func (l Elections) preview(ctx context.Context, t Target) error {
+	var leaderless []*Election
+	for i := range l {
+		if l[i].Leader < 0 {
+			leaderless = append(leaderless, &l[i])
 		}
 	}
+	if len(leaderless) == 0 {
+		return nil
+	}
+	client, done, err := t.open(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	for chunk := range slices.Chunk(leaderless, electionpreview.MaxPartitions) {
+		var req electionpreview.Request
+		for _, e := range chunk {
+			req.Partitions = append(req.Partitions, electionpreview.Partition{Topic: e.Topic, Partition: e.Partition})
+		}
+		var resp electionpreview.Response
+		switch err := extension.ElectionPreview.Do(ctx, client, req, &resp); {
+		case errors.Is(err, extension.ElectionPreview.ErrUnsupported), errors.Is(err, kerr.UnsupportedVersion):
+			return nil
+		case err != nil:
+			return err
+		case len(resp.Leaders) != len(chunk):
+			return fmt.Errorf("the response has %d partitions instead of %d", len(resp.Leaders), len(chunk))
+		}
+		for i, e := range chunk {
+			e.Next, e.Result = resp.Leaders[i], lossy
+			if e.Next < 0 {
+				e.Result = nobodyLives
+			}
+		}
+	}
+	return nil
 }
 
-// plan predicts the result of an election. The rules are those of Kafka's controller, which StreamBus's follows.
+// noteLeaders replaces the predicted leaders with the elected ones. It waits for them, because the broker that responds may lag behind.
+func (l Elections) noteLeaders(ctx context.Context, admin *kadm.Client) error {
+	for i := range l {
+		if l[i].Result == elected {
+			l[i].Next = -1
+		}
+	}
+	unknown := func(e Election) bool { return e.Result == elected && e.Next < 0 }
+	for pause := time.Duration(0); slices.ContainsFunc(l, unknown); pause = 100 * time.Millisecond {
+		if !env.Sleep(ctx, env.System().Clock, pause) {
+			return fmt.Errorf("leaders were elected, but the metadata does not show all of them: %w", ctx.Err())
+		}
+		details, _ := admin.ListTopicsWithInternal(Fresh(ctx)) // retried
+		for i, e := range l {
+			if p, ok := details[e.Topic].Partitions[e.Partition]; ok && unknown(e) {
+				l[i].Next = p.Leader
+			}
+		}
+	}
+	return nil
+}
+
+// plan predicts the result of an election. The rules are those of Kafka's controller; preview corrects them for StreamBus.
 func (o *ElectLeadersOptions) plan(p topicPartition, d kadm.PartitionDetail) Election {
 	e := Election{Topic: p.topic, Partition: p.partition, Leader: d.Leader, Preferred: -1, Next: d.Leader, Result: notNeeded}
 	var alive, inSync []int32

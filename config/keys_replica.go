@@ -42,6 +42,8 @@ var replicaKeys = []Key{
 		Doc: "Number of windows over which replication is measured."},
 	{Name: "replication.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Meaning: Accepted,
 		Doc: "Duration of each quota window."},
+	{Name: "leader.election.trust.crashed.replicas", Type: Boolean, Default: "false", Update: ClusterWide, Meaning: Own,
+		Doc: "Let one in-sync replica lead after a crash, without a second log to compare. Loses no records unless disks are restored from snapshots."},
 	{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Update: ClusterWide, Meaning: Served,
 		Doc: "Allow a replica outside the ISR to become leader as a last resort. Records may be lost."},
 	{Name: "unclean.leader.election.interval.ms", Type: Long, Default: "300000", Valid: atLeast(1), Meaning: Accepted,

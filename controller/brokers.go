@@ -26,11 +26,12 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	if err := d.supportsFinalized(c); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
-	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
-		d.emit(removal)
-	}
+	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
 	if err := d.applyEmitted(); err != nil {
 		return RegisterBrokerAnswer{}, err
+	}
+	if known && c.Previous != nil {
+		d.sessions.suspectCommonFailure(old, d.now, d.sessionTimeout())
 	}
 	b := Broker{
 		ID: c.ID, Epoch: d.img.lastBrokerEpoch + 1, Incarnation: c.Incarnation, Rack: c.Rack,
@@ -101,8 +102,9 @@ func (d *decision) fenceBroker(c FenceBroker) error {
 	if err != nil {
 		return err
 	}
-	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
-		d.emit(removal)
+	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	if err := d.applyEmitted(); err != nil {
+		return err
 	}
 	delete(d.sessions, c.ID)
 	d.fence(b)
@@ -130,6 +132,7 @@ func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, er
 	case c.WantShutdown && !b.ShuttingDown:
 		d.shutDown(b)
 	case c.WantFenced:
+		d.sessions.noteWantsFenced(c.ID)
 		d.fence(b)
 	case !b.ShuttingDown:
 		if err := d.unfence(b); err != nil {

@@ -290,6 +290,8 @@ type Defaults struct {
 	MinInSyncReplicas int           // min.insync.replicas
 	UncleanElection   bool          // unclean.leader.election.enable
 	SessionTimeout    time.Duration // broker.session.timeout.ms
+	// TrustCrashedReplicas is the property of that constant.
+	TrustCrashedReplicas bool
 	// RebalanceInterval is how often leadership goes back to preferred replicas (leader.imbalance.check.interval.seconds); 0:
 	// it does not (auto.leader.rebalance.enable).
 	RebalanceInterval time.Duration

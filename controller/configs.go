@@ -99,17 +99,7 @@ func (d *decision) electWhereAllowedNow() error {
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
-	e := d.election()
-	for t := range d.img.Topics() {
-		for _, p := range t.Partitions {
-			if p.Leader != NoLeader {
-				continue
-			}
-			if next := e.changed(p, rulesOf(d.img, d.defaults, t)); next != nil && next.Leader != NoLeader {
-				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
-			}
-		}
-	}
+	d.emit(d.election().leaderless()...)
 	return nil
 }
 

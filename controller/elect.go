@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
@@ -17,9 +18,14 @@ type election struct {
 	actives   map[int32]bool // of img, looked up once for all partitions
 	drained   map[int32]bool // brokers that should not be elected
 	resigning map[int32]bool // those of them that should also give up what they lead
-	alive     func(*Broker) bool
-	reports   logReports
-	forced    bool // an operator has requested an unclean election, which waits for no comparison of the logs
+	forced    bool           // an operator has requested an unclean election, which waits for no broker that is down
+
+	// The controller's soft state.
+	now        time.Time
+	sessions   sessionTable
+	alive      map[int32]bool // heard from within the session
+	attendance map[int32]attendance
+	reports    logReports
 
 	// One broker may be in several of these roles; NoLeader stands for none.
 	leaving     int32 // may no longer lead, and leaves each ISR that has other members
@@ -36,13 +42,17 @@ type election struct {
 
 func (d *decision) election() election {
 	actives := map[int32]bool{}
+	alive := map[int32]bool{}
+	attendances := map[int32]attendance{}
 	for b := range d.img.Brokers() {
 		actives[b.ID] = b.Active()
+		alive[b.ID] = d.alive(b)
+		attendances[b.ID] = d.sessions.attendance(b.ID, d.now, d.sessionTimeout())
 	}
 	return election{
 		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
-		alive:     d.alive, reports: d.reports,
+		now:       d.now, sessions: d.sessions, alive: alive, attendance: attendances, reports: d.reports,
 		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
@@ -58,11 +68,31 @@ func (d *decision) electForBroker(broker int32, e election) {
 			if rules == (topicRules{}) {
 				rules = rulesOf(d.img, d.defaults, t)
 			}
-			if next := e.changed(p, rules); next != nil {
-				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+			next := e.changed(p, rules)
+			if next == nil {
+				continue
+			}
+			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+			if e.leftToSilent(p, next) && next.needs(markWitness, broker) {
+				d.emit(&ConfigChanged{Resource: marksOf(broker), Key: lostReplicaKey(t.ID, p), Value: new(string(markWitness))})
 			}
 		}
 	}
+}
+
+// leaderless returns the elections that are possible now among the partitions without a leader.
+func (e election) leaderless() (events []Event) {
+	for t := range e.img.Topics() {
+		for _, p := range t.Partitions {
+			if p.Leader != NoLeader || !slices.ContainsFunc(p.Replicas, e.active) {
+				continue
+			}
+			if next := e.changed(p, rulesOf(e.img, e.defaults, t)); next != nil && next.Leader != NoLeader {
+				events = append(events, &PartitionChanged{Topic: t.ID, Partition: *next})
+			}
+		}
+	}
+	return events
 }
 
 // affects says whether the change of the broker can matter to a partition. It is a quick check, because most are not affected.
@@ -123,6 +153,9 @@ func (e election) changed(p *Partition, rules topicRules) *Partition {
 	if n.Leader != NoLeader && e.img.Features()[EligibleReplicas] == 0 {
 		n.ELR, n.LastKnownELR = nil, nil // left from when the feature was on
 	}
+	if e.mustSuspend(rules.topic, p, &n) {
+		n = e.suspended(p)
+	}
 	restarted := e.registering != NoLeader && n.Leader == e.registering && !planted.Is(planted.EpochReused)
 	if n.Leader != p.Leader || restarted {
 		n.LeaderEpoch++
@@ -140,7 +173,7 @@ func (e election) remaining(p *Partition, rules topicRules) (isr, elr, lastKnown
 		return isr, elr, lastKnown
 	}
 	isr = without(p.ISR, e.leaving)
-	if e.img.Features()[EligibleReplicas] == 0 {
+	if suspended := len(p.ISR) == 0 && len(p.ELR) > 0; e.img.Features()[EligibleReplicas] == 0 && !suspended {
 		if e.emptyDisk {
 			return isr, without(elr, e.leaving), without(lastKnown, e.leaving)
 		}
@@ -185,22 +218,25 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	if slices.Contains(p.ISR, p.Leader) && e.active(p.Leader) {
 		return p.Leader
 	}
+	// Electing a silent broker would end a suspension (silent_brokers.go).
+	available := func(r int32) bool { return e.active(r) && (p.Leader != NoLeader || !e.silent(r)) }
 	for _, eligible := range [][]int32{p.ISR, p.ELR} {
 		for _, drained := range []bool{false, true} {
 			for _, r := range p.Replicas {
-				if e.drained[r] == drained && slices.Contains(eligible, r) && e.active(r) && !e.unproven(rules.topic, p, r) {
+				if e.drained[r] == drained && slices.Contains(eligible, r) && available(r) && !e.unproven(rules.topic, p, r) {
 					return r
 				}
 			}
 		}
 	}
 	for _, r := range p.candidates() { // the last known leader, or the registering broker
-		if (r == e.registering || e.active(r)) && !e.unproven(rules.topic, p, r) {
+		if (r == e.registering || available(r)) && !e.unproven(rules.topic, p, r) {
 			return r
 		}
 	}
 	if rules.unclean {
-		return e.uncleanLeader(p, rules.topic)
+		leader, _ := e.uncleanLeader(p, rules.topic)
+		return leader
 	}
 	return NoLeader
 }

@@ -9,7 +9,7 @@ import (
 // ElectLeaders is Kafka's request of that name (KIP-183, KIP-460). Answered with []ElectLeadersAnswer, in the order of the
 // request. Error as a whole: POLICY_VIOLATION if that would be more than 10,000 elections.
 type ElectLeaders struct {
-	// Unclean lets any living replica lead a partition that has no leader, whatever records that costs. Without it the
+	// Unclean lets the most complete running replica lead a partition that has no leader, even if it lacks records. Without it the
 	// first replica becomes the leader, if it is in the ISR and lives.
 	Unclean bool
 	// Topics to hold elections for. Nil: for all, and only what changed or failed is told.
@@ -29,7 +29,7 @@ type ElectLeadersAnswer struct {
 }
 
 // ElectedLeader is how the election of a partition's leader went. Errors: UNKNOWN_TOPIC_OR_PARTITION, ELECTION_NOT_NEEDED,
-// PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE.
+// PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE, LEADER_NOT_AVAILABLE (ErrElectionPending).
 type ElectedLeader struct {
 	Partition kafkaproto.PartitionID
 	Err       error
@@ -94,24 +94,35 @@ func (d *decision) electNamed(e election, topic string, n kafkaproto.PartitionID
 }
 
 func (d *decision) electLeader(e election, t *Topic, p *Partition, unclean bool) error {
+	next, err := e.requested(t, p, unclean)
+	if err == nil {
+		d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
+	}
+	return err
+}
+
+// requested returns the partition after an election that an operator has requested.
+func (e election) requested(t *Topic, p *Partition, unclean bool) (*Partition, error) {
 	if unclean && p.Leader != NoLeader || !unclean && p.Leader == p.Replicas[0] {
-		return errNotNeeded
+		return nil, errNotNeeded
 	}
-	next, failure := e.preferred(p), errNotPreferred
-	if unclean {
-		failure = errNotEligible
-	}
+	e.forced = unclean
+	next := e.preferred(p)
 	if next == nil {
-		rules := rulesOf(d.img, d.defaults, t)
+		rules := rulesOf(e.img, e.defaults, t)
 		rules.unclean = unclean
-		e.forced = unclean
 		next = e.changed(p, rules)
 	}
-	if next == nil || next.Leader == p.Leader {
-		return failure
+	if next != nil && next.Leader != p.Leader {
+		return next, nil
 	}
-	d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
-	return nil
+	if !unclean {
+		return nil, errNotPreferred
+	}
+	if _, pending := e.uncleanLeader(p, t.ID); pending {
+		return nil, ErrElectionPending
+	}
+	return nil, errNotEligible
 }
 
 // preferred is the partition led by its first replica, or nil where that may not lead. If a resigning broker leads, any other replica in the

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -13,10 +14,15 @@ import (
 //
 // Each candidate and each witness has all committed records unless its disk was rolled back. Two of them therefore tolerate one rollback,
 // and the comparison needs no more than two. A sole candidate has to be trusted, unless it is known to be stale: then all replicas are needed.
+// A suspension (silent_brokers.go) only adds candidates, so the one that would have been alone without it is still trusted. With
+// TrustCrashedReplicas the operator rules out rollbacks, and any candidate that is not known to be stale suffices.
 //
 // Other replicas cannot be ranked by leader epoch and log end: a former leader may have uncommitted records of a high epoch in place of older
 // records that were committed later. Such a replica wins only if its log contains the best candidate's, which is safe after any history,
 // or if it shows that the rest of the candidate's log was never committed (supersedes).
+
+// TrustCrashedReplicas is the property that lets one crashed candidate lead without a second log to compare.
+const TrustCrashedReplicas = "leader.election.trust.crashed.replicas"
 
 // MaxReportedEpochs limits LogReport.Epochs.
 const MaxReportedEpochs = 16
@@ -24,8 +30,9 @@ const MaxReportedEpochs = 16
 // coldStartWait is how long a new controller lets stopped brokers register before it trusts a single log.
 const coldStartWait = 3 * time.Second
 
-// ReportLogs describes a broker's replicas of the partitions that wait for a comparison (UnprovenReplicas.Of). The controller keeps the
-// reports only in memory, so the broker repeats them. Answered with nil. Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
+// ReportLogs describes a broker's replicas of the partitions without a leader. The controller keeps the reports only in memory, so the
+// broker repeats them. It also shows that the broker runs, for which it may be empty (UnprovenReplicas.Witnessed).
+// Answered with nil. Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReportLogs struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -74,6 +81,12 @@ type reportedLog struct {
 	broker      int32
 	brokerEpoch int64
 	since       time.Time // of the first report in this leader epoch and broker epoch
+	awaited     bool      // there is no report yet, and since is when an unclean election began to wait for it
+}
+
+// current reports whether l describes the log as it is now.
+func (l reportedLog) current(p *Partition, b *Broker) bool {
+	return l.LeaderEpoch == p.LeaderEpoch && l.brokerEpoch == b.Epoch
 }
 
 // logReports has the latest report of each replica.
@@ -122,19 +135,27 @@ func (c ReportLogs) decide(d *decision) error {
 	if _, err := d.knownBroker(c.BrokerID, c.BrokerEpoch); err != nil {
 		return err
 	}
+	d.sessions.confirm(c.BrokerID, d.now)
+	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	if err := d.applyEmitted(); err != nil {
+		return err
+	}
 	e := d.election()
 	var waiting []kafkaproto.TopicPartition
 	seen := map[kafkaproto.TopicPartition]bool{}
 	for _, l := range c.Logs {
 		p, ok := d.img.Partition(l.ID)
-		if !ok || seen[l.ID] || p.LeaderEpoch != l.LeaderEpoch || len(UnprovenReplicas{d.img}.Of(l.ID.Topic, p)) == 0 {
+		if !ok || seen[l.ID] || p.LeaderEpoch != l.LeaderEpoch || p.Leader != NoLeader {
 			continue
 		}
 		seen[l.ID] = true
 		waiting = append(waiting, l.ID)
-		d.reports.add(reportedLog{l, c.BrokerID, c.BrokerEpoch, d.now})
+		d.reports.add(reportedLog{LogReport: l, broker: c.BrokerID, brokerEpoch: c.BrokerEpoch, since: d.now})
+		if len(UnprovenReplicas{d.img}.Of(l.ID.Topic, p)) == 0 {
+			continue
+		}
 		t, _ := d.img.TopicByID(l.ID.Topic)
-		if logs := e.comparison(t.ID, p); logs.sufficient(rulesOf(d.img, d.defaults, t)) && !logs.expectsMore(d, e) {
+		if logs := e.comparison(t.ID, p); logs.sufficient(e, rulesOf(d.img, d.defaults, t)) && !logs.expectsMore(d, e) {
 			logs.proveBest(d)
 		}
 	}
@@ -155,7 +176,7 @@ func (r logReports) add(l reportedLog) {
 	if r[l.ID] == nil {
 		r[l.ID] = map[int32]reportedLog{}
 	}
-	if old, ok := r[l.ID][l.broker]; ok && old.LeaderEpoch == l.LeaderEpoch && old.brokerEpoch == l.brokerEpoch {
+	if old, ok := r[l.ID][l.broker]; ok && !old.awaited && old.LeaderEpoch == l.LeaderEpoch && old.brokerEpoch == l.brokerEpoch {
 		l.since = old.since
 	}
 	r[l.ID][l.broker] = l
@@ -202,7 +223,7 @@ func (e election) comparison(topic kafkaproto.TopicID, p *Partition) comparison 
 			continue
 		}
 		l, ok := reports[r]
-		if !ok || l.LeaderEpoch != p.LeaderEpoch || l.brokerEpoch != b.Epoch || !e.running(r) {
+		if !ok || l.awaited || !l.current(p, b) || !e.running(r) {
 			c.missing = append(c.missing, r)
 			continue
 		}
@@ -244,7 +265,7 @@ func (c *comparison) corroborated() bool {
 }
 
 // sufficient reports whether the partition can do without the missing reports.
-func (c *comparison) sufficient(rules topicRules) bool {
+func (c *comparison) sufficient(e election, rules topicRules) bool {
 	switch {
 	case c.proven:
 		return false
@@ -252,8 +273,20 @@ func (c *comparison) sufficient(rules topicRules) bool {
 		return true
 	case len(c.trusted) == 0 && c.stale:
 		return len(c.missing) == 0
+	case slices.ContainsFunc(c.trusted, func(l reportedLog) bool { return e.trustedAlone(c.partition, rules, l.broker) }):
+		return true
 	}
 	return !slices.ContainsFunc(c.missing, c.isCandidate)
+}
+
+// trustedAlone reports whether a candidate that has crashed may lead although other candidates are down.
+func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) bool {
+	trust, err := strconv.ParseBool(e.img.Config(BrokerConfig, "")[TrustCrashedReplicas])
+	if err != nil {
+		trust = e.defaults.TrustCrashedReplicas
+	}
+	shrinksToOne := rules.minISR == 1 || e.img.Features()[EligibleReplicas] == 0
+	return trust || shrinksToOne && slices.Contains(p.LastKnownELR, broker)
 }
 
 // expectsMore reports whether another report is worth a short wait. Brokers of older releases send none.
@@ -303,26 +336,8 @@ func (c *comparison) proveBest(d *decision) {
 	}
 }
 
-// uncleanLeader chooses the leader of a partition that has no proven, active candidate.
-func (e election) uncleanLeader(p *Partition, topic kafkaproto.TopicID) int32 {
-	unproven := removeIf(p.candidates(), func(r int32) bool { return !e.unproven(topic, p, r) })
-	if !e.forced && slices.ContainsFunc(unproven, func(r int32) bool { return r == e.registering || e.active(r) || r != e.leaving && e.running(r) }) {
-		return NoLeader // the comparison is about to choose
-	}
-	logs := e.comparison(topic, p)
-	order := slices.Concat(logs.best(), unproven, p.Replicas)
-	for _, lost := range []bool{false, true} { // an out-of-sync replica has more records than a lost one
-		for _, r := range order {
-			if e.active(r) && e.img.replicaEmpty(topic, p, r) == lost {
-				return r
-			}
-		}
-	}
-	return NoLeader
-}
-
 // running reports whether the controller has heard from a broker that is starting or serving.
 func (e election) running(id int32) bool {
 	b, ok := e.img.Broker(id)
-	return ok && !b.ShuttingDown && e.alive(b)
+	return ok && !b.ShuttingDown && e.alive[id] && !e.sessions[id].wantsFenced
 }

@@ -20,7 +20,7 @@ type Input struct {
 type Machine struct {
 	img             *Image
 	defaults        Defaults
-	sessions        map[int32]session
+	sessions        sessionTable
 	sessionTimerSet bool // a session timer is set
 	activeSince     time.Time
 	reports         logReports
@@ -28,7 +28,7 @@ type Machine struct {
 
 // NewMachine starts from an image.
 func NewMachine(img *Image, d Defaults) *Machine {
-	return &Machine{img: img, defaults: d, sessions: map[int32]session{}, reports: logReports{}}
+	return &Machine{img: img, defaults: d, sessions: sessionTable{}, reports: logReports{}}
 }
 
 // Image is what the next Step decides on.
@@ -99,13 +99,15 @@ type decision struct {
 	unsupported error // an event was above the level, so nothing of this Step may happen
 }
 
-// emit adds an event. One that nodes of the release before may not know refuses the whole command (event_levels.go).
-func (d *decision) emit(e Event) {
-	if err := checkLevel(e, d.level); err != nil && d.unsupported == nil {
-		d.unsupported = err
+// emit adds events. One that nodes of the release before may not know refuses the whole command (event_levels.go).
+func (d *decision) emit(events ...Event) {
+	for _, e := range events {
+		if err := checkLevel(e, d.level); err != nil && d.unsupported == nil {
+			d.unsupported = err
+		}
+		d.level = levelAfter(e, d.level)
+		d.events = append(d.events, e)
 	}
-	d.level = levelAfter(e, d.level)
-	d.events = append(d.events, e)
 }
 
 // applyEmitted applies the events emitted so far to d.img, so that the rest of the Step sees them. It is needed where two parts of a
@@ -158,6 +160,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return d.changeConfigs(c)
 	case ElectLeaders:
 		return d.electLeaders(c)
+	case PreviewUncleanElections:
+		return c.decide(d), nil
 	case AlterPartition:
 		return d.alterPartition(c)
 	case AlterReassignments:

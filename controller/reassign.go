@@ -107,11 +107,14 @@ func (d *decision) cancelReassignment(t *Topic, p *Partition) error {
 	}
 	n := p.reduced(minus(p.Replicas, p.Adding), d.img.Active)
 	if n.Leader == NoLeader {
-		if next := d.election().changed(n, rulesOf(d.img, d.defaults, t)); next != nil {
+		e := d.election()
+		rules := rulesOf(d.img, d.defaults, t)
+		if next := e.changed(n, rules); next != nil {
 			n = next
 		}
+		electionFollows := rules.unclean && slices.ContainsFunc(n.Replicas, e.active) // once the replicas have reported their logs
 		nobody := len(n.ISR)+len(n.ELR)+len(n.LastKnownELR) == 0
-		if n.Leader == NoLeader && (nobody || p.Leader != NoLeader) {
+		if n.Leader == NoLeader && !electionFollows && (nobody || p.Leader != NoLeader) {
 			return kafkaproto.ErrInvalidReplicaAssignment.With("The reassignment can't be cancelled: only replicas that it has added are in sync.")
 		}
 	}

@@ -18,6 +18,19 @@ type session struct {
 	epoch int64
 	last  time.Time
 	seen  bool // this leader has heard from the broker itself
+	// wantsFenced is set if the last heartbeat said that the broker does not serve, so no election waits for it.
+	wantsFenced bool
+	// confirmed is the time of the last message of any kind, or zero if it no longer shows that the broker runs (silent_brokers.go).
+	confirmed time.Time
+}
+
+// sessionTable has the sessions by broker id.
+type sessionTable map[int32]session
+
+func (t sessionTable) noteWantsFenced(id int32) {
+	s := t[id]
+	s.wantsFenced = true
+	t[id] = s
 }
 
 func (m *Machine) sessionTimeout() time.Duration { return m.defaults.Session() }
@@ -32,7 +45,7 @@ func (d Defaults) Session() time.Duration {
 
 // renewSession notes that a broker was heard from.
 func (d *decision) renewSession(id int32, epoch int64) {
-	d.sessions[id] = session{epoch: epoch, last: d.now, seen: true}
+	d.sessions[id] = session{epoch: epoch, last: d.now, seen: true, confirmed: d.now}
 	d.setSessionTimer(d.now.Add(d.sessionTimeout()))
 }
 
@@ -67,8 +80,9 @@ func (d *decision) takeOver() error {
 // or its machine suspended, and heartbeats may lie unread in its sockets. Then brokers get a new session instead of being fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
-	for _, removal := range (UnprovenReplicas{d.img}).expiredWitnesses(d.sessions, d.defaults) {
-		d.emit(removal)
+	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	if err := d.applyEmitted(); err != nil {
+		return err
 	}
 	timeout := d.sessionTimeout()
 	ids := make([]int32, 0, len(d.sessions))
@@ -107,5 +121,6 @@ func (d *decision) sessionTimer() error {
 	if !next.IsZero() {
 		d.setSessionTimer(next)
 	}
+	d.emit(d.election().leaderless()...) // these have waited for time to pass, or for a heartbeat, which must not produce events
 	return nil
 }

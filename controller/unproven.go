@@ -26,8 +26,8 @@ const (
 	markUnclean replicaMark = "unclean"
 	// markStale: a directory has missed a broker epoch, so it is known to be an older copy.
 	markStale replicaMark = "stale"
-	// markWitness: the replica is no candidate, but it left the ISR only by registering while no other member was known to run, as after
-	// a power failure. Its log is as good a reference as theirs, until a leader can commit records without it (expiredWitnesses).
+	// markWitness: the replica is no candidate, but it left the ISR while no other member was known to run, as after a power failure
+	// (silent_brokers.go). Its log is as good a reference as theirs, until a leader can commit records without it (expiredWitnesses).
 	markWitness replicaMark = "witness"
 )
 
@@ -89,12 +89,25 @@ func (u UnprovenReplicas) Exist() bool {
 	return false
 }
 
-// Of returns the unproven candidates of a partition without a leader. While there are any, all its replicas send ReportLogs.
+// Of returns the unproven candidates of a partition without a leader.
 func (u UnprovenReplicas) Of(topic kafkaproto.TopicID, p *Partition) []int32 {
 	if p.Leader != NoLeader {
 		return nil
 	}
 	return removeIf(p.candidates(), func(r int32) bool { return !u.mark(topic, p, r).unproven() })
+}
+
+// Stale returns those of them that are known to be older copies.
+func (u UnprovenReplicas) Stale(topic kafkaproto.TopicID, p *Partition) []int32 {
+	return removeIf(u.Of(topic, p), func(r int32) bool { return u.mark(topic, p, r) != markStale })
+}
+
+// Awaited returns the candidates of a partition without a leader whose brokers do not serve.
+func (u UnprovenReplicas) Awaited(p *Partition) []int32 {
+	if p.Leader != NoLeader {
+		return nil
+	}
+	return removeIf(p.candidates(), u.Image.Active)
 }
 
 func marksOf(broker int32) ConfigResource {
@@ -183,23 +196,23 @@ func (e election) markToStore(topic kafkaproto.TopicID, before, after *Partition
 		return e.mark
 	case c.Previous == nil || e.mark == markStale || e.lostData || slices.Contains(after.candidates(), c.ID):
 		return unmarked
-	case slices.Contains(before.ISR, c.ID) && !slices.ContainsFunc(after.ISR, e.running),
+	case slices.Contains(before.ISR, c.ID) && e.allSilent(after.ISR),
 		UnprovenReplicas{e.img}.mark(topic, before, c.ID) == markWitness:
 		return markWitness
 	}
 	return unmarked
 }
 
-// expiredWitnesses returns the events that remove the witnesses of the partitions that can commit records under a leader which this
-// controller has heard from. It runs with the session timer and before a session ends, because a heartbeat must not produce events.
-func (u UnprovenReplicas) expiredWitnesses(sessions map[int32]session, defaults Defaults) (removals []Event) {
+// expiredWitnesses returns the events that remove the witnesses of the partitions that can commit records under a leader which has been
+// heard from since they left. A heartbeat must not produce events, so it runs with ReportLogs, the session timer, and before a session ends.
+func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defaults) (removals []Event) {
 	if !u.witnessesExist() {
 		return nil
 	}
 	for t := range u.Image.Topics() {
 		minISR := rulesOf(u.Image, defaults, t).minISR
 		for _, p := range t.Partitions {
-			if !sessions[p.Leader].seen || len(p.ISR) < min(minISR, len(p.Replicas)) {
+			if sessions[p.Leader].confirmed.IsZero() || len(p.ISR) < min(minISR, len(p.Replicas)) {
 				continue
 			}
 			for _, r := range p.Replicas {
@@ -210,6 +223,11 @@ func (u UnprovenReplicas) expiredWitnesses(sessions map[int32]session, defaults 
 		}
 	}
 	return removals
+}
+
+// Witnessed reports whether a partition has a witness. Its leader then sends ReportLogs at once, because it may commit records without it.
+func (u UnprovenReplicas) Witnessed(topic kafkaproto.TopicID, p *Partition) bool {
+	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return u.mark(topic, p, r) == markWitness })
 }
 
 func (u UnprovenReplicas) witnessesExist() bool {

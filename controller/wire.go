@@ -99,6 +99,9 @@ var commandCodecs = []commandCodec{
 	codecOf[SwapWarehouseToken, none](func(c *coder, v *SwapWarehouseToken) { (*SwapWriterToken)(v).code(c) }, nil),
 	codecOf[BindIcebergTable, none](func(c *coder, v *BindIcebergTable) { v.code(c) }, nil),
 	codecOf[BindWarehouse, none](func(c *coder, v *BindWarehouse) { c.str(&v.Marker) }, nil),
+	codecOf(func(c *coder, v *PreviewUncleanElections) { v.code(c) }, func(c *coder, v *[]ElectionPreview) {
+		sliceOf(c, v, func(c *coder, p *ElectionPreview) { p.code(c) })
+	}),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -172,6 +175,8 @@ func commandKind(c Command) uint64 {
 		return 33
 	case BindWarehouse:
 		return 34
+	case PreviewUncleanElections:
+		return 35
 	}
 	return 0
 }
@@ -181,7 +186,7 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
-		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections:
 		return true
 	}
 	return false

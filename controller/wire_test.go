@@ -28,6 +28,7 @@ var exchanges = []struct {
 	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerAnswer{Epoch: 1}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerAnswer{Epoch: 8}},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
+	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
 	{FenceBroker{ID: 3, Epoch: 4}, nil},
 	{ReplicasDamaged{BrokerID: 3, BrokerEpoch: 4, Partitions: []kafkaproto.TopicPartition{{Topic: kafkaproto.TopicID{1}, Partition: 2}}}, nil},

@@ -53,8 +53,10 @@ var (
 		"Start the brokers that hold their replicas, or repair their disks. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
 		"PartitionsOffline"}
 	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restored disk snapshot",
-		"Start the other brokers that hold their replicas. If those are permanently lost, `streambus partition elect TOPIC:PARTITION --type unclean` " +
-			"elects the most complete running replica, and loses any records that only the lost brokers have", "PartitionsOffline"}
+		"They serve no reads or writes. Start a broker that they wait for. If none can return and no disk was restored from a snapshot, " +
+			"`streambus config set broker --default leader.election.trust.crashed.replicas=true` elects a running replica that has only crashed, and loses nothing. " +
+			"Otherwise `streambus partition elect TOPIC:PARTITION --type unclean` elects the most complete running replica, " +
+			"and loses any records that only the lost brokers have", "PartitionsOffline"}
 	underMinISR = &Check{"under_min_isr", Critical, "Partitions are under min ISR and reject acks=all writes",
 		"Start or repair the brokers whose replicas are out of sync", "PartitionsBelowMinISR"}
 	replicasDiffer = &Check{"replicas_differ", Critical, "Replicas of a partition hold different records",

@@ -41,6 +41,10 @@ type Partition struct {
 	Replicas, ISR, Adding, Removing []int32
 	// Unproven are the replicas of a leaderless partition that may lead only after a comparison with other replicas.
 	Unproven []int32
+	// Stale are those of them that are known to be older copies, such as restored snapshots.
+	Stale []int32
+	// Awaited are the brokers that could lead a leaderless partition, but do not serve.
+	Awaited []int32
 }
 
 // minISR is capped by the replica count, as it is for producers.

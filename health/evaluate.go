@@ -264,11 +264,7 @@ func (fs *findings) checkPartitions(c *Cluster) {
 	nodes := c.nodesByID()
 	for t, p := range c.partitions {
 		if p.Leader == NoNode {
-			fs.add(partitionOffline, t.partitionObject(p), "replicas %v", p.Replicas)
-			fs.outage.attribute(partitionOffline, p.Replicas...)
-			if len(p.Unproven) > 0 {
-				fs.add(replicaUnproven, t.partitionObject(p), "replicas %v, of which %v may be out of date", p.Replicas, p.Unproven)
-			}
+			fs.checkLeaderless(t, p)
 			continue
 		}
 		if reason, ok := unserved[replica{t.Name, p.ID, p.Leader}]; ok {

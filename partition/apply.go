@@ -43,7 +43,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 		m.resumeMoves()
 	}
 	m.applied = true
-	m.proposals.logs.metadataChanged()
+	m.proposals.logs.metadataChanged(c)
 }
 
 // step is the work of one Apply. It is collected first, so that the engine opens many logs with one call.

@@ -19,22 +19,32 @@ const (
 	maxReportInterval = time.Second
 )
 
-// logReporter sends controller.ReportLogs while a partition of this node waits for a comparison of its logs. Manager.applying guards
-// its fields.
+// logReporter sends controller.ReportLogs while a replicated partition of this node has no leader, so that any election can compare the
+// logs. Manager.applying guards its fields.
 type logReporter struct {
 	m       *Manager
 	running bool
 	changed bool // the metadata has changed since the last report
+	waiting bool // a partition may need a report
 	repeats int
 	timer   env.Timer
 	ended   sync.WaitGroup
 }
 
 // metadataChanged requires Manager.applying.
-func (r *logReporter) metadataChanged() {
+func (r *logReporter) metadataChanged(c controller.Changes) {
+	image := r.m.image
+	r.waiting = r.waiting || c.All || (controller.UnprovenReplicas{Image: image}).Exist() || slices.ContainsFunc(c.Topics, func(id kafkaproto.TopicID) bool {
+		t, ok := image.TopicByID(id)
+		return ok && slices.ContainsFunc(t.Partitions, r.leaderless)
+	})
 	r.repeats = 0
 	r.changed = true
 	r.start()
+}
+
+func (r *logReporter) leaderless(p *controller.Partition) bool {
+	return p.Leader == controller.NoLeader && len(p.Replicas) > 1 && hosts(p, r.m.nodeID)
 }
 
 // close is called after Manager.ctx has ended.
@@ -54,7 +64,7 @@ func (r *logReporter) stopTimer() {
 
 func (r *logReporter) start() {
 	r.stopTimer()
-	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && (controller.UnprovenReplicas{Image: m.image}).Exist() {
+	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && r.waiting {
 		r.running = true
 		r.ended.Go(r.run)
 	}
@@ -65,10 +75,11 @@ func (r *logReporter) run() {
 	m.applying.Lock()
 	r.changed = false
 	self, registered := m.image.Broker(m.nodeID)
-	logs, waiting := r.collect()
+	logs, waiting, witnessed := r.collect()
+	r.waiting = waiting
 	m.applying.Unlock()
 
-	if registered {
+	if registered && (len(logs) > 0 || witnessed) {
 		m.retrying("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
 	}
 
@@ -89,24 +100,27 @@ func (r *logReporter) run() {
 
 func (r *logReporter) send(brokerEpoch int64, logs []controller.LogReport) error {
 	m := r.m
-	for chunk := range slices.Chunk(logs, maxLogsPerReport) {
+	for {
+		chunk := logs[:min(len(logs), maxLogsPerReport)]
+		logs = logs[len(chunk):]
 		ctx, cancel := context.WithTimeout(m.ctx, m.replica.lag)
 		_, err := m.quorum.Submit(ctx, controller.ReportLogs{BrokerID: m.nodeID, BrokerEpoch: brokerEpoch, Logs: chunk})
 		cancel()
-		if err != nil {
+		if err != nil || len(logs) == 0 {
 			return err
 		}
 	}
-	return nil
 }
 
-// collect returns the reports that are ready, and whether any partition waits for one.
-func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
+// collect returns the reports that are ready, and whether any partition waits for one. witnessed is set if this node leads a partition
+// with a witness, which an empty report ends.
+func (r *logReporter) collect() (logs []controller.LogReport, waiting, witnessed bool) {
 	m := r.m
 	unproven := controller.UnprovenReplicas{Image: m.image}
 	for t := range m.image.Topics() {
 		for _, p := range t.Partitions {
-			if len(unproven.Of(t.ID, p)) == 0 || !hosts(p, m.nodeID) {
+			witnessed = witnessed || p.Leader == m.nodeID && unproven.Witnessed(t.ID, p)
+			if !r.leaderless(p) {
 				continue
 			}
 			waiting = true
@@ -115,7 +129,7 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 			}
 		}
 	}
-	return logs, waiting
+	return logs, waiting, witnessed
 }
 
 // describe returns false while the log is still writing appends from the last leader epoch.

@@ -79,9 +79,9 @@ func newPartitionElect(a *app) *cobra.Command {
 		Short: "Elect partition leaders",
 		Long: `A preferred election makes the first replica the leader if it is in sync.
 
-An unclean election picks any live replica for a partition without a leader. Records missing from that replica are lost
-permanently, even if they were already consumed. Restart the missing replicas if possible, and use an unclean election
-only if their data is gone. A replica whose disk was replaced is chosen last; --dry-run cannot detect this.
+An unclean election picks the most complete running replica for a partition without a leader. Records missing from that
+replica are lost permanently, even if they were already consumed. Restart the missing replicas if possible, and use an
+unclean election only if their data is gone.
 
 --dry-run shows the new leader (NEXT) of each partition, or why the election would fail.`,
 		Example: `  streambus partition elect orders --dry-run

@@ -35,7 +35,7 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -73,6 +73,11 @@ var (
 	IcebergStatus = &Call{
 		Name: "Iceberg status", API: kmsg.DescribeCluster, Tag: 10125, MaxRequestBytes: 256 << 10, TopicACLs: true,
 		ErrUnsupported: errors.New("the broker does not support Iceberg topics: it is Apache Kafka or an older release"),
+	}
+	// ElectionPreview carries an electionpreview.Request. It needs DESCRIBE on the topics.
+	ElectionPreview = &Call{
+		Name: "election preview", API: kmsg.DescribeCluster, Tag: 10143, MaxRequestBytes: 320 << 10, TopicACLs: true,
+		ErrUnsupported: errors.New("the broker cannot preview elections: it is Apache Kafka or an older release"),
 	}
 	// Verify carries a consistency.Request from the command line. A repair needs ALTER.
 	Verify = &Call{

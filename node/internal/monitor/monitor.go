@@ -240,7 +240,10 @@ func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
 		topic.MinISR, _ = strconv.Atoi(cmp.Or(image.Config(controller.TopicConfig, t.Name)[key], fallback)) // validated when it was set
 		for i, p := range t.Partitions {
 			topic.Partitions[i] = health.Partition{ID: int32(p.ID), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR, Adding: p.Adding, Removing: p.Removing}
-			topic.Partitions[i].Unproven = controller.UnprovenReplicas{Image: image}.Of(t.ID, p)
+			unproven := controller.UnprovenReplicas{Image: image}
+			topic.Partitions[i].Unproven = unproven.Of(t.ID, p)
+			topic.Partitions[i].Stale = unproven.Stale(t.ID, p)
+			topic.Partitions[i].Awaited = unproven.Awaited(p)
 		}
 		c.Topics = append(c.Topics, topic)
 	}
