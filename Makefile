@@ -79,7 +79,7 @@ workflow-check: ## Check the GitHub workflow with actionlint
 vulncheck: ## Look for known vulnerabilities in reachable code (needs the Go vulnerability database online)
 	$(GOVULNCHECK) ./...
 
-API_RELEASE := 17cd9356
+API_RELEASE := 56cce988
 
 # .ci/run runs the checks at the lowest priority, where a test of seconds can outlast the default timeout.
 CHECK_TEST := go test -timeout=60m
