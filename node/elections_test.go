@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,9 +18,13 @@ func TestCrashDuringRegistrationIsNotTakenForASnapshot(t *testing.T) {
 	n := startNode(t, disk)
 	d := n.dirs[0]
 	latest, _ := n.quorum.Image().Broker(n.settings.nodeID)
-	epochBefore := strconv.FormatInt(latest.Epoch-1, 10) + cleanShutdownSuffix
+	storeEpochBefore := func() {
+		if err := d.epochNotes().StoreEpoch(latest.Epoch-1, true); err != nil {
+			t.Fatal(err)
+		}
+	}
 
-	n.session.storeEpochNote(d, epochBefore) // the registration is committed, but its epoch is not stored
+	storeEpochBefore() // the registration is committed, but its epoch is not stored
 	for crash := range byte(3) {
 		if run, _ := n.session.previousRun(); run != (controller.PreviousRun{Epoch: latest.Epoch}) {
 			t.Errorf("after %d further crashes: %+v, want an unclean run in epoch %d", crash, run, latest.Epoch)
@@ -29,7 +32,7 @@ func TestCrashDuringRegistrationIsNotTakenForASnapshot(t *testing.T) {
 		n.session.storeIncarnation(d, [16]byte{crash}) // this start crashes before its registration is sent
 	}
 
-	n.session.storeEpochNote(d, epochBefore)
+	storeEpochBefore()
 	if run, _ := n.session.previousRun(); !run.Stale(latest) {
 		t.Errorf("a snapshot from before the last start passes as %+v", run)
 	}

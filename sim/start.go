@@ -2,11 +2,10 @@ package sim
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/brokerepoch"
 	"github.com/streambus/streambus/partition"
 )
 
@@ -20,8 +19,9 @@ const (
 	stepOpening        startStep = iota // the log is being recovered
 	stepOpened                          // it waits for the metadata
 	stepMetadataLoaded                  // it has read its previous run, and has not registered
-	stepRegistering                     // the request is on its way, and may still be committed
-	stepRegistered                      // the controller has the new broker epoch, the directory has the old one
+	stepIncarnationStored
+	stepRegistering // the request is on its way, and may still be committed
+	stepRegistered  // the controller has the new broker epoch, the directory has the old one
 	stepEpochStored
 	stepApplied // the partitions are open, and may have reported their logs
 	stepUnfencing
@@ -31,7 +31,8 @@ const (
 
 func (s startStep) String() string {
 	return [startSteps]string{
-		"opening", "opened", "metadata loaded", "registering", "registered", "epoch stored", "metadata applied", "unfencing", "serving",
+		"opening", "opened", "metadata loaded", "incarnation stored", "registering", "registered", "epoch stored",
+		"metadata applied", "unfencing", "serving",
 	}[s]
 }
 
@@ -85,39 +86,44 @@ func (l *process) awaitMetadata(loaded chan<- struct{}) {
 	l.s.after(0, &event{owner: l.n, process: l, what: "metadata", do: func() { close(loaded) }})
 }
 
-const (
-	noteBrokerEpoch     = "streambus.broker.epoch"
-	cleanShutdownSuffix = " stopped"
-)
-
-// previousRun reads the directory's note. current is set if it proves that the directory is no older copy.
-func (l *process) previousRun() (run controller.PreviousRun, current bool) {
-	text, stopped := strings.CutSuffix(l.dir.Note(noteBrokerEpoch), cleanShutdownSuffix)
-	run.Epoch, _ = strconv.ParseInt(text, 10, 64) // 0 for a new directory
-	run.CleanShutdown = stopped && l.clean
-	latest, registered := l.newest().Broker(l.n.id)
-	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
+func (l *process) epochNotes() brokerepoch.Notes {
+	return brokerepoch.Notes{Dir: l.dir, Clean: l.clean}
 }
 
-func (l *process) storeEpoch(cleanShutdown bool) {
-	note := strconv.FormatInt(l.epoch, 10)
-	if cleanShutdown {
-		note += cleanShutdownSuffix
-	}
-	if err := l.dir.SetNote(noteBrokerEpoch, note); err != nil {
+func (l *process) noteIfNotStored(err error) {
+	if err != nil {
 		l.s.note(l.n.name(), "cannot store the broker epoch: %v", err)
 	}
 }
 
+// previousRun reads the directory's notes. current is set if they prove that the directory is no older copy.
+func (l *process) previousRun() (run controller.PreviousRun, current bool) {
+	latest, registered := l.newest().Broker(l.n.id)
+	if registered {
+		l.noteIfNotStored(l.epochNotes().CompleteRegistration(latest.Epoch, latest.Incarnation))
+	}
+	run.Epoch, run.CleanShutdown = l.epochNotes().Epoch()
+	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
+}
+
+func (l *process) storeEpoch(cleanShutdown bool) {
+	l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, cleanShutdown))
+}
+
 func (l *process) register(previous controller.PreviousRun) {
 	c := controller.RegisterBroker{
-		ID: l.n.id, Clean: l.clean || partition.Flushes(l.s.plan.config, l.newest(), l.n.id),
+		ID: l.n.id, Clean: !l.epochNotes().MayHaveLostWrites() || partition.Flushes(l.s.plan.config, l.newest(), l.n.id),
 		Incarnation: [16]byte{byte(l.n.id), byte(l.no), 1}, Features: l.features(), Directories: [][16]byte{l.dir.ID()},
 		Listeners: []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: l.n.name(), Port: 9092}},
 	}
 	if !l.older {
 		c.Previous = &previous
 	}
+	l.noteIfNotStored(l.epochNotes().StoreIncarnation(c.Incarnation))
+	l.step(stepIncarnationStored, 0, func() { l.sendRegistration(c) })
+}
+
+func (l *process) sendRegistration(c controller.RegisterBroker) {
 	l.submit(c, func(v any, err error) {
 		if err != nil {
 			l.s.check.fail("%s can't register: %v", l.n.name(), err)

@@ -1,0 +1,76 @@
+// Package brokerepoch records in a log directory in which broker epoch it last served, so that a start can tell a clean shutdown, a crash and
+// an old snapshot apart. The node and the simulator share it, so that the simulator's crashes between the steps of a start test this code.
+//
+// A start calls CompleteRegistration, reads Epoch, calls StoreIncarnation, registers, and calls StoreEpoch. A failed write is safe: the old
+// note only makes the controller distrust the next start.
+package brokerepoch
+
+import (
+	"encoding/hex"
+	"strconv"
+	"strings"
+)
+
+// noteEpoch, in the meta.properties of every directory, is the broker epoch in which the directory last served. A clean shutdown
+// appends cleanShutdownSuffix. A snapshot therefore has an older epoch than the broker's registration, or lacks the suffix.
+const (
+	noteEpoch           = "streambus.broker.epoch"
+	cleanShutdownSuffix = " stopped"
+)
+
+// noteIncarnation is the incarnation of the last process that began to register with the directory. The epoch is known only afterwards, so
+// without this note a crash in between would look like a snapshot from before that start.
+const noteIncarnation = "streambus.broker.incarnation"
+
+// Directory is the part of log.Directory that stores notes durably.
+type Directory interface {
+	Note(key string) string
+	SetNote(key, value string) error
+}
+
+// Notes are those of one directory.
+type Notes struct {
+	Dir   Directory
+	Clean bool // its log was closed cleanly
+}
+
+// Epoch returns 0 for a directory that is new, or that only older releases have used.
+func (n Notes) Epoch() (epoch int64, cleanShutdown bool) {
+	text, stopped := strings.CutSuffix(n.Dir.Note(noteEpoch), cleanShutdownSuffix)
+	epoch, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return 0, false
+	}
+	return epoch, stopped && n.Clean
+}
+
+// MayHaveLostWrites reports whether the last process that served from the directory may have left writes unsynced. Clean alone does not
+// tell: a start that ends before it registers closes the log cleanly, although the controller has not learned of the crash before it.
+func (n Notes) MayHaveLostWrites() bool {
+	epoch, cleanShutdown := n.Epoch()
+	return !n.Clean || epoch > 0 && !cleanShutdown
+}
+
+// StoreIncarnation precedes a registration.
+func (n Notes) StoreIncarnation(incarnation [16]byte) error {
+	return n.Dir.SetNote(noteIncarnation, hex.EncodeToString(incarnation[:]))
+}
+
+// StoreEpoch follows a registration, and a clean shutdown.
+func (n Notes) StoreEpoch(epoch int64, cleanShutdown bool) error {
+	note := strconv.FormatInt(epoch, 10)
+	if cleanShutdown {
+		note += cleanShutdownSuffix
+	}
+	return n.Dir.SetNote(noteEpoch, note)
+}
+
+// CompleteRegistration stores the epoch of the broker's latest registration if the last process made it, and did not live to store it. It
+// must precede StoreIncarnation, which overwrites the evidence. A snapshot from between the two notes is then treated like any other snapshot
+// of the running broker.
+func (n Notes) CompleteRegistration(epoch int64, incarnation [16]byte) error {
+	if stored, _ := n.Epoch(); stored >= epoch || n.Dir.Note(noteIncarnation) != hex.EncodeToString(incarnation[:]) {
+		return nil
+	}
+	return n.StoreEpoch(epoch, false)
+}
