@@ -279,7 +279,7 @@ failover: build setup ## Measure failover of three nodes, each fault thirty time
 
 .PHONY: availability
 availability: OUT = bin/availability.md
-availability: build ## Compare outages and lost records with Apache Kafka's under ten faults (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, OUT=file)
+availability: build ## Compare outages and lost records with Apache Kafka's under faults (Linux, root; ROWS=regexp, SYSTEMS=streambus,kafka, OUT=file)
 	@go build -o bin/ ./bench/availability
 	@exec bin/availability -streambus='$(BIN)' -rows='$(ROWS)' -systems='$(SYSTEMS)' -out='$(OUT)' $(ARGS)
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -86,24 +87,27 @@ func createTopic(via host, name string) error {
 	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
-// checkLeaders returns an error unless the preferred replicas lead all partitions of the topic.
+// checkLeaders returns an error unless every node knows the topic, and the preferred replicas lead the partitions of all topics.
 func checkLeaders(topic string) error {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	metadata, err := request[*kmsg.MetadataResponse](nodeHosts[0], req)
-	if err != nil {
-		return err
-	}
-	if len(metadata.Topics) != 1 || len(metadata.Topics[0].Partitions) != partitionCount {
-		return fmt.Errorf("topic %s is not in the metadata", topic)
-	}
-	for _, p := range metadata.Topics[0].Partitions {
-		if want := preferredLeader(int(p.Partition)); host(p.Leader) != want {
-			return fmt.Errorf("node %d leads %s-%d, want node %d", p.Leader, topic, p.Partition, want)
+	return forEach(nodeHosts, func(id host) error {
+		metadata, err := request[*kmsg.MetadataResponse](id, kmsg.NewPtrMetadataRequest())
+		if err != nil {
+			return err
 		}
-	}
-	return nil
+		found := false
+		for _, t := range metadata.Topics {
+			found = found || *t.Topic == topic && len(t.Partitions) == partitionCount
+			for _, p := range t.Partitions {
+				if slices.Index(p.Replicas, p.Leader) != 0 {
+					return fmt.Errorf("node %d reports leader %d and replicas %v for %s-%d", id, p.Leader, p.Replicas, *t.Topic, p.Partition)
+				}
+			}
+		}
+		if !found {
+			return fmt.Errorf("node %d does not know topic %s", id, topic)
+		}
+		return nil
+	})
 }
 
 // electPreferredLeaders undoes the leader changes of earlier rows. Its callers check the leaders that they depend on.

@@ -14,8 +14,8 @@ import (
 const (
 	// An observation ends once service has been steady for steadyPeriod, and at the latest after maxObservation. The latter allows for
 	// the clients' request timeout of 30 s, and a connection timeout or a rebalance after it.
-	steadyPeriod   = 8 * time.Second
-	maxObservation = 60 * time.Second
+	steadyPeriod   = 6 * time.Second
+	maxObservation = 50 * time.Second
 
 	warmUpPeriod = 3 * time.Second
 	setUpTimeout = 90 * time.Second
@@ -107,11 +107,10 @@ type trial struct {
 	cluster *cluster
 	load    *load
 
+	topic     string
 	victim    host
 	recovered bool // the cluster was healthy again after the fault
 }
-
-func (t *trial) topic() string { return t.row.name }
 
 func (t *trial) logf(format string, args ...any) {
 	log.Printf("%s %s: %s", t.cluster.system.name, t.row.name, fmt.Sprintf(format, args...))
@@ -119,8 +118,11 @@ func (t *trial) logf(format string, args ...any) {
 
 // run measures the row. The clients keep running until the cluster has recovered, so that the check for lost records covers the recovery.
 func (t *trial) run() (res result, err error) {
-	if err := t.setUp(); err != nil {
-		return res, errors.Join(fmt.Errorf("set up: %w", err), t.load.end())
+	if err := t.setUp(t.row.name); err != nil {
+		t.logf("repeating the set-up: %v", err) // on a busy machine, a role may move without a fault
+		if err := t.setUp(t.row.name + "-again"); err != nil {
+			return res, errors.Join(fmt.Errorf("set up: %w", err), t.load.end())
+		}
 	}
 	lost := map[record]bool{}
 	t.logf("injecting the fault; the victim is node %d", t.victim)
@@ -149,25 +151,31 @@ func (t *trial) run() (res result, err error) {
 }
 
 // setUp starts new clients on a new topic, and waits until they are served and the victim has all its roles.
-func (t *trial) setUp() error {
+func (t *trial) setUp(topic string) error {
+	t.topic = topic
 	// A power cut is to lose at most the data of its own row.
 	if err := forEach(nodeHosts, func(id host) error { return t.cluster.nodes[id].disk.sync() }); err != nil {
 		return err
 	}
 	var groups []string
 	for i := range 50 {
-		groups = append(groups, fmt.Sprintf("%s-%d", t.topic(), i))
+		groups = append(groups, fmt.Sprintf("%s-%d", t.topic, i))
 	}
 	var group string
+	var controller host
 	err := retry(setUpTimeout, func() (err error) {
-		if err := createTopic(nodeHosts[0], t.topic()); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		if err := createTopic(nodeHosts[0], t.topic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return err
 		}
-		if err := errors.Join(electPreferredLeaders(), checkLeaders(t.topic())); err != nil {
+		if err := errors.Join(electPreferredLeaders(), checkLeaders(t.topic)); err != nil {
 			return err
 		}
-		if t.victim, err = activeController(); err != nil {
+		if controller, err = activeController(); err != nil {
 			return err
+		}
+		t.victim = controller
+		if t.row.standbyVictim {
+			t.victim = nodesExcept(controller)[0]
 		}
 		group, err = groupCoordinatedBy(t.victim, groups...)
 		return err
@@ -175,17 +183,17 @@ func (t *trial) setUp() error {
 	if err != nil {
 		return err
 	}
-	if err := t.load.begin(t.topic(), group); err != nil {
+	if err := t.load.begin(t.topic, group); err != nil {
 		return err
 	}
 	if err := retry(setUpTimeout, t.checkServed); err != nil {
 		return err
 	}
-	if id, err := activeController(); err != nil || id != t.victim {
-		return errors.Join(fmt.Errorf("node %d is no longer the active controller", t.victim), err)
+	if id, err := activeController(); err != nil || id != controller {
+		return errors.Join(fmt.Errorf("node %d is no longer the active controller", controller), err)
 	}
 	_, err = groupCoordinatedBy(t.victim, group)
-	return errors.Join(err, checkLeaders(t.topic()))
+	return errors.Join(err, checkLeaders(t.topic))
 }
 
 func (t *trial) checkServed() error {
@@ -255,7 +263,7 @@ func (t *trial) findLost(lost map[record]bool) error {
 	}
 	var found map[record]bool
 	err = retry(recoveryTimeout, func() (err error) {
-		found, err = readTopic(nodesExcept(t.victim)[0], t.topic())
+		found, err = readTopic(nodesExcept(t.victim)[0], t.topic)
 		return err
 	})
 	if err != nil {

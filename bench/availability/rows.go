@@ -22,6 +22,7 @@ type row struct {
 	minObservation time.Duration
 	roundTrip      time.Duration // injected between nodes
 	tolerance      time.Duration // by which StreamBus may be worse than Kafka; zero: defaultTolerance
+	standbyVictim  bool          // the victim is not the active controller
 	losesVictim    bool          // the victim's disk must not be needed to find the records
 }
 
@@ -46,8 +47,8 @@ var allRows = []row{
 	{name: "quorum", title: "Quorum lost", inject: loseQuorum, minObservation: 35 * time.Second},
 	latencyRow("latency-350ms", "Round-trip time of 350 ms", 350*time.Millisecond),
 	latencyRow("latency-1s", "Round-trip time of 1 s", time.Second),
-	// Kafka acknowledges writes without syncing them, so it does not wait for the disk.
-	{name: "slow-disk", title: "One slow disk", inject: slowDownDisk, minObservation: 30 * time.Second, tolerance: 15 * time.Second},
+	slowDiskRow("slow-disk", "One slow disk", true),
+	slowDiskRow("slow-controller", "One slow disk, on the active controller", false),
 	{name: "cpu", title: "CPU starvation", inject: starveCPU, minObservation: 20 * time.Second},
 	{name: "rolling-restart", title: "Rolling restart", inject: restartInTurn},
 	{name: "power-cut", title: "Power cut, one machine lost", inject: cutPower, losesVictim: true},
@@ -116,6 +117,12 @@ func latencyRow(name, title string, roundTrip time.Duration) row {
 		}}, nil
 	}
 	return row{name: name, title: title, inject: inject, minObservation: 20 * time.Second, roundTrip: roundTrip}
+}
+
+// slowDiskRow has a larger tolerance, because Kafka acknowledges writes without syncing them. Kafka does sync its metadata log, so a
+// slow disk on its active controller causes a long outage. A row with only that victim would be too easy to meet.
+func slowDiskRow(name, title string, standbyVictim bool) row {
+	return row{name: name, title: title, inject: slowDownDisk, minObservation: 25 * time.Second, tolerance: 15 * time.Second, standbyVictim: standbyVictim}
 }
 
 // slowDownDisk delays each sync of one node.
