@@ -17,14 +17,14 @@ import (
 
 const (
 	failoverRate    = 500
-	failoverSession = 3 * time.Second // broker.session.timeout.ms
+	failoverSession = 6 * time.Second // broker.session.timeout.ms
 	// A paused or cut off node can't be told dead before its session is over. The clients' own patience with such a
 	// connection is what a partition that it led waits for: theirs, and not the cluster's, so it is told beside.
 	failoverTimeout = 5 * time.Second
 
-	failoverMedian, failoverMost = time.Second, 2 * time.Second // a dead node
-	restartMost                  = 300 * time.Millisecond       // a controlled restart
-	silentMost                   = failoverSession + 1500*time.Millisecond
+	failoverMedian, failoverMost = time.Second, 2 * time.Second            // a dead node
+	restartMost                  = 300 * time.Millisecond                  // a controlled restart
+	silentMost                   = failoverSession + 3500*time.Millisecond // with the election of another active controller
 )
 
 // failoverRounds is how often each fault is repeated: thirty times in full, or as FAILOVER_ROUNDS says.

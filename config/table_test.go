@@ -18,9 +18,7 @@ var ownDefaults = map[string]string{
 	"broker.heartbeat.interval.ms": "failover is faster",
 	"broker.session.timeout.ms":    "failover is faster",
 
-	"controller.quorum.election.timeout.ms": "failover is faster",
-	"controller.quorum.fetch.timeout.ms":    "failover is faster",
-	"controller.quorum.request.timeout.ms":  "a request includes up to three syncs of the receiver",
+	"controller.quorum.request.timeout.ms": "a request includes up to three syncs of the receiver",
 }
 
 // ownRefusals are values that Kafka takes and StreamBus does not.

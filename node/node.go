@@ -163,7 +163,8 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: clusterServer{n}.serve, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
-		OnFatal: func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
+		DefaultSession: n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
+		OnFatal:        func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
 		err = fmt.Errorf("%s holds records, but there is no metadata in %s: restore it, or start once with "+

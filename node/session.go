@@ -88,22 +88,39 @@ func (s *brokerSession) heartbeat(ctx context.Context) error {
 	return err
 }
 
+// maxHeartbeatsInFlight covers a response time of four seconds at the default interval.
+const maxHeartbeatsInFlight = 8
+
 // run sends heartbeats until the node ends.
+//
+// A heartbeat does not wait for the response to the previous one. A response takes two round trips, because the controller confirms its
+// leadership first, and the lease counts from the request. One at a time, the session timeout would have to cover two whole exchanges.
 func (s *brokerSession) run() {
 	n := s.node
 	s.started.Store(true)
 	t := n.o.Env.Clock.NewTimer(n.settings.heartbeatInterval)
 	defer t.Stop()
+	results := make(chan error, maxHeartbeatsInFlight)
+	inFlight := 0
 	for {
+		var err error
 		select {
 		case <-n.ending.Done():
 			return
 		case <-t.C():
+			t.Reset(n.settings.heartbeatInterval)
+			if inFlight < maxHeartbeatsInFlight {
+				inFlight++
+				n.running.Go(func() {
+					ctx, cancel := context.WithTimeout(n.ending, n.settings.defaults.SessionTimeout)
+					defer cancel()
+					results <- s.heartbeat(ctx)
+				})
+			}
+			continue
+		case err = <-results:
+			inFlight--
 		}
-		t.Reset(n.settings.heartbeatInterval) // from now, because the lease counts from when a heartbeat is sent
-		ctx, cancel := context.WithTimeout(n.ending, n.settings.defaults.SessionTimeout)
-		err := s.heartbeat(ctx)
-		cancel()
 		if err == nil && s.mayReturn() {
 			err = s.registerAgain()
 		}

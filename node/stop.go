@@ -160,6 +160,9 @@ func ignoreClosed(err error) error {
 // time to drain the clients.
 const handOverTime = 5 * time.Second
 
+// handOverRoundTrips extends handOverTime on a slow network: an election and two forwarded commands take about this many.
+const handOverRoundTrips = 12
+
 // After leadership has moved, a client that still sends requests here gets an error that makes it look for the new leader at once. If its
 // connection were closed instead, it would first wait for its back-off. So the listeners stay open until no request has come for
 // lingerQuiet, but at most for lingerTime.
@@ -176,7 +179,7 @@ func (s *brokerSession) handOver(ctx context.Context) bool {
 	if lastBroker(n.quorum.Image(), n.settings.nodeID) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(ctx, handOverTime+handOverRoundTrips*n.quorum.RoundTrip())
 	defer cancel()
 	n.quorum.StepDown() // an active controller learns of new leaders before they do, and would send clients to them too early
 	_, err := n.quorum.Submit(ctx, controller.BrokerHeartbeat{ID: n.settings.nodeID, Epoch: s.epoch.Load(), WantShutdown: true})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/internal/backoff"
+	"github.com/streambus/streambus/internal/env"
 )
 
 // linkID identifies a link: each node has one connection for each lane.
@@ -32,7 +33,8 @@ type link struct {
 // attempt is one attempt to connect, which several callers may wait for. conn and err may be read once done is closed.
 type attempt struct {
 	done    chan struct{}
-	waiting int // how many callers wait for it; Pool.mu guards it
+	cancel  context.CancelFunc // abandons the dial
+	waiting int                // how many callers wait for it; Pool.mu guards it
 	conn    *conn
 	err     error
 }
@@ -94,9 +96,10 @@ func (p *Pool) connOrAttempt(id linkID) (*conn, *attempt, error) {
 		p.links[id] = l
 	}
 	if l.attempt == nil {
-		l.attempt = &attempt{done: make(chan struct{})}
+		dialing, cancel := context.WithCancel(context.Background())
+		l.attempt = &attempt{done: make(chan struct{}), cancel: cancel}
 		p.running.Add(1)
-		go l.connect(l.attempt)
+		go l.connect(dialing, l.attempt)
 	}
 	if l.attempt.waiting >= p.o.MaxInFlight {
 		return nil, nil, &Error{Node: id.node, Err: ErrBusy}
@@ -106,10 +109,11 @@ func (p *Pool) connOrAttempt(id linkID) (*conn, *attempt, error) {
 }
 
 // connect runs an attempt, and passes the result to the callers that wait for it.
-func (l *link) connect(a *attempt) {
+func (l *link) connect(ctx context.Context, a *attempt) {
 	p := l.pool
 	defer p.running.Done()
-	c, err := l.dial()
+	c, err := l.dial(ctx)
+	a.cancel()
 	p.mu.Lock()
 	l.attempt, l.handshaking = nil, nil
 	if l.closeErr != nil {
@@ -154,13 +158,13 @@ func (l *link) fireEvent(connected bool, err error) {
 }
 
 // dial connects and does the handshake.
-func (l *link) dial() (*conn, error) {
+func (l *link) dial(ctx context.Context) (*conn, error) {
 	p := l.pool
 	address, ok := p.o.Address(l.id.node)
 	if !ok {
 		return nil, ErrUnknownNode
 	}
-	nc, err := p.o.Net.Dial("tcp", address, p.o.DialTimeout)
+	nc, err := env.DialTCP(ctx, p.o.Net, address, p.o.DialTimeout/2)
 	if err != nil {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return nil, withCause(ErrRefused, err)
@@ -195,6 +199,9 @@ func (l *link) dial() (*conn, error) {
 func (l *link) close(why error) {
 	l.pool.mu.Lock()
 	l.closeErr = why
+	if l.attempt != nil {
+		l.attempt.cancel()
+	}
 	c, nc := l.conn, l.handshaking
 	l.conn = nil
 	l.pool.mu.Unlock()

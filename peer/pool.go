@@ -18,7 +18,7 @@ const (
 	DefaultMaxInFlight   = 128
 	DefaultMaxFrameBytes = 100 << 20
 	DefaultTimeout       = 30 * time.Second
-	DefaultDialTimeout   = time.Second
+	DefaultDialTimeout   = 8 * time.Second
 	DefaultBackoffMin    = 20 * time.Millisecond
 	DefaultBackoffMax    = 500 * time.Millisecond
 )
@@ -41,7 +41,7 @@ type Options struct {
 	// Timeout is how long an answer may take, in addition to what the request itself asks the node to wait (a Fetch's
 	// max wait, a Produce's timeout).
 	Timeout time.Duration
-	// DialTimeout limits connecting, and then once more the handshake.
+	// DialTimeout limits the handshake, which takes up to four round trips with a login. Connecting may take half as long.
 	DialTimeout time.Duration
 	// After a failure to connect, requests to the node fail with ErrBackoff for BackoffMin. This time doubles with each further
 	// failure, up to BackoffMax.
@@ -232,8 +232,7 @@ func (p *Pool) Forget(node int32) {
 	}
 }
 
-// Close closes all connections, ends every request with ErrClosed and waits until all goroutines of the pool have ended. An attempt to
-// connect may delay it by up to DialTimeout.
+// Close closes all connections, ends every request with ErrClosed and waits until all goroutines of the pool have ended.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	first := !p.closed

@@ -24,8 +24,7 @@ type addressBook struct {
 }
 
 // movedAfter is how long a member's stored address may accept connections without responding before another address replaces it. A
-// paused process does that, but so does a proxy or another service at an address that the member has left. It is well below a node's
-// start timeout.
+// paused process does that, but so does a proxy or another service at an address that the member has left.
 const movedAfter = 15 * time.Second
 
 // unansweredProbes is an uninterrupted series of probes of such an address.

@@ -13,19 +13,19 @@ import (
 )
 
 // Failure detection. A process is considered dead if its connection breaks and a reconnect is refused. A paused process, a network
-// partition or a power failure causes no refusal; those are detected by the session timeout or, for the quorum leader, by Raft's timeouts.
+// partition or a power failure causes no refusal; those are detected by the session timeout or, for the quorum leader, by the fetch timeout.
 
 // Limits of a probe, which finds out whether a process is dead. It tries several times, because a dying process closes its sockets one by
 // one.
 const (
-	probeTimeout = 300 * time.Millisecond // of one connection
+	probeTimeout = 2 * time.Second // for each round trip of one connection
 	probePause   = 20 * time.Millisecond
 	probeTries   = 15
 	// recheckPause is the pause between two probes of a voter whose broker has not sent a heartbeat to this leader yet.
 	recheckPause = 100 * time.Millisecond
 )
 
-// campaignTurn is the time between the candidacies of two voters after their leader has died.
+// campaignTurn is the time between the candidacies of two voters after their leader has died, in addition to a round trip.
 const campaignTurn = 100 * time.Millisecond
 
 // deadProcesses finds out which nodes' processes have died.
@@ -42,6 +42,7 @@ type suspect struct {
 // isDead returns true if no process listens at a node's address. False does not prove that the node lives.
 func (d deadProcesses) isDead(s suspect) bool {
 	q := d.q
+	end := time.Now().Add(2 * probeTimeout)
 	for range probeTries {
 		c, _, err := q.stream.call(s.address, s.server, purposeProbe, probeTimeout)
 		if err == nil {
@@ -51,7 +52,7 @@ func (d deadProcesses) isDead(s suspect) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		if errors.Is(err, errRefused) || !q.stream.pause(probePause) {
+		if errors.Is(err, errRefused) || time.Now().After(end) || !q.stream.pause(probePause) {
 			return false
 		}
 	}
@@ -125,16 +126,21 @@ func (d deadProcesses) isHeard(of suspect) bool {
 }
 
 // replaceLeaderIfDead starts an election at once if the leader is dead, instead of waiting for the election timeout. The voters start one
-// after the other, so that they don't split the votes.
+// after the other, so that they don't split the votes. If that election fails, elections.go repeats it.
 func (d deadProcesses) replaceLeaderIfDead(server, address string) {
 	q := d.q
 	r := q.raft.Load()
 	term := r.CurrentTerm()
 	turn, ok := d.turn(server)
-	if !ok || !d.isDead(suspect{server: server, address: address}) {
+	follows := func() bool {
+		_, leader := r.LeaderWithID()
+		return string(leader) == server
+	}
+	if !follows() || !d.isDead(suspect{server: server, address: address}) || !follows() {
 		return
 	}
-	if turn > 0 && !q.stream.pause(time.Duration(turn)*campaignTurn) {
+	q.elections.markLeaderDead(raft.ServerID(server))
+	if !ok || turn > 0 && !q.stream.pause(time.Duration(turn)*(campaignTurn+q.RoundTrip())) {
 		return
 	}
 	if _, leader := r.LeaderWithID(); r.CurrentTerm() != term || r.State() != raft.Follower || leader != "" && string(leader) != server {
@@ -200,7 +206,7 @@ func (q *Quorum) renewLease(c controller.Command, answer any, sent time.Time) {
 	if id != q.options.NodeID {
 		return
 	}
-	end := sent.Add(q.options.Defaults.Session())
+	end := sent.Add(q.standby.leaseDuration())
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if end.After(q.lease) {

@@ -45,15 +45,15 @@ func (b *DiskBypass) Resign(ctx context.Context) error {
 	q := b.Quorum
 	r := q.raft.Load()
 	now := q.options.Env.Clock.Now()
-	timeouts := q.options.Timeouts.withDefaults()
-	if r.State() != raft.Leader || now.Sub(b.resignedAt) < timeouts.redial() {
+	window := q.responseWindow()
+	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window { // by then the voters of a successor are outside the window
 		return nil
 	}
 	term := r.CurrentTerm()
 	voters := votersOf(membership{q}.servers())
 	successors := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || now.Sub(p.asked) > timeouts.Fetch
+		return s.ID == q.id || !ok || now.Sub(p.asked) > window
 	})
 	if len(successors) <= len(voters)/2 {
 		return nil
@@ -112,11 +112,13 @@ func (b *DiskBypass) heartbeatTo(ctx context.Context, voter raft.Server, h contr
 	if err != nil {
 		return err
 	}
-	connection := &links{q: q, purpose: purposeAsk}
-	defer connection.close()
-	l, err := connection.get(ctx, leadership{server: string(voter.ID), address: string(voter.Address)})
-	if err != nil {
-		return fmt.Errorf("voter %s is unreachable", voter.ID)
+	l := q.standby.link(voter.ID)
+	if l == nil {
+		connection := &links{q: q, purpose: purposeAsk}
+		defer connection.close()
+		if l, err = connection.get(ctx, leadership{server: string(voter.ID), address: string(voter.Address)}); err != nil {
+			return fmt.Errorf("voter %s is unreachable", voter.ID)
+		}
 	}
 	f, err := l.ask(ctx, askCommand, body, q.closing)
 	if err != nil {

@@ -19,7 +19,7 @@ const describeTimeout = 3 * time.Second
 
 // Describe asks the leader for the state of the quorum. Error: NOT_LEADER_OR_FOLLOWER if no leader answered.
 func (q *Quorum) Describe() (controller.QuorumState, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), describeTimeout+2*q.RoundTrip())
 	defer cancel()
 	for try := 0; ; try++ {
 		leader, err := q.awaitLeader(ctx)

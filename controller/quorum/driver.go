@@ -155,6 +155,14 @@ func (d *driver) run() {
 	}
 }
 
+// wake makes the driver check who leads.
+func (d *driver) wake() {
+	select {
+	case d.observed <- raft.Observation{}:
+	default: // it has other observations to wake up for
+	}
+}
+
 // stop ends all calls that wait with an error.
 func (d *driver) stop() {
 	d.dropMachine()

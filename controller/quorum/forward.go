@@ -61,18 +61,17 @@ func (q *Quorum) forward(ctx context.Context, leader leadership, c controller.Co
 
 // askLeader sends one request to a leader. Errors are as those of forward, and REQUEST_TIMED_OUT.
 func (q *Quorum) askLeader(ctx context.Context, links *links, leader leadership, kind byte, body []byte) (frame, error) {
-	l, err := links.get(ctx, leader)
+	leading, lost := context.WithCancel(ctx)
+	defer lost()
+	go q.whenLost(leading, leader, lost)
+	l, err := links.get(leading, leader)
 	if err != nil {
 		return frame{}, errRetry
 	}
 	if links == q.heartbeatLinks {
 		q.follower.tellProgress(ctx, l)
 	}
-	lost := make(chan struct{})
-	over := make(chan struct{})
-	defer close(over)
-	go q.whenLost(leader, lost, over)
-	f, err := l.ask(ctx, kind, body, lost)
+	f, err := l.ask(ctx, kind, body, leading.Done())
 	switch {
 	case err == errNotSent, err == nil && f.kind == answerNotHere:
 		return frame{}, errRetry
@@ -84,22 +83,21 @@ func (q *Quorum) askLeader(ctx context.Context, links *links, leader leadership,
 	return f, nil
 }
 
-// whenLost closes lost when another node becomes leader, so that callers don't wait for the answer of a leader that hangs.
-func (q *Quorum) whenLost(leader leadership, lost, over chan struct{}) {
+// whenLost calls lost when another node becomes leader, so that callers don't wait for a leader that hangs. It returns when ctx ends.
+func (q *Quorum) whenLost(ctx context.Context, leader leadership, lost func()) {
+	defer lost()
 	for {
 		q.mu.Lock()
 		now, changed := q.leader, q.changed
 		q.mu.Unlock()
 		if now.known && now.server != leader.server {
-			close(lost)
 			return
 		}
 		select {
 		case <-changed:
-		case <-over:
+		case <-ctx.Done():
 			return
 		case <-q.closing:
-			close(lost)
 			return
 		}
 	}

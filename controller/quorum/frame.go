@@ -22,6 +22,7 @@ const (
 	askPlace    byte = 5 // askJoin of a node that can follow instead; it is then answered with a view (tree.go)
 	tellIndex   byte = 6 // the id is the index of a follower's last batch; no answer
 	askStatus   byte = 7 // one byte if the response is to have nodeStatus.CallerEpoch, else empty
+	askPing     byte = 8
 )
 
 // Kinds of answers. value and failure begin with the index of the batch that they rest on (8 bytes).

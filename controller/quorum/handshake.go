@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/security/nodes"
@@ -61,6 +63,17 @@ func (h hello) founding() (foundingState, bool) {
 	_, second, _ := strings.Cut(h.Wanted, "\n")
 	second, _, _ = strings.Cut(second, "\n")
 	return parseFounding(second)
+}
+
+// sessionPrefix starts a line in the response to purposeAlive, with the node's broker.session.timeout.ms.
+const sessionPrefix = "\nsession="
+
+// session returns the session timeout of the node that has responded, or false if its release sends none.
+func (h hello) session() (time.Duration, bool) {
+	_, line, _ := strings.Cut(h.Wanted, sessionPrefix)
+	line, _, _ = strings.Cut(line, "\n")
+	millis, err := strconv.ParseUint(line, 10, 32)
+	return time.Duration(millis) * time.Millisecond, err == nil
 }
 
 func (h hello) serverID() string { return serverID(h.NodeID, h.DirectoryID) }

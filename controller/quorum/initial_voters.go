@@ -33,7 +33,9 @@ const (
 	probeInterval        = 100 * time.Millisecond // between two rounds of questions
 	foundingLogInterval  = 10 * time.Second       // between two log lines about what a founder waits for
 	foundingLogDelay     = time.Second            // before the first of them: nodes that are started together need a moment
-	foundingProbeTimeout = 2 * time.Second        // that a named node has to answer
+	foundingProbeTimeout = 2 * time.Second        // for each round trip to a named node
+	// restartProbeTimeout is short because the check is optional for a member, and a dead host must not delay its start.
+	restartProbeTimeout = 300 * time.Millisecond
 )
 
 // founding gives a new cluster its first members.
@@ -303,7 +305,7 @@ func (f *founding) checkAddresses() error {
 			list = append(list, address)
 		}
 	}
-	timeout := probeTimeout
+	timeout := restartProbeTimeout
 	if !q.member() {
 		timeout = foundingProbeTimeout
 	}

@@ -8,13 +8,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // errNotSent: the request certainly did not reach the other node.
 var errNotSent = errors.New("not sent")
 
 const (
-	dialTimeout   = time.Second
+	dialTimeout   = 3 * time.Second // for the TCP connection, and for each round trip of the handshake
 	writeTimeout  = 5 * time.Second
 	maxLinkFlight = 1024 // requests on one connection that wait for their answers
 )
@@ -25,6 +27,7 @@ type link struct {
 	writeToken chan struct{} // holds one token; a goroutine takes it to write
 	slots      chan struct{} // one for each request in flight
 	done       chan struct{} // closed when the connection has ended
+	standby    bool          // the link belongs to standby, which closes it
 	toldIndex  atomic.Uint64 // see follower.tellProgress
 
 	mu      sync.Mutex
@@ -63,6 +66,13 @@ func (l *link) read() {
 }
 
 func (l *link) close() { _ = l.conn.Close() }
+
+// release closes the link, unless it belongs to standby.
+func (l *link) release() {
+	if l != nil && !l.standby {
+		l.close()
+	}
+}
 
 func (l *link) broken() bool {
 	select {
@@ -143,6 +153,7 @@ type links struct {
 	current *link
 	server  string
 	dialing chan struct{} // closed when the dial under way has ended
+	dialed  string        // the server of that dial
 	closed  bool
 }
 
@@ -158,10 +169,20 @@ func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
 			defer l.mu.Unlock()
 			return l.current, nil
 		}
+		if ready := l.q.standby.link(raft.ServerID(leader.server)); ready != nil && l.purpose == purposeAlive {
+			defer l.mu.Unlock()
+			l.current.release()
+			l.current, l.server = ready, leader.server
+			return ready, nil
+		}
 		wait := l.dialing
+		if wait != nil && l.dialed != leader.server {
+			wait = nil // a silent previous leader must not delay the connection to its successor
+		}
 		if wait == nil {
 			wait = make(chan struct{})
 			l.dialing = wait
+			l.dialed = leader.server
 			go l.dial(leader, wait)
 		}
 		l.mu.Unlock()
@@ -181,14 +202,21 @@ func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
 
 func (l *links) dial(leader leadership, done chan struct{}) {
 	defer close(done)
-	conn, _, err := l.q.stream.call(leader.address, leader.server, l.purpose, dialTimeout)
+	conn, err := l.connect(leader)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.dialing = nil
-	if l.current != nil {
-		l.current.close()
-		l.current = nil
+	superseded := l.dialing != done
+	if !superseded {
+		l.dialing = nil
 	}
+	if superseded || l.current != nil && l.current.standby && !l.current.broken() && l.server == leader.server {
+		if err == nil {
+			_ = conn.Close()
+		}
+		return
+	}
+	l.current.release()
+	l.current = nil
 	if err != nil {
 		l.q.options.Logger.Debug("active controller is unreachable", "node", leader.id, "address", leader.address, "error", err)
 		return
@@ -215,11 +243,30 @@ func (l *links) dial(leader leadership, done chan struct{}) {
 	}
 }
 
+func (l *links) connect(leader leadership) (net.Conn, error) {
+	if conn := l.q.stream.spares.take(leader.server, l.purpose); conn != nil {
+		return conn, nil
+	}
+	conn, response, err := l.q.stream.call(leader.address, leader.server, l.purpose, dialTimeout)
+	if err == nil && l.purpose == purposeAlive {
+		l.q.standby.recordSession(raft.ServerID(leader.server), response)
+	}
+	return conn, err
+}
+
+// drop closes the connection if it leads to that server.
+func (l *links) drop(server string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.server == server {
+		l.current.release()
+		l.current = nil
+	}
+}
+
 func (l *links) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
-	if l.current != nil {
-		l.current.close()
-	}
+	l.current.release()
 }

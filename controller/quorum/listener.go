@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -44,10 +45,14 @@ type stream struct {
 	restores  *restoreGuard                  // likewise
 	claims    *claims
 	addresses addressBook
+	spares    spares
+	session   time.Duration                                   // broker.session.timeout.ms
 	onRetry   func(operation string, err error, attrs ...any) // Events.Retrying
 
 	accepted    chan net.Conn
-	closing     chan struct{}
+	ctx         context.Context // see lifetime
+	cancel      context.CancelCauseFunc
+	closing     <-chan struct{} // of ctx
 	once        sync.Once
 	listenerErr error // result of closing the listener
 	running     sync.WaitGroup
@@ -59,11 +64,13 @@ var errRefused = errors.New("refused")
 
 func newStream(q *Quorum) *stream {
 	o := q.options
+	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
+		ctx: ctx, cancel: cancel, session: o.Defaults.Session(),
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},
-		accepted: make(chan net.Conn), closing: make(chan struct{}), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
+		accepted: make(chan net.Conn), closing: ctx.Done(), onRetry: o.Events.Retrying, restores: &restoreGuard{q: q},
 	}
 }
 
@@ -152,6 +159,9 @@ func (s *stream) handshake(c net.Conn) {
 		s.claims.check(caller, peer.Authenticated())
 	}
 	answer.Wanted = answerText(s.founding(), caller.Purpose) + s.restores.describe(caller.NodeID)
+	if caller.Purpose == purposeAlive {
+		answer.Wanted += fmt.Sprint(sessionPrefix, s.session.Milliseconds())
+	}
 	challenge := ""
 	if access&nodes.CallbackAccess != 0 && caller.Purpose == purposeRaft {
 		challenge = addChallenge(&answer)
@@ -245,18 +255,12 @@ func (s *stream) warn(c net.Conn, what string, args ...any) {
 	s.log.Warn("cluster listener: "+what, args...)
 }
 
-// connect opens an authenticated connection to a cluster listener.
+// connect opens an authenticated connection to a cluster listener. timeout applies to each round trip.
 func (s *stream) connect(address, wanted string, purpose byte, timeout time.Duration) (net.Conn, error) {
 	to := nodes.Target{Forward: purpose == purposeClient}
 	to.Host, _, _ = net.SplitHostPort(address) // Dial reports a malformed address
 	to.Node, _ = nodeOf(raft.ServerID(wanted))
-	c, err := s.gate.Connect(to, func() (net.Conn, error) {
-		c, err := s.net.Dial("tcp", address, timeout)
-		if err == nil {
-			_ = c.SetDeadline(time.Now().Add(max(timeout, time.Second)))
-		}
-		return c, err
-	})
+	c, err := s.gate.Connect(to, func() (net.Conn, error) { return s.dial(address, timeout) })
 	if errors.Is(err, nodes.ErrHandshake) {
 		if err = fmt.Errorf("%s: %w", address, err); errors.Is(err, nodes.ErrSecret) {
 			err = fmt.Errorf("%w: %w", errRefused, err)
@@ -323,7 +327,10 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	if !ok {
 		wanted, hostPort = "", string(address)
 	}
-	c, _, err := s.call(hostPort, wanted, purposeRaft, timeout)
+	if c := s.spares.take(wanted, purposeRaft); c != nil {
+		return c, nil
+	}
+	c, _, err := s.call(hostPort, wanted, purposeRaft, min(timeout, dialTimeout))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		s.claims.redial(wanted, hostPort)
 	}
@@ -350,7 +357,7 @@ func (s *stream) Close() error {
 // closeListener closes the listener, so that further connections are refused.
 func (s *stream) closeListener() error {
 	s.once.Do(func() {
-		close(s.closing)
+		s.cancel(net.ErrClosed)
 		s.listenerErr = s.listener.Close()
 	})
 	return s.listenerErr

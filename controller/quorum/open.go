@@ -29,6 +29,9 @@ const (
 	snapshotBytes     = 16 << 20 // or bytes of batches
 	trailingLogs      = 256      // entries kept behind a snapshot for followers that are a little late
 
+	stepDownTimeout = time.Second // without the time for the network
+	stepDownPoll    = 10 * time.Millisecond
+
 	minFree = 4 << 20 // bytes; less is a full disk
 
 	// raftProtocol is named, not raft's newest: members of two releases must understand each other while a cluster is upgraded.
@@ -61,6 +64,8 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	o.Env.Rand.Read(process[:])
 	q.options.process = binary.BigEndian.Uint64(process[:]) | 1
 	q.follower.q = q
+	q.elections.q = q
+	q.standby = newStandby(q)
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
 	q.commandLinks = &links{q: q, purpose: purposeAsk}
 	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
@@ -154,7 +159,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return last
 	}
 	votes := &voteGuard{q: q, active: q.member()}
-	q.transport = newTransport(q.stream, &q.progress, votes, config.Logger, q.options.Timeouts.withDefaults().Request)
+	q.transport = newTransport(q, votes, config.Logger)
 	q.store.synced = q.transport.election.observeSync
 	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
@@ -175,6 +180,8 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.running.Add(1)
 	go q.driver.run()
 	q.spawn(votes.run)
+	q.spawn(q.standby.run)
+	q.spawn(q.elections.run)
 	q.spawn(membership{q}.stay)
 	q.spawn(membership{q}.discover)
 	q.spawn(membership{q}.finishRoleChanges)
@@ -284,18 +291,37 @@ func (q *Quorum) close() error {
 }
 
 // StepDown transfers the leadership to another voter, if this node leads. Otherwise the other voters would have to notice first that the
-// leader has stopped. It takes at most an election timeout.
+// leader has stopped. It returns early if the successor stops, as it may when all nodes are stopped together.
 func (q *Quorum) StepDown() {
 	if q.fatal.failed() || q.fs.full() {
 		return
 	}
 	r := q.raft.Load()
-	members := r.GetConfiguration()
-	if r.State() != raft.Leader || members.Error() != nil || onlyVoter(members.Configuration(), q.id) {
+	to, ok := q.elections.successor()
+	if r.State() != raft.Leader || !ok {
 		return
 	}
-	if err := r.LeadershipTransfer().Error(); err != nil {
-		q.options.Logger.Info("cannot transfer leadership of the metadata quorum", "error", err)
+	term := r.CurrentTerm()
+	transfer := r.LeadershipTransferToServer(to.ID, to.Address)
+	done := make(chan error, 1)
+	q.spawn(func() { done <- awaitFuture(transfer, q.closing) })
+	poll := time.NewTicker(stepDownPoll)
+	defer poll.Stop()
+	timeout := time.After(stepDownTimeout + 4*q.RoundTrip())
+	for {
+		select {
+		case err := <-done:
+			if err != nil {
+				q.options.Logger.Info("cannot transfer leadership of the metadata quorum", "to", to.ID, "error", err)
+			}
+			return
+		case <-poll.C:
+			if p, _ := q.progress.of(to.ID, term); p.failed {
+				return
+			}
+		case <-timeout:
+			return
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ type memberProgress struct {
 	answered time.Time
 	caughtUp time.Time // when it last had all that the leader had
 	asked    time.Time // when the newest request that it has answered was sent
+	failed   bool      // a request has failed since the last response
 }
 
 // note records a member's answer. sent is when the request was sent.
@@ -37,6 +38,7 @@ func (p *progress) note(id raft.ServerID, sent time.Time, asked *raft.AppendEntr
 		m = memberProgress{term: asked.Term}
 	}
 	m.answered = now
+	m.failed = false
 	if sent.After(m.asked) {
 		m.asked = sent
 	}
@@ -50,6 +52,15 @@ func (p *progress) note(id raft.ServerID, sent time.Time, asked *raft.AppendEntr
 		p.members = map[raft.ServerID]memberProgress{}
 	}
 	p.members[id] = m
+}
+
+func (p *progress) noteFailure(id raft.ServerID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m, ok := p.members[id]; ok {
+		m.failed = true
+		p.members[id] = m
+	}
 }
 
 func (p *progress) of(id raft.ServerID, term uint64) (memberProgress, bool) {
@@ -81,17 +92,25 @@ func (p *progress) removeOthers(servers []raft.Server) {
 
 // pipeline is raft's pipeline, and also records the answers in progress. It takes the time of sending from progress's clock, because raft
 // uses another clock, and times of two clocks can't be compared.
+//
+// At most two requests with entries are in flight. Each costs the member a sync, so one with a slow disk must get them in larger batches.
 type pipeline struct {
 	raft.AppendPipeline
-	now     func() time.Time
-	sent    sync.Map // *raft.AppendEntriesRequest -> time.Time
-	answers chan raft.AppendFuture
-	closing chan struct{}
-	once    sync.Once
+	now      func() time.Time
+	sent     sync.Map      // *raft.AppendEntriesRequest -> time.Time
+	writing  chan struct{} // holds a token for a request with entries
+	rejected chan struct{} // closed after a failed request, when raft stops reading answers
+	answers  chan raft.AppendFuture
+	closing  chan struct{}
+	once     sync.Once
 }
 
 func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeline {
-	out := &pipeline{AppendPipeline: inner, now: p.now, answers: make(chan raft.AppendFuture), closing: make(chan struct{})}
+	out := &pipeline{
+		AppendPipeline: inner, now: p.now, writing: make(chan struct{}, 1), rejected: make(chan struct{}),
+		answers: make(chan raft.AppendFuture), closing: make(chan struct{}),
+	}
+	reject := sync.OnceFunc(func() { close(out.rejected) })
 	go func() {
 		for {
 			select {
@@ -99,6 +118,17 @@ func (p *progress) pipeline(id raft.ServerID, inner raft.AppendPipeline) *pipeli
 				sent, ok := out.sent.LoadAndDelete(f.Request())
 				if f.Error() == nil && ok {
 					p.note(id, sent.(time.Time), f.Request(), f.Response())
+				}
+				if f.Error() != nil || !f.Response().Success {
+					reject()
+				}
+				if len(f.Request().Entries) > 0 {
+					select {
+					case <-out.writing:
+					case <-out.rejected:
+					case <-out.closing:
+						return
+					}
 				}
 				select {
 				case out.answers <- f:
@@ -119,8 +149,16 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
 	if err != nil {
 		p.sent.Delete(args)
+		return nil, err
 	}
-	return f, err
+	if len(args.Entries) > 0 {
+		select {
+		case p.writing <- struct{}{}:
+		case <-p.rejected:
+		case <-p.closing:
+		}
+	}
+	return f, nil
 }
 
 // Consumer is as raft.AppendPipeline says.

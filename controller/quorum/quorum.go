@@ -59,7 +59,9 @@ type Options struct {
 	// MustExist makes Open fail with ErrNoState if the directory is empty, because there must have been metadata.
 	MustExist bool
 	Defaults  controller.Defaults
-	Timeouts  Timeouts
+	// DefaultSession says that Defaults.SessionTimeout was not configured, so voters of older releases use their own default.
+	DefaultSession bool
+	Timeouts       Timeouts
 	// ServeClient gets the connections that other nodes make by CallBroker, and closes them. It doesn't block. nil: there is no broker.
 	ServeClient func(c net.Conn, client string)
 	Events      Events
@@ -103,6 +105,9 @@ type Quorum struct {
 	driver         *driver
 	commandLinks   *links // connections to the active controller, for commands
 	heartbeatLinks *links // the same, for heartbeats
+	standby        *standby
+	elections      elections
+	roundTrips     roundTrips
 	progress       progress
 	changes        changeQueue
 	founding       founding
@@ -355,7 +360,7 @@ func (q *Quorum) updateLeader(leading bool, term uint64) {
 		next = leadership{id: q.options.NodeID, term: term, known: true, leading: true}
 	} else if v := q.follower.view.Load(); v != nil {
 		next = v.leader
-	} else if address, id := q.raft.Load().LeaderWithID(); id != "" {
+	} else if address, id := q.raft.Load().LeaderWithID(); id != "" && !q.elections.leaderLost() {
 		next.id, next.known = nodeOf(id)
 		next.server, next.address = string(id), string(address)
 		next.term = q.raft.Load().CurrentTerm()

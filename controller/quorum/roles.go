@@ -24,7 +24,8 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// catchUpRound is how far a member may lag when it is promoted: it has everything that was committed at most this long ago.
+// catchUpRound is how far a member may lag when it is promoted: it has everything that was committed at most this long ago, plus
+// the time that the network takes.
 const catchUpRound = time.Second
 
 // changeQueue orders the membership changes of a node.
@@ -180,7 +181,7 @@ func (m membership) finishRoleChanges() {
 		if leading && len(m.pendingRoles()) > 0 {
 			if now := q.options.Env.Clock.Now(); now.After(roundEnd) {
 				need = q.raft.Load().CommitIndex()
-				roundEnd = now.Add(catchUpRound)
+				roundEnd = now.Add(catchUpRound + 2*q.RoundTrip())
 			}
 			done, err := m.applyPendingRoles(need)
 			pause := backoff.Delay(catchUpPause, catchUpRound/4, polls/100) // a pending voter may be down for long
@@ -241,7 +242,7 @@ func (m membership) applyPendingRoles(need uint64) (done bool, err error) {
 func (c *memberChange) canVote(id raft.ServerID, need uint64) bool {
 	o := &c.q.options
 	p, ok := c.q.progress.of(id, c.term)
-	return ok && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < o.Timeouts.withDefaults().Fetch
+	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.q.responseWindow()
 }
 
 // notController turns Raft's errors for a membership change into NOT_CONTROLLER, after which the caller retries with the current leader.

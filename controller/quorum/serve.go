@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	maxServed    = 8192 // connections of other nodes, besides raft's: the leader has two of each broker
+	maxServed    = 8192 // connections of other nodes, besides raft's: a voter has one of each broker, the leader two
 	maxServedAsk = 256  // requests of one connection that are handled at a time; further ones are read later
 )
 
@@ -117,6 +117,8 @@ func (s *served) handle(ctx context.Context, f frame) frame {
 			return frame{id: f.id, kind: answerNotHere}
 		}
 		return answerFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
+	case askPing:
+		return answerFrame(f, 0, nil, nil)
 	case askStatus:
 		return s.status(f)
 	case askJoin, askPlace:

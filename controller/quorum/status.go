@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
 )
 
-const statusTimeout = time.Second
+const statusTimeout = probeTimeout
 
 // nodeStatus is the response to askStatus, which needs no leader. It is zero for a node of an older release.
 type nodeStatus struct {
@@ -44,11 +43,15 @@ func (i identities) status(s raft.Server, withEpoch bool) (status nodeStatus, er
 	defer l.close()
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
+	return requestStatus(ctx, l, withEpoch, i.q.closing)
+}
+
+func requestStatus(ctx context.Context, l *link, withEpoch bool, abort <-chan struct{}) (status nodeStatus, err error) {
 	var request []byte
 	if withEpoch {
 		request = []byte{1}
 	}
-	f, err := l.ask(ctx, askStatus, request, i.q.closing)
+	f, err := l.ask(ctx, askStatus, request, abort)
 	if _, body, ok := f.indexed(); err == nil && ok && f.kind == answerValue {
 		err = json.Unmarshal(body, &status)
 	}

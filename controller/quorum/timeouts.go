@@ -21,8 +21,8 @@ type Timeouts struct {
 }
 
 const (
-	// defaultFetchTimeout allows for scheduling delays: with a third of it, leaders resigned every few seconds at a load of 12 per core.
-	defaultFetchTimeout   = 400 * time.Millisecond
+	// defaultFetchTimeout is Kafka's. Three quarters of it must exceed the round-trip time plus the scheduling delays of both nodes.
+	defaultFetchTimeout   = 2 * time.Second
 	defaultRequestTimeout = 10 * time.Second
 )
 
@@ -35,6 +35,12 @@ func (t Timeouts) withDefaults() Timeouts {
 
 // redial is longer than raft's pauses between two heartbeats or elections.
 func (t Timeouts) redial() time.Duration { return max(t.Election*5/2, time.Second) }
+
+// responseWindow is the longest time between two responses of a healthy member to its leader, with a margin. Raft sends a heartbeat at most
+// a fifth of the fetch timeout after the last response.
+func (q *Quorum) responseWindow() time.Duration {
+	return q.options.Timeouts.withDefaults().Fetch/3 + 2*q.RoundTrip()
+}
 
 const (
 	// An election takes six consecutive syncs: the candidate and then the voter each store the term, the vote's term and the vote.
@@ -68,6 +74,12 @@ func (e *electionTimeout) stop() { e.update(func() { e.raft = nil }) }
 
 func (e *electionTimeout) observeSync(took time.Duration) { e.update(func() { e.local = took }) }
 
+func (e *electionTimeout) localSync() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.local
+}
+
 // observeVote ignores a vote that the election did not need.
 func (e *electionTimeout) observeVote(took time.Duration) {
 	e.update(func() {
@@ -98,7 +110,7 @@ func (e *electionTimeout) update(change func()) {
 	c := e.raft.ReloadableConfig()
 	c.ElectionTimeout = max(e.configured, min(syncsPerElection*max(e.local, e.remote), maxElectionTimeout))
 	_ = e.raft.ReloadConfig(c) // raft has accepted the configured timeout, and has no upper limit
-	if c.ElectionTimeout > e.configured {
+	if max(e.local, e.remote) > 0 {
 		e.expiry = time.AfterFunc(latencyLifetime, e.expire)
 	}
 }

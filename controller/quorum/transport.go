@@ -11,10 +11,12 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// transport is raft's network transport with four additions: it applies the voteGuard, it tells the stream which server must be at an address, it records how much
-// of the log the other members have (progress), and it can send this node a message from itself (campaign).
+// transport is raft's network transport with five additions: it applies the voteGuard, it tells the stream which server must be at an
+// address, it records how much of the log the other members have (progress), it retries requests (redeliver.go), and it can send this
+// node a message from itself (campaign).
 type transport struct {
 	*raft.NetworkTransport
+	q        *Quorum
 	stream   *stream
 	progress *progress
 	votes    *voteGuard
@@ -26,15 +28,25 @@ type transport struct {
 
 	heartbeats sync.RWMutex // read-locked while raft handles one
 	drained    bool
+
+	votesMu      sync.Mutex
+	pendingVotes map[raft.ServerID]int // vote requests without a response
 }
 
-const connectionsPeer = 3
+const (
+	connectionsPeer = 3
+	// maxPipelined covers a round trip of maxRoundTrip with the empty requests that a leader sends every commitTimeout. With raft's default
+	// of 2, they fill the pipeline on a slow network, and each entry waits an additional round trip.
+	maxPipelined = 48
+)
 
-func newTransport(s *stream, p *progress, votes *voteGuard, log hclog.Logger, timeout time.Duration) *transport {
+func newTransport(q *Quorum, votes *voteGuard, log hclog.Logger) *transport {
 	t := &transport{
-		NetworkTransport: networkTransport(s, log, timeout),
-		stream:           s,
-		progress:         p,
+		NetworkTransport: networkTransport(q.stream, log, q.options.Timeouts.withDefaults().Request),
+		q:                q,
+		stream:           q.stream,
+		progress:         &q.progress,
+		pendingVotes:     map[raft.ServerID]int{},
 		votes:            votes,
 		messages:         make(chan raft.RPC),
 		closing:          make(chan struct{}),
@@ -46,7 +58,7 @@ func newTransport(s *stream, p *progress, votes *voteGuard, log hclog.Logger, ti
 
 func networkTransport(s raft.StreamLayer, log hclog.Logger, timeout time.Duration) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s, MaxPool: connectionsPeer, Timeout: timeout, Logger: log, MsgpackUseNewTimeFormat: true,
+		Stream: s, MaxPool: connectionsPeer, Timeout: timeout, Logger: log, MsgpackUseNewTimeFormat: true, MaxRPCsInFlight: maxPipelined,
 	})
 }
 
@@ -97,6 +109,16 @@ func (t *transport) campaign(id raft.ServerID) {
 	}
 }
 
+// adoptTerm makes this node a follower in a higher term. It sends itself a vote request with an empty log, which raft rejects after it has
+// adopted the term. Raft ignores the request if the term is not higher, or if it knows a leader.
+func (t *transport) adoptTerm(id raft.ServerID, term uint64) {
+	request := &raft.RequestVoteRequest{RPCHeader: t.timeoutNow(id).RPCHeader, Term: term}
+	select {
+	case t.messages <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
+	case <-t.closing:
+	}
+}
+
 // timeoutNow is the message, from this node, whose receiver starts an election.
 func (t *transport) timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
 	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raftProtocol, ID: []byte(id), Addr: []byte(t.LocalAddr())}}
@@ -127,20 +149,44 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 
 // AppendEntries is as raft.Transport says.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	sent := t.progress.now()
-	err := t.NetworkTransport.AppendEntries(id, addressFor(id, target), args, resp)
-	if err != nil {
+	d := delivery{id, target, args.Term}
+	for retries := 0; ; retries++ {
+		sent := t.progress.now()
+		err := t.NetworkTransport.AppendEntries(id, addressFor(id, target), args, resp)
+		if err == nil {
+			t.progress.note(id, sent, args, resp)
+			if isHeartbeat(args) {
+				t.q.roundTrips.record(id, t.progress.now().Sub(sent))
+			}
+			return nil
+		}
+		t.progress.noteFailure(id)
 		t.stream.retrying("quorum_replication", kafkaproto.ErrNetworkException.With("%w", err), "member", id)
-		return err
+		if !t.pause(d, retries) {
+			return err
+		}
 	}
-	t.progress.note(id, sent, args, resp)
-	return nil
+}
+
+// awaitsVote reports whether a vote request to a voter is in flight.
+func (t *transport) awaitsVote(id raft.ServerID) bool {
+	t.votesMu.Lock()
+	defer t.votesMu.Unlock()
+	return t.pendingVotes[id] > 0
+}
+
+func (t *transport) countVoteRequests(id raft.ServerID, delta int) {
+	t.votesMu.Lock()
+	defer t.votesMu.Unlock()
+	t.pendingVotes[id] += delta
 }
 
 // RequestVote is as raft.Transport says.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	t.countVoteRequests(id, 1)
+	defer t.countVoteRequests(id, -1)
 	sent := time.Now()
-	err := t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp)
+	err := retryStale(func() error { return t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp) })
 	if err == nil {
 		t.election.observeVote(time.Since(sent))
 	}
@@ -150,14 +196,19 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote is as raft.WithPreVote says.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := t.NetworkTransport.RequestPreVote(id, addressFor(id, target), args, resp)
+	err := retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, addressFor(id, target), args, resp) })
 	resp.Granted = resp.Granted && t.votes.allows(id, logPosition{args.LastLogTerm, args.LastLogIndex})
 	return err
 }
 
 // InstallSnapshot is as raft.Transport says.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.NetworkTransport.InstallSnapshot(id, addressFor(id, target), args, resp, data)
+	err := t.NetworkTransport.InstallSnapshot(id, addressFor(id, target), args, resp, data)
+	if err != nil {
+		t.progress.noteFailure(id)
+		t.awaitHeartbeat(delivery{id, target, args.Term})
+	}
+	return err
 }
 
 // TimeoutNow is as raft.Transport says.

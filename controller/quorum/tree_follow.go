@@ -20,8 +20,8 @@ import (
 
 const (
 	// sourceSilence is how long a follower stays with a source that is of no use. It must be well below a broker's session: a heartbeat
-	// returns only when its node has the metadata that the answer rests on.
-	sourceSilence = time.Second
+	// returns only when its node has the metadata that the answer rests on. It must also exceed the round-trip time.
+	sourceSilence = 2 * time.Second
 	// sourceCheck is how often a follower looks whether its best source is another one, and answers.
 	sourceCheck = 2 * time.Second
 )
@@ -67,10 +67,7 @@ func (f *follower) see(body []byte) bool {
 func (f *follower) setView(v *view) {
 	f.view.Store(v)
 	f.lost.Store(false)
-	select {
-	case f.q.driver.observed <- raft.Observation{}:
-	default: // the driver has others to wake up for
-	}
+	f.q.driver.wake()
 }
 
 func (f *follower) behind() bool { return f.q.fsm.image.Load().LastIndex() < f.needed.Load() }

@@ -55,7 +55,8 @@ func (c *confirmations) await(q *Quorum) bool {
 // waits while the leader syncs its log.
 const confirmPoll = 100 * time.Millisecond
 
-// verifyTries limits how often a majority is asked. After that, the callers try again.
+// verifyTries limits how often VerifyLeader is called. On a slow network, the responses to earlier requests use up all tries before the first
+// response to a later one arrives. The confirmation then continues by polling.
 const verifyTries = 5
 
 // confirmLeadership returns true if, after the call, a majority of the voters still accepted this node as leader. raft's VerifyLeader
@@ -76,14 +77,19 @@ func (q *Quorum) confirmLeadership() bool {
 			if err != nil {
 				return false
 			}
-			if confirmed := confirmedSince(q, term, began); confirmed || tries == verifyTries {
-				return confirmed
+			if confirmedSince(q, term, began) {
+				return true
 			}
-			tries++
-			go verify()
+			if tries < verifyTries {
+				tries++
+				go verify()
+			}
 		case <-poll.C:
 			if confirmedSince(q, term, began) {
 				return true
+			}
+			if r.State() != raft.Leader || r.CurrentTerm() != term || q.fatal.failed() {
+				return false
 			}
 		case <-q.closing:
 			return false

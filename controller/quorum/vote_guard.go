@@ -20,7 +20,9 @@ import (
 //     different entries for equal when that voter returns, and the nodes' metadata would diverge.
 const (
 	maxVoteDelay = 3 * time.Second
-	pollInterval = 50 * time.Millisecond
+	// voteDelayRoundTrips extends maxVoteDelay on a slow network, by a poll on a new connection and an election.
+	voteDelayRoundTrips = 10
+	pollInterval        = 50 * time.Millisecond
 
 	// termOrigin is 2026-01-01 in Unix seconds. Terms are controller epochs, which have 31 bits.
 	termOrigin   = 1_767_225_600
@@ -75,7 +77,7 @@ func (g *voteGuard) allows(peer raft.ServerID, log logPosition) bool {
 	if g.firstRefusal.IsZero() {
 		g.firstRefusal = time.Now()
 	}
-	return time.Since(g.firstRefusal) > maxVoteDelay
+	return time.Since(g.firstRefusal) > maxVoteDelay+voteDelayRoundTrips*g.q.RoundTrip()
 }
 
 // filter makes raft refuse a vote that the guard does not allow, by presenting the candidate's log as empty.
@@ -186,8 +188,7 @@ func clockTerm(now time.Time) uint64 {
 	return uint64(min(max(now.Unix()-termOrigin, 0), maxClockTerm))
 }
 
-// raiseTerm sends this node a vote request with the new term and an empty log, which raft rejects after it has adopted the term. Raft
-// ignores the request if the term is not higher.
+// raiseTerm implements rule 3.
 func (g *voteGuard) raiseTerm() {
 	q := g.q
 	if self, ok := (membership{q}).find(q.id); !ok || self.Suffrage != raft.Voter {
@@ -196,11 +197,7 @@ func (g *voteGuard) raiseTerm() {
 	if _, leader := q.raft.Load().LeaderWithID(); leader != "" {
 		return
 	}
-	request := &raft.RequestVoteRequest{RPCHeader: q.transport.timeoutNow(q.id).RPCHeader, Term: clockTerm(q.options.Env.Clock.Now())}
-	select {
-	case q.transport.messages <- raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}:
-	case <-q.closing:
-	}
+	q.transport.adoptTerm(q.id, clockTerm(q.options.Env.Clock.Now()))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.termIsFresh = true

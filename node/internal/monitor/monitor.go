@@ -193,7 +193,7 @@ func (m *Monitor) addStatuses(statuses map[int32]*response, members map[int32]bo
 }
 
 func (m *Monitor) awaitMetadata(index uint64) *controller.Image {
-	ctx, cancel := context.WithTimeout(m.ctx, metadataTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, metadataTimeout+m.o.Quorum.RoundTrip())
 	defer cancel()
 	for {
 		if image := m.o.Quorum.Image(); image.LastIndex() >= index || !env.Sleep(ctx, m.o.Clock, metadataPoll) {

@@ -18,6 +18,9 @@ import (
 
 const maxStatusBytes = 32 << 20
 
+// statusRoundTrips is the cost of a status request: five for an authenticated connection, and one for the response.
+const statusRoundTrips = 6
+
 // ServeStatus serves extension.NodeStatus. The response is two JSON values: the status, and a health.ClockReading, which release 0.4.0
 // neither sends nor reads.
 func (l *Local) ServeStatus(c net.Conn, clock env.Clock) {
@@ -49,9 +52,10 @@ func withoutStatus(state health.NodeState, reason string) health.NodeStatus {
 	return health.NodeStatus{Node: health.Node{State: state, Error: reason}}
 }
 
-// status returns a node's status, or why there is none, within statusTimeout.
+// status returns a node's status, or why there is none, within statusTimeout plus the time that the network takes.
 func (m *Monitor) status(id int32) response {
-	ctx, cancel := context.WithTimeout(m.ctx, statusTimeout)
+	timeout := statusTimeout + (statusRoundTrips * m.o.Quorum.RoundTrip()).Truncate(100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	if id == m.o.NodeID {
 		return response{m.LocalStatus(ctx), &health.ClockOffset{}}
@@ -62,7 +66,7 @@ func (m *Monitor) status(id int32) response {
 	case s := <-result:
 		return s
 	case <-ctx.Done():
-		return response{status: timedOut(statusTimeout)}
+		return response{status: timedOut(timeout)}
 	}
 }
 

@@ -67,7 +67,7 @@ func (w *withdrawal) run() {
 
 // attempt limits a request, so that several fit into a session. A request that times out may still be carried out.
 func (w *withdrawal) attempt() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(w.detector.ctx, min(w.roles.SessionTimeout/3, time.Second))
+	return context.WithTimeout(w.detector.ctx, min(w.roles.SessionTimeout/3, time.Second)+2*w.roles.Quorum.RoundTrip())
 }
 
 func (w *withdrawal) resign() {
@@ -102,7 +102,7 @@ func (w *withdrawal) heartbeat(stalled bool) {
 
 // redirectClients publishes the metadata that has resulted from the withdrawal. A partition that had to stay may be handed over later.
 func (w *withdrawal) redirectClients() error {
-	ctx, cancel := context.WithTimeout(w.detector.ctx, w.roles.SessionTimeout/3)
+	ctx, cancel := context.WithTimeout(w.detector.ctx, w.roles.SessionTimeout/3+6*w.roles.Quorum.RoundTrip())
 	defer cancel()
 	redirect := w.detector.Redirect
 	image, err := w.bypass.CatchUp(ctx, redirect.Image())

@@ -1,0 +1,172 @@
+package quorum
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
+)
+
+func withoutTimeouts(o *Options) { o.Timeouts.Fetch = time.Hour }
+
+// crash closes a quorum without a leadership transfer.
+func crash(q *Quorum) { q.once.Do(func() { _ = q.close() }) }
+
+func quorumsExcept(quorums []*Quorum, except *Quorum) (rest []*Quorum) {
+	for _, q := range quorums {
+		if q != except {
+			rest = append(rest, q)
+		}
+	}
+	return rest
+}
+
+// No node has a broker here, so no heartbeat connection can reveal the leader's death.
+func TestBootstrapFailoverAndRestartNeedNoTimeout(t *testing.T) {
+	t.Parallel()
+	nodes, quorums := openThreeWith(t, withoutTimeouts)
+	first := leaderOf(t, quorums)
+	rest := quorumsExcept(quorums, first)
+	for _, q := range rest {
+		ready(t, q)
+		testwait.Until(t, "a link to the leader", func() bool { return q.standby.link(first.id) != nil })
+	}
+	crash(first)
+	register(t, leaderOf(t, rest), 1)
+
+	for _, q := range rest {
+		crash(q)
+	}
+	register(t, leaderOf(t, []*Quorum{nodes[1].reopen(quorums[1]), nodes[2].reopen(quorums[2])}), 2)
+}
+
+func TestSplitVoteIsRepeatedWithoutATimeout(t *testing.T) {
+	t.Parallel()
+	_, quorums := openThreeWith(t, withoutTimeouts)
+	first := leaderOf(t, quorums)
+	term := first.raft.Load().CurrentTerm()
+	for _, q := range quorums {
+		ready(t, q)
+	}
+	for _, q := range quorums {
+		go q.transport.campaign(q.id)
+	}
+	testwait.Until(t, "a leader in a later term", func() bool {
+		_, epoch, known := first.Leader()
+		return known && uint64(epoch) > term
+	})
+}
+
+func TestSilentLeaderIsReplacedWithoutRaftsTimers(t *testing.T) {
+	t.Parallel()
+	var networks [4]cuttable
+	_, quorums := openThreeWith(t, func(o *Options) {
+		n := &networks[o.NodeID]
+		n.Net = o.Env.Net
+		n.conns = map[net.Conn]bool{}
+		o.Env.Net = n
+		o.Listener = gate{o.Listener, n}
+		o.Timeouts.Fetch = time.Second
+		o.configureRaft = func(c *raft.Config) {
+			c.HeartbeatTimeout = time.Hour
+			c.ElectionTimeout = time.Hour
+			c.LeaderLeaseTimeout = time.Hour
+		}
+	})
+	first := leaderOf(t, quorums)
+	for _, q := range quorums {
+		ready(t, q)
+	}
+	networks[first.options.NodeID].set(true)
+	register(t, leaderOf(t, quorumsExcept(quorums, first)), 1)
+}
+
+func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
+	t.Parallel()
+	_, quorums := openThreeWith(t, func(o *Options) {
+		o.DefaultSession = true
+		if o.NodeID == 3 {
+			o.Defaults.SessionTimeout = time.Minute
+		}
+	})
+	q := ready(t, quorums[0])
+	testwait.Until(t, "links to both voters", func() bool { return q.standby.link(quorums[1].id) != nil && q.standby.link(quorums[2].id) != nil })
+	beat(t, q, register(t, q, 1))
+	if left := time.Until(q.Lease()); left <= oldDefaultSession || left > time.Minute {
+		t.Errorf("the lease lasts %v, but a voter would fence the broker after a minute", left)
+	}
+	q.standby.recordSession(quorums[1].id, hello{})
+	if got := q.standby.leaseDuration(); got != oldDefaultSession {
+		t.Errorf("with a voter of an older release, the lease lasts %v", got)
+	}
+}
+
+// slowNet delays everything that a node sends over the connections that it opens by one round trip.
+type slowNet struct {
+	env.Net
+	roundTrip *atomic.Int64
+}
+
+func (n slowNet) Dial(network, address string, timeout time.Duration) (net.Conn, error) {
+	delay := time.Duration(n.roundTrip.Load())
+	time.Sleep(min(delay, timeout))
+	if delay >= timeout {
+		return nil, &net.OpError{Op: "dial", Err: context.DeadlineExceeded}
+	}
+	conn, err := n.Net.Dial(network, address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &slowConn{Conn: conn, net: n}, nil
+}
+
+type slowConn struct {
+	net.Conn
+	net  slowNet
+	last atomic.Pointer[chan struct{}] // closed when the previous write is delivered
+}
+
+func (c *slowConn) Write(p []byte) (int, error) {
+	data := append([]byte(nil), p...)
+	delivered := make(chan struct{})
+	previous := c.last.Swap(&delivered)
+	time.AfterFunc(time.Duration(c.net.roundTrip.Load()), func() {
+		defer close(delivered)
+		if previous != nil {
+			<-*previous
+		}
+		_, _ = c.Conn.Write(data) // the reader meets the error
+	})
+	return len(p), nil
+}
+
+func TestQuorumWorksAtARoundTripTimeOfOneSecond(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for about 20 round trips")
+	}
+	t.Parallel()
+	var roundTrip atomic.Int64
+	roundTrip.Store(int64(time.Second))
+	_, quorums := openThreeWith(t, func(o *Options) { o.Env.Net = slowNet{o.Env.Net, &roundTrip} })
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for _, q := range quorums {
+		if err := q.WaitReady(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first := leaderOf(t, quorums)
+	rest := quorumsExcept(quorums, first)
+	beat(t, rest[0], register(t, rest[0], 1))
+	crash(first)
+	testwait.Until(t, "a new leader", func() bool { return rest[0].leads() || rest[1].leads() })
+	if err := createTopic(rest[1], ctx, "t"); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,66 @@
+package quorum
+
+// Retries of Raft's requests.
+//
+// After failed requests, Raft backs off for up to 10 seconds before it replicates to a member again, and for half a fetch timeout before
+// the next heartbeat. Neither is configurable, and a member that has returned would wait that long. So the transport keeps Raft from
+// counting failures while a member is unreachable. It repeats AppendEntries itself, which to Raft looks like one delayed request. A
+// snapshot cannot be read twice, so its error is held back until the member responds again.
+
+import (
+	"errors"
+	"io"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/backoff"
+)
+
+const (
+	firstRedelivery = 10 * time.Millisecond
+	maxRedelivery   = 200 * time.Millisecond
+)
+
+// delivery is a leader's request to a member.
+type delivery struct {
+	id      raft.ServerID
+	address raft.ServerAddress
+	term    uint64
+}
+
+// isHeartbeat is Raft's own test.
+func isHeartbeat(r *raft.AppendEntriesRequest) bool {
+	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
+}
+
+// pause waits before the next attempt. It returns false if Raft must get the error, because the term has ended or the member has changed.
+func (t *transport) pause(d delivery, retries int) bool {
+	if !t.stream.pause(backoff.Delay(firstRedelivery, maxRedelivery, retries)) {
+		return false
+	}
+	r := t.q.raft.Load()
+	member, ok := membership{t.q}.find(d.id)
+	return r != nil && r.State() == raft.Leader && r.CurrentTerm() == d.term && ok && member.Address == d.address
+}
+
+// awaitHeartbeat waits after a failed snapshot transfer until the member has responded to another request.
+func (t *transport) awaitHeartbeat(d delivery) {
+	for t.pause(d, 2) {
+		if p, ok := t.progress.of(d.id, d.term); ok && !p.failed {
+			return
+		}
+	}
+}
+
+// retryStale repeats an idempotent request that has failed on a connection to a previous process of the peer. Raft pools such connections
+// without checking them, and each would cost an election.
+func retryStale(request func() error) (err error) {
+	for range connectionsPeer + 1 {
+		if err = request(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			break
+		}
+	}
+	return err
+}

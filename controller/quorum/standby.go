@@ -1,0 +1,246 @@
+package quorum
+
+// Standby connections.
+//
+// Opening a connection takes up to five round trips: TCP, TLS, two for the cluster secret, and the hello. On a slow network that is longer
+// than an election timeout, and about as long as a broker session. If nodes connected to a new leader only after its election, it would
+// lose its leadership or fence healthy brokers in the meantime. So the connections that a change of leader needs are opened in advance:
+//
+//   - Every node has a link to each voter. It carries the broker's heartbeats while that voter leads, and pings at all times. The pings
+//     measure the round-trip time, and a link that breaks reveals a dead leader, also to a node that has no broker.
+//   - A member has a spare connection for commands to each voter, and a voter has one for Raft to each member (spares.go).
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/streambus/streambus/internal/backoff"
+)
+
+const (
+	membershipPoll = 100 * time.Millisecond
+
+	pingInterval = time.Second
+	// followerPingInterval is for brokers that are not members (tree.go), of which there may be thousands.
+	followerPingInterval = 5 * time.Second
+	// pingTimeout ends a link. After a network partition, TCP's retransmission backoff could otherwise keep it silent for minutes.
+	pingTimeout = 5 * time.Second
+
+	firstReconnect = 10 * time.Millisecond
+	maxReconnect   = 500 * time.Millisecond
+	// leaderlessReconnect is the max backoff while an election may be waiting for the connection.
+	leaderlessReconnect = 50 * time.Millisecond
+)
+
+// standby keeps these connections open.
+type standby struct {
+	q *Quorum
+
+	mu       sync.Mutex
+	links    map[raft.ServerID]*link
+	sessions map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
+}
+
+// standbyTarget identifies one connection.
+type standbyTarget struct {
+	id      raft.ServerID
+	address raft.ServerAddress
+	purpose byte
+}
+
+func newStandby(q *Quorum) *standby {
+	return &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}}
+}
+
+// targets returns the connections that the current membership requires.
+func (s *standby) targets() map[standbyTarget]bool {
+	m := membership{s.q}
+	self, member := m.find(s.q.id)
+	targets := map[standbyTarget]bool{}
+	for _, other := range m.servers() {
+		if sameNode(other.ID, s.q.id) {
+			continue
+		}
+		if other.Suffrage == raft.Voter {
+			targets[standbyTarget{other.ID, other.Address, purposeAlive}] = true
+		}
+		if member && other.Suffrage == raft.Voter {
+			targets[standbyTarget{other.ID, other.Address, purposeAsk}] = true
+		}
+		if member && self.Suffrage == raft.Voter {
+			targets[standbyTarget{other.ID, other.Address, purposeRaft}] = true
+		}
+	}
+	return targets
+}
+
+// run follows the membership until the quorum closes.
+func (s *standby) run() {
+	q := s.q
+	running := map[standbyTarget]context.CancelFunc{}
+	for {
+		targets := s.targets()
+		for t, cancel := range running {
+			if !targets[t] {
+				cancel()
+				delete(running, t)
+			}
+		}
+		for t := range targets {
+			if running[t] == nil {
+				ctx, cancel := context.WithCancel(q.stream.lifetime())
+				running[t] = cancel
+				q.spawn(func() { s.keep(ctx, t) })
+			}
+		}
+		if !q.stream.pause(membershipPoll) {
+			return
+		}
+	}
+}
+
+// keep reopens one connection whenever it has ended or was used.
+func (s *standby) keep(ctx context.Context, t standbyTarget) {
+	q := s.q
+	for failures := 0; ctx.Err() == nil; failures++ {
+		// A spare waits for the link, so that an unreachable voter is not dialed three times as often.
+		other, _ := membership{q}.find(t.id)
+		if t.purpose == purposeAlive || other.Suffrage != raft.Voter || s.link(t.id) != nil {
+			if s.openAndHold(ctx, t) {
+				failures = 0
+			}
+		}
+		limit := maxReconnect
+		if _, _, known := q.Leader(); !known && q.follower.view.Load() == nil {
+			limit = leaderlessReconnect
+		}
+		if q.sleep(ctx, backoff.Delay(firstReconnect, limit, failures)) != nil {
+			return
+		}
+	}
+}
+
+// openAndHold returns when the connection has ended. It reports whether the connection was of any use. Errors are not logged, because the
+// requests that need the peer report them.
+func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
+	q := s.q
+	conn, response, err := q.stream.call(string(t.address), string(t.id), t.purpose, dialTimeout)
+	if err != nil {
+		return false
+	}
+	if t.purpose != purposeAlive {
+		return q.stream.spares.hold(ctx, string(t.id), t.purpose, conn)
+	}
+	s.recordSession(t.id, response)
+	l := newLink(conn)
+	l.standby = true
+	_ = l.write(ctx, frame{kind: tellAddress, body: []byte(q.options.Advertise)}) // after an error the ping fails, too
+	s.mu.Lock()
+	s.links[t.id] = l
+	s.mu.Unlock()
+	responded, err := s.ping(ctx, t.id, l)
+	s.mu.Lock()
+	if s.links[t.id] == l {
+		delete(s.links, t.id)
+	}
+	s.mu.Unlock()
+	l.close()
+	switch {
+	case ctx.Err() != nil:
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		q.stream.spares.drop(string(t.id))
+		q.commandLinks.drop(string(t.id))
+		q.heartbeatLinks.drop(string(t.id))
+	default:
+		q.spawn(func() { deadProcesses{q}.replaceLeaderIfDead(string(t.id), string(t.address)) })
+	}
+	return responded
+}
+
+// ping uses a link until it fails or ctx ends. The error is os.ErrDeadlineExceeded if the voter is silent.
+func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responded bool, err error) {
+	q := s.q
+	for {
+		sent := time.Now()
+		request, cancel := context.WithTimeout(ctx, max(pingTimeout, q.options.Timeouts.withDefaults().Fetch))
+		_, err := l.ask(request, askPing, nil, q.closing) // an older release responds with an error frame, which serves as well
+		timedOut := request.Err() != nil
+		cancel()
+		if err != nil && timedOut {
+			return responded, os.ErrDeadlineExceeded
+		}
+		if err != nil {
+			return responded, err
+		}
+		responded = true
+		q.roundTrips.record(id, time.Since(sent))
+		interval := pingInterval
+		if q.follower.view.Load() != nil {
+			interval = followerPingInterval
+		}
+		select {
+		case <-time.After(interval):
+		case <-l.done:
+			return true, errUnknown
+		case <-ctx.Done():
+			return true, ctx.Err()
+		}
+	}
+}
+
+// link returns the open link to a voter, or nil.
+func (s *standby) link(id raft.ServerID) *link {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.links[id]; l != nil && !l.broken() {
+		return l
+	}
+	return nil
+}
+
+// oldDefaultSession is the default of broker.session.timeout.ms up to 0.4.0.
+const oldDefaultSession = 3 * time.Second
+
+// recordSession stores the session timeout in a voter's hello. Releases up to 0.4.0 send none. They are assumed to have this node's
+// configuration, which for an unset property means their own default.
+func (s *standby) recordSession(id raft.ServerID, response hello) {
+	session, ok := response.session()
+	if !ok {
+		session = s.q.options.Defaults.Session()
+		if s.q.options.DefaultSession {
+			session = oldDefaultSession
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sessions[id] = session
+}
+
+// leaseDuration returns the shortest session timeout of this node and the voters.
+//
+// A lease must end before any controller can fence the broker. This node's own timeout is not enough, because voters may have a shorter
+// one during a rolling upgrade or a change of the property. Nor is that of the controller that has responded: another voter may take over
+// a moment later, and apply its own. Only a voter that this process has never reached is not accounted for.
+func (s *standby) leaseDuration() time.Duration {
+	voters := map[raft.ServerID]bool{}
+	for _, v := range votersOf(membership{s.q}.servers()) {
+		voters[v.ID] = true
+	}
+	if _, leader := s.q.raft.Load().LeaderWithID(); leader != "" {
+		voters[leader] = true // this node's log may not have its promotion yet
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	shortest := s.q.options.Defaults.Session()
+	for id := range voters {
+		if session, known := s.sessions[id]; known {
+			shortest = min(shortest, session)
+		}
+	}
+	return shortest
+}
