@@ -16,6 +16,7 @@ const startTimeout = 3 * time.Minute
 
 type node struct {
 	disk       disk
+	syncs      syncGate
 	configFile string
 	logFile    string
 	process    *process // nil before the first start
@@ -63,7 +64,7 @@ func (c *cluster) format(id host) error {
 func (c *cluster) start(id host) (err error) {
 	n := c.nodes[id]
 	if !n.process.running() {
-		n.process, err = startProcess(command(slices.Concat(atNodePriority, c.network.on(id, c.system.serve(n.configFile)...))...), n.logFile)
+		n.process, err = n.syncs.startProcess(command(slices.Concat(atNodePriority, c.network.on(id, c.system.serve(n.configFile)...))...), n.logFile)
 	}
 	return err
 }

@@ -230,7 +230,9 @@ func (t *trial) observe(start time.Time) (result, error) {
 
 // lift ends the fault, and waits for the cluster to recover.
 func (t *trial) lift(f fault) error {
-	f.helper.kill()
+	if f.undo != nil {
+		f.undo()
+	}
 	t.cluster.network.impair(impairment{})
 	if err := forEach(nodeHosts, t.cluster.start); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"time"
 )
 
@@ -29,7 +28,7 @@ type row struct {
 // fault is a fault in place. Lifting any fault also heals the network and starts the stopped nodes.
 type fault struct {
 	verify func() error // proves, at the end of the observation, that the fault is in effect; nil if inject has proved it
-	helper *process     // causes the fault until it is killed; may be nil
+	undo   func()       // may be nil
 }
 
 const (
@@ -127,23 +126,18 @@ func slowDiskRow(name, title string, standbyVictim bool) row {
 
 // slowDownDisk delays each sync of one node.
 func slowDownDisk(c *cluster, victim host) (fault, error) {
-	const calls = "fsync,fdatasync,msync"
-	trace := filepath.Join(c.dir, "strace.log")
-	if err := os.WriteFile(trace, nil, 0o600); err != nil {
-		return fault{}, err
-	}
-	strace, err := startProcess(command("strace", "--follow-forks", "--signal=none", "--trace="+calls,
-		fmt.Sprintf("--inject=%s:delay_enter=%d", calls, syncDelay.Microseconds()), "--attach="+strconv.Itoa(c.nodes[victim].process.pid())), trace)
-	return fault{helper: strace, verify: func() error {
-		text, err := os.ReadFile(trace)
-		if err != nil {
-			return err
-		}
-		if !strace.running() || !bytes.Contains(text, []byte("(DELAYED)")) {
-			return fmt.Errorf("strace has exited, or has delayed no sync: %s", text[max(0, len(text)-500):])
-		}
-		return nil
-	}}, err
+	gate := &c.nodes[victim].syncs
+	gate.delayed.Store(0)
+	gate.delay.Store(int64(syncDelay))
+	return fault{
+		verify: func() error {
+			if gate.delayed.Load() == 0 {
+				return errors.New("no sync was delayed")
+			}
+			return nil
+		},
+		undo: func() { gate.delay.Store(0) },
+	}, nil
 }
 
 func spinnerCount() int { return spinnersPerCore * runtime.NumCPU() }
@@ -155,7 +149,7 @@ func starveCPU(c *cluster, _ host) (fault, error) {
 		return fault{}, err
 	}
 	spinner, err := startProcess(cmd, filepath.Join(c.dir, "spin.log"))
-	return fault{helper: spinner, verify: func() error {
+	return fault{undo: spinner.kill, verify: func() error {
 		return retry(2*time.Second, func() error {
 			if n := runnableThreads(spinner.pid()); n < spinnerCount() {
 				return fmt.Errorf("%d busy threads, want %d", n, spinnerCount())

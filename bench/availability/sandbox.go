@@ -21,7 +21,7 @@ const priorityBoost = 10
 // requiredTools maps programs to their Debian packages.
 var requiredTools = map[string]string{
 	"unshare": "util-linux", "nsenter": "util-linux", "mount": "mount", "nice": "coreutils", "ip": "iproute2", "mkfs.ext4": "e2fsprogs",
-	"strace": "strace", "javac": "default-jdk-headless", "mvn": "maven",
+	"javac": "default-jdk-headless", "mvn": "maven",
 }
 
 func checkRequirements() error {
