@@ -42,6 +42,10 @@ func handlerOf(s *Server, call *extension.Call) callHandler {
 		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			return elector{server: s, request: r}.preview(body)
 		}
+	case call == extension.SyncLatency && s.partitions != nil:
+		return func(s *Server, _ *request, _ []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
+			return s.partitions.SyncLatency()
+		}
 	case call == extension.ExplainACL:
 		return func(s *Server, r *request, body []byte, _ func(kmsg.ACLOperation) error) ([]byte, error) {
 			acls, _ := s.authorizer.(*aclAuthorizer)

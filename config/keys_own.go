@@ -52,6 +52,8 @@ var ownKeys = []Key{
 		Doc: "Makes a cluster imported from Kafka reject writes. `streambus import back` sets it; in a file it has no effect."},
 	{Name: "log.deletion.deadline.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Meaning: Own,
 		Doc: "Time within which deleted records are removed from the disk, even if that requires rewriting files that are mostly live."},
+	{Name: "log.dir.slow.sync.ms", Type: Int, Default: "250", Valid: atLeast(0), Meaning: Own,
+		Doc: "Sync duration from which a log directory that is far slower than other brokers' gives up its leaderships and leaves ISRs. 0: never."},
 	{Name: "log.dir.stall.timeout.ms", Type: Int, Default: "15000", Valid: atLeast(0), Meaning: Own,
 		Doc: "Age of an unfinished disk write at which the node hands over its leaderships and the controller role. 0: never."},
 	{Name: "log.dirs.reserve.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Meaning: Own,

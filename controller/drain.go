@@ -60,7 +60,7 @@ func (d *decision) leadersAfterDrains() error {
 			if first := p.Replicas[0]; !e.resigning[p.Leader] && (!was[first] || e.drained[first]) {
 				continue
 			}
-			if next := e.preferred(p); next != nil {
+			if next := e.preferred(t.ID, p); next != nil {
 				d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			}
 		}

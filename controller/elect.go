@@ -221,9 +221,9 @@ func (e election) chooseLeader(p *Partition, rules topicRules) int32 {
 	// Electing a silent broker would end a suspension (silent_brokers.go).
 	available := func(r int32) bool { return e.active(r) && (p.Leader != NoLeader || !e.silent(r)) }
 	for _, eligible := range [][]int32{p.ISR, p.ELR} {
-		for _, drained := range []bool{false, true} {
+		for _, avoided := range []bool{false, true} {
 			for _, r := range p.Replicas {
-				if e.drained[r] == drained && slices.Contains(eligible, r) && available(r) && !e.unproven(rules.topic, p, r) {
+				if e.avoids(rules.topic, p, r) == avoided && slices.Contains(eligible, r) && available(r) && !e.unproven(rules.topic, p, r) {
 					return r
 				}
 			}

@@ -107,7 +107,7 @@ func (e election) requested(t *Topic, p *Partition, unclean bool) (*Partition, e
 		return nil, errNotNeeded
 	}
 	e.forced = unclean
-	next := e.preferred(p)
+	next := e.preferred(t.ID, p)
 	if next == nil {
 		rules := rulesOf(e.img, e.defaults, t)
 		rules.unclean = unclean
@@ -127,9 +127,13 @@ func (e election) requested(t *Topic, p *Partition, unclean bool) (*Partition, e
 
 // preferred is the partition led by its first replica, or nil where that may not lead. If a resigning broker leads, any other replica in the
 // ISR is better than that. A partition without a leader is left to chooseLeader, because its ISR may be unproven.
-func (e election) preferred(p *Partition) *Partition {
+// A replica on a slow disk leads only in place of a resigning broker, if no other can.
+func (e election) preferred(topic kafkaproto.TopicID, p *Partition) *Partition {
 	first := p.Replicas[0]
-	may := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
+	may := func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.avoids(topic, p, r) }
+	if e.resigning[p.Leader] && !slices.ContainsFunc(p.Replicas, may) {
+		may = func(r int32) bool { return slices.Contains(p.ISR, r) && e.active(r) && !e.drained[r] }
+	}
 	if i := slices.IndexFunc(p.Replicas, may); i > 0 && e.resigning[p.Leader] {
 		first = p.Replicas[i]
 	}

@@ -144,6 +144,8 @@ func (d *decision) decide(c Command) (any, error) {
 		return nil, d.replicasDamaged(c)
 	case ReportLogs:
 		return nil, c.decide(d)
+	case ReportSlowReplicas:
+		return nil, c.decide(d)
 	case BrokerHeartbeat:
 		return d.brokerHeartbeat(c)
 	case UnregisterBroker:

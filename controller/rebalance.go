@@ -23,7 +23,7 @@ func (d *decision) rebalanceTimer() {
 	e, moved := d.election(), 0
 	for t := range d.img.Topics() {
 		for _, p := range t.Partitions {
-			next := e.preferred(p)
+			next := e.preferred(t.ID, p)
 			if next == nil {
 				continue
 			}

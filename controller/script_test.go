@@ -175,12 +175,15 @@ func (s *script) command(t *testing.T, d *datadriven.TestData) Command {
 		return UnfenceBroker{ID: id, Epoch: epoch}
 	case "fence":
 		return FenceBroker{ID: id, Epoch: epoch}
-	case "replicas-damaged":
+	case "replicas-damaged", "slow-replicas":
 		c := ReplicasDamaged{BrokerID: id, BrokerEpoch: epoch}
 		for _, line := range lines(d.Input) {
 			w := words(line)
 			topic, _ := s.image.Topic(w.name)
 			c.Partitions = append(c.Partitions, kafkaproto.TopicPartition{Topic: topic.ID, Partition: kafkaproto.PartitionID(w.number(t, "partition", 0))})
+		}
+		if d.Cmd == "slow-replicas" {
+			return ReportSlowReplicas(c)
 		}
 		return c
 	case "heartbeat":

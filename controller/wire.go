@@ -102,6 +102,7 @@ var commandCodecs = []commandCodec{
 	codecOf(func(c *coder, v *PreviewUncleanElections) { v.code(c) }, func(c *coder, v *[]ElectionPreview) {
 		sliceOf(c, v, func(c *coder, p *ElectionPreview) { p.code(c) })
 	}),
+	codecOf[ReportSlowReplicas, none](func(c *coder, v *ReportSlowReplicas) { v.code(c) }, nil),
 }
 
 // commandKind returns the index of a command in commandCodecs, or 0 if it has none.
@@ -177,6 +178,8 @@ func commandKind(c Command) uint64 {
 		return 34
 	case PreviewUncleanElections:
 		return 35
+	case ReportSlowReplicas:
+		return 36
 	}
 	return 0
 }
@@ -186,7 +189,7 @@ func commandKind(c Command) uint64 {
 func Repeatable(c Command) bool {
 	switch c.(type) {
 	case CreateCluster, RegisterBroker, UnfenceBroker, BrokerHeartbeat, AllocateProducerIDs, FenceBroker, ReplicasDamaged, BindStore, SwapWriterToken,
-		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections:
+		ReportLogs, SwapWarehouseToken, BindIcebergTable, BindWarehouse, PreviewUncleanElections, ReportSlowReplicas:
 		return true
 	}
 	return false

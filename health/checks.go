@@ -72,6 +72,11 @@ var (
 		"Start the node, or check its log and network. Unregister a decommissioned node with `streambus cluster remove NODE`", "NodeDown"}
 	nodeNotReady = &Check{"node_not_ready", Warning, "Nodes are running but not serving",
 		"Wait if the node is restarting. Otherwise check its log and its connection to the active controller", "BrokerFenced"}
+	diskProbation = &Check{"disk_probation", Warning, "Brokers wait to return after a stalled disk",
+		"Find out why the disk stalled. The broker returns by itself, and at once if a partition needs it", "BrokerFenced"}
+	diskSlow = &Check{"disk_slow", Warning, "Disks sync far more slowly than those of other brokers",
+		"Repair or replace the disk, or move its replicas with `streambus partition move`. Do not stop other brokers meanwhile. " +
+			"Its replicas return by themselves when it recovers", "DiskSlow"}
 	quorumDegraded = &Check{"quorum_degraded", Warning, "Voters of the metadata quorum are down or behind",
 		"Start or reconnect the voters before stopping another one", "QuorumDegraded"}
 	tooFewVoters = &Check{"too_few_voters", Warning, "The metadata quorum cannot survive the loss of a voter",
@@ -108,6 +113,8 @@ var (
 	notChecked = &Check{"not_checked", Unknown, "Some checks could not run",
 		"Resolve the other findings first. Nodes of older releases report their status once they are upgraded", "HealthUnknown"}
 
+	syncsSlow = &Check{"syncs_slow", Info, "Writes wait for slow syncs, and no other broker is far faster",
+		"Check the storage that the brokers share, and the load on their disks and processors", ""}
 	groupInactive = &Check{"group_inactive", Info, "Groups without members have old unread records",
 		"Start the consumers, or delete an abandoned group and its offsets with `streambus group delete GROUP`", ""}
 	upgradeUnfinished = &Check{"upgrade_unfinished", Info, "An upgrade is unfinished",
@@ -139,12 +146,12 @@ const (
 // ClusterChecks are the checks of Evaluate, the most severe first.
 var ClusterChecks = []*Check{
 	quorumLost, partitionAwaitsController, diskFailed, diskStalled, diskFull, partitionOffline, replicaUnproven, underMinISR, replicasDiffer, tieredDataUnavailable, timelineConflict, certificateExpired,
-	nodeUnreachable, nodeNotReady, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
+	nodeUnreachable, nodeNotReady, diskProbation, diskSlow, quorumDegraded, tooFewVoters, underReplicated, replicaStalled, reassignmentStalled, diskFilling, compactionBacklog,
 	transactionHanging, groupLagging, uploadFailing, backupLate, restorePointLate, linkLagging, certificateExpiring,
 	clockSkew,
 	icebergCommitFailing, icebergLag, icebergGap,
 	notChecked,
-	groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
+	syncsSlow, groupInactive, upgradeUnfinished, singleReplica, schemaRecordsSkipped, schemaInvalid, schemaRegistryConfig,
 }
 
 // RestartChecks are the checks of CheckRestart.

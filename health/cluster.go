@@ -45,6 +45,8 @@ type Partition struct {
 	Stale []int32
 	// Awaited are the brokers that could lead a leaderless partition, but do not serve.
 	Awaited []int32
+	// Slow are the replicas on slow disks, which stay out of the ISR while it can spare them.
+	Slow []int32
 }
 
 // minISR is capped by the replica count, as it is for producers.
@@ -108,7 +110,7 @@ func (n *NodeStatus) stalled() bool { return len(n.Stalls) > 0 }
 
 // WorstDisk returns the worst state and the least free space among the node's disks. free is nil if no disk reports it.
 func (n *Node) WorstDisk() (state DiskState, free *int64) {
-	order := []DiskState{DiskOK, DiskUnknown, DiskFilling, DiskFull, DiskStalled, DiskFailed}
+	order := []DiskState{DiskOK, DiskUnknown, DiskFilling, DiskSlow, DiskFull, DiskStalled, DiskFailed}
 	for _, d := range n.Disks {
 		if slices.Index(order, d.State) > slices.Index(order, state) {
 			state = d.State
@@ -152,7 +154,7 @@ type ObjectStores struct {
 	IcebergTables    []IcebergTable `json:"icebergTables,omitempty"`
 }
 
-// ReplicaFaults lists the replicas that the metadata shows as in sync, but that clients cannot rely on.
+// ReplicaFaults says why clients cannot rely on replicas of a node, where the metadata does not show it.
 type ReplicaFaults struct {
 	// Unserved are the partitions that the node should lead and cannot serve.
 	Unserved []PartitionIssue `json:"unserved,omitempty"`
@@ -160,6 +162,10 @@ type ReplicaFaults struct {
 	Suspended []PartitionIssue `json:"suspended,omitempty"`
 	// Differing are the partitions in which the node's consistency check found a difference.
 	Differing []PartitionIssue `json:"differing,omitempty"`
+	// SlowDisks are the directories whose replicas sync slowly.
+	SlowDisks []SlowDisk `json:"slowDisks,omitempty"`
+	// Probation is how long a broker whose stalled disk has recovered must still wait before it returns.
+	Probation time.Duration `json:"probation,omitempty"`
 }
 
 // Stall is a log or metadata directory whose oldest unfinished write has exceeded the limit.
@@ -190,6 +196,7 @@ const (
 	DiskOK      DiskState = "ok"
 	DiskFilling DiskState = "filling"
 	DiskFull    DiskState = "full" // writes are rejected
+	DiskSlow    DiskState = "slow"
 	DiskStalled DiskState = "stalled"
 	DiskFailed  DiskState = "failed"
 	DiskUnknown DiskState = "unknown"

@@ -15,6 +15,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 		n := &c.Nodes[i]
 		fs.checkAvailability(n)
 		fs.checkDisks(n)
+		fs.checkSlowDisks(n)
 		fs.checkCertificates(n, c.Now)
 		fs.checkLag(n)
 		fs.addIssues(replicaStalled, n, n.StalledReplicas)
@@ -35,6 +36,7 @@ func Evaluate(c *Cluster, o Options) *Report {
 	if len(r.Findings) > 0 && r.Findings[0].Severity != Info {
 		r.Status = string(r.Findings[0].Severity)
 	}
+	fs.attributeToSlowDisks(r.Findings)
 	fs.outage.annotate(r.Findings)
 	r.Healthy = r.Status == Healthy
 	return r
@@ -108,6 +110,8 @@ func (fs *findings) checkAvailability(n *NodeStatus) {
 	switch {
 	case n.State == NodeUnreachable:
 		fs.add(nodeUnreachable, n.object(), "%s", n.Error)
+	case n.ReplicaFaults.Probation > 0:
+		fs.add(diskProbation, n.object(), "%s", n.condition())
 	case !n.serving():
 		fs.add(nodeNotReady, n.object(), "%s", n.condition())
 	}
@@ -137,6 +141,8 @@ func (n *NodeStatus) condition() string {
 		return string(n.State)
 	case n.stalled():
 		return "waiting for a stalled disk"
+	case n.ReplicaFaults.Probation > 0:
+		return "on probation after a stalled disk, for another " + n.ReplicaFaults.Probation.Round(time.Second).String()
 	case n.Fenced:
 		return "fenced"
 	}
@@ -277,8 +283,11 @@ func (fs *findings) checkPartitions(c *Cluster) {
 			fs.outage.attribute(underMinISR, p.outOfSync()...)
 		}
 		if missing := p.outOfSync(); len(missing) > 0 {
-			fs.add(underReplicated, t.partitionObject(p), "out of sync on brokers %v", missing)
+			fs.add(underReplicated, t.partitionObject(p), "out of sync on brokers %v%s", missing, p.slowCause(missing))
 			fs.outage.attribute(underReplicated, missing...)
+			if len(p.slowAmong(missing)) == len(missing) {
+				fs.slowOnly++
+			}
 		}
 	}
 }

@@ -100,6 +100,8 @@ type findings struct {
 	options Options
 	byCheck map[*Check]*Finding
 	outage  outage
+	// slowOnly counts the under-replicated partitions that lack only replicas on slow disks.
+	slowOnly int
 }
 
 func newFindings(o Options) *findings { return &findings{options: o, byCheck: map[*Check]*Finding{}} }

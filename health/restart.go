@@ -17,7 +17,7 @@ type Restart struct {
 // CheckRestart runs RestartChecks. It fails only if the cluster has no such node.
 //
 // The ISR alone is not enough: a frozen broker, or one with a full disk, stays in it until a timeout expires. So another replica counts only
-// if its node has also just responded and can write.
+// if its node has also just responded and can write, and has no slow disk.
 func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 	nodes := c.nodesByID()
 	n := nodes[id]
@@ -34,13 +34,14 @@ func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 	}
 	dependable := map[int32]bool{}
 	for other, status := range nodes {
-		dependable[other] = other != id && status.serving() && !slices.ContainsFunc(status.Disks, func(d Disk) bool { return d.State == DiskFull })
+		dependable[other] = other != id && status.serving() && !status.slow() &&
+			!slices.ContainsFunc(status.Disks, func(d Disk) bool { return d.State == DiskFull })
 	}
 	for t, p := range c.partitions {
 		if slices.Contains(p.ISR, id) {
 			fs.checkRemainingISR(t, p, dependable)
 		} else if slices.Contains(p.outOfSync(), id) {
-			fs.add(notCaughtUp, t.partitionObject(p), "ISR %v", p.ISR)
+			fs.add(notCaughtUp, t.partitionObject(p), "ISR %v%s", p.ISR, p.slowCause([]int32{id}))
 		}
 	}
 	r := &Restart{Node: id, Findings: fs.list(RestartChecks)}

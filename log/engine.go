@@ -20,6 +20,8 @@ import (
 // Locks, in the order in which they may be taken: Engine.admin, Log.mu, then one of Engine.mu, sealer.mu and syncer.mu, then one of
 // queue.mu, flow.mu and fileTable.mu, which the syncer takes while it holds its own. Listeners and Append.Done are called without any of them.
 type Engine struct {
+	Syncs SyncMeter
+
 	opts  Options
 	env   env.Env
 	fs    env.FS
@@ -52,9 +54,7 @@ type Engine struct {
 	fresh     bool // in a recovery: the index is being rebuilt
 	counts    counters
 	tuned     tuning
-	// lastConfig is the configuration that was set last. Logs with an equal one share it.
-	lastConfig atomic.Pointer[LogConfig]
-	wg         sync.WaitGroup
+	wg        sync.WaitGroup
 }
 
 type counters struct {
@@ -127,6 +127,7 @@ func Open(o Options) (*Engine, error) {
 	e.flow.init(o.UnsealedMaxBytes)
 	e.write.e, e.sync.e, e.seal.e, e.keep.e, e.compact.e = e, e, e, e, e
 	e.disk.e = e
+	e.Syncs.e = e
 	e.files.recent = newRecentData(&o)
 	e.write.io.init(e)
 	e.unlink.init(e)

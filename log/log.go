@@ -110,10 +110,10 @@ var noConfig LogConfig
 
 // config returns a configuration for logs to share. Often many logs are given equal ones, one after the other.
 func (e *Engine) config(c LogConfig) *LogConfig {
-	if last := e.lastConfig.Load(); last != nil && *last == c {
+	if last := e.tuned.lastConfig.Load(); last != nil && *last == c {
 		return last
 	}
-	e.lastConfig.Store(&c)
+	e.tuned.lastConfig.Store(&c)
 	return &c
 }
 

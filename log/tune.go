@@ -6,7 +6,11 @@ import (
 )
 
 // tuning holds the options that can change while the engine runs. 0 means the value with which the engine was opened.
-type tuning struct{ producerExpiration, flushInterval, cleanInterval, cleanMap, cleanRate, cleanThreads atomic.Int64 }
+type tuning struct {
+	producerExpiration, flushInterval, cleanInterval, cleanMap, cleanRate, cleanThreads atomic.Int64
+	// lastConfig is the configuration of a log that was set last. Logs with an equal one share it.
+	lastConfig atomic.Pointer[LogConfig]
+}
 
 // SetCleaning changes Options.CleanInterval, Options.CleanMapBytes and how many bytes per second compaction by key may read. It has
 // effect from the next pass on. 0 means the value with which the engine was opened, and no limit for the rate.

@@ -275,7 +275,7 @@ func (s *syncer) run() {
 		s.appendsBefore += appends
 		target := position(s.e.write.at.Load())
 		s.mu.Unlock()
-		if err := s.sync(files); err != nil {
+		if err := s.e.Syncs.measure(files); err != nil {
 			s.e.fail(err)
 			continue
 		}

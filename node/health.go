@@ -33,7 +33,7 @@ func startMonitoring(n *Node, links telemetry.LinkFigures, differingReplicas fun
 	s := monitor.Sources{
 		Env: n.o.Env, Config: n.o.Config, NodeID: n.settings.nodeID, Image: n.quorum.Image, Dirs: n.partitionDirs(),
 		Certificates: n.securityByListener.tls.expire, Partitions: n.manager, Links: links, Stalls: n.disks.Stalls,
-		DifferingReplicas: differingReplicas, TimelineConflict: n.objects.guards.Conflict,
+		Probation: n.disks.ProbationLeft, DifferingReplicas: differingReplicas, TimelineConflict: n.objects.guards.Conflict,
 	}
 	if n.settings.broker {
 		s.Lag = lagSampler(n)

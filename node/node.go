@@ -180,7 +180,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	}
 	n.disks.Withdraw(stall.Roles{
 		NodeID: n.settings.nodeID, Quorum: n.quorum, SessionTimeout: n.settings.defaults.Session(), BrokerEpoch: n.session.servingEpoch,
-		Logger: n.log, Retrying: n.metrics.Retrying,
+		Defaults: n.settings.defaults, Logger: n.log, Retrying: n.metrics.Retrying,
 	})
 	if err := checkJoinedNodes(n); err != nil {
 		return err
@@ -263,14 +263,16 @@ func (n *Node) register(ctx context.Context) error {
 		return err
 	}
 	previous, current := n.session.previousRun()
+	bypass := n.disks.NewSlowBypass()
 	manager := partition.NewManager(partition.Options{
 		Env: n.o.Env, NodeID: n.settings.nodeID, Dirs: n.partitionDirs(), Lost: n.lost.directories && !n.o.Config.Bool("unsafe.accept.corruption"), Config: n.o.Config,
-		Events: n.metrics.PartitionEvents(), Unproven: !current,
+		Events: n.metrics.PartitionEvents(), Unproven: !current, DiskBypass: bypass,
 		Quorum: n.quorum, Peers: partition.PeersOf(n.peers), Lease: n.quorum.Lease, Stopped: n.liveness.Stopped, Verifier: n.courier, Carrier: n.objects.carrier,
 	})
 	n.dirsMu.Lock()
 	n.manager = manager
 	n.dirsMu.Unlock()
+	n.running.Go(func() { bypass.Run(n.ending, n.o.Env.Clock, manager.SlowDisks) })
 	n.openGroups()
 	n.openTransactions()
 	n.scrub()
@@ -342,7 +344,7 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.metrics.Watch(telemetry.Source{
 		NodeID: n.settings.nodeID, Engine: n.stats, Offline: n.countOffline, Controller: n.quorum.Leader, Image: n.quorum.Image,
-		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, Iceberg: n.objects.iceberg.LocalStatus,
+		MemoryBudget: int64(n.settings.budget.memory), WriteAges: n.disks.FS.Ages, SlowDisks: n.manager.SlowDisks, Iceberg: n.objects.iceberg.LocalStatus,
 		Replicas: n.manager, Groups: n.countGroups, Certificates: n.securityByListener.tls.expire, Lag: watch(n), MostSeries: n.o.Config.Int("metrics.series.max"), Broker: n.server.Stats,
 	})
 	if err := n.http.serve(n); err != nil {

@@ -44,6 +44,7 @@ var privateRequests = map[*extension.Call]map[kmsg.ACLOperation]any{
 	},
 	extension.ExplainACL:    {kmsg.ACLOperationDescribe: struct{}{}},
 	extension.ForkTimeline:  {kmsg.ACLOperationAlter: cli.ForkTimelineOptions{}},
+	extension.SyncLatency:   {kmsg.ACLOperationClusterAction: struct{}{}},
 	extension.VerifyReplica: {kmsg.ACLOperationClusterAction: struct{}{}},
 }
 

@@ -44,6 +44,7 @@ func (m *Manager) Apply(next *controller.Image, c controller.Changes) {
 	}
 	m.applied = true
 	m.proposals.logs.metadataChanged(c)
+	m.proposals.disks.metadataChanged(s, c)
 }
 
 // step is the work of one Apply. It is collected first, so that the engine opens many logs with one call.

@@ -60,9 +60,11 @@ func (p *Partition) applyISR() bool {
 
 // isrView returns the input for decisions on the ISR. p.mu is held.
 func (p *Partition) isrView(now time.Time) replication.View {
+	rules := p.topic.Load().rules
 	return replication.View{
 		Now: now, Lag: p.manager.replica.lag, LeaderEnd: p.written, EpochStart: p.leader.EpochStart(),
-		High: p.leader.HighWatermark(), Durable: p.topic.Load().rules.Durable, Peers: p.manager.peersOf(p.insync.replicas),
+		High: p.leader.HighWatermark(), Durable: rules.Durable, Peers: p.manager.peersOf(p.insync.replicas),
+		MinInSync: rules.MinInSync, Slow: p.manager.slowReplicasOf(p.id),
 	}
 }
 

@@ -34,6 +34,8 @@ type Options struct {
 	// and follows no leader.
 	Quorum Quorum
 	Peers  Peers
+	// DiskBypass replaces Quorum for reports about slow disks, which must not wait for a disk of this node. It may be nil.
+	DiskBypass Quorum
 	// Carrier takes the logs of tiered topics to an object store; nil without one.
 	Carrier *carrier.Carrier
 	// Lease returns until when the controller does not replace this broker for being silent (quorum.Lease). After that, a partition accepts
@@ -55,6 +57,8 @@ type Events struct {
 	Damaged func(ids []kafkaproto.TopicPartition, err error)
 	// Moved: the replica was moved to another directory.
 	Moved func(id kafkaproto.TopicPartition, to string)
+	// SlowDisk: a directory has become an outlier, or is none any more.
+	SlowDisk func(SlowDisk)
 	// BadConfig: a topic's configs are invalid, so the broker's defaults apply to it.
 	BadConfig func(topic string, err error)
 	// LeaseChanged: the lease has expired or was renewed, or a broker without one has begun or ceased to reject writes.
@@ -132,6 +136,7 @@ func NewManager(o Options) *Manager {
 	if m.lease != nil {
 		m.authority.checkAfter(authorityCheckInterval)
 	}
+	m.proposals.disks.open(m, o.DiskBypass)
 	if m.quorum != nil {
 		m.applying.Lock()
 		m.checkISRsLater()
@@ -196,6 +201,7 @@ func (m *Manager) Close() {
 	m.proposals.close()
 	m.suspects.close()
 	m.proposals.logs.close()
+	m.proposals.disks.close()
 	m.movers.close()
 	m.applying.Lock()
 	defer m.applying.Unlock()

@@ -22,6 +22,7 @@ const proposalPause = 50 * time.Millisecond
 // time. A goroutine runs while there are proposals.
 type proposals struct {
 	logs     logReporter // proposes leaders, as the rest proposes ISRs
+	disks    diskMonitor // proposes the replicas that should give way to others
 	m        *Manager
 	counters isrCounters
 

@@ -48,6 +48,9 @@ type View struct {
 	High       kafkaproto.Offset
 	Durable    bool
 	Peers      []Peer
+	MinInSync  int
+	// Slow are the replicas, possibly including the leader, whose disks sync far more slowly than others.
+	Slow []int32
 }
 
 // tracked is a follower with the times at which it fetched and was caught up.
@@ -190,6 +193,11 @@ func (t *tracked) flushStalled(v View) bool {
 	return v.Durable && !t.flush.since.IsZero() && v.Now.Sub(t.flush.since) > v.Lag
 }
 
+// fellBehind returns whether a member has to leave the ISR.
+func (t *tracked) fellBehind(v View) bool {
+	return !t.keepsUp(v) || t.flushStalled(v) && v.High < t.ends.Written
+}
+
 // eligible returns whether a replica's broker may be in an ISR, and whether the replica flushes and has fetched since it was removed
 // and since its broker last registered.
 func (t *tracked) eligible(v View) bool {
@@ -226,15 +234,17 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 		return Proposal{}, false
 	}
 	p := Proposal{LeaderEpoch: s.decided.Epoch, PartitionEpoch: s.decided.PartitionEpoch}
+	spared := s.spared(v)
 	for _, id := range s.decided.Replicas {
 		t, in := s.find(id), slices.Contains(s.decided.ISR, id)
 		switch {
 		case t == nil:
 			p.ISR = append(p.ISR, ISRMember{id, s.selfEpoch(v)})
-		case in && (!t.keepsUp(v) || t.flushStalled(v) && v.High < t.ends.Written):
+		case in && (t.fellBehind(v) || slices.Contains(spared, id)):
 			p.Leaves = append(p.Leaves, id)
 		case in:
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
+		case slices.Contains(spared, id):
 		case (t.applying || planted.Is(planted.JoinsWithoutFetch)) && t.eligible(v) && t.hasCommitted(v):
 			p.Joins = append(p.Joins, id)
 			p.ISR = append(p.ISR, ISRMember{id, t.brokerEpoch})
@@ -248,6 +258,30 @@ func (s *ISR) Propose(v View) (Proposal, bool) {
 	}
 	s.pending = &p
 	return p, true
+}
+
+// minWithoutSlow is the smallest ISR that can spare a slow replica, even if min.insync.replicas is 1. With an ISR of one, acknowledged
+// records would be on a single disk: losing it would lose them, and the partition would be offline whenever that broker is. A failure may
+// force that risk on a partition. Lower latency is no reason to choose it while a second replica works.
+const minWithoutSlow = 2
+
+// spared returns the slow replicas if the ISR can do without them, because enough of its other members keep up. They then leave the ISR,
+// do not join it, and hold back no high watermark. Otherwise they are followers like any other. It is all or none: writes wait for the
+// slowest member, so removing only some would cost redundancy and gain nothing.
+func (s *ISR) spared(v View) []int32 {
+	if len(v.Slow) == 0 || !v.Durable {
+		return nil
+	}
+	fast := 0
+	for _, id := range s.decided.ISR {
+		if t := s.find(id); !slices.Contains(v.Slow, id) && (t == nil || !t.fellBehind(v)) {
+			fast++
+		}
+	}
+	if fast < max(v.MinInSync, minWithoutSlow) {
+		return nil
+	}
+	return v.Slow
 }
 
 func (s *ISR) selfEpoch(v View) int64 {
@@ -264,6 +298,7 @@ func (s *ISR) selfEpoch(v View) int64 {
 // replicas that have caught up and are about to join: else the high watermark could always rise before they reach it.
 func (s *ISR) CountedToo(v View) []int32 {
 	var out []int32
+	spared := s.spared(v)
 	for i := range s.tracked {
 		t := &s.tracked[i]
 		if slices.Contains(s.decided.ISR, t.id) {
@@ -271,7 +306,7 @@ func (s *ISR) CountedToo(v View) []int32 {
 		}
 		joins := s.pending != nil && slices.Contains(s.pending.Joins, t.id)
 		slowDisk := v.Durable && t.flush.took > v.Lag // waiting for it would stall writes again after each of its syncs
-		if joins || t.keepsUp(v) && t.eligible(v) && !slowDisk {
+		if joins || t.keepsUp(v) && t.eligible(v) && !slowDisk && !slices.Contains(spared, t.id) {
 			out = append(out, t.id)
 		}
 	}

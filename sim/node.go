@@ -14,6 +14,7 @@ import (
 	"github.com/streambus/streambus/groups"
 	"github.com/streambus/streambus/groups/cluster"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/extension"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
 	"github.com/streambus/streambus/partition"
@@ -413,6 +414,14 @@ func (p peers) Do(ctx context.Context, to int32, _ int, req kmsg.Request) (kmsg.
 		})
 	case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest, *kmsg.WriteShareGroupStateRequest:
 		v, err = p.ask(ctx, to, "shares", func(at *process, reply func(any)) { at.serveShareState(req, reply) })
+	case *kmsg.DescribeClusterRequest:
+		v, err = p.ask(ctx, to, "sync latency", func(at *process, reply func(any)) {
+			resp := req.ResponseKind()
+			if result, err := at.manager.SyncLatency(); err == nil && !at.older {
+				extension.SyncLatency.SetResult(resp, result)
+			}
+			reply(resp)
+		})
 	default: // of one partition
 		v, err = p.ask(ctx, to, "offsets", func(at *process, reply func(any)) { reply(at.listForReplica(req.(*kmsg.ListOffsetsRequest))) })
 	}

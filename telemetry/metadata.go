@@ -83,6 +83,13 @@ func (m *Metrics) PartitionEvents() partition.Events {
 		Moved: func(id kafkaproto.TopicPartition, to string) {
 			l.Info("replica moved to another log directory", m.topicAttr(id), "log", id.String(), "dir", to)
 		},
+		SlowDisk: func(d partition.SlowDisk) {
+			if d.Outlier {
+				l.Warn("disk is slow, handing over its leaderships and leaving ISRs", "dir", d.Dir.Path, "sync", d.Latency, "peers", d.PeerLatency)
+			} else {
+				l.Info("disk is no longer slower than its peers", "dir", d.Dir.Path)
+			}
+		},
 		BadConfig: func(topic string, err error) {
 			l.Error("invalid topic configuration, using the broker defaults", "topic", topic, "error", err)
 		},

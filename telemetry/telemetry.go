@@ -111,6 +111,8 @@ type Source struct {
 	Certificates func() map[string]time.Time
 	// WriteAges returns the age of each directory's oldest unfinished write. It may be nil.
 	WriteAges func() []env.WriteAge
+	// SlowDisks returns the directories whose syncs are slow. It may be nil.
+	SlowDisks func() []partition.SlowDisk
 	// Iceberg returns the topics whose tables this broker commits to. It may be nil.
 	Iceberg func() []icebergstatus.Topic
 	// Partitions, if set, counts the partitions on this node.
@@ -165,6 +167,9 @@ func (m *Metrics) Watch(s Source) {
 	}
 	if s.WriteAges != nil {
 		m.registry.MustRegister(writeAges{read: s.WriteAges})
+	}
+	if s.SlowDisks != nil {
+		registerSlowDisks(m.registry, s.SlowDisks)
 	}
 	exists := func(topic string) bool {
 		_, ok := s.Image().Topic(topic)

@@ -18,7 +18,7 @@ import (
 	"github.com/streambus/streambus/controller"
 )
 
-// DiskBypass has the operations of a node whose disk does not complete writes. None of them needs Raft's main loop, the store or the
+// DiskBypass has the operations of a node whose disk is slow or does not complete writes. None of them needs Raft's main loop, the store or the
 // watchers, which may all be waiting for that disk. It is not safe for concurrent use.
 type DiskBypass struct {
 	Quorum *Quorum
@@ -28,7 +28,7 @@ type DiskBypass struct {
 	accepted     atomic.Pointer[acceptedHeartbeat] // the last one that another node has answered
 }
 
-// acceptedHeartbeat names the active controller, and the index of its metadata after a heartbeat.
+// acceptedHeartbeat names the active controller, and the index of its metadata after a heartbeat or another command.
 type acceptedHeartbeat struct {
 	by    raft.Server
 	index uint64
@@ -77,10 +77,19 @@ func (b *DiskBypass) Resign(ctx context.Context) error {
 // Heartbeat delivers a broker heartbeat to the active controller. It asks all voters, because this node may have missed an election. Unlike
 // Submit it does not wait for the resulting metadata, and so it does not renew the lease.
 func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat) error {
+	return b.Submit(ctx, h)
+}
+
+// Submit is Heartbeat for any controller.Repeatable command. It discards the result. Just after Resign it leaves out this node, which
+// would decide the command and then wait for its disk.
+func (b *DiskBypass) Submit(ctx context.Context, c controller.Command) error {
 	q := b.Quorum
 	voters := votersOf(membership{q}.servers())
 	if v := q.follower.view.Load(); v != nil && v.leader.known {
 		voters = []raft.Server{{ID: raft.ServerID(v.leader.server), Address: raft.ServerAddress(v.leader.address)}}
+	}
+	if q.options.Env.Clock.Now().Sub(b.resignedAt) < q.responseWindow() {
+		voters = slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == q.id })
 	}
 	var requests sync.WaitGroup
 	defer requests.Wait()
@@ -88,9 +97,9 @@ func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat
 	defer cancel()
 	results := make(chan error, len(voters))
 	for _, voter := range voters {
-		requests.Go(func() { results <- b.heartbeatTo(ctx, voter, h) })
+		requests.Go(func() { results <- b.submitTo(ctx, voter, c) })
 	}
-	errs := []error{errors.New("no active controller accepted the heartbeat")}
+	errs := []error{errors.New("no active controller accepted the request")}
 	for range voters {
 		err := <-results
 		if err == nil {
@@ -101,14 +110,14 @@ func (b *DiskBypass) Heartbeat(ctx context.Context, h controller.BrokerHeartbeat
 	return errors.Join(errs...)
 }
 
-func (b *DiskBypass) heartbeatTo(ctx context.Context, voter raft.Server, h controller.BrokerHeartbeat) error {
+func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command controller.Command) error {
 	q := b.Quorum
 	if voter.ID == q.id {
-		c := newCall(h)
+		c := newCall(command)
 		c.remote = true // does not wait for the watchers
 		return q.askMachine(ctx, c).err
 	}
-	body, err := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), h)
+	body, err := controller.EncodeCommand(binary.BigEndian.AppendUint32(nil, millisLeft(ctx)), command)
 	if err != nil {
 		return err
 	}
@@ -142,23 +151,55 @@ func (b *DiskBypass) CatchUp(ctx context.Context, image *controller.Image) (*con
 	if target == nil || image.LastIndex() >= target.index {
 		return image, nil
 	}
+	err := b.fetch(ctx, target, image.LastIndex(), func(in io.Reader) (uint64, error) {
+		next, err := readNextImage(in, image)
+		if err == nil {
+			image = next
+		}
+		return image.LastIndex(), err
+	})
+	return image, err
+}
+
+// Apply is CatchUp for a disk that is only slow: it applies the batches to this node's own metadata, and so passes them to the watchers.
+//
+// The metadata is then ahead of the node's Raft log, as it is on a metadata follower that becomes a member. That is safe because the
+// batches are committed, and the node neither votes nor acknowledges entries by its metadata. When Raft delivers them later, they are stale.
+func (b *DiskBypass) Apply(ctx context.Context) error {
+	q := b.Quorum
+	target, from := b.accepted.Load(), q.LatestImage().LastIndex()
+	if target == nil || from >= target.index {
+		return nil
+	}
+	return b.fetch(ctx, target, from, func(in io.Reader) (uint64, error) {
+		f, err := readFrame(in)
+		if err == nil && f.kind != sendView {
+			err = q.follower.apply(f, in)
+		}
+		if errors.Is(err, controller.ErrStale) {
+			err = nil // Raft was faster
+		}
+		return q.LatestImage().LastIndex(), err
+	})
+}
+
+// fetch requests the batches after an index, and calls read for each message until the index that it returns has reached the target.
+func (b *DiskBypass) fetch(ctx context.Context, target *acceptedHeartbeat, index uint64, read func(io.Reader) (uint64, error)) error {
 	conn, _, err := b.Quorum.stream.call(string(target.by.Address), string(target.by.ID), purposeFollow, dialTimeout)
 	if err != nil {
-		return image, err
+		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if _, err := conn.Write(frame{id: image.LastIndex(), kind: tellIndex}.bytes()); err != nil {
-		return image, err
+	if _, err := conn.Write(frame{id: index, kind: tellIndex}.bytes()); err != nil {
+		return err
 	}
-	for in := bufio.NewReader(conn); image.LastIndex() < target.index; {
-		next, err := readNextImage(in, image)
-		if err != nil {
-			return image, fmt.Errorf("fetch metadata from voter %s: %w", target.by.ID, err)
+	for in := bufio.NewReader(conn); index < target.index; {
+		if index, err = read(in); err != nil {
+			return fmt.Errorf("fetch metadata from voter %s: %w", target.by.ID, err)
 		}
-		image = next
 	}
-	return image, nil
+	return nil
 }
 
 // readNextImage applies the next message of a metadata source to an image.

@@ -35,7 +35,7 @@ type Call struct {
 }
 
 // Calls lists every call.
-var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview}
+var Calls = []*Call{Link, Health, ImportBack, Verify, VerifyReplica, ForkTimeline, ExplainACL, IcebergStatus, ElectionPreview, SyncLatency}
 
 var (
 	// Link carries a LinkRequest (link/wire) from the command line, the peer cluster or another broker. It is the only call that may
@@ -84,6 +84,12 @@ var (
 		Name: "verify", API: kmsg.DescribeCluster, Tag: 10070, MaxRequestBytes: 4096,
 		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationAlter},
 		ErrUnsupported: errors.New("the broker cannot verify replicas: it is Apache Kafka or an older release"),
+	}
+	// SyncLatency carries an empty request from a broker that compares a slow disk with others (partition/sync_latency.go).
+	SyncLatency = &Call{
+		Name: "sync latency", API: kmsg.DescribeCluster, Tag: 10135, MaxRequestBytes: 256,
+		ACLs:           []kmsg.ACLOperation{kmsg.ACLOperationClusterAction},
+		ErrUnsupported: errors.New("it runs an older release"),
 	}
 	// VerifyReplica carries the requests of the broker that checks a partition to its replicas (node/internal/replicacheck/replica.go).
 	// Its result is Binary.

@@ -35,6 +35,8 @@ var Sections = []Section{
 			Meaning: "Memory that holds the recent direct writes of a data directory"},
 		{Name: "streambus_directory_pending_write_seconds", Kind: gauge, Labels: []string{"directory"},
 			Meaning: "Age of the oldest unfinished write or sync in a data directory or the metadata log"},
+		{Name: "streambus_slow_directories", Kind: gauge,
+			Meaning: "Data directories on this node that sync far more slowly than other brokers'"},
 		{Name: "streambus_offline_directories", Kind: gauge,
 			Meaning: "Offline data directories on this node"},
 	}},

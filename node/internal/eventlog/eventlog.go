@@ -165,7 +165,7 @@ func (d *diff) leaderEvent(c change) event {
 		return event{slog.LevelWarn, changed, "unclean election", leader}
 	case old == controller.NoLeader:
 		return event{slog.LevelInfo, changed, "eligible replica returned", leader}
-	case !slices.Contains(c.after.ISR, old) || d.departure(old) != "":
+	case !slices.Contains(c.after.ISR, old) || d.departure(old) != "" || d.slow(c, old):
 		level, reason := d.removal(c, old)
 		return event{level, changed, reason, old}
 	case d.after.TakesNoLeaders(old):
@@ -191,10 +191,17 @@ func (d *diff) removal(c change, id int32) (slog.Level, string) {
 		return slog.LevelInfo, departure
 	case !slices.Contains(c.after.Replicas, id):
 		return slog.LevelInfo, "reassignment"
+	case d.slow(c, id):
+		return slog.LevelWarn, "slow disk"
 	case id == c.before.Leader:
 		return slog.LevelWarn, "replica failed"
 	}
 	return slog.LevelWarn, "replica fell behind or failed"
+}
+
+func (d *diff) slow(c change, id int32) bool {
+	t, ok := d.after.Topic(c.topic)
+	return ok && slices.Contains(controller.SlowReplicas{Image: d.after}.Of(t.ID, c.after), id)
 }
 
 // departure says how a broker went out of service, or is empty if it has not.

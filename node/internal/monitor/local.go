@@ -37,6 +37,8 @@ type Sources struct {
 	Certificates func() map[string]time.Time
 	// Stalls returns the directories whose writes do not complete. It never blocks.
 	Stalls func() []health.Stall
+	// Probation returns how long a broker that has withdrawn after a stall must still wait, or 0. It may be nil.
+	Probation func() time.Duration
 	// TimelineConflict returns why the node may not write to the object store, or "". It may be nil.
 	TimelineConflict func() string
 	// The rest is nil without a broker.
@@ -138,6 +140,18 @@ func (l *Local) stalls() []health.Stall {
 	return nil
 }
 
+// probation returns 0 unless the probation after a stall keeps the broker out of service.
+func (l *Local) probation() time.Duration {
+	s := l.sources.Load()
+	if s == nil || s.Probation == nil {
+		return 0
+	}
+	if b, ok := s.Image().Broker(s.NodeID); !ok || !b.ShuttingDown {
+		return 0
+	}
+	return s.Probation()
+}
+
 // stalledStatus collects nothing, because any lock of the storage engine may be held by a write that hangs.
 func (l *Local) stalledStatus(stalls []health.Stall) health.NodeStatus {
 	status := l.newStatus(health.NodeUp)
@@ -173,6 +187,8 @@ func (l *Local) collect() {
 		status.StalledReplicas, status.HangingTransactions = l.progress.sample(s)
 		status.ReplicaFaults.Unserved = s.unservedPartitions()
 		status.ReplicaFaults.Suspended = s.suspendedPartitions()
+		status.ReplicaFaults.Probation = l.probation()
+		s.addSlowDisks(&status)
 		s.addTiering(&status)
 		status.SchemaRegistry.ConfigIssue = s.schemaRegistryIssue()
 		s.Links(func(name string, lag wire.LinkLag, _ int64, problems int) {

@@ -244,6 +244,7 @@ func fromImage(image *controller.Image, defaultMinISR int) *health.Cluster {
 			topic.Partitions[i].Unproven = unproven.Of(t.ID, p)
 			topic.Partitions[i].Stale = unproven.Stale(t.ID, p)
 			topic.Partitions[i].Awaited = unproven.Awaited(p)
+			topic.Partitions[i].Slow = controller.SlowReplicas{Image: image}.Of(t.ID, p)
 		}
 		c.Topics = append(c.Topics, topic)
 	}

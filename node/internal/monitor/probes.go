@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/health"
 )
 
@@ -13,6 +15,9 @@ import (
 func (m *Monitor) InCluster() error {
 	if len(m.Local.stalls()) > 0 {
 		return errors.New("disk_stalled: a disk does not complete writes")
+	}
+	if left := m.Local.probation(); left > 0 {
+		return fmt.Errorf("disk_probation: a stalled disk has recovered; the broker returns in %s, or as soon as a partition needs it", left.Round(time.Second))
 	}
 	q := m.o.Quorum
 	if m.o.Partitions == nil {
@@ -55,6 +60,9 @@ func (m *Monitor) CaughtUp() error {
 				behind++
 			}
 		}
+	}
+	if behind > 0 && (controller.SlowReplicas{Image: m.o.Quorum.Image()}).Marked(m.o.NodeID) {
+		return fmt.Errorf("disk_slow: %d replicas are not in sync, and those on a slow disk stay out until it recovers", behind)
 	}
 	if behind > 0 {
 		return fmt.Errorf("catching up: %d replicas are not in sync yet", behind)

@@ -40,11 +40,12 @@ func (pr *progress) sample(s *Sources) (stalled, hanging []health.PartitionIssue
 	maxTransaction := s.Config.Duration("transaction.max.timeout.ms")
 	maxTransaction += min(maxTransaction, time.Minute) // time for the coordinator to abort it
 	waiting := map[kafkaproto.TopicPartition]position{}
-	for t := range s.Image().Topics() {
+	slow := controller.SlowReplicas{Image: s.Image()}
+	for t := range slow.Image.Topics() {
 		for _, p := range t.Partitions {
 			id := kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}
 			at, ok := s.waitingAt(id, p)
-			if !ok {
+			if !ok || !at.leading && slices.Contains(slow.Of(t.ID, p), s.NodeID) { // a slow replica stays out although it has all records
 				continue
 			}
 			at.since = now

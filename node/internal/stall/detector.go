@@ -2,7 +2,7 @@
 // disk, or for a lock that a write may hold.
 //
 // detector.go measures, probation.go decides when a broker may return, withdraw.go hands over the node's roles, redirect.go sends its
-// clients elsewhere, and steps.go bounds a shutdown. Package node drives all of them.
+// clients elsewhere, and steps.go bounds a shutdown. slow.go is for disks that are only slow. Package node drives all of them.
 package stall
 
 import (
@@ -25,6 +25,7 @@ type Detector struct {
 	FS       *env.WatchedFS
 	Redirect *Redirect // set by Withdraw
 
+	roles    Roles // set by Withdraw
 	clock    env.Clock
 	limit    time.Duration // zero: no write counts as stalled
 	interval time.Duration

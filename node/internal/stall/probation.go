@@ -41,13 +41,24 @@ func (p *probation) observe(oldest, elapsed time.Duration) {
 	}
 }
 
-// MayReturn reports whether a broker that has withdrawn may register again. There is no probation while most brokers are out of service,
-// as after a pause of shared storage: it would only prolong the outage.
+// MayReturn reports whether a broker that has withdrawn may register again. Probation protects clients from a second stall, so it must not
+// itself keep them from writing. It is skipped while a partition needs the broker, and while most brokers are out of service, as after a
+// pause of shared storage.
 func (d *Detector) MayReturn(image *controller.Image) bool {
 	d.mu.Lock()
 	p := d.probation
 	d.mu.Unlock()
-	return !d.Stalled() && (!p.active || p.healthy > 0 && mostBrokersInactive(image))
+	return !d.Stalled() && (!p.active || p.healthy > 0 && (mostBrokersInactive(image) || d.roles.Defaults.NeedsBroker(image, d.roles.NodeID)))
+}
+
+// ProbationLeft returns for how much longer no write may be slow, or 0 without a probation.
+func (d *Detector) ProbationLeft() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.probation.active {
+		return 0
+	}
+	return d.probation.period - d.probation.healthy
 }
 
 func mostBrokersInactive(image *controller.Image) bool {

@@ -15,6 +15,7 @@ type Roles struct {
 	NodeID         int32
 	Quorum         *quorum.Quorum
 	SessionTimeout time.Duration
+	Defaults       controller.Defaults
 	// BrokerEpoch returns false unless the node's broker has started and is not stopping.
 	BrokerEpoch func() (int64, bool)
 	Logger      *slog.Logger
@@ -26,6 +27,7 @@ type Roles struct {
 // The active controller resigns. The broker requests a controlled shutdown but keeps running, so the controller moves its leaderships and
 // removes it from the ISRs, except where no other replica can lead. It stays in that state until it registers again (MayReturn).
 func (d *Detector) Withdraw(r Roles) {
+	d.roles = r
 	d.Redirect = &Redirect{Quorum: r.Quorum}
 	w := &withdrawal{roles: r, detector: d, bypass: quorum.DiskBypass{Quorum: r.Quorum}}
 	d.running.Go(w.run)

@@ -1,0 +1,50 @@
+package log
+
+import "sync/atomic"
+
+// SyncObserver is told of each sync of the WAL, on the goroutine that runs it. Syncs do not overlap. The methods must not block.
+type SyncObserver interface {
+	// SyncBegan receives the bytes that were written since the previous sync began.
+	SyncBegan(bytes int64)
+	// SyncEnded is called after a failure too.
+	SyncEnded()
+}
+
+// SyncMeter lets a caller measure how long the disk of an engine takes to sync.
+type SyncMeter struct {
+	e        *Engine
+	observer atomic.Pointer[SyncObserver]
+	probing  atomic.Bool // a probe waits for the writer
+	written  int64       // counters.writtenBytes when the last sync began; the syncer's goroutine owns it
+}
+
+// Observe replaces the observer, from the next sync on.
+func (m *SyncMeter) Observe(o SyncObserver) { m.observer.Store(&o) }
+
+// Probe has an empty frame written and synced, without waiting for either. The frame is needed because a file system may skip the sync of
+// an unchanged file. Nothing happens if the engine accepts no writes.
+func (m *SyncMeter) Probe() {
+	if m.probing.Swap(true) {
+		return
+	}
+	written := func(err error) {
+		m.probing.Store(false)
+		if err == nil {
+			m.e.sync.request(position(m.e.write.at.Load()), 0)
+		}
+	}
+	if err := m.e.queue.push(item{lazy: true, done: written}); err != nil {
+		written(err)
+	}
+}
+
+// measure runs a sync.
+func (m *SyncMeter) measure(files []*file) error {
+	before := m.written
+	m.written = m.e.counts.writtenBytes.Load()
+	if o := m.observer.Load(); o != nil {
+		(*o).SyncBegan(m.written - before)
+		defer (*o).SyncEnded()
+	}
+	return m.e.sync.sync(files)
+}

@@ -1,0 +1,307 @@
+package partition
+
+// Slow disks
+//
+// The high watermark of a durable topic waits for the sync of every in-sync replica, so one slow disk would set the latency of all
+// partitions that have a replica on it. Four parts prevent that:
+//
+//  1. Each broker times the syncs of its directories, and compares a suspect one with other brokers' (internal/slowdisk). That needs
+//     neither a disk nor the controller, which may be on the slow disk itself.
+//  2. It reports the durable replicas of its slow directories. The controller marks them and moves their leaderships
+//     (controller/slow_replicas.go).
+//  3. Each leader keeps marked followers out of the ISR for as long as it can spare them (replication.ISR.Propose). They keep fetching,
+//     so they can rejoin at once when another replica fails.
+//  4. The broker keeps measuring, and withdraws the report when the disk has recovered.
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition/internal/slowdisk"
+)
+
+const (
+	// diskRequestTimeout limits a request to a broker or the controller. It allows for a new connection over a slow network.
+	diskRequestTimeout = 5 * time.Second
+	// The monitor checks once per threshold while a verdict is near, else once per diskRestPeriod thresholds, but within maxDiskInterval.
+	diskRestPeriod  = 4
+	maxDiskInterval = time.Second
+)
+
+// SlowDisk is a log directory whose syncs have been slow for some seconds.
+type SlowDisk struct {
+	Dir     *Dir
+	Latency time.Duration
+	// Outlier is set if other brokers' disks are far faster. Only then do its replicas give up their leaderships and leave ISRs.
+	Outlier     bool
+	PeerLatency time.Duration // the median at the last comparison; 0 if no other broker has reported one
+	// RecoveryLeft is for how much longer its syncs must be fast.
+	RecoveryLeft time.Duration
+	// Replicas counts its replicas of durable topics, and InSync those of them that writes still wait for.
+	Replicas, InSync int
+}
+
+// diskMonitor watches the syncs of the node's directories. Its goroutine runs only while one of them is not calm, or the metadata has
+// marks of this broker.
+type diskMonitor struct {
+	m         *Manager
+	quorum    Quorum
+	threshold time.Duration // log.dir.slow.sync.ms; 0: no directory is watched
+	dirs      []*watchedDir
+
+	mu      sync.Mutex // guards the rest and all watchedDirs; the engines' syncers take it, so nothing is called while it is held
+	running bool
+	again   bool // start was called during the current check
+	ended   sync.WaitGroup
+}
+
+// watchedDir implements log.SyncObserver.
+type watchedDir struct {
+	monitor *diskMonitor
+	dir     *Dir
+	meter   slowdisk.Meter
+	status  SlowDisk // as of the last check; its Latency is 0 unless the directory is suspect or slow
+}
+
+func (d *watchedDir) SyncBegan(bytes int64) {
+	now := d.monitor.m.now()
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	d.meter.Began(now, bytes)
+}
+
+func (d *watchedDir) SyncEnded() {
+	now := d.monitor.m.now()
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	if d.meter.Ended(now); d.meter.State(now) != slowdisk.Calm {
+		d.monitor.start()
+	}
+}
+
+func (d *watchedDir) probeIfIdle() {
+	now := d.monitor.m.now()
+	d.monitor.mu.Lock()
+	idle := d.meter.NeedsProbe(now)
+	d.monitor.mu.Unlock()
+	if idle {
+		d.dir.Engine.Syncs.Probe()
+	}
+}
+
+// SlowDisks returns the directories whose syncs are slow. It never waits for a disk.
+func (m *Manager) SlowDisks() (disks []SlowDisk) {
+	w := &m.proposals.disks
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, d := range w.dirs {
+		if d.status.Latency > 0 {
+			disks = append(disks, d.status)
+		}
+	}
+	return disks
+}
+
+func (w *diskMonitor) open(m *Manager, bypass Quorum) {
+	w.m = m
+	w.quorum = m.quorum
+	if bypass != nil {
+		w.quorum = bypass
+	}
+	w.threshold = m.config.Duration("log.dir.slow.sync.ms")
+	for _, dir := range m.dirs {
+		if dir.Engine != nil && w.threshold > 0 && m.quorum != nil && m.peers != nil {
+			w.dirs = append(w.dirs, &watchedDir{monitor: w, dir: dir, meter: slowdisk.NewMeter(w.threshold)})
+		}
+	}
+	for _, d := range w.dirs {
+		d.dir.Engine.Syncs.Observe(d)
+	}
+}
+
+// close is called after Manager.ctx has ended.
+func (w *diskMonitor) close() {
+	w.mu.Lock()
+	w.again = false // the lock orders this after any start that has not seen the end
+	w.mu.Unlock()
+	w.ended.Wait()
+}
+
+// start requires w.mu.
+func (w *diskMonitor) start() {
+	w.again = true
+	if !w.running && w.m.ctx.Err() == nil {
+		w.running = true
+		w.ended.Go(w.run)
+	}
+}
+
+// metadataChanged lets the leaders on this node act on the marks, and has this broker's own marks kept up to date. A change of an ISR
+// matters too: with one more member, a slow one can be spared. Manager.applying is held.
+func (w *diskMonitor) metadataChanged(s *step, c controller.Changes) {
+	slow := controller.SlowReplicas{Image: s.next}
+	if w.quorum == nil || !slow.Exist() {
+		return // a follower whose mark is gone rejoins with its next fetch
+	}
+	topics := s.changed
+	if slow.Changed(c) {
+		topics = w.m.topics
+	}
+	now := w.m.now()
+	for _, id := range slices.SortedFunc(maps.Keys(topics), compareTopics) {
+		if h := topics[id]; h != nil {
+			for _, p := range h.partitions {
+				if p != nil {
+					p.checkISR(now)
+				}
+			}
+		}
+	}
+	if slow.Marked(w.m.nodeID) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.start()
+	}
+}
+
+func (w *diskMonitor) run() {
+	for w.m.ctx.Err() == nil {
+		w.mu.Lock()
+		w.again = false
+		w.mu.Unlock()
+
+		busy, urgent := w.check()
+
+		w.mu.Lock()
+		w.running = busy || w.again
+		running := w.running
+		w.mu.Unlock()
+		if !running {
+			return
+		}
+		interval := maxDiskInterval
+		if urgent && w.threshold > 0 {
+			interval = min(interval, w.threshold)
+		} else if w.threshold > 0 {
+			interval = min(interval, diskRestPeriod*w.threshold)
+		}
+		env.Sleep(w.m.ctx, w.m.env.Clock, interval)
+	}
+}
+
+// check advances all directories and reports the result. busy says that another check is needed, urgent that it should follow soon.
+func (w *diskMonitor) check() (busy, urgent bool) {
+	m := w.m
+	m.mu.RLock()
+	image := m.image
+	m.mu.RUnlock()
+	report := controller.ReportSlowReplicas{BrokerID: m.nodeID}
+	for _, d := range w.dirs {
+		state, partitions, incomplete := w.checkDir(d, image)
+		busy = busy || state != slowdisk.Calm
+		urgent = urgent || state == slowdisk.Unsettled || state == slowdisk.Suspect && incomplete
+		if state == slowdisk.Slow {
+			for _, p := range partitions {
+				report.Partitions = append(report.Partitions, p.id)
+			}
+		}
+	}
+	slow := controller.SlowReplicas{Image: image}
+	self, registered := image.Broker(m.nodeID)
+	if !registered || len(report.Partitions) == 0 && !slow.Marked(m.nodeID) {
+		return busy, urgent
+	}
+	if report.BrokerEpoch = self.Epoch; !slow.Outdated(report) {
+		return true, urgent
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, diskRequestTimeout)
+	defer cancel()
+	_, err := w.quorum.Submit(ctx, report)
+	m.retrying("report_slow_replicas", err, "partitions", len(report.Partitions))
+	return true, true
+}
+
+// checkDir returns the state of a directory and its durable replicas. incomplete is set if another broker has yet to measure its disk.
+func (w *diskMonitor) checkDir(d *watchedDir, image *controller.Image) (state slowdisk.State, partitions []*Partition, incomplete bool) {
+	status := SlowDisk{Dir: d.dir}
+	w.mu.Lock()
+	state = d.meter.State(w.m.now())
+	w.mu.Unlock()
+	var brokers []int32
+	if state != slowdisk.Calm && d.dir.Failed() == nil {
+		partitions, brokers = w.durableReplicas(&status, image)
+	}
+	if len(partitions) > 0 {
+		d.probeIfIdle()
+	}
+	var peers []slowdisk.Sample
+	if state >= slowdisk.Suspect {
+		peers = w.requestSamples(brokers)
+		status.PeerLatency = medianLatency(peers)
+	}
+
+	now := w.m.now()
+	w.mu.Lock()
+	if state != slowdisk.Calm && len(partitions) == 0 {
+		d.meter.Reset(now) // no write waits for these syncs, and probes would only add more
+	}
+	d.meter.Compare(now, peers)
+	state = d.meter.State(now)
+	status.Outlier = state == slowdisk.Slow
+	if state >= slowdisk.Suspect {
+		status.Latency = d.meter.Sample(now).Latency
+		status.RecoveryLeft = d.meter.RecoveryLeft()
+	}
+	changed := status.Outlier != d.status.Outlier
+	d.status = status
+	w.mu.Unlock()
+
+	if f := w.m.events.SlowDisk; f != nil && changed {
+		f(status)
+	}
+	return state, partitions, slices.ContainsFunc(peers, func(s slowdisk.Sample) bool { return !s.Known })
+}
+
+// durableReplicas returns the replicas in a directory whose syncs writes wait for, and counts them in status. It also returns some of the
+// active brokers that have other replicas of these partitions.
+func (w *diskMonitor) durableReplicas(status *SlowDisk, image *controller.Image) (partitions []*Partition, brokers []int32) {
+	self := w.m.nodeID
+	for _, p := range w.m.Partitions() {
+		part, ok := image.Partition(p.id)
+		if !ok || p.Dir() != status.Dir || !p.topic.Load().rules.Durable {
+			continue
+		}
+		partitions = append(partitions, p)
+		if slices.Contains(part.ISR, self) {
+			status.InSync++
+		}
+		for _, id := range part.Replicas {
+			if id != self && len(brokers) < maxComparedBrokers && !slices.Contains(brokers, id) && image.Active(id) {
+				brokers = append(brokers, id)
+			}
+		}
+	}
+	status.Replicas = len(partitions)
+	return partitions, brokers
+}
+
+// slowReplicasOf returns the replicas of a partition that the metadata marks as slow.
+func (m *Manager) slowReplicasOf(id kafkaproto.TopicPartition) []int32 {
+	m.mu.RLock()
+	slow := controller.SlowReplicas{Image: m.image}
+	m.mu.RUnlock()
+	if !slow.Exist() {
+		return nil
+	}
+	p, ok := slow.Image.Partition(id)
+	if !ok {
+		return nil
+	}
+	return slow.Of(id.Topic, p)
+}
