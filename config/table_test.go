@@ -18,7 +18,8 @@ var ownDefaults = map[string]string{
 	"broker.heartbeat.interval.ms": "failover is faster",
 	"broker.session.timeout.ms":    "failover is faster",
 
-	"controller.quorum.request.timeout.ms": "a request includes up to three syncs of the receiver",
+	"initial.broker.registration.timeout.ms": "an exit does not bring the quorum back",
+	"controller.quorum.request.timeout.ms":   "a request includes up to three syncs of the receiver",
 }
 
 // ownRefusals are values that Kafka takes and StreamBus does not.

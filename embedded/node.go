@@ -112,6 +112,9 @@ func (n *Node) Wipe() error {
 	return n.wrap(n.storage.wipe())
 }
 
+// quorumTimeout ends a start without a majority. A server waits indefinitely, but a test that has stopped too many nodes should fail.
+const quorumTimeout = 30 * time.Second
+
 // start starts the node unless it is running. Like stop and abort, it requires the lifecycle lock.
 func (n *Node) start(ctx context.Context) error {
 	if err := errors.Join(context.Cause(n.cluster.closed), ctx.Err()); err != nil || n.Running() {
@@ -137,7 +140,9 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	e.Net = n.cluster.wrapNet(n.id, e.Net)
 	logger := slog.New(mutingHandler{n.cluster.options.Logger.Handler(), &p.killed}).With("node.id", n.id)
-	p.server, err = node.Start(ctx, node.Options{Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv)})
+	p.server, err = node.Start(ctx, node.Options{
+		Config: cfg, Env: e, Logger: logger, Variables: variables(n.cluster.options.Getenv), QuorumTimeout: quorumTimeout,
+	})
 	if err != nil {
 		p.disconnect()
 		return n.wrap(errors.Join(err, ctx.Err(), context.Cause(n.cluster.closed)))

@@ -50,7 +50,8 @@ var (
 	diskFull = &Check{"disk_full", Critical, "Disks are full and reject writes",
 		"Add space, or delete records by lowering retention or deleting topics. `streambus topic list` shows topic sizes", "DiskFull"}
 	partitionOffline = &Check{"partition_offline", Critical, "Partitions have no working leader",
-		"Start the brokers that hold their replicas, or repair their disks. `streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
+		"Start the brokers that hold their replicas, or repair their disks. Only if those are permanently lost, " +
+			"`streambus partition elect TOPIC:PARTITION --type unclean` is the last resort and may lose records",
 		"PartitionsOffline"}
 	replicaUnproven = &Check{"replica_unproven", Critical, "Partitions wait to compare their replicas after a crash or a restored disk snapshot",
 		"They serve no reads or writes. Start a broker that they wait for. If none can return and no disk was restored from a snapshot, " +

@@ -173,7 +173,8 @@ func (n *Node) checkDirectories() error {
 	n.lost.directories = missing && !offline
 	if n.lost.directories {
 		n.log.Error("data directories are missing, re-replicating their replicas from other brokers. Partitions without another replica "+
-			"stay offline; start once with --set unsafe.accept.corruption=true to recreate them empty, which gives up their records", "known", strings.Join(known, ","))
+			"stay offline: mount the directories and restart. Only if they are permanently lost, start once with "+
+			"--set unsafe.accept.corruption=true to recreate them empty, which gives up their records", "known", strings.Join(known, ","))
 	}
 	n.lost.records = n.lost.records || n.lost.directories
 	return nil

@@ -58,6 +58,21 @@ func (h *httpListeners) setPhase(phase string) {
 	}
 }
 
+// reportWait also responds after finishStart: probes must not queue for as long as the quorum is away.
+func (h *httpListeners) reportWait(phase string) {
+	if h.starting != nil {
+		h.starting.SetPhase(phase)
+		h.starting.Resume()
+	}
+}
+
+// finishStart queues further requests for the admin server.
+func (h *httpListeners) finishStart() {
+	if h.starting != nil {
+		h.starting.Finish()
+	}
+}
+
 // open binds the listeners, and doesn't accept connections yet.
 func (h *httpListeners) open(n *Node) (err error) {
 	if n.settings.admin != "" && h.admin == nil {

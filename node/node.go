@@ -32,10 +32,6 @@ import (
 	"github.com/streambus/streambus/txns/courier"
 )
 
-// startTimeout limits how long each step of a start waits for the quorum. Only a node that founds a cluster together with others waits for
-// them without a limit.
-const startTimeout = 30 * time.Second
-
 // Options configure a Node. Config, Env and Logger are required.
 type Options struct {
 	Config *config.Config
@@ -47,6 +43,9 @@ type Options struct {
 	SetMemoryLimit bool
 	// Version is the release that the node logs and reports. Empty selects the version of this Go module.
 	Version string
+	// QuorumTimeout limits each wait of Start for the metadata quorum, unless Config sets server.max.startup.time.ms or
+	// initial.broker.registration.timeout.ms. Zero means no limit.
+	QuorumTimeout time.Duration
 
 	catchUpTimeout time.Duration // zero selects defaultCatchUpTimeout
 }
@@ -96,7 +95,7 @@ type lost struct {
 var errStopped = errors.New("stopped")
 
 // Start starts a node. When it returns without an error, the broker is registered and serves clients. After an error nothing of the node
-// runs any more.
+// runs any more. Without a metadata quorum it waits until ctx ends, or as long as Options.QuorumTimeout says.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	set, err := readSettings(o.Config)
 	if err != nil {
@@ -128,8 +127,14 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if !set.broker {
 		steps = []func(context.Context) error{n.openDirectories, n.openQuorum, n.openDamaged, n.bind, n.serveController}
 	}
+	ctx, cancel := startWaits{n}.begin(ctx)
+	defer cancel()
 	for _, step := range steps {
-		if err := cmp.Or(step(ctx), context.Cause(n.ending)); err != nil {
+		err := withExpiredLimit(ctx, step(ctx))
+		if err == nil || errors.Is(err, context.Canceled) {
+			err = cmp.Or(context.Cause(n.ending), err)
+		}
+		if err != nil {
 			n.end(err)
 			_ = n.close(context.Background()) // err is the cause
 			return nil, err
@@ -140,7 +145,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 
 // openQuorum starts this node's part of the metadata quorum, and waits until it has the committed metadata.
 func (n *Node) openQuorum(ctx context.Context) error {
-	n.http.setPhase("waiting for the metadata quorum")
+	const phase = "waiting for the metadata quorum"
+	n.http.setPhase(phase)
+	ctx, cancel := startWaits{n}.untilRegistered(ctx)
+	defer cancel()
 	if err := n.readSecret(); err != nil {
 		return err
 	}
@@ -163,16 +171,17 @@ func (n *Node) openQuorum(ctx context.Context) error {
 		MustExist: n.directoryWithRecords() != "" && !n.settings.allowEmptyMetadata && restored == nil, Restored: restored, Imported: imported,
 		Events: n.metrics.QuorumEvents(), Logger: n.log, ServeClient: clusterServer{n}.serve, Policy: n.secret.policy,
 		FixedAddress: n.settings.cluster.Port != 0, OnFenced: n.fail, Timeouts: quorumTimeouts(n.o.Config),
-		DefaultSession: n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
-		OnFatal:        func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
+		DefaultSession:  n.o.Config.Origin("broker.session.timeout.ms") == config.OriginDefault,
+		OnBootstrapWait: func() { n.http.setPhase(phase + ": all initial voters must be running to bootstrap the cluster") },
+		OnFatal:         func(err error) { n.fail(fmt.Errorf("metadata in %s failed: %w", n.raftDir(), err)) },
 	})
 	if errors.Is(err, quorum.ErrNoState) {
-		err = fmt.Errorf("%s holds records, but there is no metadata in %s: restore it, or start once with "+
+		err = fmt.Errorf("%s holds records, but there is no metadata in %s: mount or restore it. If it is permanently lost, start once with "+
 			"--set unsafe.allow.empty.metadata=true, which starts with no topics and quarantines the records, to be deleted after 7 days", n.directoryWithRecords(), n.raftDir())
 	}
 	if err != nil {
 		_ = l.Close()
-		return err
+		return withExpiredLimit(ctx, err)
 	}
 	n.metrics.ResolveTopicNames(n.quorum.Image)
 	if p := n.secret.password; p != nil {
@@ -185,10 +194,8 @@ func (n *Node) openQuorum(ctx context.Context) error {
 	if err := checkJoinedNodes(n); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	if err := n.quorum.WaitReady(ctx); err != nil {
-		return fmt.Errorf("waiting for the metadata quorum: %w", err)
+	if err := (startWaits{n}).await(ctx, phase, n.quorum.WaitReady); err != nil {
+		return err
 	}
 	if err := n.refuseLeftovers(); err != nil {
 		return err
@@ -207,9 +214,7 @@ func (n *Node) openQuorum(ctx context.Context) error {
 // and so that a port that is in use ends the start before anything has changed.
 func (n *Node) bind(context.Context) error {
 	// Scripts wait for the Kafka port and then call the admin API. From here on, those requests queue instead of getting a 503.
-	if n.http.starting != nil {
-		n.http.starting.Finish()
-	}
+	n.http.finishStart()
 	for i := range n.settings.listeners {
 		name := n.settings.listeners[i].Name
 		l, err := listenBelow(n, n.settings.listenerCeiling(name), name, n.settings.listeners[i].Addr())
@@ -252,8 +257,6 @@ func advertisedPort(c config.Listener, l net.Listener) int {
 // register registers the broker. The controller then gives every partition that this broker leads a new leader epoch, and register opens
 // the partitions in that epoch. At the end it asks the controller to unfence the broker.
 func (n *Node) register(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
 	n.openPeers()
 	n.courier = n.newCourier()
 	if err := openCarrier(ctx, n); err != nil {
@@ -281,8 +284,12 @@ func (n *Node) register(ctx context.Context) error {
 	clean := !slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites)
 	cmd := n.session.registration((clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records, previous)
 	succeedKafka(n, &cmd)
-	if err := n.session.register(ctx, cmd); err != nil {
-		return fmt.Errorf("registering broker %d: %w", n.settings.nodeID, err)
+	phase := fmt.Sprintf("registering broker %d", n.settings.nodeID)
+	registering, cancel := startWaits{n}.untilRegistered(ctx)
+	defer cancel()
+	defer n.http.finishStart() // a long wait resumes the responses that bind has ended
+	if err := (startWaits{n}).await(registering, phase, func(ctx context.Context) error { return n.session.register(ctx, cmd) }); err != nil {
+		return err
 	}
 	applied := make(chan struct{})
 	var first sync.Once
@@ -299,7 +306,7 @@ func (n *Node) register(ctx context.Context) error {
 	if err := n.forgetLostDirectories(); err != nil {
 		return err
 	}
-	if _, err := n.quorum.Submit(ctx, controller.UnfenceBroker{ID: n.settings.nodeID, Epoch: n.session.epoch.Load()}); err != nil {
+	if err := (startWaits{n}).await(ctx, phase, n.session.unfence); err != nil {
 		return err
 	}
 	logLostReplicas(n.log, n.quorum.Image(), n.settings.nodeID)

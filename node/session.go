@@ -14,9 +14,10 @@ import (
 
 // brokerSession is the broker's registration with the controller, and the heartbeats that keep it alive.
 type brokerSession struct {
-	node    *Node
-	epoch   atomic.Int64 // changes when the broker returns after a stalled disk
-	started atomic.Bool  // heartbeats have begun
+	node     *Node
+	epoch    atomic.Int64 // changes when the broker returns after a stalled disk
+	started  atomic.Bool  // heartbeats have begun
+	deadline time.Time    // of the first registration, once the start has waited for the quorum (start_wait.go)
 }
 
 // servingEpoch returns false while the broker is starting or stopping, when a heartbeat would unfence it.
@@ -59,9 +60,9 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 		}
 	}
 	clock := n.o.Env.Clock
-	end := clock.Now().Add(n.settings.defaults.Session() + time.Second)
+	var end time.Time // counts from the first rejection, because there may be no controller before
 	for {
-		answer, err := n.quorum.Submit(ctx, c)
+		answer, err := s.submit(ctx, c)
 		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // a controller of an older release compares no logs
 			latest, known := n.quorum.Image().Broker(c.ID)
 			c.Clean = c.Clean && !(known && c.Previous.Stale(latest))
@@ -76,10 +77,30 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 				}
 			}
 		}
+		if end.IsZero() {
+			end = clock.Now().Add(n.settings.defaults.Session() + time.Second)
+		}
 		if !errors.Is(err, kafkaproto.ErrDuplicateBrokerRegistration) || clock.Now().After(end) || !env.Sleep(ctx, clock, registerPause) {
 			return err
 		}
 	}
+}
+
+// submit repeats an idempotent command after the controller's own timeout, until ctx ends.
+func (s *brokerSession) submit(ctx context.Context, c controller.Command) (any, error) {
+	n := s.node
+	for {
+		answer, err := n.quorum.Submit(ctx, c)
+		if !errors.Is(err, kafkaproto.ErrRequestTimedOut) || !env.Sleep(ctx, n.o.Env.Clock, registerPause) {
+			return answer, err
+		}
+	}
+}
+
+// unfence tells the controller that the broker is ready to serve.
+func (s *brokerSession) unfence(ctx context.Context) error {
+	_, err := s.submit(ctx, controller.UnfenceBroker{ID: s.node.settings.nodeID, Epoch: s.epoch.Load()})
+	return err
 }
 
 // heartbeat returns when this node has applied all metadata that was committed before the call.
@@ -153,6 +174,9 @@ func (s *brokerSession) mayReturn() bool {
 	return ok && b.ShuttingDown && n.ending.Err() == nil && n.disks.MayReturn(image)
 }
 
+// registerTimeout limits one attempt of registerAgain, whose failure is then reported.
+const registerTimeout = 30 * time.Second
+
 // registerAgain ends a withdrawal, which like any controlled shutdown lasts until the next registration. The next heartbeat unfences the
 // broker. The registration is clean because the process has kept running, and with it every unsynced write.
 //
@@ -161,7 +185,7 @@ func (s *brokerSession) registerAgain() error {
 	n := s.node
 	cmd := s.registration(true, controller.PreviousRun{Epoch: s.epoch.Load(), CleanShutdown: true})
 	for {
-		ctx, cancel := context.WithTimeout(n.ending, startTimeout)
+		ctx, cancel := context.WithTimeout(n.ending, registerTimeout)
 		err := s.register(ctx, cmd)
 		cancel()
 		if err == nil {

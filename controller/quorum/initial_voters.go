@@ -172,6 +172,9 @@ func (f *founding) firstMembers(ctx context.Context) ([]raft.Server, error) {
 			next = now.Add(foundingLogInterval)
 			q.options.Logger.Warn("waiting for all initial voters to bootstrap the cluster: "+missing,
 				"named", addresses(named), "help", f.help())
+			if report := q.options.OnBootstrapWait; report != nil {
+				report()
+			}
 		}
 		if err := q.sleep(ctx, probeInterval); err != nil {
 			return nil, fmt.Errorf("%w while bootstrapping a cluster with %s: %s", err, addresses(named), missing)

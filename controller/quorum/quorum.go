@@ -2,12 +2,9 @@ package quorum
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,6 +70,8 @@ type Options struct {
 	FixedAddress bool
 	// OnFenced is called once if this node must stop because its metadata is not the cluster's (fence.go). It may be nil.
 	OnFenced func(error)
+	// OnBootstrapWait is called periodically while Open waits for the other initial voters. It may be nil.
+	OnBootstrapWait func()
 
 	process       uint64             // nodeStatus.Process, which Open chooses
 	configureRaft func(*raft.Config) // lets a test disable a timer of raft, to show that nothing waits for it
@@ -284,67 +283,9 @@ func (q *Quorum) WaitReady(ctx context.Context) error {
 			return q.stream.restores.admit()
 		}
 		if err := q.awaitChange(ctx, changed); err != nil {
-			return q.notReady(err)
+			return waits{q}.notReady(err)
 		}
 	}
-}
-
-const recoveryHint = "If the majority is permanently lost, run `streambus cluster recover` on a surviving node, which gives up the changes and records that it lacks"
-
-// notReady adds to an error what this node waited for, which nodes answer, and what to do.
-func (q *Quorum) notReady(err error) error {
-	members := q.raft.Load().GetConfiguration()
-	if q.fatal.failed() || members.Error() != nil || errors.Is(err, errClosed) {
-		return err
-	}
-	if q.follower.view.Load() != nil {
-		return fmt.Errorf("%w. This node has joined, but has not received the metadata from any of %v", err, q.follower.remembered())
-	}
-	if q.transport.votes.isRolledBack() {
-		err = fmt.Errorf("%w: %s", err, rolledBackHint)
-	}
-	var voters []founder
-	for _, s := range members.Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			id, _ := nodeOf(s.ID)
-			voters = append(voters, founder{id, string(s.Address)})
-		}
-	}
-	if len(voters) > 0 {
-		err = fmt.Errorf("%w. A majority of the voters must be running and connected: %s. %s", err, q.whoAnswers(voters), recoveryHint)
-	} else {
-		var others []founder
-		for _, address := range q.others() {
-			others = append(others, founder{-1, address})
-		}
-		err = fmt.Errorf("%w. This node has not joined a cluster: %s. The quorum has no leader until a majority of its voters is running: "+
-			"start them. To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters "+
-			"(--quorum). %s", err, q.whoAnswers(others), recoveryHint)
-	}
-	if last := q.stream.refused.Load(); last != nil {
-		err = fmt.Errorf("%w; last rejection: %w", err, *last)
-	}
-	return err
-}
-
-// whoAnswers probes the nodes, and returns a text that says for each whether it answers.
-func (q *Quorum) whoAnswers(nodes []founder) string {
-	var list []string
-	for i, a := range q.founding.probe(nodes) {
-		name := nodes[i].address
-		if nodes[i].id >= 0 {
-			name = fmt.Sprintf("%d@%s", nodes[i].id, name)
-		}
-		switch {
-		case a.err != nil:
-			list = append(list, fmt.Sprintf("%s is unreachable (%v)", name, a.err))
-		case a.serverID() == string(q.id):
-			list = append(list, name+" is this node")
-		default:
-			list = append(list, name+" is reachable")
-		}
-	}
-	return strings.Join(list, ", ")
 }
 
 func (q *Quorum) isReady() bool {

@@ -9,6 +9,7 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,10 +25,12 @@ const (
 // Listener is the admin port. Call Finish before Accept.
 type Listener struct {
 	view
-	http  *http.Server
-	early net.Listener // the view that http serves
-	phase atomic.Pointer[string]
-	done  chan struct{} // closed when http has stopped accepting
+	http   *http.Server
+	early  net.Listener // the view that http serves; nil after Finish
+	secure func(net.Listener) net.Listener
+	mu     sync.Mutex // guards early and done
+	phase  atomic.Pointer[string]
+	done   chan struct{} // closed when http has stopped accepting
 }
 
 // view receives connections from the port until it is closed. Closing it leaves the port open.
@@ -72,20 +75,33 @@ func (v view) Addr() net.Addr { return v.port.Addr() }
 // Serve starts answering on port. secure adds TLS to a listener if it is configured.
 func Serve(port net.Listener, secure func(net.Listener) net.Listener, phase string) *Listener {
 	conns := make(chan accepted)
-	l := &Listener{view: newView(port, conns), done: make(chan struct{})}
+	l := &Listener{view: newView(port, conns), secure: secure}
 	l.SetPhase(phase)
 	l.http = &http.Server{
 		Handler: http.HandlerFunc(l.respond), MaxHeaderBytes: maxHeaderBytes, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout,
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 	l.http.SetKeepAlivesEnabled(false) // the next request must reach the admin server
-	l.early = netutil.LimitListener(newView(port, conns), maxConnections)
 	go l.forward(conns)
-	go func() {
-		defer close(l.done)
-		_ = l.http.Serve(secure(l.early)) // the admin server reports a broken port
-	}()
+	l.Resume()
 	return l
+}
+
+// Resume undoes Finish. It must not be called after Accept.
+func (l *Listener) Resume() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.early != nil {
+		return
+	}
+	early := netutil.LimitListener(newView(l.port, l.accepted), maxConnections)
+	done := make(chan struct{})
+	l.early = early
+	l.done = done
+	go func() {
+		defer close(done)
+		_ = l.http.Serve(l.secure(early)) // the admin server reports a broken port
+	}()
 }
 
 func (l *Listener) forward(conns chan<- accepted) {
@@ -120,8 +136,14 @@ func (l *Listener) SetPhase(phase string) { l.phase.Store(&phase) }
 
 // Finish leaves all further connections to Accept. Requests in flight still get their response.
 func (l *Listener) Finish() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.early == nil {
+		return
+	}
 	_ = l.early.Close() // closing a view does not fail
 	<-l.done
+	l.early = nil
 }
 
 // Close closes the port.

@@ -1,0 +1,119 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/raft"
+)
+
+// Wait explains why a node has no metadata yet, or no active controller.
+//
+// It never suggests `cluster recover`: a node cannot tell voters that are lost from voters that are still starting, and that command cannot
+// be undone.
+type Wait struct {
+	// Reason names no nodes or addresses, so it may be shown without authentication.
+	Reason string
+	// Detail says which nodes respond, and what to check.
+	Detail error
+}
+
+// Reasons for a Wait.
+const (
+	reasonCatchingUp = "this node is catching up with the active controller"
+	reasonNotReached = "the active controller has not reached this node's advertised address"
+	reasonElecting   = "the voters are electing an active controller"
+	reasonNoMajority = "a majority of the voters must be running and connected"
+	reasonNotJoined  = "this node has not joined a cluster"
+)
+
+// ExplainWait asks the other nodes for their state. A silent one delays it by a few seconds.
+func (q *Quorum) ExplainWait() Wait {
+	w := waits{q}.explain()
+	if q.transport.votes.isRolledBack() {
+		w.Detail = fmt.Errorf("%w; %s", w.Detail, rolledBackHint)
+	}
+	if last := q.stream.refused.Load(); last != nil {
+		w.Detail = fmt.Errorf("%w; last rejection: %w", w.Detail, *last)
+	}
+	return w
+}
+
+// waits finds the reason of a Wait.
+type waits struct{ q *Quorum }
+
+func (w waits) explain() Wait {
+	q := w.q
+	if q.follower.view.Load() != nil {
+		return Wait{reasonCatchingUp, fmt.Errorf("it has joined, but has not received the metadata from any of %v", q.follower.remembered())}
+	}
+	if leader, _, known := q.Leader(); known {
+		return Wait{reasonCatchingUp, fmt.Errorf("node %d is the active controller", leader)}
+	}
+	voters := votersOf(membership{q}.servers())
+	var nodes []founder
+	for _, s := range voters {
+		id, _ := nodeOf(s.ID)
+		nodes = append(nodes, founder{id, string(s.Address)})
+	}
+	if len(voters) == 0 {
+		for _, address := range q.others() {
+			nodes = append(nodes, founder{-1, address})
+		}
+	}
+	who, responding := w.whoResponds(nodes)
+	for _, s := range responding {
+		if status, err := (identities{q}).status(s, false); err == nil && status.HasLeader {
+			return Wait{reasonNotReached, fmt.Errorf("%s. The cluster has an active controller, which must be able to connect to %s. "+
+				"A cached DNS entry expires by itself; otherwise check cluster.advertised.listener and the firewall", who, q.options.Advertise)}
+		}
+	}
+	if len(voters) == 0 {
+		return Wait{reasonNotJoined, fmt.Errorf("%s. The quorum has no leader until a majority of its voters is running: start them. "+
+			"To bootstrap a new cluster, list all initial voters, including this node, in controller.quorum.voters (--quorum)", who)}
+	}
+	running := len(responding)
+	if self, ok := (membership{q}).find(q.id); ok && self.Suffrage == raft.Voter {
+		running++
+	}
+	if running > len(voters)/2 {
+		return Wait{reasonElecting, errors.New(who)}
+	}
+	return Wait{reasonNoMajority, fmt.Errorf("%s. Start or reconnect them; docs/recovery.md covers voters that are permanently lost", who)}
+}
+
+// notReady adds to an error of WaitReady what this node has waited for, unless the caller has only cancelled the wait.
+func (w waits) notReady(err error) error {
+	q := w.q
+	if q.fatal.failed() || errors.Is(err, errClosed) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	wait := q.ExplainWait()
+	return fmt.Errorf("%w; %s: %w", err, wait.Reason, wait.Detail)
+}
+
+// whoResponds probes the nodes. It returns a text that says for each whether it responds, and the other nodes that do.
+func (w waits) whoResponds(nodes []founder) (text string, responding []raft.Server) {
+	q := w.q
+	var list []string
+	for i, a := range q.founding.probe(nodes) {
+		name := nodes[i].address
+		if nodes[i].id >= 0 {
+			name = fmt.Sprintf("%d@%s", nodes[i].id, name)
+		}
+		switch {
+		case a.err != nil:
+			list = append(list, fmt.Sprintf("%s is unreachable (%v)", name, a.err))
+		case a.serverID() == string(q.id):
+			list = append(list, name+" is this node")
+		case nodes[i].id >= 0 && a.NodeID != nodes[i].id:
+			list = append(list, fmt.Sprintf("%s responds as node %d", name, a.NodeID))
+		default:
+			list = append(list, name+" is reachable")
+			responding = append(responding, raft.Server{ID: raft.ServerID(a.serverID()), Address: raft.ServerAddress(nodes[i].address)})
+		}
+	}
+	return strings.Join(list, ", "), responding
+}
