@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -86,9 +87,22 @@ func (t Target) changeNode(ctx context.Context, what string, change func(context
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, t.timeout())
 	defer cancel()
-	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
+	q, err := currentQuorum(ctx, client)
+	var changed *NodeChange
+	if err == nil {
+		changed, err = change(ctx, client, q)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
+	}
+	return changed, nil
+}
+
+// currentQuorum describes the quorum through the brokers in the metadata.
+func currentQuorum(ctx context.Context, client *kgo.Client) (*QuorumDescription, error) {
+	meta, err := firstMetadata(ctx, client, kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return nil, err
 	}
 	var ids []int32
 	for _, b := range meta.Brokers {
@@ -98,14 +112,7 @@ func (t Target) changeNode(ctx context.Context, what string, change func(context
 	if err == nil && q == nil {
 		err = kerr.BrokerNotAvailable
 	}
-	var changed *NodeChange
-	if err == nil {
-		changed, err = change(ctx, client, q)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
-	}
-	return changed, nil
+	return q, err
 }
 
 // RemoveNode removes a node that has ended and has no replicas: its vote, its registration as a broker, and what the quorum knows of it.
@@ -141,12 +148,51 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 				demoted = &NodeChange{node, m.Directory, nodeFollows}
 			}
 		}
-		return change, unregister(ctx, client, node, broker)
+		if err := unregister(ctx, client, node, broker); err != nil || !broker {
+			return change, err
+		}
+		return change, removeObserver(ctx, client, node)
 	})
 	if err != nil {
 		return demoted, err
 	}
 	return removed, nil
+}
+
+// removePause is the time between two attempts to remove an observer.
+const removePause = time.Second
+
+// removeObserver returns when an unregistered broker has left the metadata quorum too. The controller normally does both at once. It keeps
+// a member that responds, and up to release 0.4.0 also one that has been silent for less than 30 seconds.
+func removeObserver(ctx context.Context, client *kgo.Client, node int32) error {
+	for {
+		q, err := currentQuorum(ctx, client)
+		if err == nil && q.member(node) == nil {
+			return nil
+		}
+		if err == nil {
+			if versions, _ := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client); versions != nil && !canUnregisterControllers(versions) {
+				return nil // older releases of Kafka drop a silent observer by themselves
+			}
+			err = unregister(ctx, client, node, false)
+		}
+		if err == nil || errors.Is(err, kerr.ControllerIDNotRegistered) {
+			return nil
+		}
+		if errors.Is(err, kerr.InvalidRequest) {
+			select {
+			case <-time.After(removePause):
+				continue
+			case <-ctx.Done():
+			}
+		}
+		return fmt.Errorf("broker %d is unregistered, but may still be an observer of the metadata quorum; repeat the command: %w", node, err)
+	}
+}
+
+func canUnregisterControllers(versions *kmsg.ApiVersionsResponse) bool {
+	key := kmsg.NewPtrUnregisterControllerRequest().Key()
+	return slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 }
 
 // unregister has the cluster forget a broker (UnregisterBroker, key 64) or a node that was only a controller (UnregisterController, key 94).

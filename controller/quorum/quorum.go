@@ -214,7 +214,7 @@ func (q *Quorum) decideHere(ctx context.Context, c *call) outcome {
 	}
 	o := q.askMachine(ctx, c)
 	if u, ok := c.command.(controller.UnregisterBroker); ok && o.err == nil {
-		membership{q}.forgetBroker(ctx, u.ID)
+		o.err = membership{q}.forgetBroker(ctx, u.ID)
 	}
 	return o
 }

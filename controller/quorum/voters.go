@@ -149,24 +149,35 @@ func (c *memberChange) removeController(id int32) error {
 		return kafkaproto.ErrInvalidRequest.With("Controller %d is a voter in the metadata quorum: remove the voter %s first.", id, replicaKey(s.ID))
 	case broker:
 		return nil
-	case !c.hasEnded(s):
+	case c.responds(s):
 		return kafkaproto.ErrInvalidRequest.With("Controller %d may be alive at %s: stop it first.", id, s.Address)
 	}
 	return c.removeMember(s)
 }
 
 // forgetBroker removes a member whose broker was unregistered, if it neither votes nor runs: the leader would send it the log for ever.
-func (m membership) forgetBroker(ctx context.Context, id int32) {
+func (m membership) forgetBroker(ctx context.Context, id int32) error {
 	c, err := m.beginChange(ctx)
 	if err == nil {
 		defer c.end()
-		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && c.hasEnded(s) {
+		if s, isMember := c.memberOf(id); isMember && s.Suffrage != raft.Voter && !c.responds(s) {
 			err = c.removeMember(s)
 		}
 	}
-	if err != nil {
-		m.q.options.Logger.Warn("an unregistered broker may still be a member of the metadata quorum", "node", id, "error", err)
+	if err != nil { // not retriable, because a repeated request would find no broker
+		return kafkaproto.ErrUnknownServerError.With("Broker %d is unregistered, but may still be a member of the metadata quorum (%v): remove the node again.", id, err)
 	}
+	return nil
+}
+
+// responds probes a non-voter that an operator wants to remove. Unlike hasEnded it needs no proof of death, which the address of a deleted
+// machine never gives: no majority depends on the member, and it joins again if it was only unreachable (rejoin.go).
+func (m membership) responds(s raft.Server) bool {
+	c, _, err := m.q.stream.call(string(s.Address), string(s.ID), purposeProbe, probeTimeout)
+	if err == nil {
+		_ = c.Close()
+	}
+	return err == nil
 }
 
 // removeMember forgets a member and its role. If the node joins again, it is a new one.

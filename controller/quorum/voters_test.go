@@ -175,3 +175,25 @@ func TestAnUnregisteredBrokerIsForgottenAndMayComeBack(t *testing.T) {
 	awaitMembers(t, first, 1, 1)
 	mustCreate(t, back, "after-the-return")
 }
+
+func TestUnregisteredBrokerAtASilentAddressLeavesTheQuorum(t *testing.T) {
+	t.Parallel()
+	first := ready(t, newTestNode(t, env.NewMem()).open())
+	register(t, first, 1)
+	n := newTestNode(t, env.NewMem())
+	n.id = 2
+	n.change = func(o *Options) {
+		o.Observer = true
+		o.Join = []string{first.options.Advertise}
+	}
+	broker := ready(t, n.open())
+	epoch := registerAs(t, first, 2, 1)
+	_ = broker.Close()
+	silent := listenAt(t, broker.options.Advertise) // accepts connections and never responds
+	defer silent.Close()
+	submit[any](t, first, controller.FenceBroker{ID: 2, Epoch: epoch})
+	submit[any](t, first, controller.UnregisterBroker{ID: 2})
+	if members, _ := CountMembers(first); members != 1 {
+		t.Errorf("the quorum has %d members", members)
+	}
+}
