@@ -139,7 +139,7 @@ func (d deadProcesses) replaceLeaderIfDead(server, address string) {
 	if !follows() || !d.isDead(suspect{server: server, address: address}) || !follows() {
 		return
 	}
-	q.elections.markLeaderDead(raft.ServerID(server))
+	q.transport.elections.markLeaderDead(raft.ServerID(server))
 	if !ok || turn > 0 && !q.stream.pause(time.Duration(turn)*(campaignTurn+q.RoundTrip())) {
 		return
 	}
@@ -178,7 +178,7 @@ func (q *Quorum) spawn(f func()) {
 	q.running.Go(f)
 }
 
-// Lease returns the time until which this node's broker may accept writes: one session timeout after it sent the last heartbeat or
+// Lease returns the time until which this node's broker may accept writes: one session timeout (standby.leaseDuration) after it sent the last heartbeat or
 // registration that the controller has answered. Until then no controller moves its leaderships because of a missing heartbeat. The time
 // is on the monotonic clock; the zero time means that there is no lease.
 func (q *Quorum) Lease() time.Time {
@@ -206,7 +206,7 @@ func (q *Quorum) renewLease(c controller.Command, answer any, sent time.Time) {
 	if id != q.options.NodeID {
 		return
 	}
-	end := sent.Add(q.standby.leaseDuration())
+	end := sent.Add(q.stream.standby.leaseDuration())
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if end.After(q.lease) {

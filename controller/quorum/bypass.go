@@ -45,7 +45,7 @@ func (b *DiskBypass) Resign(ctx context.Context) error {
 	q := b.Quorum
 	r := q.raft.Load()
 	now := q.options.Env.Clock.Now()
-	window := q.responseWindow()
+	window := membership{q}.responseWindow()
 	if r.State() != raft.Leader || now.Sub(b.resignedAt) < 2*window { // by then the voters of a successor are outside the window
 		return nil
 	}
@@ -121,7 +121,7 @@ func (b *DiskBypass) submitTo(ctx context.Context, voter raft.Server, command co
 	if err != nil {
 		return err
 	}
-	l := q.standby.link(voter.ID)
+	l := q.stream.standby.link(voter.ID)
 	if l == nil {
 		connection := &links{q: q, purpose: purposeAsk}
 		defer connection.close()

@@ -146,7 +146,7 @@ func (e *elections) survey(voters []raft.Server) map[raft.ServerID]nodeStatus {
 	)
 	statuses := map[raft.ServerID]nodeStatus{}
 	for _, voter := range voters {
-		l := q.standby.link(voter.ID)
+		l := q.stream.standby.link(voter.ID)
 		if l == nil || voter.ID == lost {
 			continue
 		}
@@ -178,7 +178,7 @@ func (e *elections) successor() (raft.Server, bool) {
 	voters := votersOf(membership{q}.servers())
 	responding := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
 		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > q.responseWindow()
+		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > membership{q}.responseWindow()
 	})
 	if len(responding) == 0 || len(responding)+1 <= len(voters)/2 {
 		return raft.Server{}, false

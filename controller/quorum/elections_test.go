@@ -35,7 +35,7 @@ func TestBootstrapFailoverAndRestartNeedNoTimeout(t *testing.T) {
 	rest := quorumsExcept(quorums, first)
 	for _, q := range rest {
 		ready(t, q)
-		testwait.Until(t, "a link to the leader", func() bool { return q.standby.link(first.id) != nil })
+		testwait.Until(t, "a link to the leader", func() bool { return q.stream.standby.link(first.id) != nil })
 	}
 	crash(first)
 	register(t, leaderOf(t, rest), 1)
@@ -96,13 +96,15 @@ func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
 		}
 	})
 	q := ready(t, quorums[0])
-	testwait.Until(t, "links to both voters", func() bool { return q.standby.link(quorums[1].id) != nil && q.standby.link(quorums[2].id) != nil })
+	testwait.Until(t, "links to both voters", func() bool {
+		return q.stream.standby.link(quorums[1].id) != nil && q.stream.standby.link(quorums[2].id) != nil
+	})
 	beat(t, q, register(t, q, 1))
 	if left := time.Until(q.Lease()); left <= oldDefaultSession || left > time.Minute {
 		t.Errorf("the lease lasts %v, but a voter would fence the broker after a minute", left)
 	}
-	q.standby.recordSession(quorums[1].id, hello{})
-	if got := q.standby.leaseDuration(); got != oldDefaultSession {
+	q.stream.standby.recordSession(quorums[1].id, hello{})
+	if got := q.stream.standby.leaseDuration(); got != oldDefaultSession {
 		t.Errorf("with a voter of an older release, the lease lasts %v", got)
 	}
 }

@@ -169,7 +169,7 @@ func (l *links) get(ctx context.Context, leader leadership) (*link, error) {
 			defer l.mu.Unlock()
 			return l.current, nil
 		}
-		if ready := l.q.standby.link(raft.ServerID(leader.server)); ready != nil && l.purpose == purposeAlive {
+		if ready := l.q.stream.standby.link(raft.ServerID(leader.server)); ready != nil && l.purpose == purposeAlive {
 			defer l.mu.Unlock()
 			l.current.release()
 			l.current, l.server = ready, leader.server
@@ -249,7 +249,7 @@ func (l *links) connect(leader leadership) (net.Conn, error) {
 	}
 	conn, response, err := l.q.stream.call(leader.address, leader.server, l.purpose, dialTimeout)
 	if err == nil && l.purpose == purposeAlive {
-		l.q.standby.recordSession(raft.ServerID(leader.server), response)
+		l.q.stream.standby.recordSession(raft.ServerID(leader.server), response)
 	}
 	return conn, err
 }

@@ -29,25 +29,27 @@ const (
 
 // stream is the cluster listener in the form that raft's transport needs. It returns connections on which both nodes have sent their hello.
 type stream struct {
-	net       env.Net
-	gate      nodes.Gate
-	image     func() *controller.Image
-	callbacks callbacks
-	listener  net.Listener
-	advertise string
-	log       *slog.Logger
-	repeats   *repeatLimiter
-	self      func(caller string) hello      // the hello for a caller with that ServerID
-	founding  func() foundingState           // what the answer to a probe says about founding a cluster
-	serve     func(net.Conn, hello)          // handles the connections that are not for raft
-	serveTool atomic.Pointer[func(net.Conn)] // nil: tools are refused
-	fence     *fence                         // nil on a stream that only dials
-	restores  *restoreGuard                  // likewise
-	claims    *claims
-	addresses addressBook
-	spares    spares
-	session   time.Duration                                   // broker.session.timeout.ms
-	onRetry   func(operation string, err error, attrs ...any) // Events.Retrying
+	net        env.Net
+	gate       nodes.Gate
+	image      func() *controller.Image
+	callbacks  callbacks
+	listener   net.Listener
+	advertise  string
+	log        *slog.Logger
+	repeats    *repeatLimiter
+	self       func(caller string) hello      // the hello for a caller with that ServerID
+	founding   func() foundingState           // what the answer to a probe says about founding a cluster
+	serve      func(net.Conn, hello)          // handles the connections that are not for raft
+	serveTool  atomic.Pointer[func(net.Conn)] // nil: tools are refused
+	fence      *fence                         // nil on a stream that only dials
+	restores   *restoreGuard                  // likewise
+	claims     *claims
+	addresses  addressBook
+	standby    *standby // nil on a stream that only dials
+	spares     spares
+	roundTrips roundTrips
+	session    time.Duration                                   // broker.session.timeout.ms
+	onRetry    func(operation string, err error, attrs ...any) // Events.Retrying
 
 	accepted    chan net.Conn
 	ctx         context.Context // see lifetime
@@ -66,7 +68,8 @@ func newStream(q *Quorum) *stream {
 	o := q.options
 	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
-		ctx: ctx, cancel: cancel, session: o.Defaults.Session(),
+		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}},
+		ctx:     ctx, cancel: cancel, session: o.Defaults.Session(),
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},
 		self: q.hello, founding: q.founding.state, serve: q.serve, fence: &fence{q: q, startedEmpty: !q.member()}, claims: &claims{q: q},

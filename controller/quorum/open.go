@@ -64,8 +64,6 @@ func Open(ctx context.Context, o Options) (*Quorum, error) {
 	o.Env.Rand.Read(process[:])
 	q.options.process = binary.BigEndian.Uint64(process[:]) | 1
 	q.follower.q = q
-	q.elections.q = q
-	q.standby = newStandby(q)
 	q.founding = founding{q: q, inList: slices.Contains(o.Servers, o.Advertise)}
 	q.commandLinks = &links{q: q, purpose: purposeAsk}
 	q.heartbeatLinks = &links{q: q, purpose: purposeAlive, broken: func(server, address string) {
@@ -159,7 +157,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 		return last
 	}
 	votes := &voteGuard{q: q, active: q.member()}
-	q.transport = newTransport(q, votes, config.Logger)
+	q.transport = newTransport(q.stream, q, votes, config.Logger)
 	q.store.synced = q.transport.election.observeSync
 	if err := errors.Join(q.founding.checkAddresses(), q.stream.fence.err()); err != nil {
 		return err
@@ -180,8 +178,8 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.running.Add(1)
 	go q.driver.run()
 	q.spawn(votes.run)
-	q.spawn(q.standby.run)
-	q.spawn(q.elections.run)
+	q.spawn(q.stream.standby.run)
+	q.spawn(q.transport.elections.run)
 	q.spawn(membership{q}.stay)
 	q.spawn(membership{q}.discover)
 	q.spawn(membership{q}.finishRoleChanges)
@@ -297,7 +295,7 @@ func (q *Quorum) StepDown() {
 		return
 	}
 	r := q.raft.Load()
-	to, ok := q.elections.successor()
+	to, ok := q.transport.elections.successor()
 	if r.State() != raft.Leader || !ok {
 		return
 	}

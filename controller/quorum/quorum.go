@@ -104,9 +104,6 @@ type Quorum struct {
 	driver         *driver
 	commandLinks   *links // connections to the active controller, for commands
 	heartbeatLinks *links // the same, for heartbeats
-	standby        *standby
-	elections      elections
-	roundTrips     roundTrips
 	progress       progress
 	changes        changeQueue
 	founding       founding
@@ -301,7 +298,7 @@ func (q *Quorum) updateLeader(leading bool, term uint64) {
 		next = leadership{id: q.options.NodeID, term: term, known: true, leading: true}
 	} else if v := q.follower.view.Load(); v != nil {
 		next = v.leader
-	} else if address, id := q.raft.Load().LeaderWithID(); id != "" && !q.elections.leaderLost() {
+	} else if address, id := q.raft.Load().LeaderWithID(); id != "" && !q.transport.elections.leaderLost() {
 		next.id, next.known = nodeOf(id)
 		next.server, next.address = string(id), string(address)
 		next.term = q.raft.Load().CurrentTerm()

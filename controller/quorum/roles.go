@@ -242,7 +242,7 @@ func (m membership) applyPendingRoles(need uint64) (done bool, err error) {
 func (c *memberChange) canVote(id raft.ServerID, need uint64) bool {
 	o := &c.q.options
 	p, ok := c.q.progress.of(id, c.term)
-	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.q.responseWindow()
+	return ok && !p.failed && p.match >= need && o.Env.Clock.Now().Sub(p.answered) < c.responseWindow()
 }
 
 // notController turns Raft's errors for a membership change into NOT_CONTROLLER, after which the caller retries with the current leader.

@@ -40,7 +40,7 @@ func (r *roundTrips) record(id raft.ServerID, took time.Duration) {
 // RoundTrip returns the longest recent round-trip time to a responding member of the quorum, at most 2 seconds, or 0 if there is none.
 // A caller adds it to a timeout for each round trip that it needs, so that the timeout can stay short on a fast network.
 func (q *Quorum) RoundTrip() time.Duration {
-	r := &q.roundTrips
+	r := &q.stream.roundTrips
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var longest time.Duration

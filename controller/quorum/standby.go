@@ -53,10 +53,6 @@ type standbyTarget struct {
 	purpose byte
 }
 
-func newStandby(q *Quorum) *standby {
-	return &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}}
-}
-
 // targets returns the connections that the current membership requires.
 func (s *standby) targets() map[standbyTarget]bool {
 	m := membership{s.q}
@@ -178,7 +174,7 @@ func (s *standby) ping(ctx context.Context, id raft.ServerID, l *link) (responde
 			return responded, err
 		}
 		responded = true
-		q.roundTrips.record(id, time.Since(sent))
+		q.stream.roundTrips.record(id, time.Since(sent))
 		interval := pingInterval
 		if q.follower.view.Load() != nil {
 			interval = followerPingInterval

@@ -16,15 +16,16 @@ import (
 // node a message from itself (campaign).
 type transport struct {
 	*raft.NetworkTransport
-	q        *Quorum
-	stream   *stream
-	progress *progress
-	votes    *voteGuard
-	election electionTimeout
-	messages chan raft.RPC
-	closing  chan struct{}
-	once     sync.Once
-	done     chan struct{}
+	q         *Quorum
+	stream    *stream
+	progress  *progress
+	votes     *voteGuard
+	election  electionTimeout
+	elections elections
+	messages  chan raft.RPC
+	closing   chan struct{}
+	once      sync.Once
+	done      chan struct{}
 
 	heartbeats sync.RWMutex // read-locked while raft handles one
 	drained    bool
@@ -40,11 +41,12 @@ const (
 	maxPipelined = 48
 )
 
-func newTransport(q *Quorum, votes *voteGuard, log hclog.Logger) *transport {
+func newTransport(s *stream, q *Quorum, votes *voteGuard, log hclog.Logger) *transport {
 	t := &transport{
-		NetworkTransport: networkTransport(q.stream, log, q.options.Timeouts.withDefaults().Request),
+		NetworkTransport: networkTransport(s, log, q.options.Timeouts.withDefaults().Request),
 		q:                q,
-		stream:           q.stream,
+		stream:           s,
+		elections:        elections{q: q},
 		progress:         &q.progress,
 		pendingVotes:     map[raft.ServerID]int{},
 		votes:            votes,
@@ -156,7 +158,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		if err == nil {
 			t.progress.note(id, sent, args, resp)
 			if isHeartbeat(args) {
-				t.q.roundTrips.record(id, t.progress.now().Sub(sent))
+				t.q.stream.roundTrips.record(id, t.progress.now().Sub(sent))
 			}
 			return nil
 		}
