@@ -11,7 +11,10 @@ func (d *directory) epochNotes() brokerepoch.Notes {
 	return brokerepoch.Notes{Dir: d.dir, Clean: d.clean}
 }
 
-func (d *directory) mayHaveLostWrites() bool { return d.epochNotes().MayHaveLostWrites() }
+// mayHaveLostWrites is also true of a directory that could not be opened.
+func (d *directory) mayHaveLostWrites() bool {
+	return d.dir == nil || d.epochNotes().MayHaveLostWrites()
+}
 
 // previousRun reads the epochs of the online directories, and logs those that are older than the broker's registration. current is
 // set if they prove that no directory is.
