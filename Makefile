@@ -231,8 +231,8 @@ tool-diff: build ## Run COUNT generated command lines, starting at SEED, through
 	cd compat-tests && STREAMBUS_BIN='$(BIN)' go test -v -count=1 -timeout=0 -run='^TestBuiltInToolsMatchKafkas$$' . -args -tool-seed=$(SEED) -tool-lines=$(COUNT)
 
 .PHONY: sim-bugs
-sim-bugs: ## Inject known bugs and check that the simulation detects each
-	go test -tags=plantedbugs ./sim ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$'
+sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=regexp)
+	go test -tags=plantedbugs ./sim ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/$(RUN)'
 
 .PHONY: bench
 bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)

@@ -204,7 +204,7 @@ func (v *liveness) checkPartition(id kafkaproto.TopicPartition, p *controller.Pa
 		key := partitionService{id, service}
 		if !v.steady || !v.owes(id, p, service) {
 			v.served[key] = s.now()
-		} else if idle := s.now() - v.served[key]; idle > responseTime+10*s.net.latency {
+		} else if idle := s.now() - v.served[key]; idle > v.maxIdle(id, p, service) {
 			v.fail(id, "no %s has succeeded for %v; last error: %v", service, idle, v.lastError[key])
 		}
 	}
@@ -252,7 +252,7 @@ func (v *liveness) owes(id kafkaproto.TopicPartition, p *controller.Partition, s
 	case v.attached(leader):
 		return !service.replicated() || v.count(p, func(n *node) bool { return v.attached(n) && v.canFetch(n, leader) }) >= v.minISR(id, p)
 	}
-	return v.followed(id, p, leader, service) && (!service.replicated() || len(p.ISR) >= v.minISR(id, p))
+	return current(leader, id, p) && v.followed(id, p, leader, service) && (!service.replicated() || len(p.ISR) >= v.minISR(id, p))
 }
 
 // followed reports whether a leader must provide a service without the controller: every member of its ISR can fetch from it. If the leader
@@ -283,6 +283,23 @@ func (v *liveness) followed(id kafkaproto.TopicPartition, p *controller.Partitio
 // refuses reports whether a node's host runs without a process, and refuses the connections of another node.
 func (v *liveness) refuses(n, from *node) bool {
 	return n.process == nil && n.powered && v.s.net.connects(from.id, n.id)
+}
+
+// needsSlowDisk reports whether a service may wait for a slow disk. A replica on one stays in the ISR unless min.insync.replicas fast ones
+// remain, and at least two: speed is not worth being left with a single copy.
+func (v *liveness) needsSlowDisk(id kafkaproto.TopicPartition, p *controller.Partition, service service) bool {
+	slow := v.count(p, (*node).slow)
+	return service.replicated() && slow > 0 && len(p.Replicas)-slow < max(v.minISR(id, p), 2)
+}
+
+// maxIdle is how long a service that is owed may be without a successful probe.
+func (v *liveness) maxIdle(id kafkaproto.TopicPartition, p *controller.Partition, service service) time.Duration {
+	const syncsPerWrite = 4 // the one in progress, its own, and those of a new WAL file
+	idle := responseTime + 10*v.s.net.latency
+	if v.needsSlowDisk(id, p, service) {
+		idle += syncsPerWrite * v.s.plan.outage.syncDelay
+	}
+	return idle
 }
 
 func (v *liveness) minISR(id kafkaproto.TopicPartition, p *controller.Partition) int {
@@ -318,7 +335,7 @@ func (v *liveness) probed(p *probe, err error) {
 		s.check.served++
 	}
 	delay := s.plan.outage.syncDelay
-	if v.steady && delay > 0 && took >= delay && v.count(known, func(n *node) bool { return !n.slow() }) >= v.minISR(p.id, known) {
+	if v.steady && delay > 0 && took >= delay && !v.needsSlowDisk(p.id, known, p.service) {
 		v.fail(p.id, "%s took %v, although enough replicas have fast disks", p.service, took)
 	}
 }
@@ -373,7 +390,7 @@ func (v *liveness) stuckMover(first int) *mover {
 		if !slices.Contains([]kafkaproto.TopicID{s.moved, s.doomed, s.offsets, s.transactions}, id.Topic) {
 			continue
 		}
-		if !v.owes(id, s.known(id), serviceProduceAll) {
+		if !v.owes(id, s.known(id), serviceProduceAll) || v.needsSlowDisk(id, s.known(id), serviceProduceAll) {
 			return nil
 		}
 		leaders = append(leaders, s.node(s.known(id).Leader))

@@ -169,7 +169,7 @@ func (l *process) run(d *disk) {
 		l.carrier.Close()
 	}
 	if l.engine != nil && l.engine.Close() == nil && l.epoch > 0 {
-		l.storeEpoch(true)
+		l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, true))
 	}
 	if l.dir != nil {
 		_ = l.dir.Close()
@@ -241,7 +241,7 @@ func (l *process) openBroker(e env.Env, unproven bool) {
 	l.fetches = newFetchServer(l)
 	l.courier = l.newCourier()
 	l.manager = partition.NewManager(partition.Options{
-		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: newStoppedBrokers(l).stopped,
+		Verifier: l.courier, Carrier: l.carrier, Unproven: unproven, Stopped: (&stoppedBrokers{l: l}).stopped,
 		Env: e, NodeID: l.n.id, Dirs: []partition.Dir{{Path: "data", Directory: l.dir, Engine: l.engine}}, Config: s.plan.config, Quorum: l, Peers: peers{l}, Lease: func() time.Time { return *l.lease.Load() },
 		Events: partition.Events{Offline: func(ids []kafkaproto.TopicPartition, err error) { s.note(l.n.name(), "offline: %v: %v", ids, err) }},
 	})

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/streambus/streambus/internal/planted"
@@ -12,9 +13,13 @@ import (
 // maxSeedsPerBug is within how many seeds each planted bug is to be found.
 const maxSeedsPerBug = 2000
 
+// livenessBugs show only while a fault lasts, so their seeds all have a liveness phase.
+var livenessBugs = []planted.Bug{planted.LeaseForAllWrites, planted.UncleanElectionByOrder, planted.SurvivorsIgnored, planted.JoinsWithoutFetch}
+
 // Whoever says that no bug was found has to show that bugs are found.
 func TestPlantedBugsAreFound(t *testing.T) {
-	for _, b := range planted.All() {
+	others := slices.DeleteFunc(planted.All(), func(b planted.Bug) bool { return slices.Contains(livenessBugs, b) })
+	for _, b := range slices.Concat(livenessBugs, others) {
 		if b == planted.NoCounter {
 			continue // it takes elections at the worst moments, which package tier's own model has more of
 		}
@@ -22,10 +27,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			planted.Choose(b)
 			defer planted.Choose(planted.None)
 			for i := range uint64(maxSeedsPerBug) {
-				r := Run(Options{Seed: 100_000 + i})
+				o := Options{Seed: 100_000 + i, Liveness: slices.Contains(livenessBugs, b)}
+				r := Run(o)
 				collect()
 				if len(r.Findings) > 0 {
 					fmt.Printf("%-34s found by seed %d, the %d. that was tried: %s\n", b, r.Seed, i+1, r.Findings[0])
+					planted.Choose(planted.None)
+					run(t, o) // the finding must be due to the bug
 					return
 				}
 			}

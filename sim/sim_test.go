@@ -22,7 +22,7 @@ var (
 	traceFlag = flag.String("trace", "", "file for every event of TestManySeeds' last seed")
 	powerFlag = flag.Bool("powered", false, "in every seed of TestManySeeds the power of all nodes fails at once")
 	storeFlag = flag.Bool("tiered", false, "every seed of TestManySeeds has an object store that fails")
-	liveFlag  = flag.Bool("liveness", false, "every seed of TestManySeeds has a liveness phase")
+	liveFlag  = flag.Bool("liveness", false, "every seed of TestManySeeds has a liveness phase, instead of every fourth")
 )
 
 func TestMain(m *testing.M) {
@@ -96,6 +96,17 @@ func TestNothingIsLostWhenThePowerFailsEverywhere(t *testing.T) {
 	}
 }
 
+// Faults stay in place, and the nodes outside them keep serving.
+func TestClusterServesDuringOutages(t *testing.T) {
+	served := 0
+	for seed := range uint64(few(16)) {
+		served += run(t, Options{Seed: 4000 + seed, Liveness: true}).Served
+	}
+	if served < 20*few(16) {
+		t.Errorf("only %d probes were owed a response and got one: the seeds show nothing", served)
+	}
+}
+
 // Whoever reads about a failure can have it again. Where the machine held a run up, Go's own scheduler may have changed it: then
 // others are compared with it too, until two are the same.
 func TestASeedIsOneRun(t *testing.T) {
@@ -112,7 +123,7 @@ func TestASeedIsOneRun(t *testing.T) {
 		seen := map[outcome]bool{}
 		same, disturbed := false, false
 		for !same && (len(seen) < fewRuns || disturbed && len(seen) < maxRuns) {
-			r := run(t, Options{Seed: seed})
+			r := run(t, Options{Seed: seed, Liveness: seed%4 == 0})
 			o := outcome{r.Hash, r.Steps}
 			same, disturbed = seen[o], disturbed || r.Disturbed
 			seen[o] = true
@@ -135,7 +146,8 @@ func TestManySeeds(t *testing.T) {
 	began, bad := time.Now(), 0
 	var acked, faults int
 	for i := range *countFlag {
-		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag, Liveness: *liveFlag}
+		o := Options{Seed: seed + uint64(i), Powered: *powerFlag, Tiered: *storeFlag}
+		o.Liveness = *liveFlag || o.Seed%4 == 0
 		if *traceFlag != "" && i == *countFlag-1 {
 			f, err := os.Create(*traceFlag)
 			if err != nil {

@@ -106,10 +106,6 @@ func (l *process) previousRun() (run controller.PreviousRun, current bool) {
 	return run, run.CleanShutdown && registered && run.Epoch == latest.Epoch
 }
 
-func (l *process) storeEpoch(cleanShutdown bool) {
-	l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, cleanShutdown))
-}
-
 func (l *process) register(previous controller.PreviousRun) {
 	c := controller.RegisterBroker{
 		ID: l.n.id, Clean: !l.epochNotes().MayHaveLostWrites() || partition.Flushes(l.s.plan.config, l.newest(), l.n.id),
@@ -131,7 +127,7 @@ func (l *process) sendRegistration(c controller.RegisterBroker) {
 		}
 		l.step(stepRegistered, 0, func() {
 			l.epoch = v.(controller.RegisterBrokerAnswer).Epoch
-			l.storeEpoch(false)
+			l.noteIfNotStored(l.epochNotes().StoreEpoch(l.epoch, false))
 			l.step(stepEpochStored, 0, l.watch)
 		})
 	})

@@ -12,7 +12,7 @@ type stoppedBrokers struct {
 	l *process
 
 	mu     sync.Mutex
-	probes map[int32]stopProbe
+	probes [firstControllerID]stopProbe // by broker id
 }
 
 type stopProbe struct {
@@ -24,10 +24,6 @@ const (
 	stopProbeInterval = 250 * time.Millisecond
 	refusalLifetime   = 5 * time.Second
 )
-
-func newStoppedBrokers(l *process) *stoppedBrokers {
-	return &stoppedBrokers{l: l, probes: map[int32]stopProbe{}}
-}
 
 // stopped is partition.Options.Stopped.
 func (b *stoppedBrokers) stopped(id int32) bool {
