@@ -88,7 +88,7 @@ func (b *DiskBypass) Submit(ctx context.Context, c controller.Command) error {
 	if v := q.follower.view.Load(); v != nil && v.leader.known {
 		voters = []raft.Server{{ID: raft.ServerID(v.leader.server), Address: raft.ServerAddress(v.leader.address)}}
 	}
-	if q.options.Env.Clock.Now().Sub(b.resignedAt) < q.responseWindow() {
+	if q.options.Env.Clock.Now().Sub(b.resignedAt) < (membership{q}).responseWindow() {
 		voters = slices.DeleteFunc(voters, func(s raft.Server) bool { return s.ID == q.id })
 	}
 	var requests sync.WaitGroup
