@@ -19,7 +19,7 @@ import (
 )
 
 // DiskBypass has the operations of a node whose disk is slow or does not complete writes. None of them needs Raft's main loop, the store or the
-// watchers, which may all be waiting for that disk. It is not safe for concurrent use.
+// watchers, which may all be waiting for that disk. Only Apply is safe for concurrent use.
 type DiskBypass struct {
 	Quorum *Quorum
 

@@ -29,7 +29,7 @@ const (
 type SlowBypass struct {
 	roles Roles
 
-	mu     sync.Mutex // held during each use of bypass
+	mu     sync.Mutex // held during bypass.Resign and bypass.Submit
 	bypass quorum.DiskBypass
 }
 
@@ -44,8 +44,15 @@ func (s *SlowBypass) Submit(ctx context.Context, c controller.Command) (any, err
 	return nil, s.send(ctx, c, len(report.Partitions) > 0)
 }
 
-// send returns when the node has the metadata that results from the command.
-func (s *SlowBypass) send(ctx context.Context, c controller.Command, resign bool) (err error) {
+// send submits a command. While the disk is slow, it resigns first, and returns when the node has the resulting metadata.
+func (s *SlowBypass) send(ctx context.Context, c controller.Command, slow bool) error {
+	if err := s.submit(ctx, c, slow); err != nil || !slow {
+		return err
+	}
+	return s.bypass.Apply(ctx) // without the lock, because its new connection takes several round trips
+}
+
+func (s *SlowBypass) submit(ctx context.Context, c controller.Command, resign bool) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if resign {
@@ -56,7 +63,7 @@ func (s *SlowBypass) send(ctx context.Context, c controller.Command, resign bool
 	if failed := s.bypass.Submit(ctx, c); failed != nil {
 		return errors.Join(err, failed)
 	}
-	return s.bypass.Apply(ctx)
+	return nil
 }
 
 // Run keeps the session and the metadata current whenever one of the disks is an outlier, until ctx ends.
