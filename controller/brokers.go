@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/streambus/streambus/internal/machine"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -26,7 +27,7 @@ func (d *decision) registerBroker(c RegisterBroker) (RegisterBrokerAnswer, error
 	if err := d.supportsFinalized(c); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
-	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	d.emit(d.election().settleWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return RegisterBrokerAnswer{}, err
 	}
@@ -102,10 +103,11 @@ func (d *decision) fenceBroker(c FenceBroker) error {
 	if err != nil {
 		return err
 	}
-	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	d.emit(d.election().settleWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}
+	d.sessions.suspectCommonFailure(b, d.now, d.sessionTimeout())
 	delete(d.sessions, c.ID)
 	d.fence(b)
 	return nil
@@ -120,6 +122,9 @@ func (d *decision) fence(b *Broker) {
 	e := d.election()
 	e.leaving = b.ID
 	d.electForBroker(b.ID, e)
+	if len(d.departures) > 0 {
+		d.timers = append(d.timers, machine.Timer{Key: witnessKey, At: d.now.Add(witnessDelay)})
+	}
 }
 
 func (d *decision) brokerHeartbeat(c BrokerHeartbeat) (BrokerHeartbeatAnswer, error) {

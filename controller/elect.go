@@ -26,6 +26,7 @@ type election struct {
 	alive      map[int32]bool // heard from within the session
 	attendance map[int32]attendance
 	reports    logReports
+	departures *[]departure
 
 	// One broker may be in several of these roles; NoLeader stands for none.
 	leaving     int32 // may no longer lead, and leaves each ISR that has other members
@@ -52,7 +53,7 @@ func (d *decision) election() election {
 	return election{
 		img: d.img, defaults: d.defaults, actives: actives, drained: d.img.takesNoLeaders(),
 		resigning: parseBrokerIDs(d.img.Config(BrokerConfig, "")[drainLeadersKey]),
-		now:       d.now, sessions: d.sessions, alive: alive, attendance: attendances, reports: d.reports,
+		now:       d.now, sessions: d.sessions, alive: alive, attendance: attendances, reports: d.reports, departures: &d.departures,
 		leaving: NoLeader, registering: NoLeader, unfenced: NoLeader,
 	}
 }
@@ -74,7 +75,7 @@ func (d *decision) electForBroker(broker int32, e election) {
 			}
 			d.emit(&PartitionChanged{Topic: t.ID, Partition: *next})
 			if e.leftToSilent(p, next) && next.needs(markWitness, broker) {
-				d.emit(&ConfigChanged{Resource: marksOf(broker), Key: lostReplicaKey(t.ID, p), Value: new(string(markWitness))})
+				d.departures = append(d.departures, departure{kafkaproto.TopicPartition{Topic: t.ID, Partition: p.ID}, broker, next.PartitionEpoch})
 			}
 		}
 	}

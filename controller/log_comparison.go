@@ -31,7 +31,7 @@ const MaxReportedEpochs = 16
 const coldStartWait = 3 * time.Second
 
 // ReportLogs describes a broker's replicas of the partitions without a leader. The controller keeps the reports only in memory, so the
-// broker repeats them. It also shows that the broker runs, for which it may be empty (UnprovenReplicas.Witnessed).
+// broker repeats them. It also shows that the broker runs, so an empty one follows the failure of another broker.
 // Answered with nil. Errors: STALE_BROKER_EPOCH, BROKER_ID_NOT_REGISTERED.
 type ReportLogs struct {
 	BrokerID    int32

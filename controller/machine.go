@@ -24,6 +24,7 @@ type Machine struct {
 	sessionTimerSet bool // a session timer is set
 	activeSince     time.Time
 	reports         logReports
+	departures      []departure
 }
 
 // NewMachine starts from an image.
@@ -42,6 +43,8 @@ func (m *Machine) Step(now time.Time, in Input) machine.Result[Event] {
 		switch in.Timer {
 		case rebalanceKey:
 			d.rebalanceTimer()
+		case witnessKey:
+			d.emit(d.election().settleWitnesses()...)
 		case tokensKey:
 			securityDecision{d}.tokensTimer()
 		default:

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -15,7 +16,7 @@ type site struct {
 	t        *testing.T
 	machine  *Machine
 	now      time.Time
-	timer    time.Time // of the sessions; zero if not set
+	timers   map[string]time.Time
 	replicas []int32
 	running  map[int32]bool
 	ends     map[int32]kafkaproto.Offset
@@ -29,7 +30,7 @@ const siteTick = 250 * time.Millisecond
 func newSite(t *testing.T, defaults Defaults, elr bool, replicas ...int32) *site {
 	s := &site{
 		t: t, machine: NewMachine(NewImage(), defaults), now: time.Unix(1e9, 0), replicas: replicas, flushes: true,
-		running: map[int32]bool{}, ends: map[int32]kafkaproto.Offset{},
+		timers: map[string]time.Time{}, running: map[int32]bool{}, ends: map[int32]kafkaproto.Offset{},
 	}
 	s.do(CreateCluster{ID: [16]byte{1}})
 	if !elr {
@@ -54,9 +55,7 @@ func (s *site) step(in Input) (reply any) {
 	r := s.machine.Step(s.now, in)
 	s.replay(r.Records)
 	for _, timer := range r.Timers {
-		if timer.Key == sessionKey {
-			s.timer = timer.At
-		}
+		s.timers[timer.Key] = timer.At
 	}
 	if p := s.state(); p != nil && len(r.Records) > 0 {
 		s.history = append(s.history, fmt.Sprintf("%s %T%.24s: %s", s.now.Format("04:05.000"), in.Command, fmt.Sprint(in.Command), partition(p)))
@@ -105,9 +104,14 @@ func (s *site) report(id int32) {
 // pass lets time pass in which no message arrives.
 func (s *site) pass(d time.Duration) {
 	end := s.now.Add(d)
-	for !s.timer.IsZero() && !s.timer.After(end) {
-		s.now, s.timer = s.timer, time.Time{}
-		s.step(Input{Timer: sessionKey})
+	for len(s.timers) > 0 {
+		key := slices.MinFunc(slices.Sorted(maps.Keys(s.timers)), func(a, b string) int { return s.timers[a].Compare(s.timers[b]) })
+		if s.timers[key].After(end) {
+			break
+		}
+		s.now = s.timers[key]
+		delete(s.timers, key)
+		s.step(Input{Timer: key})
 	}
 	s.now = end
 }
@@ -126,7 +130,7 @@ func (s *site) run(d time.Duration) {
 
 func (s *site) newController() {
 	s.machine = NewMachine(s.machine.Image(), s.machine.defaults)
-	s.timer = time.Time{}
+	clear(s.timers)
 	s.do(TakeOver{})
 }
 
@@ -189,17 +193,19 @@ func TestSurvivorsOfAPowerFailureElectACompleteReplica(t *testing.T) {
 		s.cutPower(shuffled(factor)...)
 		if r.IntN(2) == 0 {
 			s.newController()
-			refusing := r.IntN(factor) // these hosts are up before their brokers
-			if factor == 2 {
-				refusing = 0 // that is taken for a failover of the controller
-			}
-			for _, id := range shuffled(factor)[:refusing] {
-				s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
-			}
+		}
+		refusing := r.IntN(factor) // these hosts are up before their brokers
+		if factor == 2 {
+			refusing = 0 // that is taken for the failure of one process
+		}
+		for _, id := range shuffled(factor)[:refusing] {
+			s.pass(time.Millisecond)
+			s.do(FenceBroker{ID: id, Epoch: s.epoch(id)})
 		}
 		for _, id := range survivors {
 			s.run(pause())
 			if r.IntN(6) == 0 && len(s.running) == 0 {
+				s.pass(witnessDelay)
 				s.newController()
 			}
 			for range max(0, r.IntN(5)-2) {
@@ -243,13 +249,19 @@ func TestSuspensionEndsWhenASilentBrokerSpeaks(t *testing.T) {
 	}
 }
 
-func TestFailoverOfTheControllerSuspendsNothing(t *testing.T) {
-	for _, replicas := range [][]int32{{1, 2}, {1, 2, 3}} {
-		s := newSite(t, minISR1, true, replicas...)
-		s.newController()
+func TestFailoverAfterAKillSuspendsNothing(t *testing.T) {
+	for i := range 4 {
+		s := newSite(t, minISR1, true, []int32{1, 2, 3}[:2+i%2]...)
+		if s.pass(siteTick); i >= 2 {
+			s.newController()
+		}
 		s.do(FenceBroker{ID: 1, Epoch: s.epoch(1)})
 		s.wantLeader(2)
+		if (UnprovenReplicas{s.machine.Image()}).Exist() {
+			t.Error("the failover writes marks")
+		}
 		s.do(ReportLogs{BrokerID: 2, BrokerEpoch: s.epoch(2)})
+		s.pass(time.Minute)
 		if (UnprovenReplicas{s.machine.Image()}).Exist() {
 			t.Error("the witness outlives the leader's first message")
 		}

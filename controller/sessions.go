@@ -80,7 +80,7 @@ func (d *decision) takeOver() error {
 // or its machine suspended, and heartbeats may lie unread in its sockets. Then brokers get a new session instead of being fenced.
 func (d *decision) sessionTimer() error {
 	d.sessionTimerSet = false
-	d.emit(UnprovenReplicas{d.img}.expiredWitnesses(d.sessions, d.defaults)...)
+	d.emit(d.election().settleWitnesses()...)
 	if err := d.applyEmitted(); err != nil {
 		return err
 	}

@@ -23,16 +23,18 @@ import (
 // fetching before it reports its log or leads. Shrinking keeps the invariant too. Timing only chooses between the two, so a wrong guess
 // costs a round trip: a broker that runs reports its log as soon as it sees the partition without a leader, and is elected.
 //
-// That round trip would delay every failover of the controller, which has heard from no broker at first. So while the silence is still short,
-// the ISR shrinks as long as two members remain. The leaving member becomes a witness: it cannot vouch for the partition alone, but
-// confirms that a candidate's disk was not rolled back. The leader ends that with its first message (expiredWitnesses).
+// That round trip would delay every failover after a kill, which is noticed before the others' next heartbeats. So while their silence is
+// still short, the ISR shrinks as long as two members remain. The leaving member becomes a witness. It cannot vouch for the partition alone,
+// but confirms that a candidate's disk was not rolled back. A leader that runs ends that with a report as soon as it sees the fencing
+// (witnesses.go). If it fails before that takes effect, the witness may lack its last records, which matters only if the candidate
+// that it confirms is a restored snapshot.
 
 // attendance is what the controller can assume about a registered broker.
 type attendance int
 
 const (
 	present     attendance = iota
-	unconfirmed            // not heard from since the controller's election, or since another broker failed unnoticed
+	unconfirmed            // not heard from since the controller's election, or since another broker failed
 	overdue                // not heard from for half a session, which is longer than the heartbeat interval
 )
 
@@ -55,11 +57,11 @@ func (t sessionTable) confirm(id int32, now time.Time) {
 	}
 }
 
-// suspectCommonFailure is called when a broker registers again before its session has ended. Whatever stopped it may have stopped the
-// others, so their heartbeats from that time prove nothing.
-func (t sessionTable) suspectCommonFailure(restarted *Broker, now time.Time, timeout time.Duration) {
-	own := t[restarted.ID]
-	if !restarted.Active() || !own.seen {
+// suspectCommonFailure is called when a broker refuses connections or registers again before its session has ended. Whatever stopped it may
+// have stopped the others, so their heartbeats from that time prove nothing.
+func (t sessionTable) suspectCommonFailure(failed *Broker, now time.Time, timeout time.Duration) {
+	own := t[failed.ID]
+	if !failed.Active() || !own.seen {
 		return
 	}
 	failedBy := own.last.Add(min(timeout/2, now.Sub(own.last)))
@@ -98,8 +100,8 @@ func (e election) mustSuspend(topic kafkaproto.TopicID, before, after *Partition
 	case len(after.ISR) > 1:
 		return false
 	}
-	// A new controller fences its dead predecessor before any heartbeat has arrived. If that is the only failure, the other replica leads on.
-	return e.registering != NoLeader || UnprovenReplicas{e.img}.Witnessed(topic, before)
+	// A killed process is fenced before the next heartbeat of any other broker. If that is the only failure, the other replica leads at once.
+	return e.registering != NoLeader || UnprovenReplicas{e.img}.hasWitness(topic, before)
 }
 
 // suspended returns the partition without a leader, and with all its candidates in the ELR. That list is used even if the cluster has not

@@ -203,44 +203,6 @@ func (e election) markToStore(topic kafkaproto.TopicID, before, after *Partition
 	return unmarked
 }
 
-// expiredWitnesses returns the events that remove the witnesses of the partitions that can commit records under a leader which has been
-// heard from since they left. A heartbeat must not produce events, so it runs with ReportLogs, the session timer, and before a session ends.
-func (u UnprovenReplicas) expiredWitnesses(sessions sessionTable, defaults Defaults) (removals []Event) {
-	if !u.witnessesExist() {
-		return nil
-	}
-	for t := range u.Image.Topics() {
-		minISR := rulesOf(u.Image, defaults, t).minISR
-		for _, p := range t.Partitions {
-			if sessions[p.Leader].confirmed.IsZero() || len(p.ISR) < min(minISR, len(p.Replicas)) {
-				continue
-			}
-			for _, r := range p.Replicas {
-				if u.stored(t.ID, p, r) == markWitness {
-					removals = append(removals, removeMark(t.ID, p, r))
-				}
-			}
-		}
-	}
-	return removals
-}
-
-// Witnessed reports whether a partition has a witness. Its leader then sends ReportLogs at once, because it may commit records without it.
-func (u UnprovenReplicas) Witnessed(topic kafkaproto.TopicID, p *Partition) bool {
-	return slices.ContainsFunc(p.Replicas, func(r int32) bool { return u.mark(topic, p, r) == markWitness })
-}
-
-func (u UnprovenReplicas) witnessesExist() bool {
-	for broker := range u.Image.ConfigNames(replicaMarksConfig) {
-		for _, m := range u.Image.Config(replicaMarksConfig, broker) {
-			if replicaMark(m) == markWitness {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // unproven reports whether a candidate must not be elected yet.
 func (e election) unproven(topic kafkaproto.TopicID, p *Partition, broker int32) bool {
 	if broker == e.registering {

@@ -40,7 +40,7 @@ func (p *Partition) offlineDetail() string {
 	}
 	detail += ", waits for " + brokerList(p.Awaited)
 	if len(p.Unproven) == 0 && len(p.Awaited) < len(p.Replicas) {
-		detail += ": the others were out of sync, or may have lost unflushed records"
+		detail += ": the others left the ISR earlier, or may have lost unflushed records"
 	}
 	return detail
 }

@@ -8,7 +8,7 @@ func TestLeaderlessPartitionNamesWhatItWaitsFor(t *testing.T) {
 		offline, unproven string
 	}{
 		"out of sync": {Partition{Awaited: []int32{3}},
-			"replicas [1 2 3], waits for broker 3: the others were out of sync, or may have lost unflushed records", ""},
+			"replicas [1 2 3], waits for broker 3: the others left the ISR earlier, or may have lost unflushed records", ""},
 		"crashed": {Partition{Awaited: []int32{2}, Unproven: []int32{1}},
 			"replicas [1 2 3], waits for broker 2", "waits for broker 2: broker 1 crashed while in sync, which looks the same as a restored snapshot"},
 		"crashed and down again": {Partition{Awaited: []int32{1, 2}, Unproven: []int32{1}}, "replicas [1 2 3], waits for brokers [1 2]", ""},

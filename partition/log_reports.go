@@ -26,6 +26,7 @@ type logReporter struct {
 	running bool
 	changed bool // the metadata has changed since the last report
 	waiting bool // a partition may need a report
+	confirm bool // another broker has failed, and the controller must learn that this one has not
 	repeats int
 	timer   env.Timer
 	ended   sync.WaitGroup
@@ -34,9 +35,13 @@ type logReporter struct {
 // metadataChanged requires Manager.applying.
 func (r *logReporter) metadataChanged(c controller.Changes) {
 	image := r.m.image
-	r.waiting = r.waiting || c.All || (controller.UnprovenReplicas{Image: image}).Exist() || slices.ContainsFunc(c.Topics, func(id kafkaproto.TopicID) bool {
+	r.waiting = r.waiting || c.All || slices.ContainsFunc(c.Topics, func(id kafkaproto.TopicID) bool {
 		t, ok := image.TopicByID(id)
 		return ok && slices.ContainsFunc(t.Partitions, r.leaderless)
+	})
+	r.confirm = r.confirm || slices.ContainsFunc(c.Brokers, func(id int32) bool {
+		b, ok := image.Broker(id)
+		return ok && b.Fenced && id != r.m.nodeID
 	})
 	r.repeats = 0
 	r.changed = true
@@ -64,7 +69,7 @@ func (r *logReporter) stopTimer() {
 
 func (r *logReporter) start() {
 	r.stopTimer()
-	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && r.waiting {
+	if m := r.m; !r.running && m.ctx.Err() == nil && m.quorum != nil && (r.waiting || r.confirm) {
 		r.running = true
 		r.ended.Go(r.run)
 	}
@@ -75,11 +80,13 @@ func (r *logReporter) run() {
 	m.applying.Lock()
 	r.changed = false
 	self, registered := m.image.Broker(m.nodeID)
-	logs, waiting, witnessed := r.collect()
+	logs, waiting := r.collect()
 	r.waiting = waiting
+	confirm := r.confirm
+	r.confirm = false
 	m.applying.Unlock()
 
-	if registered && (len(logs) > 0 || witnessed) {
+	if registered && (len(logs) > 0 || confirm) {
 		m.retrying("report_logs", r.send(self.Epoch, logs), "partitions", len(logs))
 	}
 
@@ -112,14 +119,14 @@ func (r *logReporter) send(brokerEpoch int64, logs []controller.LogReport) error
 	}
 }
 
-// collect returns the reports that are ready, and whether any partition waits for one. witnessed is set if this node leads a partition
-// with a witness, which an empty report ends.
-func (r *logReporter) collect() (logs []controller.LogReport, waiting, witnessed bool) {
+// collect returns the reports that are ready, and whether any partition waits for one.
+func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	m := r.m
-	unproven := controller.UnprovenReplicas{Image: m.image}
+	if !r.waiting {
+		return nil, false
+	}
 	for t := range m.image.Topics() {
 		for _, p := range t.Partitions {
-			witnessed = witnessed || p.Leader == m.nodeID && unproven.Witnessed(t.ID, p)
 			if !r.leaderless(p) {
 				continue
 			}
@@ -129,7 +136,7 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting, witnessed
 			}
 		}
 	}
-	return logs, waiting, witnessed
+	return logs, waiting
 }
 
 // describe returns false while the log is still writing appends from the last leader epoch.
