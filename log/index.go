@@ -32,6 +32,7 @@ type index struct {
 	hasDeltas atomic.Bool     // see engineState
 	fatal     <-chan struct{} // closed after a fatal error of Pebble
 	fatalErr  func() error    // returns that error
+	readers   indexReaders
 }
 
 // errIndexLost says that the index can't be used and has to be rebuilt.
@@ -157,7 +158,12 @@ func isDisk(err error) bool {
 	return isNoSpace(err) || isIO(err) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-func (x *index) close() error { return x.unlessFatal(pebbledb.DB(x.db).Close) }
+func (x *index) close() error {
+	return x.unlessFatal(func() error {
+		x.readers.close()
+		return pebbledb.DB(x.db).Close()
+	})
+}
 
 // unlessFatal makes a call of Pebble that never returns after a fatal error (indexLogger), and returns that error instead of waiting.
 func (x *index) unlessFatal(call func() error) error {
@@ -173,6 +179,10 @@ func (x *index) unlessFatal(call func() error) error {
 
 // get returns a copy of the value, nil if there is none.
 func (x *index) get(key []byte) ([]byte, error) {
+	if err := x.readers.enter(); err != nil {
+		return nil, err
+	}
+	defer x.readers.leave()
 	v, closer, err := pebbledb.DB(x.db).Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -195,6 +205,10 @@ func (x *index) engineState() (state engineState, err error) {
 
 // scan calls fn with keys and values from lower up to but not including upper, until it returns false.
 func (x *index) scan(lower, upper []byte, fn func(k, v []byte) (bool, error)) error {
+	if err := x.readers.enter(); err != nil {
+		return err
+	}
+	defer x.readers.leave()
 	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return fmt.Errorf("read the index: %w", err)
@@ -245,6 +259,10 @@ func (x *index) entries(id tp, from, upTo offset, fn func(e *entry) (bool, error
 // It uses a single iterator, which sees the index at one moment. With two lookups, one for the entry at o and one for the entry before
 // it, compaction could replace the entries in between, and both would find nothing. Truncate would then cut the log down to its start.
 func (x *index) before(id tp, o offset) (e entry, ok bool, err error) {
+	if err := x.readers.enter(); err != nil {
+		return e, false, err
+	}
+	defer x.readers.leave()
 	it, err := pebbledb.DB(x.db).NewIter(&pebble.IterOptions{LowerBound: logKey(nil, keyEntry, id), UpperBound: afterLog(nil, keyEntry, id)})
 	if err != nil {
 		return e, false, fmt.Errorf("read the index: %w", err)

@@ -112,6 +112,10 @@ func (x *index) runsIn(files map[uint32]*fileInfo) (runs []sourceRun, err error)
 	if err != nil {
 		return nil, err
 	}
+	if err := x.readers.enter(); err != nil {
+		return nil, err
+	}
+	defer x.readers.leave()
 	it, err := pebbledb.DB(x.db).NewIter(nil)
 	if err != nil {
 		return nil, err
