@@ -17,11 +17,12 @@ const requestTimeoutMillis = 5000
 
 // client sends each request exactly once, in the version that the caller has set. The model must know about every retry.
 type client struct {
-	id    string
-	addrs []string
-	conns map[int32]net.Conn
-	down  int32 // the stopped node, or 0
-	turn  int
+	id      string
+	addrs   []string
+	conns   map[int32]net.Conn
+	down    int32   // the stopped node, or 0
+	outside []int32 // during a liveness phase, the brokers outside the core
+	turn    int
 }
 
 func newClient(addrs []string) *client {
@@ -35,7 +36,7 @@ func (c *client) close() {
 }
 
 func (c *client) liveNodes() []int32 {
-	return slices.DeleteFunc(slices.Clone(nodeIDs), func(id int32) bool { return id == c.down })
+	return slices.DeleteFunc(slices.Clone(nodeIDs), func(id int32) bool { return id == c.down || slices.Contains(c.outside, id) })
 }
 
 // destination finds the node that a request goes to.

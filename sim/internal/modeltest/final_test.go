@@ -35,7 +35,7 @@ func (r *run) finalChecks() {
 	r.verifyTables()
 	if r.store != nil {
 		r.verifyStore()
-	} else if *checkMemory { // other clusters would disturb the heap profile
+	} else if *checkMemory && r.liveness == nil { // other clusters or nodes would disturb the heap profile
 		r.verifyMemory()
 	}
 	r.awaitFullISR()

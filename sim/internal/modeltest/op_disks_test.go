@@ -13,7 +13,7 @@ import (
 )
 
 // disks has the file system of each node's current process, by node ID.
-type disks [4]atomic.Pointer[env.FaultFS]
+type disks [maxNodeID + 1]atomic.Pointer[env.FaultFS]
 
 func (d *disks) wrap(node int, inner env.FS) env.FS {
 	fs := env.NewFaultFS(inner)

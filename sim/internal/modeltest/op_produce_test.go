@@ -41,8 +41,13 @@ func (r *run) newBatch(p *partition, keys string, txn *transaction) *batch {
 
 // writePlain writes until a batch is acknowledged. A failed attempt may be in the log, so each attempt is a new batch of the model.
 // A value that is not nil replaces that of the first record.
-func (r *run) writePlain(p *partition, keys string, value []byte) (b *batch) {
-	r.await("write is acknowledged", func() error {
+func (r *run) writePlain(p *partition, keys string, value []byte) *batch {
+	return r.writeAs("write is acknowledged", p, keys, value)
+}
+
+// writeAs is writePlain under the name of another check.
+func (r *run) writeAs(check string, p *partition, keys string, value []byte) (b *batch) {
+	r.await(check, func() error {
 		leader, err := p.resolve(r.client)
 		if err != nil {
 			return err
@@ -70,8 +75,8 @@ func produceRequest(p *partition, records []byte) *kmsg.ProduceRequest {
 	}
 }
 
-func (r *run) sendProduce(leader destination, req *kmsg.ProduceRequest) (base int64, err error) {
-	resp, err := send[*kmsg.ProduceResponse](r.client, leader, req)
+func (c *client) sendProduce(leader destination, req *kmsg.ProduceRequest) (base int64, err error) {
+	resp, err := send[*kmsg.ProduceResponse](c, leader, req)
 	if err != nil {
 		return 0, err
 	}

@@ -9,7 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-var internalPartitions = []topicPartition{{"__consumer_offsets", 0}, {"__transaction_state", 0}, {"__share_group_state", 0}}
+var (
+	offsetsPartition      = topicPartition{"__consumer_offsets", 0}
+	transactionsPartition = topicPartition{"__transaction_state", 0}
+	sharesPartition       = topicPartition{"__share_group_state", 0}
+	internalPartitions    = []topicPartition{offsetsPartition, transactionsPartition, sharesPartition}
+)
 
 func (r *run) allPartitions() []topicPartition {
 	all := slices.Clone(internalPartitions)

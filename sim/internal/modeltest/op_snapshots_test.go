@@ -22,9 +22,9 @@ import (
 // volumes gives access to the in-memory disks of a cluster.
 type volumes struct {
 	mu          sync.Mutex
-	current     [4]env.FS       // by node ID
-	beforeStart [4]func(env.FS) // runs once
-	snapshot    *diskSnapshot   // the latest, or nil
+	current     [maxNodeID + 1]env.FS       // by node ID
+	beforeStart [maxNodeID + 1]func(env.FS) // runs once
+	snapshot    *diskSnapshot               // the latest, or nil
 }
 
 type diskSnapshot struct {
@@ -44,8 +44,16 @@ func (v *volumes) wrap(node int, fs env.FS) env.FS {
 	return fs
 }
 
-// copyDisks returns the synced state of a node's disks. No node may be starting.
+func (v *volumes) beforeNextStart(node int32, change func(env.FS)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.beforeStart[node] = change
+}
+
+// copyDisks returns the synced state of a node's disks.
 func (r *run) copyDisks(node int32) *diskSnapshot {
+	r.volumes.mu.Lock()
+	defer r.volumes.mu.Unlock()
 	s := &diskSnapshot{node: node}
 	s.fs = r.volumes.current[node].(interface {
 		Crash(int, *rand.Rand) *env.MemFS
@@ -107,7 +115,7 @@ func (op *rollBackNode) apply(r *run) {
 	}
 	r.must("node stops", stop(r.node(s.node), op.Kill))
 	var err error
-	r.volumes.beforeStart[s.node] = func(fs env.FS) { err = s.putBack(fs, op.Dir) }
+	r.volumes.beforeNextStart(s.node, func(fs env.FS) { err = s.putBack(fs, op.Dir) })
 	r.restartAll(r.site)
 	r.must("snapshot is put back", err)
 	r.awaitFullISR()

@@ -88,7 +88,18 @@ var delayOperations = []operationKind{{prototype: &delayDelivery{}}, {prototype:
 // icebergOperations give all clusters of the plan a warehouse.
 var icebergOperations = []operationKind{{prototype: &setIceberg{}}}
 
-var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations)
+// livenessOperations follow the other operations of a plan. Each is a liveness phase: see liveness_test.go.
+var livenessOperations = []operationKind{
+	{prototype: &cutLinks{}, enabled: 1, weight: 5},
+	{prototype: &loseQuorum{}, enabled: 1, weight: 3},
+	{prototype: &addLatency{}, enabled: 1, weight: 1},
+	{prototype: &slowDisk{}, enabled: 1, weight: 1},
+	{prototype: &powerOffNode{}, enabled: 1, weight: 1},
+	{prototype: &powerOffCluster{}, enabled: 1, weight: 5},
+}
+
+var allOperations = slices.Concat(operations, recoveryOperations, diskOperations, snapshotOperations, delayOperations, icebergOperations,
+	livenessOperations, []operationKind{{prototype: &dedicateControllers{}}})
 
 type operationKind struct {
 	prototype operation

@@ -45,6 +45,11 @@ func (p plan) count(kinds []operationKind) (n int) {
 	return n
 }
 
+// has reports whether the plan has an operation of the same kind as prototype.
+func (p plan) has(prototype operation) bool {
+	return p.count([]operationKind{{prototype: prototype}}) > 0
+}
+
 func parsePlan(text string) (plan, error) {
 	var p plan
 	for line := range strings.Lines(text) {
@@ -119,6 +124,9 @@ func hasDelays(seed uint64) bool { return seed%3 == 0 && !slices.Contains(fixedS
 // hasIceberg selects two sevenths of the seeds of every other kind, without the fixed seeds.
 func hasIceberg(seed uint64) bool { return seed%7 < 2 && !slices.Contains(fixedSeeds, seed) }
 
+// hasLiveness selects the remaining tenth of the seeds, without the fixed seeds.
+func hasLiveness(seed uint64) bool { return seed%10 == 6 && !slices.Contains(fixedSeeds, seed) }
+
 func generatePlan(seed uint64) plan {
 	g := newGenerator(seed)
 	kinds := g.enable(operations)
@@ -163,6 +171,12 @@ func generatePlan(seed uint64) plan {
 		for range 1 + g.IntN(5) {
 			p = slices.Insert(p, g.topics+g.IntN(len(p)-g.topics+1), g.operation(icebergOperations))
 		}
+	}
+	if hasLiveness(seed) {
+		if g.oneIn(2) {
+			p = append(p, &dedicateControllers{})
+		}
+		p = append(p, g.operation(g.enable(livenessOperations)))
 	}
 	return p
 }

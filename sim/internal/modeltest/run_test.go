@@ -18,9 +18,13 @@ import (
 	"github.com/streambus/streambus/internal/env"
 )
 
-var nodeIDs = []int32{1, 2, 3}
+var (
+	nodeIDs                = []int32{1, 2, 3} // the brokers
+	dedicatedControllerIDs = []int32{4, 5, 6}
+)
 
 const (
+	maxNodeID    = 6
 	logDirs      = 2
 	walFileBytes = 1 << 20
 )
@@ -68,9 +72,10 @@ type environment struct {
 	store     *objectStore // nil unless the plan has recovery operations
 	warehouse string       // its URL; empty unless the plan has Iceberg operations
 	backups   bool
-	hungDisks bool // the plan has disk operations
-	onDisk    bool // new clusters are not in memory, because the plan writes to their directories
-	directIO  bool // the WAL is written with O_DIRECT
+	hungDisks bool           // the plan has disk operations
+	liveness  *livenessSetup // nil unless the plan has liveness operations
+	onDisk    bool           // new clusters are not in memory, because the plan writes to their directories
+	directIO  bool           // the WAL is written with O_DIRECT
 	points    []*restorePoint
 	timelines map[*site]backup.Selection
 
@@ -90,7 +95,8 @@ func newRun(t *testing.T, p plan) *run {
 		}
 	}
 	r.hungDisks = p.count(diskOperations) > 0
-	r.onDisk = p.count([]operationKind{{prototype: &restoreNode{}}}) > 0
+	r.liveness = r.newLivenessSetup(p)
+	r.onDisk = p.has(&restoreNode{})
 	// Half of the plans, by their first operation, which minimisation normally keeps. This bit gives the fixed seeds both writers.
 	r.directIO = len(p) > 0 && crc32.ChecksumIEEE(fmt.Append(nil, p[:1]))&4 == 0 && env.SuitsDirectWrites(env.NewOSFS(), os.TempDir())
 	r.site = r.startSite("first", "")

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/streambus/streambus/internal/planted"
 )
 
 var (
@@ -26,6 +28,8 @@ var (
 	checkMemory  = flag.Bool("memory", true, "run the memory check, which takes about half of a seed's CPU time")
 	onlyRecovery = flag.Bool("recovery", false, "run only the seeds with tiering, backups or links")
 	onlyIceberg  = flag.Bool("iceberg", false, "run only the seeds with Iceberg topics")
+	onlyLiveness = flag.Bool("liveness", false, "run only the seeds with a liveness phase")
+	plantedBug   = flag.Int("planted", 0, "number of the bug in internal/planted that TestPlan injects; needs -tags=plantedbugs")
 	planFile     = flag.String("plan", "", "file with the operations for TestPlan")
 	waitTimeout  = flag.Duration("wait", 2*time.Minute, "how long the cluster may take to reach an expected state")
 	minimiseTime = flag.Duration("minimise", 2*time.Minute, "time limit for minimising a failing plan")
@@ -104,7 +108,7 @@ func TestRandomSeeds(t *testing.T) {
 		wg.Go(func() {
 			for more := true; more; more = time.Now().Before(deadline) && (*keepGoing || !t.Failed()) {
 				seed := first + next.Add(1) - 1
-				if *onlyRecovery && !hasRecovery(seed) || *onlyIceberg && !hasIceberg(seed) {
+				if *onlyRecovery && !hasRecovery(seed) || *onlyIceberg && !hasIceberg(seed) || *onlyLiveness && !hasLiveness(seed) {
 					continue
 				}
 				started.Add(1)
@@ -124,6 +128,7 @@ func TestPlan(t *testing.T) {
 	p := readPlan(t, *planFile)
 	log.SetFlags(log.Lmicroseconds)
 	debug.SetGCPercent(400)
+	planted.Choose(planted.Bug(*plantedBug))
 	r := newRun(t, p)
 	for _, op := range p {
 		r.log.Info(stepPrefix + format(op))
@@ -152,8 +157,12 @@ func testPlan(t *testing.T, p plan, memory bool) {
 	}
 	t.Errorf("check %q failed:\n%s", first.check, first.output)
 	deadline := time.Now().Add(*minimiseTime)
+	wait := min(*waitTimeout, 10*time.Second)
+	if p[:first.steps].count(livenessOperations) > 0 {
+		wait = *waitTimeout // a liveness phase waits for several of the cluster's timeouts
+	}
 	shortest := minimise(p[:first.steps], deadline, func(p plan) bool {
-		f := execute(t, p, min(*waitTimeout, 10*time.Second), first.check == memoryCheck)
+		f := execute(t, p, wait, first.check == memoryCheck)
 		return f != nil && f.check == first.check
 	})
 	t.Logf("minimised from %d to %d operations; save them and run `make model PLAN=file`:\n%s", len(p), len(shortest), shortest)
@@ -171,14 +180,15 @@ var violationPattern = regexp.MustCompile(`VIOLATION \[(.*?)\]`)
 
 // execute runs TestPlan in a child process, and returns nil if it passes. With a process for each plan, a broker's panic can be minimised
 // like any other failure, and the memory check sees only one cluster.
-func execute(t *testing.T, p plan, wait time.Duration, memory bool) *failure {
+func execute(t *testing.T, p plan, wait time.Duration, memory bool, flags ...string) *failure {
 	path := filepath.Join(t.TempDir(), "plan")
 	if err := os.WriteFile(path, []byte(p.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	timeout := 2*time.Minute + 3*wait + time.Duration(p.count(recoveryOperations))*time.Minute
+	timeout := 2*time.Minute + 3*wait + time.Duration(p.count(recoveryOperations)+2*p.count(livenessOperations))*time.Minute
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPlan$", "-test.timeout="+timeout.String(),
 		"-plan="+path, "-wait="+wait.String(), fmt.Sprint("-memory=", memory))
+	child.Args = append(child.Args, flags...)
 	child.Env = append(os.Environ(), "TMPDIR="+filepath.Dir(path)) // a failed child leaves its files
 	output, err := child.CombinedOutput()
 	if err == nil {

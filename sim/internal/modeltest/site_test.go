@@ -22,6 +22,7 @@ type site struct {
 	disks      *disks   // empty unless the plan has disk or recovery operations
 	resumeDisk func()   // of the node that is down because its disk hangs, or nil
 	volumes    *volumes // empty with those operations
+	hosts      *hosts   // nil unless the plan has liveness operations
 }
 
 // startSite starts a cluster from dir, or a new one if dir is empty.
@@ -61,10 +62,22 @@ func (r *run) startSite(name, dir string) *site {
 	if name == cloneSite {
 		ctx = env.WithIsolation(ctx)
 	}
+	nodes := len(nodeIDs)
+	var hosts *hosts
+	if r.liveness != nil {
+		hosts = r.newHosts(volumes, disks)
+		nodes = len(hosts.all())
+		ctx = hosts.attach(ctx)
+		r.liveness.configure(config)
+	}
 	logger := slog.New(differenceWatcher{r.log.Handler(), &r.difference}).With("site", name)
-	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: len(nodeIDs), Dir: dir, LogDirs: logDirs, Config: config, Logger: logger, Admin: r.warehouse != ""})
+	cluster, err := embedded.Start(ctx, embedded.Options{Nodes: nodes, Dir: dir, LogDirs: logDirs, Config: config, Logger: logger, Admin: r.warehouse != ""})
 	r.must("cluster starts", err)
-	s := &site{client: newClient(cluster.Addrs()), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
+	s := &site{client: newClient(cluster.Addrs()[:len(nodeIDs)]), cluster: cluster, tiering: map[[16]byte]tiering{}, disks: disks, dir: dir, volumes: volumes}
+	if hosts != nil {
+		hosts.setBrokerAddrs(s.addrs)
+		s.hosts = hosts
+	}
 	s.tables = map[[16]byte]*table{}
 	r.t.Cleanup(func() {
 		if r.t.Failed() {

@@ -1,0 +1,27 @@
+//go:build plantedbugs
+
+package modeltest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/streambus/streambus/internal/planted"
+)
+
+// TestPlantedBugsAreFound runs seeds that pass in TestLivenessSeeds, each with the fix of an availability bug reverted.
+func TestPlantedBugsAreFound(t *testing.T) {
+	const bound = 45 * time.Second // most of these failures take that long
+	samples := filter(livenessSamples, func(s livenessSample) bool { return s.bug != planted.None })
+	runSamples(t, samples, func(t *testing.T, s livenessSample, seed uint64) {
+		switch f := execute(t, generatePlan(seed), bound, false, fmt.Sprint("-planted=", int(s.bug))); {
+		case f == nil:
+			t.Errorf("%q is not found", s.bug)
+		case f.check != s.check:
+			t.Errorf("%q fails the check %q, want %q:\n%s", s.bug, f.check, s.check, f.output)
+		default:
+			fmt.Printf("%-34s found by seed %d of the model test: %s\n", s.bug, seed, f.check)
+		}
+	})
+}
