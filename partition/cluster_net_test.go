@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -204,6 +205,8 @@ type fetchServer struct {
 	mu       sync.Mutex
 	last     int32
 	sessions map[int32]*served
+
+	offset atomic.Int64 // the last that a request has named
 }
 
 // served is a session.
@@ -278,6 +281,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			key := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}
+			s.offset.Store(p.FetchOffset)
 			session.parts[key] = &servedPart{asked: p, flushed: kafkaproto.FlushedEnd(&p, allFlushed), high: -1}
 		}
 	}

@@ -42,6 +42,7 @@ func (r *round) answered(a fetchAnswer) {
 		return
 	}
 	r.inFlight--
+	r.awaitsSync = false
 	if a.Err != nil {
 		r.failed(a.Err)
 		return
@@ -237,6 +238,7 @@ func (r *round) finishAppends(appends []appending) {
 			continue
 		}
 		local := t.f.p.localLog()
+		r.awaitsSync = r.awaitsSync || r.pipelined && r.inFlight > 0 && t.f.p.topic.Load().rules.Durable
 		t.f.update(func(rf *replication.Follower) { rf.Appended(local) })
 		if r.followStart(t.f, now) {
 			r.includeInNext(t.f)

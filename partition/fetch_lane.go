@@ -9,6 +9,9 @@ package partition
 // If the second request crosses a response with records, the follower still uses that response (following.sentIn), and the leader does not
 // send the records again (kafkaproto.TagPipelined).
 //
+// If that second request is still in flight when the next records arrive, the follower does not fetch again at once, but when its response
+// or the sync has ended. Fetching would take the last free slot, and the report of the sync would wait for up to a round trip.
+//
 // This needs a session, and a leader that knows the tag. Otherwise the lane waits for the sync before it fetches again (awaitFlushed).
 
 import (
@@ -46,6 +49,7 @@ type round struct {
 	sessionless         bool  // the leader has refused to open a session
 	allFlushed          bool  // the leader of this session knows kafkaproto.TagAllFlushed
 	pipelined           bool  // it knows kafkaproto.TagPipelined
+	awaitsSync          bool  // the last free slot is reserved for the report of a sync
 	partitionsInSession int
 	sessionCount        int // sessions so far, the current one included
 	requests            int64
@@ -206,6 +210,7 @@ func (f *following) retryAt() time.Time {
 // collect applies what was queued since the last call: partitions that were added, removed or changed. It also ends delays that are over.
 func (r *round) collect() {
 	todo, removed, added := r.takeQueued()
+	r.awaitsSync = r.awaitsSync && len(todo)+len(removed) == 0
 	var leaving []*following
 	for _, f := range todo {
 		if !f.current() || !f.started && !f.start() {
@@ -313,7 +318,7 @@ func (r *round) failed(err error) {
 // send sends the next request, if there is anything to fetch and not too many requests are in flight.
 func (r *round) send(now time.Time) {
 	changed := len(r.dirty)+len(r.forget) > 0
-	if r.inFlight >= maxInFlight || r.inFlight+r.inFlightBefore >= maxUnanswered || r.inFlight > 0 && (r.session == 0 || !changed) {
+	if r.inFlight >= maxInFlight || r.inFlight+r.inFlightBefore >= maxUnanswered || r.inFlight > 0 && (r.session == 0 || !changed || r.awaitsSync) {
 		return
 	}
 	req := r.request(now)

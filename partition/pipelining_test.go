@@ -51,3 +51,39 @@ func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
 		c.do(controller.UnfenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
 	}
 }
+
+// On a slow network, waiting for a response would add a round trip to each commit.
+func TestReportOfSyncDoesNotWaitForAResponse(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000")
+	id := part(c.topicOn("t", 1, 3), 0)
+	committed := c.mustProduce(id, "a") + 1
+	leader, follower := c.on(1, id), c.on(3, id)
+	awaitHigh := func(want kafkaproto.Offset) {
+		t.Helper()
+		testwait.Until(t, "the commit", func() bool { return leader.snapshot(kafkaproto.NoLeaderEpoch).high == want })
+	}
+	awaitWritten := func(want kafkaproto.Offset) {
+		t.Helper()
+		testwait.Until(t, "replication", func() bool { return follower.log().Ends().Written == want })
+	}
+
+	release := holdSyncs(t, c.nodes[3].faults)
+	c.produceTo(1, id, replication.AcksLeader, batch("b"))
+	awaitWritten(committed + 1)
+	testwait.Until(t, "the next fetch has reached the leader", func() bool { return c.nodes[1].fetches.offset.Load() == int64(committed+1) })
+	responses := make(chan struct{}) // each value lets one through
+	defer close(responses)
+	c.net.mu.Lock()
+	c.net.holds, c.net.heldUntil = func(int) bool { return true }, responses
+	c.net.mu.Unlock()
+	c.produceTo(1, id, replication.AcksLeader, batch("c"))
+	release()
+	awaitHigh(committed + 1) // two responses are in transit: the one with "c", and that to the report of "b"
+
+	release = holdSyncs(t, c.nodes[3].faults)
+	responses <- struct{}{}
+	awaitWritten(committed + 2)
+	release()
+	awaitHigh(committed + 2)
+}
