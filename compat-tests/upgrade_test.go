@@ -31,6 +31,7 @@ var releases = []earlierRelease{
 	{"0.1.0", "f43de9e", 0, "this program is too old for it"},
 	{"0.2.0", "8e9ee6e", 3, "does not support finalized version"},
 	{"0.3.0", "17cd9356", 4, "does not support finalized version"},
+	{"0.4.0", "56cce988", 5, "does not support finalized version"},
 }
 
 // newestLevel is this release's highest streambus.version.
