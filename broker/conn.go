@@ -385,7 +385,7 @@ func (c *conn) close(reason error) {
 }
 
 func (c *conn) logClose(reason error) {
-	if reason == errPeerClosed || reason == errServerClosed || reason == errIdle || reason == errDiskStalled {
+	if reason == errPeerClosed || reason == errServerClosed || reason == errIdle || reason == errDiskStalled || reason == errIsolatedGateway {
 		c.s.log.Debug("connection closed", "peer", c.remote, "listener", c.listener, "reason", reason.Error())
 		return
 	}

@@ -165,6 +165,7 @@ func (s *Server) sweep() {
 	var authenticated []*conn
 	s.memory.sweepAccounts()
 	s.producerIDs.reserve(s)
+	s.node.eviction.check(s, now)
 	pressure := s.memory.responses.takePressure() || s.memory.handlersWait()
 	handedOver := takeHandover(s.quorum)
 	s.mu.Lock()

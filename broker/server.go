@@ -164,6 +164,7 @@ type nodeCalls struct {
 
 	replicaCheck  replicaCheck
 	icebergStatus icebergStatus
+	eviction      *gatewayEviction
 }
 
 // counters are totals since the start.
@@ -221,7 +222,7 @@ func readLimits(c *config.Config, budget resources.Memory) limits {
 func NewServer(o Options) *Server {
 	budget := cmp.Or(resources.Memory(o.MemoryBytes), resources.DefaultMemory)
 	s := &Server{
-		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus}, quorum: o.Quorum,
+		env: o.Env, config: o.Config, nodeID: o.NodeID, node: nodeCalls{o.ClusterID, o.CatchUp, o.ImportBack, o.ForkTimeline, o.Health, o.Schemas, o.ReplicaCheck, o.IcebergStatus, newGatewayEviction(o.Health)}, quorum: o.Quorum,
 		partitions: o.Partitions, groups: o.Groups, txns: o.Transactions, courier: o.Courier, events: o.Events, log: o.Logger, liveness: o.Liveness, authorizer: o.authorizer,
 		securityByListener: securityByListener{listenerOptions: o.Listeners, nodeCredential: nodeCredential{o.NodeLogin, o.CheckScram}, onlyNodesAct: o.NodeLogin != nil && !o.AnyoneMayBeANode, audit: o.Audit, checkListeners: o.CheckListeners},
 		quotas:             newQuotaUse(o.Config.Int("quota.window.num"), time.Duration(o.Config.Int("quota.window.size.seconds"))*time.Second),

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"testing"
 
@@ -19,7 +22,7 @@ const dedicatedController = 4
 
 // startWithDedicatedController starts brokers 1 to 3 and a controller. Broker 1 leads the 8 partitions of "orders", which are enough for
 // its followers' fetch sessions to park the idle ones.
-func startWithDedicatedController(t *testing.T) (nodes [5]*Node, lan *network) {
+func startWithDedicatedController(t *testing.T, brokerSettings ...string) (nodes [5]*Node, lan *network) {
 	lan = &network{owner: map[string]int{}, calls: map[*call]bool{}}
 	start := func(id int, settings ...string) {
 		e := env.System()
@@ -34,7 +37,7 @@ func startWithDedicatedController(t *testing.T) (nodes [5]*Node, lan *network) {
 	}
 	start(dedicatedController, "process.roles=controller", "listeners=CONTROLLER://127.0.0.1:0")
 	for id := 1; id <= 3; id++ {
-		start(id, "process.roles=broker", "controller.quorum.bootstrap.servers="+clusterAddr(t, nodes[dedicatedController]))
+		start(id, slices.Concat(brokerSettings, []string{"process.roles=broker", "controller.quorum.bootstrap.servers=" + clusterAddr(t, nodes[dedicatedController])})...)
 	}
 	t.Cleanup(func() { lan.isolate(0) })
 	create, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
@@ -157,5 +160,39 @@ func TestIsolatedLeaderSendsItsClientsElsewhere(t *testing.T) {
 	testwait.Until(t, "broker 1 is ready again", func() bool { return nodes[1].serving() == nil })
 	if brokers, err := kadm.NewClient(client(t, nodes[1])).ListBrokers(t.Context()); err != nil || !slices.Contains(brokers.NodeIDs(), 1) {
 		t.Errorf("after its return, the brokers are %v: %v", brokers, err)
+	}
+}
+
+func TestIsolatedGatewayDisconnectsItsClients(t *testing.T) {
+	t.Parallel()
+	nodes, lan := startWithDedicatedController(t, "listeners=PLAINTEXT://127.0.0.1:0,ONE://127.0.0.1:0", "advertised.listeners=ONE://"+frontAddress,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,ONE:PLAINTEXT", "listener.name.one.gateway=true")
+	lan.isolate(2) // it leads nothing, so no Metadata response would end a connection
+
+	for range 2 { // the second client has reconnected before the load balancer noticed
+		conn, err := net.Dial("tcp", nodes[2].clients[1].Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		context.AfterFunc(t.Context(), func() { _ = conn.Close() })
+		if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)); err != nil {
+			t.Fatal(err)
+		}
+		closed := make(chan struct{})
+		go func() {
+			defer close(closed)
+			_, _ = io.Copy(io.Discard, conn)
+		}()
+		testwait.Until(t, "the gateway closes the connection", func() bool {
+			select {
+			case <-closed:
+				return true
+			default:
+				return false
+			}
+		})
+		if nodes[2].serving() == nil {
+			t.Fatal("a node that is ready has disconnected its client")
+		}
 	}
 }
