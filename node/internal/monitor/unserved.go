@@ -29,11 +29,16 @@ func (s *Sources) suspendedPartitions() (issues []health.PartitionIssue) {
 		return nil
 	}
 	for _, p := range s.Partitions.Partitions() {
-		if s.Partitions.Authority(p.ID()) != replication.Confirmed {
-			issues = append(issues, health.PartitionIssue{
-				Topic: p.TopicName(), Partition: int32(p.ID().Partition), Detail: "reaches no controller, and not all its followers fetch",
-			})
+		var detail string
+		switch s.Partitions.Authority(p.ID()) {
+		case replication.Confirmed:
+			continue
+		case replication.Unconfirmed:
+			detail = "reaches no controller, and not all its followers fetch"
+		case replication.Isolated:
+			detail = "reaches neither a controller nor its followers: reads from it fail too"
 		}
+		issues = append(issues, health.PartitionIssue{Topic: p.TopicName(), Partition: int32(p.ID().Partition), Detail: detail})
 	}
 	return issues
 }
