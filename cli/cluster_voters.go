@@ -130,7 +130,9 @@ func RemoveNode(ctx context.Context, t Target, node int32) (*NodeChange, error) 
 		return nil, fmt.Errorf("remove node: %w", &brokerError{kerr.BrokerIDNotRegistered, fmt.Sprintf("node %d is not in the cluster", node)})
 	}
 	switch n := d.Nodes[i]; {
-	case n.State == nodeUp || n.State == nodeSilent || d.Quorum.hears(node):
+	case n.State == nodeSilent:
+		return nil, fmt.Errorf("remove node: node %d does not respond, but is not fenced yet: if it has stopped, repeat the command after broker.session.timeout.ms", node)
+	case n.State == nodeUp || d.Quorum.hears(node):
 		return nil, fmt.Errorf("remove node: node %d is alive: stop it first, and wait %v", node, aliveFor)
 	case n.Replicas > 0:
 		return nil, fmt.Errorf("remove node: node %d still has replicas (%d): move them to other nodes first", node, n.Replicas)
