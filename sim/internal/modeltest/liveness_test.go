@@ -25,7 +25,8 @@ import (
 // in this file. The bound is the -wait flag. It can be generous, because a cluster that waits for the end of a fault waits forever.
 
 const (
-	// livenessLag is replica.lag.time.max.ms in plans that wait for it. The controller's timeouts keep their defaults.
+	// livenessLag is replica.lag.time.max.ms in plans that cut only replication. Elsewhere it must exceed the session timeout, as by default:
+	// a half-connected leader could otherwise shrink the ISR to itself before it is fenced, and leave the core without a complete replica.
 	livenessLag = 2 * time.Second
 
 	// spreadTopic has a partition with three replicas on each leader, whatever topics the plan has left.
@@ -46,7 +47,11 @@ func (r *run) newLivenessSetup(p plan) *livenessSetup {
 	}
 	defaults, _, err := config.Load(config.Sources{})
 	r.must("cluster starts", err)
-	return &livenessSetup{dedicated, p.has(&cutLinks{}), defaults.Duration("broker.session.timeout.ms")}
+	shortLag := slices.ContainsFunc(p, func(op operation) bool {
+		cut, ok := op.(*cutLinks)
+		return ok && cut.Listeners == "broker"
+	})
+	return &livenessSetup{dedicated, shortLag, defaults.Duration("broker.session.timeout.ms")}
 }
 
 func (s *livenessSetup) configure(properties map[string]string) {

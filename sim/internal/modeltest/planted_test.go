@@ -14,6 +14,9 @@ import (
 func TestPlantedBugsAreFound(t *testing.T) {
 	const bound = 45 * time.Second // most of these failures take that long
 	samples := filter(livenessSamples, func(s livenessSample) bool { return s.bug != planted.None })
+	for i, s := range samples {
+		samples[i].name = s.bug.String() // for `make sim-bugs RUN=`
+	}
 	runSamples(t, samples, func(t *testing.T, s livenessSample, seed uint64) {
 		switch f := execute(t, generatePlan(seed), bound, false, fmt.Sprint("-planted=", int(s.bug))); {
 		case f == nil:
