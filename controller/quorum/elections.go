@@ -174,14 +174,20 @@ func (e *elections) campaign() {
 // successor returns the responding voter that has most of this leader's log, or false if the responding voters are too few to elect it.
 func (e *elections) successor() (raft.Server, bool) {
 	q := e.q
-	term := q.raft.Load().CurrentTerm()
 	voters := votersOf(membership{q}.servers())
-	responding := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
-		p, ok := q.progress.of(s.ID, term)
-		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > membership{q}.responseWindow()
-	})
+	responding := e.responding(voters)
 	if len(responding) == 0 || len(responding)+1 <= len(voters)/2 {
 		return raft.Server{}, false
 	}
 	return slices.MaxFunc(responding, func(a, b raft.Server) int { return cmp.Compare(q.progress.last(a.ID), q.progress.last(b.ID)) }), true
+}
+
+// responding returns the other voters that have recently responded to this leader.
+func (e *elections) responding(voters []raft.Server) []raft.Server {
+	q := e.q
+	term := q.raft.Load().CurrentTerm()
+	return slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
+		p, ok := q.progress.of(s.ID, term)
+		return s.ID == q.id || !ok || p.failed || q.options.Env.Clock.Now().Sub(p.answered) > membership{q}.responseWindow()
+	})
 }

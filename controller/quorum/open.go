@@ -180,6 +180,7 @@ func (q *Quorum) startRaft(ctx context.Context) error {
 	q.spawn(votes.run)
 	q.spawn(q.stream.standby.run)
 	q.spawn(q.transport.elections.run)
+	q.spawn(q.stream.standby.resignIfUnreachable)
 	q.spawn(membership{q}.stay)
 	q.spawn(membership{q}.discover)
 	q.spawn(membership{q}.finishRoleChanges)

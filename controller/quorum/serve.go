@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -118,6 +120,7 @@ func (s *served) handle(ctx context.Context, f frame) frame {
 		}
 		return answerFrame(f, 0, controller.EncodeQuorumState(nil, state), nil)
 	case askPing:
+		s.q.stream.standby.reachability.pinged(raft.ServerID(s.caller.serverID()))
 		return answerFrame(f, 0, nil, nil)
 	case askStatus:
 		return s.status(f)

@@ -39,7 +39,8 @@ const (
 
 // standby keeps these connections open.
 type standby struct {
-	q *Quorum
+	q            *Quorum
+	reachability reachability
 
 	mu       sync.Mutex
 	links    map[raft.ServerID]*link
@@ -206,6 +207,7 @@ const oldDefaultSession = 3 * time.Second
 // configuration, which for an unset property means their own default.
 func (s *standby) recordSession(id raft.ServerID, response hello) {
 	session, ok := response.session()
+	s.reachability.expectPings(id, ok) // both came with the same release
 	if !ok {
 		session = s.q.options.Defaults.Session()
 		if s.q.options.DefaultSession {

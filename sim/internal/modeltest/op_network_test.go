@@ -13,6 +13,8 @@ type cutLinks struct {
 	// Listeners is "broker" for replication only, "cluster" for Raft and heartbeats only, or "all".
 	Listeners string
 	// Drop is "all", the packets that the node has "sent" or should have "received", or the connections that it has "dialed" or "accepted".
+	// Seeds never cut only the accepted connections of a broker's cluster listener: it sends heartbeats but gets no metadata, so it may
+	// or may not be fenced, and the checks cannot predict the ISRs.
 	Drop string
 }
 
