@@ -52,14 +52,18 @@ func (s *FollowerSession) Forget(p *Partition) {
 	p.manager.authority.updateAndUnlock(p)
 }
 
-func (s *FollowerSession) followedAfter(t time.Time) bool {
+// followedUntil returns false if the session's evidence has ended.
+func (s *FollowerSession) followedUntil() (t time.Time, open bool) {
+	if s == nil {
+		return t, false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
 	case <-s.closed:
-		return false
+		return t, false
 	default:
-		return s.followed.After(t)
+		return s.followed, true
 	}
 }
 
@@ -69,16 +73,30 @@ type followerSessions []replicaSession
 type replicaSession struct {
 	replica int32
 	session *FollowerSession // nil: none
+	// inherited is the evidence of the sessions that this one has replaced. A new session has none of its own for a round trip, during
+	// which the leader would otherwise fail its writes.
+	inherited time.Time
+}
+
+func (r *replicaSession) followedUntil() time.Time {
+	followed, open := r.session.followedUntil()
+	if open && r.inherited.After(followed) {
+		return r.inherited
+	}
+	return followed
 }
 
 func (f *followerSessions) set(replica int32, s *FollowerSession) {
 	for i := range *f {
-		if (*f)[i].replica == replica {
-			(*f)[i].session = s
+		if r := &(*f)[i]; r.replica == replica {
+			if r.session != s {
+				r.inherited = r.followedUntil()
+				r.session = s
+			}
 			return
 		}
 	}
-	*f = append(*f, replicaSession{replica, s})
+	*f = append(*f, replicaSession{replica: replica, session: s})
 }
 
 func (f followerSessions) remove(s *FollowerSession) {
@@ -92,7 +110,7 @@ func (f followerSessions) remove(s *FollowerSession) {
 func (f followerSessions) followedAfter(replica int32, t time.Time) bool {
 	for _, r := range f {
 		if r.replica == replica {
-			return r.session != nil && r.session.followedAfter(t)
+			return r.followedUntil().After(t)
 		}
 	}
 	return false

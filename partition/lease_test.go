@@ -126,23 +126,44 @@ func TestISROfOneNeedsToKnowThatTheOtherReplicasHaveStopped(t *testing.T) {
 // A process that resumes after a pause finds requests in its sockets that are as old as the pause.
 func TestOldRequestsDoNotProveThatAFollowerIsThere(t *testing.T) {
 	var s FollowerSession
+	sessions := followerSessions{{replica: 2, session: &s}}
 	before, after := time.Unix(100, 0), time.Unix(200, 0)
 	s.Responding(before)
 	s.Requested(true, nil)
 	s.Responding(after)     // to the request that was waiting during the pause
 	s.Requested(false, nil) // pipelined behind that one
-	if s.followedAfter(before) {
+	if sessions.followedAfter(2, before) {
 		t.Error("a request from before the pause counts")
 	}
 	s.Responding(after)
 	closed := make(chan struct{})
 	s.Requested(true, closed)
-	if !s.followedAfter(before) {
+	if !sessions.followedAfter(2, before) {
 		t.Error("a request after the pause does not count")
 	}
 	close(closed)
-	if s.followedAfter(before) {
+	if sessions.followedAfter(2, before) {
 		t.Error("a request of a closed connection counts")
+	}
+}
+
+// A follower opens a new fetch session after any error of the old one.
+func TestNewFetchSessionKeepsTheEvidenceOfTheOldOne(t *testing.T) {
+	before, followed := time.Unix(100, 0), time.Unix(200, 0)
+	var sessions followerSessions
+	var old, second, third, fourth FollowerSession
+	old.Responding(followed)
+	old.Requested(true, nil)
+	for _, s := range []*FollowerSession{&old, &second, &third} {
+		sessions.set(2, s)
+		if !sessions.followedAfter(2, before) || sessions.followedAfter(2, followed) {
+			t.Fatal("a new session has changed the evidence")
+		}
+	}
+	sessions.remove(&third)
+	sessions.set(2, &fourth)
+	if sessions.followedAfter(2, before) {
+		t.Error("evidence from before the follower dropped the partition counts")
 	}
 }
 
