@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -25,15 +26,15 @@ import (
 //   - A leader that hears from neither the controller nor a follower responds to every request with an error, within isolationTime.
 
 const (
-	// adaptTime covers the longest chain: a one-way partition breaks its connections, a session expires, and a follower falls behind.
-	adaptTime = breakMost + sessionTime + slowLag
+	// adaptTime covers the longest chain: a one-way partition breaks its connections, and a follower falls behind. A session
+	// timeout comes on top.
+	adaptTime = breakMost + slowLag
 	// slowDiskTime is the additional time to tell a slow disk from a hiccup.
 	slowDiskTime = 10 * time.Second
 	// steadyTime is longer than a lease, and than the interval between two ISR checks.
 	steadyTime = 8 * time.Second
 	// responseTime is how long a service may be without a successful probe, not counting the network's latency.
-	responseTime  = 3 * time.Second
-	isolationTime = 2*sessionTime + 2*time.Second
+	responseTime = 3 * time.Second
 	// transactionTime is how long a mover may take for a transaction, with retries after stale metadata.
 	transactionTime = time.Minute
 	probeInterval   = 700 * time.Millisecond
@@ -85,7 +86,7 @@ func (v *liveness) stop() { v.s.check.live = nil }
 // check lets the cluster adapt to the faults that are in place, and then checks its obligations.
 func (v *liveness) check() {
 	s := v.s
-	wait := adaptTime + 10*s.net.latency
+	wait := adaptTime + s.plan.session() + 10*s.net.latency
 	if s.plan.outage.syncDelay > 0 {
 		wait += slowDiskTime
 	}
@@ -93,7 +94,7 @@ func (v *liveness) check() {
 	s.note("check", "the cluster has had %v to adapt", wait)
 	v.steady = true
 	ended := len(s.check.txns.all)
-	s.runUntil(s.now()+steadyTime, nil)
+	s.runUntil(s.now()+steadyTime+10*s.net.latency, nil)
 	if !s.runUntil(s.now()+transactionTime, s.nowAndThen(func() bool { return v.stuckMover(ended) == nil })) && !s.check.failed() {
 		s.check.fail("liveness: %s has ended no transaction in %v, although all its partitions are served", v.stuckMover(ended).id, transactionTime)
 	}
@@ -143,7 +144,7 @@ func (v *liveness) tick() {
 		v.checkPartition(id, s.known(id))
 	}
 	for _, p := range v.prober.inFlight {
-		if v.isolatedFor(p) > isolationTime && s.now()-p.sent > responseTime {
+		if v.isolatedFor(p) > v.isolationTime() && s.now()-p.sent > responseTime {
 			v.fail(p.id, "node %d has been isolated for %v, and its %s has waited for %v", p.to.n.id, v.isolatedFor(p), p.service, s.now()-p.sent)
 		}
 	}
@@ -286,8 +287,13 @@ func (v *liveness) refuses(n, from *node) bool {
 }
 
 // needsSlowDisk reports whether a service may wait for a slow disk. A replica on one stays in the ISR unless min.insync.replicas fast ones
-// remain, and at least two: speed is not worth being left with a single copy.
+// remain, and at least two: speed is not worth being left with a single copy. It also keeps leading if an operator has
+// told all others to lead nothing.
 func (v *liveness) needsSlowDisk(id kafkaproto.TopicPartition, p *controller.Partition, service service) bool {
+	drained := strings.Split(v.s.quorum.image.Config(controller.BrokerConfig, "")[drainLeadersKey], ",")
+	if v.count(p, func(n *node) bool { return !n.slow() && !slices.Contains(drained, fmt.Sprint(n.id)) }) == 0 && p.Leader >= 0 && v.s.node(p.Leader).slow() {
+		return true
+	}
 	slow := v.count(p, (*node).slow)
 	return service.replicated() && slow > 0 && len(p.Replicas)-slow < max(v.minISR(id, p), 2)
 }
@@ -323,15 +329,19 @@ func (v *liveness) probed(p *probe, err error) {
 		return
 	}
 	key, took := partitionService{p.id, p.service}, s.now()-p.sent
-	if isolated := v.isolatedFor(p); isolated-took > isolationTime && !redirects(err) {
+	if isolated := v.isolatedFor(p); isolated-took > v.isolationTime() && !redirects(err) {
 		v.fail(p.id, "node %d has been isolated for %v, and does not redirect %s: %v", p.to.n.id, isolated, p.service, err)
 	}
+	owed := v.steady && known.Leader == p.to.n.id && v.owes(p.id, known, p.service)
 	if err != nil {
 		v.lastError[key] = err
+		if owed && (errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) || errors.Is(err, kafkaproto.ErrNotCoordinator)) {
+			v.fail(p.id, "the leader sends its clients away, if only for a moment: %s: %v", p.service, err)
+		}
 		return
 	}
 	v.served[key] = s.now()
-	if v.steady && v.owes(p.id, known, p.service) {
+	if owed {
 		s.check.served++
 	}
 	delay := s.plan.outage.syncDelay
@@ -344,6 +354,9 @@ func (v *liveness) probed(p *probe, err error) {
 func redirects(err error) bool {
 	return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) || lostCoordinator(err)
 }
+
+// isolationTime is enough for a lease to expire, and for the last fetches to stop counting.
+func (v *liveness) isolationTime() time.Duration { return 2*v.s.plan.session() + 2*time.Second }
 
 // trackIsolation notes since when each broker that takes itself for the leader has heard from neither the controller nor a follower. One that
 // is alone in the ISR, and finds all other replicas stopped, is not isolated.

@@ -213,7 +213,7 @@ func (l *process) renew(cmd controller.Command, o outcome, sent time.Time) {
 	default:
 		return
 	}
-	if end := sent.Add(sessionTime); end.After(*l.lease.Load()) {
+	if end := sent.Add(l.s.plan.session()); end.After(*l.lease.Load()) {
 		l.lease.Store(&end)
 	}
 }

@@ -40,11 +40,13 @@ func (s *Sim) movePartition() {
 	})
 }
 
+const drainLeadersKey = "broker.drain.leaders"
+
 // drainLeaders has a node give up its leaderships, as before a restart, or take them back.
 func (s *Sim) drainLeaders(n *node, d dice) {
 	drained := d.percent(60)
 	s.note("fault", "node %d is to lead nothing: %v", n.id, drained)
-	n.process.submit(listBroker("broker.drain.leaders", n, drained), func(_ any, err error) {
+	n.process.submit(listBroker(drainLeadersKey, n, drained), func(_ any, err error) {
 		s.note("fault", "node %d is to lead nothing: %v, %v", n.id, drained, err)
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/streambus/streambus/config"
 )
 
 // An outage is the set of faults that stays in place during the liveness phase. It says nothing about what must keep working: the checks
@@ -98,8 +100,13 @@ func (p *plan) addOutage(d *planDice) {
 		o.addPowerCut(d, brokers, failing)
 	case kind < 6:
 		o.addQuorumLoss(d, p, brokers)
-	case kind < 9:
+	case kind < 8:
 		o.hosts = faultyHosts(d, failing, int(hostSlowDisk))
+	case kind < 9: // the controller hears from every broker, so only the leaders can notice
+		o.controllers = 3
+		for _, id := range brokers[:1+d.below(2)] {
+			o.hosts = append(o.hosts, faultyHost{id, []hostFault{hostCutFromBrokers, hostCutFromBrokers, hostCutFromNeighbor}[d.below(3)]})
+		}
 	default:
 		o.hosts = []faultyHost{{brokers[0], hostSlowDisk}}
 		o.syncDelay = []time.Duration{500 * time.Millisecond, time.Second, 3 * time.Second}[d.below(3)]
@@ -113,6 +120,13 @@ func (p *plan) addOutage(d *planDice) {
 	}
 	if o.latency > 0 || o.syncDelay > 0 {
 		overrides = append(overrides, fmt.Sprintf("replica.lag.time.max.ms=%d", slowLag.Milliseconds()))
+	}
+	if o.latency > 0 { // it is the default that has to tolerate a slow network
+		defaults, _, err := config.Load(config.Sources{})
+		if err != nil {
+			panic(err)
+		}
+		overrides = append(overrides, fmt.Sprintf("broker.session.timeout.ms=%d", defaults.Duration("broker.session.timeout.ms").Milliseconds()))
 	}
 	p.config = makeConfig(d, p.policy, overrides...)
 }

@@ -211,8 +211,11 @@ func makeConfig(d *planDice, p policy, overrides ...string) *config.Config {
 }
 
 func (p *plan) defaults() controller.Defaults {
-	return controller.Defaults{NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: sessionTime}
+	return controller.Defaults{NumPartitions: 1, ReplicationFactor: 3, MinInSyncReplicas: 1, SessionTimeout: p.session()}
 }
+
+// session is broker.session.timeout.ms.
+func (p *plan) session() time.Duration { return p.config.Duration("broker.session.timeout.ms") }
 
 func (p *plan) groupOptions() groups.Options {
 	return groups.Options{

@@ -72,7 +72,7 @@ var (
 
 const (
 	quorumTick    = 50 * time.Millisecond
-	sessionTime   = 3 * time.Second
+	sessionTime   = 3 * time.Second // shorter than the default, so that more faults outlast it
 	heartbeatTime = 500 * time.Millisecond
 )
 

@@ -160,7 +160,7 @@ func (l *process) unfence() {
 
 // beat sends heartbeats for as long as the process lives. Each is retried for the length of a session.
 func (l *process) beat() {
-	deadline := l.s.now() + sessionTime
+	deadline := l.s.now() + l.s.plan.session()
 	l.try(controller.BrokerHeartbeat{ID: l.n.id, Epoch: l.epoch}, 0, func() bool { return l.s.now() >= deadline }, func(any, error) {})
 	l.s.after(l.clock.wait(heartbeatTime), &event{owner: l.n, process: l, what: "heartbeat", do: l.beat})
 }
