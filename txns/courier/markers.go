@@ -72,7 +72,7 @@ func (c *Courier) sendMarkers(node int32, markers []marker) {
 		image := c.Image()
 		return slices.ContainsFunc(markers, func(m marker) bool {
 			leader, exists, err := leaderOf(image, m.at)
-			return !exists || err != nil || leader == node
+			return exists && err == nil && leader == node
 		})
 	})
 	defer watch.stop()

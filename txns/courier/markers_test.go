@@ -150,3 +150,23 @@ func TestAMarkerDoesNotWaitForANodeThatLeadsNoMore(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+// Such a marker would hold up the other markers of its request, and all later ones for that node.
+func TestMarkerWithoutALeaderDoesNotWaitForASilentNode(t *testing.T) {
+	for name, next := range map[string]*controller.Image{"deleted": controller.NewImage(), "offline": imageOf(t, "t", controller.NoLeader)} {
+		clock := env.NewFakeClock(time.Unix(0, 0))
+		var image atomic.Pointer[controller.Image]
+		image.Store(imageOf(t, "t", 2))
+		n := silent{make(chan struct{})}
+		c := &Courier{Clock: clock, NodeID: 1, Image: image.Load, Peers: n}
+		failed := make(chan error, 1)
+		c.Deliver([]machine.Send{markerFor(10, "t", 0)}, false, func(_ int, _ any, err error) { failed <- err })
+		<-n.asked
+		image.Store(next)
+		clock.Advance(watchTime)
+		testwait.Until(t, "the marker of the "+name+" partition fails", func() bool { return len(failed) > 0 })
+		if err := <-failed; !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
