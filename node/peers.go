@@ -4,10 +4,17 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/node/internal/liveness"
 	"github.com/streambus/streambus/peer"
+)
+
+// These allow for a round-trip time of 1 s.
+const (
+	peerDialTimeout      = 4 * time.Second
+	peerHandshakeTimeout = 8 * time.Second
 )
 
 // openPeers makes the pool of connections to other brokers, over which followers fetch. It does not connect yet.
@@ -15,7 +22,7 @@ func (n *Node) openPeers() {
 	failed := func(id int32, _ int, err error) { n.liveness.ConnectionFailed(id, err) }
 	n.peers = peer.NewPool(peer.Options{
 		Net: n.securityByListener.tls.between(n.settings.interBroker, n.o.Env), Clock: n.o.Env.Clock, ClientID: fmt.Sprintf("broker-%d", n.settings.nodeID), Address: n.brokerAddress, Login: n.secret.peerLogin(),
-		Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
+		DialTimeout: peerDialTimeout, HandshakeTimeout: peerHandshakeTimeout, Logger: n.log, Events: peer.Events{Lost: failed, Failed: failed},
 	})
 	n.liveness = liveness.New(n.ending, liveness.Options{
 		Clock: n.o.Env.Clock, Image: n.quorum.Image, Peers: n.peers, SessionTimeout: n.settings.defaults.SessionTimeout, Go: n.running.Go,

@@ -164,7 +164,7 @@ func (l *link) dial(ctx context.Context) (*conn, error) {
 	if !ok {
 		return nil, ErrUnknownNode
 	}
-	nc, err := env.DialTCP(ctx, p.o.Net, address, p.o.DialTimeout/2)
+	nc, err := env.DialTCP(ctx, p.o.Net, address, p.o.DialTimeout)
 	if err != nil {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return nil, withCause(ErrRefused, err)
@@ -179,7 +179,7 @@ func (l *link) dial(ctx context.Context) (*conn, error) {
 		nc.Close()
 		return nil, closeErr
 	}
-	timer := p.o.Clock.AfterFunc(p.o.DialTimeout, func() { nc.Close() })
+	timer := p.o.Clock.AfterFunc(p.o.HandshakeTimeout, func() { nc.Close() })
 	raw := newHandshakeConn(nc, p.o.ClientID)
 	versions, err := handshake(raw)
 	if err == nil {

@@ -18,7 +18,7 @@ const (
 	DefaultMaxInFlight   = 128
 	DefaultMaxFrameBytes = 100 << 20
 	DefaultTimeout       = 30 * time.Second
-	DefaultDialTimeout   = 8 * time.Second
+	DefaultDialTimeout   = time.Second
 	DefaultBackoffMin    = 20 * time.Millisecond
 	DefaultBackoffMax    = 500 * time.Millisecond
 )
@@ -41,8 +41,10 @@ type Options struct {
 	// Timeout is how long an answer may take, in addition to what the request itself asks the node to wait (a Fetch's
 	// max wait, a Produce's timeout).
 	Timeout time.Duration
-	// DialTimeout limits the handshake, which takes up to four round trips with a login. Connecting may take half as long.
+	// DialTimeout limits connecting, including TLS.
 	DialTimeout time.Duration
+	// HandshakeTimeout limits the handshake after that, which takes up to four round trips with a login. The default is DialTimeout.
+	HandshakeTimeout time.Duration
 	// After a failure to connect, requests to the node fail with ErrBackoff for BackoffMin. This time doubles with each further
 	// failure, up to BackoffMax.
 	BackoffMin, BackoffMax time.Duration
@@ -91,6 +93,7 @@ func NewPool(o Options) *Pool {
 	setDefault(&o.MaxFrameBytes, DefaultMaxFrameBytes)
 	setDefault(&o.Timeout, DefaultTimeout)
 	setDefault(&o.DialTimeout, DefaultDialTimeout)
+	setDefault(&o.HandshakeTimeout, o.DialTimeout)
 	setDefault(&o.BackoffMin, DefaultBackoffMin)
 	setDefault(&o.BackoffMax, max(DefaultBackoffMax, o.BackoffMin))
 	if o.Logger == nil {
