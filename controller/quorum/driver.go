@@ -71,6 +71,7 @@ type driver struct {
 	unannounced bool     // the followers have not been told yet that the last round is committed
 	firedTimers []string // timers that fired while a round was in flight
 	timers      map[string]env.Timer
+	started     time.Time
 
 	leadership chan bool             // from raft
 	barrier    chan uint64           // term of a leadership whose log is applied here; 0 if it was lost
@@ -92,6 +93,7 @@ const readyPoll = 5 * time.Millisecond
 func newDriver(q *Quorum) *driver {
 	return &driver{
 		q:          q,
+		started:    q.options.Env.Clock.Now(),
 		timers:     map[string]env.Timer{},
 		leadership: make(chan bool, 16),
 		barrier:    make(chan uint64, 16),
@@ -129,7 +131,7 @@ func (d *driver) run() {
 		case r := <-d.finished:
 			d.finishRound(r)
 		case key := <-d.timerKeys:
-			d.firedTimers = append(d.firedTimers, key)
+			d.timerFired(key)
 		case c := <-calls:
 			d.decide(c)
 		case c := <-heartbeats:
@@ -349,6 +351,22 @@ func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
 		d.setTimer(t, now)
 	}
 	return result
+}
+
+// reconnectRoundTrips is what a broker needs to connect to a controller that has just started, and to deliver a heartbeat.
+const reconnectRoundTrips = 6
+
+// timerFired queues a timer for the machine. On a slow network, the first sessions of a new process last longer: a sole voter leads at
+// once, before the brokers have any connection to it, and would fence all of them.
+func (d *driver) timerFired(key string) {
+	now := d.q.options.Env.Clock.Now()
+	sessionsEnd := d.started.Add(d.q.options.Defaults.Session())
+	grace := (reconnectRoundTrips * d.q.RoundTrip()).Truncate(time.Second)
+	if d.leading && !now.Before(sessionsEnd) && now.Before(sessionsEnd.Add(grace)) {
+		d.setTimer(machine.Timer{Key: key, At: sessionsEnd.Add(grace)}, now)
+		return
+	}
+	d.firedTimers = append(d.firedTimers, key)
 }
 
 func (d *driver) setTimer(t machine.Timer, now time.Time) {
