@@ -196,3 +196,24 @@ func TestIsolatedGatewayDisconnectsItsClients(t *testing.T) {
 		}
 	}
 }
+
+func TestISROfOneServesWhileTheControllersHaveStopped(t *testing.T) {
+	t.Parallel()
+	nodes, lan := startWithDedicatedController(t)
+	create, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "pair", -1, -1
+	topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 3}}}
+	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: kmsg.StringPtr("1")}}
+	create.Topics = append(create.Topics, topic)
+	if resp, err := create.RequestWith(t.Context(), client(t, nodes[1])); err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatal(resp, err)
+	}
+	lan.isolate(3)
+	await(t, "an ISR of one", nodes[1:2], func(img *controller.Image) bool {
+		p := partitionOf(img, "pair")
+		return p != nil && p.Leader == 1 && len(p.ISR) == 1
+	})
+	stopNode(t, nodes[dedicatedController])
+	testwait.Until(t, "the lease expires", nodes[1].manager.LeaseExpired)
+	produce(t, client(t, nodes[1]), "pair", "one")
+}

@@ -26,8 +26,9 @@ type Leaderships struct {
 // authorityChecker applies replication.Authority to the partitions that this node leads. Writes check it when they arrive. Requests that
 // already wait, and reads, which are too frequent to check the lease, rely on a timer that runs while there is no lease.
 type authorityChecker struct {
-	m       *Manager
-	stopped func(broker int32) bool // Options.Stopped
+	m             *Manager
+	stopped       func(broker int32) bool // Options.Stopped
+	quorumStopped func() bool             // Options.QuorumStopped
 	// contactTimeout is how long a fetch counts. It is shorter than a session, so that a leader that is cut off from all other nodes at
 	// once stops before the controller replaces it.
 	contactTimeout time.Duration
@@ -92,7 +93,7 @@ func (a *authorityChecker) of(p *Partition) replication.Authority {
 		default:
 			return replication.Silent
 		}
-	})
+	}, func() bool { return a.quorumStopped != nil && a.quorumStopped() })
 }
 
 // suspended is a cheaper check than of. It notices a loss of authority only after the next update, but its return at once. p.mu is held.

@@ -45,6 +45,8 @@ type Options struct {
 	// Stopped reports whether a broker's host has recently refused a connection. It is called only without a lease, and must not block.
 	// May be nil.
 	Stopped func(broker int32) bool
+	// QuorumStopped is Stopped for a majority of the metadata quorum.
+	QuorumStopped func() bool
 }
 
 // Events are called when something happens that an operator may want to know. Each may be nil; none may block.
@@ -132,7 +134,7 @@ func NewManager(o Options) *Manager {
 	m.proposals.logs.m = m
 	m.suspects.unprovenStart = o.Unproven
 	m.setThrottles()
-	m.authority = authorityChecker{m: m, stopped: o.Stopped, contactTimeout: contactTimeout(o.Config)}
+	m.authority = authorityChecker{m: m, stopped: o.Stopped, quorumStopped: o.QuorumStopped, contactTimeout: contactTimeout(o.Config)}
 	if m.lease != nil {
 		m.authority.checkAfter(authorityCheckInterval)
 	}

@@ -21,7 +21,7 @@ import "slices"
 //     before or after the election. The rule only fails writes early that would otherwise wait for their timeout.
 //   - acks=all, with an ISR of one. No follower takes part in the acknowledgement. A clean election cannot replace the leader, but an
 //     unclean one can, and the leader would then acknowledge records forever that are truncated when it reconnects. That is why all
-//     replicas are rivals. If the partition has no other replica, it has no rivals either.
+//     replicas are rivals, unless a majority of the voters has stopped, so that there is no controller to hold such an election.
 //   - acks=1 and acks=0. They never survive every change of leader, but a replaced leader must not go on accepting them. Its successor
 //     tells it by dropping the partition from its fetch session, or by closing its connection. If that is lost, the successor stops
 //     counting as a follower after a timeout that is shorter than a session.
@@ -31,6 +31,7 @@ import "slices"
 //     that there are no further records.
 //
 // As in Kafka, an unclean election of a replica outside a larger ISR is not detected: it gives up whatever that ISR commits.
+// Nor is any unclean election behind a firewall that rejects connections, which makes running hosts look stopped.
 type Authority int8
 
 const (
@@ -69,7 +70,7 @@ func (s *ISR) rivals() (rivals []int32, inISR bool) {
 }
 
 // AuthorityWithoutLease applies the rule of Authority to a leader whose lease has expired.
-func (s *ISR) AuthorityWithoutLease(contact func(replica int32) Contact) Authority {
+func (s *ISR) AuthorityWithoutLease(contact func(replica int32) Contact, quorumStopped func() bool) Authority {
 	rivals, inISR := s.rivals()
 	var following, silent int
 	for _, id := range rivals {
@@ -82,6 +83,8 @@ func (s *ISR) AuthorityWithoutLease(contact func(replica int32) Contact) Authori
 		}
 	}
 	switch {
+	case silent > 0 && !inISR && quorumStopped():
+		return Confirmed
 	case silent > 0 && following == 0:
 		return Isolated
 	case silent > 0:

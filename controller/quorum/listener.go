@@ -68,7 +68,7 @@ func newStream(q *Quorum) *stream {
 	o := q.options
 	ctx, cancel := context.WithCancelCause(context.Background())
 	return &stream{
-		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}},
+		standby: &standby{q: q, links: map[raft.ServerID]*link{}, sessions: map[raft.ServerID]time.Duration{}, refused: map[raft.ServerID]bool{}},
 		ctx:     ctx, cancel: cancel, session: o.Defaults.Session(),
 		net: o.Env.Net, listener: o.Listener, advertise: o.Advertise, log: o.Logger, repeats: &repeatLimiter{now: o.Env.Clock.Now},
 		gate: nodes.Gate{Channel: o.Channel, Policy: o.Policy}, image: q.fsm.image.Load, callbacks: callbacks{q: q},

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,6 +46,7 @@ type standby struct {
 	mu       sync.Mutex
 	links    map[raft.ServerID]*link
 	sessions map[raft.ServerID]time.Duration // each voter's session timeout, as of the last connection to it
+	refused  map[raft.ServerID]bool          // by the voter's host, in the last attempt to open its link
 }
 
 // standbyTarget identifies one connection.
@@ -127,6 +129,11 @@ func (s *standby) keep(ctx context.Context, t standbyTarget) {
 func (s *standby) openAndHold(ctx context.Context, t standbyTarget) bool {
 	q := s.q
 	conn, response, err := q.stream.call(string(t.address), string(t.id), t.purpose, dialTimeout)
+	if t.purpose == purposeAlive {
+		s.mu.Lock()
+		s.refused[t.id] = errors.Is(err, syscall.ECONNREFUSED)
+		s.mu.Unlock()
+	}
 	if err != nil {
 		return false
 	}
@@ -198,6 +205,24 @@ func (s *standby) link(id raft.ServerID) *link {
 		return l
 	}
 	return nil
+}
+
+// Voters is what a node's standby connections reveal about the voters.
+type Voters struct{ Quorum *Quorum }
+
+// MajorityStopped reports whether so many voters refuse connections that no controller can be active. It does not block.
+func (v Voters) MajorityStopped() bool {
+	voters := votersOf(membership{v.Quorum}.servers())
+	s := v.Quorum.stream.standby
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stopped := 0
+	for _, voter := range voters {
+		if s.refused[voter.ID] {
+			stopped++
+		}
+	}
+	return stopped > 0 && len(voters)-stopped <= len(voters)/2
 }
 
 // oldDefaultSession is the default of broker.session.timeout.ms up to 0.4.0.
