@@ -193,6 +193,9 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 	case GroupConfig:
 		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
 	case BrokerConfig:
+		if id.Name != "" && slices.Contains(changed, TrustCrashedReplicas) {
+			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
+		}
 		if d.img.Features()[EligibleReplicas] == 0 {
 			return nil
 		}
