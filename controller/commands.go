@@ -44,6 +44,9 @@ type RegisterBroker struct {
 	// Clean is true if this broker certainly has all records that it acknowledged: it was stopped cleanly, or flushes before it
 	// acknowledges. If it is false, it leaves ISR and ELR wherever another replica is in them (KIP-966).
 	Clean bool
+	// Unflushed are the topics that are exempt from Clean: the broker has crashed, and their own configs acknowledge records before the
+	// flush. It needs Previous and a controller of release 0.5.0.
+	Unflushed []kafkaproto.TopicID
 	// Features are what the program supports: Image.FeaturesToRegister. Nil counts as what the first release supports.
 	Features []FeatureRange
 	// Site must be empty unless Image.KnowsSites.

@@ -98,6 +98,10 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 	marks := map[string]string{}
 	replaced := len(before) > 0 && !shareDirectory(before, now)
 	records := map[string]string{}
+	unflushed := make(map[kafkaproto.TopicID]bool, len(c.Unflushed))
+	for _, id := range c.Unflushed {
+		unflushed[id] = true
+	}
 	for t := range d.img.Topics() {
 		rules := rulesOf(d.img, d.defaults, t)
 		for _, p := range t.Partitions {
@@ -107,7 +111,7 @@ func (d *decision) electForDirectories(e election, latest *Broker, c RegisterBro
 			record, lost := d.img.lostReplica(t.ID, p, broker)
 			found := lost && record.foundIn(now)
 			e.emptyDisk = replaced && !found
-			e.lostData = e.emptyDisk || !c.Clean
+			e.lostData = e.emptyDisk || !c.Clean || unflushed[t.ID]
 			e.mark = e.markAtRegistration(t.ID, p, c, latest)
 			var next *Partition
 			switch {

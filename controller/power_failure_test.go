@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -21,6 +22,7 @@ type site struct {
 	running  map[int32]bool
 	ends     map[int32]kafkaproto.Offset
 	flushes  bool
+	exempt   []kafkaproto.TopicID // RegisterBroker.Unflushed
 	starts   byte
 	history  []string
 }
@@ -83,7 +85,10 @@ func (s *site) epoch(id int32) int64 {
 func (s *site) register(id int32) {
 	s.starts++
 	s.now = s.now.Add(time.Millisecond)
-	s.do(RegisterBroker{ID: id, Incarnation: [16]byte{s.starts}, Directories: [][16]byte{{byte(id)}}, Clean: s.flushes, Previous: &PreviousRun{Epoch: s.epoch(id)}})
+	s.do(RegisterBroker{
+		ID: id, Incarnation: [16]byte{s.starts}, Directories: [][16]byte{{byte(id)}},
+		Clean: s.flushes, Unflushed: s.exempt, Previous: &PreviousRun{Epoch: s.epoch(id)},
+	})
 }
 
 func (s *site) start(id int32) {
@@ -363,4 +368,25 @@ func TestUncleanElectionDoesNotWaitForeverForOlderBrokers(t *testing.T) {
 		s.pass(siteTick)
 	}
 	s.wantLeader(1)
+}
+
+func TestAnUnflushedTopicKeepsOnlyItselfFromRecovering(t *testing.T) {
+	for topic, want := range map[kafkaproto.TopicID][]int32{{0xff}: {1, 2}, outagePartition.Topic: {NoLeader}} {
+		s := newSite(t, Defaults{MinInSyncReplicas: 2}, true, 1, 2, 3)
+		s.exempt = []kafkaproto.TopicID{topic}
+		s.cutPower(1, 2, 3)
+		s.newController()
+		s.start(1)
+		s.start(2)
+		s.run(20 * time.Second)
+		s.wantLeader(want...)
+	}
+}
+
+func TestTrustInCrashedReplicasCannotBeSetForOneBroker(t *testing.T) {
+	s := newSite(t, Defaults{}, true, 1, 2)
+	answers := s.do(ChangeConfigs{Resources: []ChangeConfig{{Kind: BrokerConfig, Name: "1", Set: map[string]*string{TrustCrashedReplicas: new("true")}}}})
+	if err := answers.([]ChangeConfigsAnswer)[0].Err; !errors.Is(err, kafkaproto.ErrInvalidConfig) {
+		t.Errorf("no election would read it, but the result is %v", err)
+	}
 }

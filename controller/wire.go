@@ -26,8 +26,10 @@ func (c commandCodec) versions(oldest, newest uint64) commandCodec {
 // versionOf returns the version in which a command is sent: the oldest version that has all fields that are set, because the active
 // controller may run the release before.
 func versionOf(c Command) uint64 {
-	if r, ok := c.(RegisterBroker); ok && r.Previous == nil {
+	if r, ok := c.(RegisterBroker); ok && len(r.Unflushed) == 0 {
 		switch {
+		case r.Previous != nil:
+			return 3
 		case r.Site.Address != "":
 			return 2
 		case r.Features != nil:
@@ -64,7 +66,7 @@ var commandCodecs = []commandCodec{
 	{},
 	codecOf(codeCreateCluster, (*coder).str),
 	codecOf[TakeOver, none](func(*coder, *TakeOver) {}, nil),
-	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 3),
+	codecOf(codeRegisterBroker, func(c *coder, a *RegisterBrokerAnswer) { c.int64(&a.Epoch) }).versions(0, 4),
 	codecOf[UnfenceBroker, none](codeUnfenceBroker, nil),
 	codecOf(codeBrokerHeartbeat, codeBrokerHeartbeatAnswer),
 	codecOf[UnregisterBroker, none](func(c *coder, v *UnregisterBroker) { c.int32(&v.ID) }, nil),

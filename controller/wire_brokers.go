@@ -1,6 +1,10 @@
 package controller
 
-import "time"
+import (
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
 
 func codeCreateCluster(c *coder, v *CreateCluster) { c.uuid(&v.ID) }
 
@@ -23,6 +27,9 @@ func codeRegisterBroker(c *coder, v *RegisterBroker) {
 		}
 		c.int64(&v.Previous.Epoch)
 		c.bool(&v.Previous.CleanShutdown)
+	}
+	if c.version >= 4 {
+		sliceOf(c, &v.Unflushed, func(c *coder, id *kafkaproto.TopicID) { c.uuid((*[16]byte)(id)) })
 	}
 }
 

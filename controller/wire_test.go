@@ -27,6 +27,7 @@ var exchanges = []struct {
 		RegisterBrokerAnswer{Epoch: 1 << 40}},
 	{RegisterBroker{ID: 3, Features: []FeatureRange{{"f", 1, 2}}}, RegisterBrokerAnswer{Epoch: 1}},
 	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7, CleanShutdown: true}}, RegisterBrokerAnswer{Epoch: 8}},
+	{RegisterBroker{ID: 3, Previous: &PreviousRun{Epoch: 7}, Unflushed: []kafkaproto.TopicID{{6}}}, RegisterBrokerAnswer{Epoch: 8}},
 	{ReportLogs{BrokerID: 3, BrokerEpoch: 4, Logs: []LogReport{{LeaderEpoch: 5, Start: 1, End: 9, HighWatermark: 7, Epochs: []EpochEnd{{4, 9}}}, {Unusable: true}}}, nil},
 	{PreviewUncleanElections{Partitions: []kafkaproto.TopicPartition{{Partition: 2}}}, []ElectionPreview{{Leader: 3}, {Leader: NoLeader, Pending: true}}},
 	{UnfenceBroker{ID: 3, Epoch: 4}, nil},
@@ -171,7 +172,7 @@ func TestEveryCommandHasAnEncoding(t *testing.T) {
 }
 
 func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
-	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 4}, {13, 0}, {0, 0}} {
+	for _, data := range [][]byte{{byte(len(commandCodecs)), 0}, {1, 1}, {3, 5}, {13, 0}, {0, 0}} {
 		if _, err := DecodeCommand(data); !errors.Is(err, kafkaproto.ErrUnsupportedVersion) {
 			t.Errorf("%v: %v", data, err)
 		}
@@ -182,6 +183,14 @@ func TestCommandOfANewerVersionIsRefusedByItsName(t *testing.T) {
 func TestARegistrationWithoutFeaturesIsSentAsTheFirstReleaseReadsIt(t *testing.T) {
 	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Features: NewImage().FeaturesToRegister()})
 	if err != nil || data[0] != 3 || data[1] != 0 {
+		t.Errorf("% x, %v", data, err)
+	}
+}
+
+// A controller of release 0.4.0 reads registrations up to version 3.
+func TestOnlyUnflushedTopicsNeedVersion4OfARegistration(t *testing.T) {
+	data, err := EncodeCommand(nil, RegisterBroker{ID: 3, Clean: true, Previous: &PreviousRun{}})
+	if err != nil || data[1] != 3 {
 		t.Errorf("% x, %v", data, err)
 	}
 }

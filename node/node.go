@@ -280,10 +280,7 @@ func (n *Node) register(ctx context.Context) error {
 	n.openGroups()
 	n.openTransactions()
 	n.scrub()
-	// Clean must be false if records that were acknowledged may be missing: the controller would otherwise elect this broker as the leader
-	// of partitions whose last records it has lost. Under log.flush.policy=always that can be so too, for a topic with its own flush.ms.
-	clean := !slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites)
-	cmd := n.session.registration((clean || partition.Flushes(n.o.Config, n.quorum.Image(), n.settings.nodeID)) && !n.lost.records, previous)
+	cmd := n.session.firstRegistration(previous)
 	succeedKafka(n, &cmd)
 	phase := fmt.Sprintf("registering broker %d", n.settings.nodeID)
 	registering, cancel := startWaits{n}.untilRegistered(ctx)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/partition"
 )
 
 // brokerSession is the broker's registration with the controller, and the heartbeats that keep it alive.
@@ -46,6 +48,17 @@ func (s *brokerSession) registration(clean bool, previous controller.PreviousRun
 	return cmd
 }
 
+// firstRegistration returns the registration of a start. It must say where acknowledged records may be missing, or the controller would
+// elect this broker there. Under log.flush.policy=always that is only in topics with their own flush.ms, and the others still recover.
+func (s *brokerSession) firstRegistration(previous controller.PreviousRun) controller.RegisterBroker {
+	n := s.node
+	cmd := s.registration(!n.lost.records, previous)
+	if cmd.Clean && slices.ContainsFunc(n.dirs, (*directory).mayHaveLostWrites) {
+		cmd.Unflushed, cmd.Clean = partition.UnflushedTopics(n.o.Config, n.quorum.Image(), cmd.ID)
+	}
+	return cmd
+}
+
 // registerPause is the time between two attempts to register, while another process may have the node id.
 const registerPause = 100 * time.Millisecond
 
@@ -63,6 +76,11 @@ func (s *brokerSession) register(ctx context.Context, c controller.RegisterBroke
 	var end time.Time // counts from the first rejection, because there may be no controller before
 	for {
 		answer, err := s.submit(ctx, c)
+		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && len(c.Unflushed) > 0 { // an older controller knows no exemptions
+			c.Clean = false
+			c.Unflushed = nil
+			continue
+		}
 		if errors.Is(err, kafkaproto.ErrUnsupportedVersion) && c.Previous != nil { // a controller of an older release compares no logs
 			latest, known := n.quorum.Image().Broker(c.ID)
 			c.Clean = c.Clean && !(known && c.Previous.Stale(latest))

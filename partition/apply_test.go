@@ -295,6 +295,10 @@ func TestABrokerFlushesOnlyIfAllItsTopicsDo(t *testing.T) {
 	c.create("later", [][]int32{{2, 3}}, "flush.ms", "50")
 	check("a topic of others", 1, true)
 	check("one flushes later", 2, false)
+	later, _ := c.image().Topic("later")
+	if got, ok := UnflushedTopics(cfg, c.image(), 2); !ok || len(got) != 1 || got[0] != later.ID {
+		t.Errorf("unflushed topics: %v, %v", got, ok)
+	}
 	never, _, err := config.Load(config.Sources{Set: []string{"log.flush.policy=never"}})
 	if err != nil {
 		t.Fatal(err)
