@@ -132,7 +132,7 @@ var (
 	notCaughtUp = &Check{"not_caught_up", Critical, "The node has not caught up",
 		"Wait. If this persists, run `streambus cluster health`", ""}
 	wouldLoseQuorum = &Check{"would_lose_quorum", Critical, "The metadata quorum would lose its majority",
-		"Start the other voters first", ""}
+		"Start or repair the other voters first", ""}
 	wouldLoseMinISR = &Check{"would_lose_min_isr", Critical, "Partitions would fall below min ISR",
 		"Start the other replicas first, and wait for them to catch up", ""}
 	noRedundancy = &Check{"no_redundancy", Critical, "There are too few replicas or voters to stop this node without downtime",

@@ -52,15 +52,24 @@ func CheckRestart(c *Cluster, id int32, o Options) (*Restart, error) {
 }
 
 func (fs *findings) checkQuorumWithout(c *Cluster, n *NodeStatus) {
-	all, remaining := c.countVoters()
-	if n.voting() {
-		remaining--
+	all, _ := c.countVoters()
+	remaining, slow := 0, 0
+	for i := range c.Nodes {
+		switch other := &c.Nodes[i]; {
+		case other.ID == n.ID || !other.voting():
+		case other.slow(): // every metadata change and election would wait for its syncs
+			slow++
+		default:
+			remaining++
+		}
 	}
 	switch majority := all/2 + 1; {
 	case all == majority:
 		fs.add(noRedundancy, c.object(), "the metadata quorum has fewer than 3 voters")
-	case remaining < majority:
-		fs.add(wouldLoseQuorum, c.object(), "%d of %d voters would remain", remaining, all)
+	case remaining+slow < majority:
+		fs.add(wouldLoseQuorum, c.object(), "%d of %d voters would remain", remaining+slow, all)
+	case remaining < majority && !n.slow(): // stopping a slow voter takes no fast one away
+		fs.add(wouldLoseQuorum, c.object(), "%d of %d voters would remain, not counting %d with a slow disk", remaining, all, slow)
 	}
 }
 

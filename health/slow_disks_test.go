@@ -22,13 +22,13 @@ func TestSlowDiskFindings(t *testing.T) {
 	expect("healthy", "syncs_slow", "")
 
 	third.ReplicaFaults.SlowDisks[0].Outlier = true
-	if o := expect("warning", "disk_slow", "would_lose_min_isr").Findings[0].Objects[0]; o.Name != "/data" || *o.Node != 3 {
+	if o := expect("warning", "disk_slow", "would_lose_quorum would_lose_min_isr").Findings[0].Objects[0]; o.Name != "/data" || *o.Node != 3 {
 		t.Errorf("object: %v", o)
 	}
 
 	p.ISR = []int32{1, 2}
 	p.Slow = []int32{3}
-	if f := expect("warning", "disk_slow under_replicated", "would_lose_min_isr").Findings[1]; f.CausedBy != "disk_slow" {
+	if f := expect("warning", "disk_slow under_replicated", "would_lose_quorum would_lose_min_isr").Findings[1]; f.CausedBy != "disk_slow" {
 		t.Errorf("%+v", f)
 	}
 	if r, err := CheckRestart(c, 3, Options{}); err != nil || !r.SafeToStop || r.CaughtUp {
@@ -36,7 +36,7 @@ func TestSlowDiskFindings(t *testing.T) {
 	}
 
 	p.ISR = []int32{1}
-	if f := expect("critical", "under_min_isr disk_slow under_replicated", "not_caught_up").Findings[2]; f.CausedBy != "" {
+	if f := expect("critical", "under_min_isr disk_slow under_replicated", "not_caught_up would_lose_quorum").Findings[2]; f.CausedBy != "" {
 		t.Errorf("the slow disk hides a second fault: %+v", f)
 	}
 }
