@@ -64,3 +64,18 @@ func retryStale(request func() error) (err error) {
 	}
 	return err
 }
+
+// retrySlowVote repeats a vote request that has timed out while this node still needs votes. A vote takes several syncs, so on a slow disk
+// it can outlast the request timeout in every term, and a majority that needs this voter would never elect anyone. The voter finishes
+// regardless, and grants the same request again without a sync. Its total time then extends the election timeout (observeVote).
+func (t *transport) retrySlowVote(request func() error) (err error) {
+	timeout := t.q.options.Timeouts.withDefaults().Request
+	for range syncsPerVote + 1 {
+		sent := time.Now()
+		err = retryStale(request)
+		if r := t.q.raft.Load(); err == nil || time.Since(sent) < timeout || r == nil || r.State() != raft.Candidate {
+			break
+		}
+	}
+	return err
+}

@@ -53,6 +53,32 @@ func TestElectionWithSlowDisks(t *testing.T) {
 	}
 }
 
+func TestElectionWithVotesThatOutlastTheRequestTimeout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for slow syncs")
+	}
+	t.Parallel()
+	const request = 600 * time.Millisecond
+	_, quorums := openThreeWith(t, func(o *Options) {
+		o.Timeouts.Request = request
+		fs := env.NewFaultFS(o.Env.FS)
+		o.Env.FS = fs
+		fs.Set(env.FaultHooks{VFSSync: func(name string) error {
+			if strings.HasSuffix(name, ".log") {
+				time.Sleep(request * 6 / 10) // even two syncs take too long
+			}
+			return nil
+		}})
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for _, q := range quorums {
+		if err := q.WaitReady(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestHeartbeatsPassABlockedMetadataWrite(t *testing.T) {
 	t.Parallel()
 	fs := env.NewFaultFS(env.NewMem())

@@ -188,7 +188,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	t.countVoteRequests(id, 1)
 	defer t.countVoteRequests(id, -1)
 	sent := time.Now()
-	err := retryStale(func() error { return t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp) })
+	err := t.retrySlowVote(func() error { return t.NetworkTransport.RequestVote(id, addressFor(id, target), args, resp) })
 	if err == nil {
 		t.election.observeVote(time.Since(sent))
 	}
