@@ -149,6 +149,7 @@ func Open(o Options) (*Engine, error) {
 
 func (e *Engine) start() {
 	e.keep.retained = e.env.Clock.Now()
+	e.keep.pushed = e.keep.retained
 	for _, run := range []func(){e.write.run, e.sync.run, e.seal.run, e.keep.run, e.keep.reads.run} {
 		e.wg.Add(1)
 		go func() {

@@ -156,7 +156,7 @@ func (l *Log) HighWatermark() kafkaproto.Offset {
 	return l.high
 }
 
-// NoteHighWatermark remembers a high watermark. It is written to the WAL when the next file begins, and at a clean stop.
+// NoteHighWatermark remembers a high watermark. It is written to the WAL every few seconds, when the next file begins, and at a clean stop.
 func (l *Log) NoteHighWatermark(hw kafkaproto.Offset) {
 	l.mu.Lock()
 	l.high = hw

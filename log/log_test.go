@@ -153,6 +153,24 @@ func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
 	testwait.Until(t, "unlink a file", func() bool { return e.Stats().Unlinks > 0 })
 }
 
+func TestTheHighWatermarkOfAQuietLogSurvivesACrash(t *testing.T) {
+	w := newWorld(t)
+	e := w.open(nil)
+	l := mustLog(t, e, topic(1, 0))
+	mustAppend(t, l, spec{n: 3, size: 10})
+	l.NoteHighWatermark(2)
+	testwait.Until(t, "write the high watermark", func() bool {
+		w.clock.Advance(time.Second)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.highLogged == 2
+	})
+	flush(t, e)
+	if got := w.crashed(false).open(nil).all()[0].HighWatermark(); got != 2 {
+		t.Errorf("high watermark %d after a crash", got)
+	}
+}
+
 func TestAReadKeepsItsFilesThroughDeletion(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(func(o *Options) { o.FileBytes = 4 << 10 })

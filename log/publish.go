@@ -174,8 +174,12 @@ func (l *Log) applyControl(h *frameHeader, c *control, replaying bool) error {
 	}
 	l.touch(h.at.file())
 	err := l.change(h, c, replaying)
+	if c.kind == ctlTruncate { // the records that replace these are not committed yet
+		l.highLogged = min(l.highLogged, l.written)
+	}
 	if replaying {
 		l.next = l.written
+		l.high = l.highLogged
 	}
 	l.wakeDrained()
 	return err

@@ -11,6 +11,9 @@ const (
 	defaultRetention   = 5 * time.Minute
 	// fullDiskRetention is the longest interval of retention while the disk is full.
 	fullDiskRetention = 5 * time.Second
+	// highWatermarkInterval bounds what a crash takes from the high watermarks, as in Kafka. A partition that returns under min ISR cannot
+	// raise its own, so its consumers see only the records below the stored one.
+	highWatermarkInterval = 5 * time.Second
 )
 
 // maintenance is the goroutine for periodic work: retention, expiry of producers and quarantined logs, unlinking of files, and checks
@@ -20,6 +23,7 @@ type maintenance struct {
 	stop     chan struct{}
 	done     chan struct{}
 	retained time.Time
+	pushed   time.Time // the high watermarks
 	checks   storeChecks
 	reads    readChecker // has its own goroutine, because a read of a bad sector can take minutes
 }
@@ -56,6 +60,10 @@ func (m *maintenance) tick() {
 	m.e.files.recent.expire()
 	m.e.seal.retry()
 	now := m.e.env.Clock.Now()
+	if now.Sub(m.pushed).Abs() >= highWatermarkInterval {
+		m.pushed = now
+		m.e.pushHighWatermarks()
+	}
 	m.retainChecked(now)
 	if since := now.Sub(m.retained); since >= m.e.opts.RetentionInterval || m.e.Full() && since >= fullDiskRetention {
 		m.retained = now
