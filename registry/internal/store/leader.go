@@ -10,8 +10,8 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
-	"github.com/streambus/streambus/replication"
 	"github.com/streambus/streambus/registry/internal/state"
+	"github.com/streambus/streambus/replication"
 )
 
 const (
