@@ -72,6 +72,7 @@ type driver struct {
 	firedTimers []string // timers that fired while a round was in flight
 	timers      map[string]env.Timer
 	started     time.Time
+	heardBroker bool // a heartbeat has arrived since started
 
 	leadership chan bool             // from raft
 	barrier    chan uint64           // term of a leadership whose log is applied here; 0 if it was lost
@@ -135,6 +136,7 @@ func (d *driver) run() {
 		case c := <-calls:
 			d.decide(c)
 		case c := <-heartbeats:
+			d.heardBroker = true
 			d.decideHeartbeat(c)
 		case <-slow:
 			d.inFlight.slow = nil
@@ -353,17 +355,16 @@ func (d *driver) step(in controller.Input) machine.Result[controller.Event] {
 	return result
 }
 
-// reconnectRoundTrips is what a broker needs to connect to a controller that has just started, and to deliver a heartbeat.
-const reconnectRoundTrips = 6
-
-// timerFired queues a timer for the machine. On a slow network, the first sessions of a new process last longer: a sole voter leads at
-// once, before the brokers have any connection to it, and would fence all of them.
+// timerFired queues a timer for the machine. A sole voter leads as soon as it has started, before the brokers have any connection to it.
+// On a slow network, connecting takes them a whole session. So if none has been heard from, their first sessions last longer, which delays
+// no failover: there is no broker to fail over to. The extension is below half a session, which the machine would take for a pause.
 func (d *driver) timerFired(key string) {
 	now := d.q.options.Env.Clock.Now()
-	sessionsEnd := d.started.Add(d.q.options.Defaults.Session())
-	grace := (reconnectRoundTrips * d.q.RoundTrip()).Truncate(time.Second)
-	if d.leading && !now.Before(sessionsEnd) && now.Before(sessionsEnd.Add(grace)) {
-		d.setTimer(machine.Timer{Key: key, At: sessionsEnd.Add(grace)}, now)
+	session := d.q.options.Defaults.Session()
+	sessionsEnd := d.started.Add(session)
+	extendedEnd := sessionsEnd.Add(session * 2 / 5)
+	if d.leading && !d.heardBroker && !now.Before(sessionsEnd) && now.Before(extendedEnd) {
+		d.setTimer(machine.Timer{Key: key, At: extendedEnd}, now)
 		return
 	}
 	d.firedTimers = append(d.firedTimers, key)
