@@ -193,7 +193,8 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 	case GroupConfig:
 		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
 	case BrokerConfig:
-		if id.Name != "" && slices.Contains(changed, TrustCrashedReplicas) {
+		trust, err := strconv.ParseBool(next[TrustCrashedReplicas]) // tools write back all described values, so the effective one is accepted
+		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != trustsCrashedReplicas(d.img, d.defaults) {
 			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
 		}
 		if d.img.Features()[EligibleReplicas] == 0 {
