@@ -158,7 +158,7 @@ func (c *Courier) sendQuestions(node int32, questions []*question) {
 		image := c.Image()
 		return slices.ContainsFunc(questions, func(q *question) bool {
 			coordinator, _, err := CoordinatorOf(image, q.txn.id)
-			return err != nil || coordinator == node
+			return err == nil && coordinator == node
 		})
 	})
 	defer watch.stop()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
 )
@@ -104,5 +106,23 @@ func TestASingleQuestionIsSentAtOnce(t *testing.T) {
 	c.Verify(questionFor("a", 0, false), func(err error) { done <- err })
 	if err := <-done; err != nil || len(n.asked) != 1 {
 		t.Errorf("%v, asked %q", err, n.asked)
+	}
+}
+
+func TestVerificationDoesNotWaitForASilentNodeOnceTheCoordinatorIsOffline(t *testing.T) {
+	c, clock := startAsking(t, nil)
+	var leader atomic.Int32
+	leader.Store(2)
+	n := silent{make(chan struct{})}
+	c.Peers = n
+	c.Image = func() *controller.Image { return imageOf(t, kafkaproto.TransactionsTopic, leader.Load()) }
+	done := make(chan error, 1)
+	c.Verify(questionFor("a", 0, false), func(err error) { done <- err })
+	<-n.asked
+	leader.Store(controller.NoLeader)
+	clock.Advance(watchTime)
+	testwait.Until(t, "the verification fails", func() bool { return len(done) > 0 })
+	if err := <-done; err == nil {
+		t.Error("the transaction was verified without a coordinator")
 	}
 }
