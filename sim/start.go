@@ -114,6 +114,9 @@ func (l *process) register(previous controller.PreviousRun) {
 	}
 	if !l.older {
 		c.Previous = &previous
+		if !c.Clean {
+			c.Unflushed, c.Clean = partition.UnflushedTopics(l.s.plan.config, l.newest(), l.n.id)
+		}
 	}
 	l.noteIfNotStored(l.epochNotes().StoreIncarnation(c.Incarnation))
 	l.step(stepIncarnationStored, 0, func() { l.sendRegistration(c) })
