@@ -2,8 +2,10 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -49,6 +51,14 @@ func (c *outgoingConn) Read(b []byte) (int, error) {
 func (c *outgoingConn) SetDeadline(t time.Time) error {
 	c.established.Store(true)
 	return c.Conn.SetDeadline(t)
+}
+
+// SyscallConn lets a gateway splice records from the connection without copying them.
+func (c *outgoingConn) SyscallConn() (syscall.RawConn, error) {
+	if socket, ok := c.Conn.(syscall.Conn); ok {
+		return socket.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 func (c *outgoingConn) Close() error {
