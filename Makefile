@@ -232,7 +232,7 @@ tool-diff: build ## Run COUNT generated command lines, starting at SEED, through
 
 .PHONY: sim-bugs
 sim-bugs: ## Inject known bugs and check that the simulation detects each (RUN=regexp)
-	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/$(RUN)'
+	go test -tags=plantedbugs ./sim ./sim/internal/modeltest ./tier -v -count=1 -timeout=0 -run='^TestPlantedBugsAreFound$$/($(RUN))'
 
 .PHONY: bench
 bench: build ## Benchmark against the hardware ceiling and Apache Kafka, and write the table (ROWS=regexp, PAIRS=n, SIZE=bytes, OUT=file)
