@@ -194,7 +194,7 @@ func (d *decision) checkConfigs(id ConfigResource, now, next map[string]string) 
 		return checkGatedConfigs(d.img.level(), id, maps.Keys(next))
 	case BrokerConfig:
 		trust, err := strconv.ParseBool(next[TrustCrashedReplicas]) // tools write back all described values, so the effective one is accepted
-		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != trustsCrashedReplicas(d.img, d.defaults) {
+		if id.Name != "" && err == nil && slices.Contains(changed, TrustCrashedReplicas) && trust != d.defaults.trustsCrashedReplicas(d.img) {
 			return kafkaproto.ErrInvalidConfig.With("%s applies to the whole cluster. Set it as the default of all brokers.", TrustCrashedReplicas)
 		}
 		if d.img.Features()[EligibleReplicas] == 0 {

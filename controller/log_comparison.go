@@ -279,17 +279,17 @@ func (c *comparison) sufficient(e election, rules topicRules) bool {
 	return !slices.ContainsFunc(c.missing, c.isCandidate)
 }
 
-func trustsCrashedReplicas(img *Image, defaults Defaults) bool {
+func (d Defaults) trustsCrashedReplicas(img *Image) bool {
 	if trust, err := strconv.ParseBool(img.Config(BrokerConfig, "")[TrustCrashedReplicas]); err == nil {
 		return trust
 	}
-	return defaults.TrustCrashedReplicas
+	return d.TrustCrashedReplicas
 }
 
 // trustedAlone reports whether a candidate that has crashed may lead although other candidates are down.
 func (e election) trustedAlone(p *Partition, rules topicRules, broker int32) bool {
 	shrinksToOne := rules.minISR == 1 || e.img.Features()[EligibleReplicas] == 0
-	return trustsCrashedReplicas(e.img, e.defaults) || shrinksToOne && slices.Contains(p.LastKnownELR, broker)
+	return e.defaults.trustsCrashedReplicas(e.img) || shrinksToOne && slices.Contains(p.LastKnownELR, broker)
 }
 
 // expectsMore reports whether another report is worth a short wait. Brokers of older releases send none.
