@@ -31,7 +31,7 @@ func allocations(c *client, frame []byte) float64 {
 
 // Produce and Fetch cost a bounded number of allocations, and none for a record.
 func TestRequestsAllocateNothingForARecord(t *testing.T) {
-	if invariants.Enabled {
+	if invariants.Instrumented {
 		t.Skip("the checks of this build allocate")
 	}
 	measure := func(records int) (produce, fetch float64) {

@@ -60,8 +60,8 @@ func checkIdle(t *testing.T, e *Engine, when string, before costs) {
 // TestAnIdleLogCostsLittle makes 100,000 logs, writes to every hundredth, and looks at what the rest cost: when they are new, when the
 // file that tells of them is sealed, after a start, and when partitions lead them after it.
 func TestAnIdleLogCostsLittle(t *testing.T) {
-	if invariants.Enabled {
-		t.Skip("what assertions and the race detector keep would count")
+	if testing.Short() || invariants.Instrumented {
+		t.Skip("creates 100,000 logs, and needs a build without the memory overhead of assertions or the race detector")
 	}
 	dir := filepath.Join(t.TempDir(), "data")
 	e := openAt(t, dir)

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	// A collection in the middle of a run would have goroutines run in another order.
 	debug.SetGCPercent(-1)
+	invariants.Enabled = true
 	os.Exit(m.Run())
 }
 
@@ -62,7 +63,7 @@ func commit() string {
 
 // few is how many seeds an ordinary run of the tests takes.
 func few(n int) int {
-	if testing.Short() || invariants.Enabled {
+	if testing.Short() || invariants.Instrumented {
 		return max(n/8, 2)
 	}
 	return n
@@ -110,7 +111,7 @@ func TestClusterServesDuringOutages(t *testing.T) {
 // Whoever reads about a failure can have it again. Where the machine held a run up, Go's own scheduler may have changed it: then
 // others are compared with it too, until two are the same.
 func TestASeedIsOneRun(t *testing.T) {
-	if invariants.Enabled {
+	if invariants.Instrumented {
 		t.Skip("builds with invariants or the race detector are not deterministic")
 	}
 	// Goroutines that wake one another share one slice of the scheduler, so that it may end though no step took long.

@@ -3,11 +3,17 @@ package invariants
 import "testing"
 
 func TestCheckPanicsOnlyWhenEnabled(t *testing.T) {
-	defer func() {
-		if got := recover() != nil; got != Enabled {
-			t.Fatalf("panicked = %v, Enabled = %v", got, Enabled)
+	defer func() { Enabled = Instrumented }()
+	for _, Enabled = range []bool{false, true} {
+		Check(true, "never")
+		if got := panics(func() { Check(false, "broken %d", 1) }); got != Enabled {
+			t.Errorf("panicked = %v, Enabled = %v", got, Enabled)
 		}
-	}()
-	Check(true, "never")
-	Check(false, "broken %d", 1)
+	}
+}
+
+func panics(f func()) (panicked bool) {
+	defer func() { panicked = recover() != nil }()
+	f()
+	return false
 }

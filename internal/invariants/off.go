@@ -2,5 +2,6 @@
 
 package invariants
 
-// Enabled tells whether assertions run in this build.
-const Enabled = false
+// Instrumented reports whether this build has the race detector or the tag "invariants". Both also enable Pebble's randomized
+// assertions, so such a build allocates more and is not deterministic.
+const Instrumented = false

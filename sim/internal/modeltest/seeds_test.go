@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/invariants"
 	"github.com/streambus/streambus/internal/planted"
 )
 
@@ -34,6 +35,11 @@ var (
 	waitTimeout  = flag.Duration("wait", 2*time.Minute, "how long the cluster may take to reach an expected state")
 	minimiseTime = flag.Duration("minimise", 2*time.Minute, "time limit for minimising a failing plan")
 )
+
+func TestMain(m *testing.M) {
+	invariants.Enabled = true
+	m.Run()
+}
 
 // fixedSeeds together contain every kind of operation on a single cluster.
 var fixedSeeds = []uint64{65, 226, 378}
