@@ -125,23 +125,64 @@ gotest = GOGC=$(TOOL_GOGC) STREAMBUS_BIN='$(BIN)' '$(GOTESTSUM)' --format-hide-e
 bin/gotestsum:
 	GOBIN='$(CURDIR)/bin' go install gotest.tools/gotestsum@v1.13.0
 
+# The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
+CONCURRENT = ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env/... ./internal/resources/... ./internal/rounds \
+  ./link/... ./log/... $(CONCURRENT_NODE) ./objstore/... ./partition ./peer ./registry/internal/rest ./security/audit ./security/certs \
+  ./security/jwks ./security/kerberos/... ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
+# Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
+CONCURRENT_NODE = $(shell go list ./node/... | grep -vE '/iceberg/(datafile|spec|translate)')
+
+# WITH_RACE=1 leaves the concurrent packages to `make race`, so that continuous integration runs each package once.
+SHORT_PACKAGES = $(if $(WITH_RACE),$(filter-out $(shell go list $(CONCURRENT)),$(shell go list ./...)),./...)
+
 .PHONY: test
-test: build bin/gotestsum ## Run the short Go tests with invariants on, and smoke tests of the binary with stock clients
+test: build bin/gotestsum ## Run the short Go tests, and smoke tests of the binary with stock clients
 	@compat-tests/setup.sh smoke
-	@$(call gotest,short) -p=4 -short -tags=invariants ./...
+	@$(call gotest,short) -p=4 -short $(SHORT_PACKAGES)
 	@cd compat-tests && $(call gotest,smoke) . -args -tier=smoke
+
+RACE      ?= $(CONCURRENT)
+RACEFLAGS ?= -short
+
+.PHONY: race
+race: export CGO_ENABLED = 1
+race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector, with invariants on (RACE=packages)
+	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(RACE)
+	@cd compat-tests/embedding && $(call gotest,race-embedding) -race .
+
+# Fills the build cache for `make race`. .ci/run does that while other tests wait.
+.PHONY: race-compile
+race-compile:
+	CGO_ENABLED=1 GOGC=$(TOOL_GOGC) go list -race -test -export $(RACE) >/dev/null
+
+.PHONY: setup-gate
+setup-gate:
+	@compat-tests/setup.sh gate
+
+.PHONY: test-gate
+test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once
+	@cd compat-tests && $(call gotest,gate) . -args -tier=gate
 
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
-	@long="$$(go run ./internal/cmd/longtests $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
+	@long="$$(go run ./internal/cmd/selecttests long $$(go list ./... | sed "s|^$$(go list -m)|.|"))" && $(call gotest,long) $$long
 	@cd compat-tests && $(call gotest,compat) . -args -tier=rest
 	@cd compat-tests/helm && $(call gotest,helm) ./...
 
 .PHONY: test-all
 test-all: test test-rest ## Run all tests: full-size Go tests, fourteen clients, Kafka's tools, containers, the console
 
+# Some tests build the product themselves. CGO_ENABLED=1 is set only for the compilation of the test, so they share the usual build.
+.PHONY: stress
+stress: build bin/gotestsum ## Run the tests changed since BASE=HEAD under the race detector, TIMES=50 times each with one and two processors
+	@changed="$$(go run ./internal/cmd/selecttests changed '$(or $(BASE),HEAD)')"; status=0; \
+	while read -r dir tests; do \
+	  (cd "$$dir" && CGO_ENABLED=1 $(call gotest,stress) -exec='env -u GOGC CGO_ENABLED=0' -race $(RACEFLAGS) \
+	    -count=$(or $(TIMES),50) -cpu=1,2 -timeout=0 -failfast -run="$$tests" . </dev/null) || status=1; \
+	done <<<"$$changed"; exit $$status
+
 .PHONY: ci
-ci: ## Run what continuous integration runs: check, test-all and race; a test that lacks a tool fails
+ci: ## Run what continuous integration runs: check, test, test-gate and race; a test that lacks a tool fails
 	@.ci/run
 
 .PHONY: nightly
@@ -183,25 +224,6 @@ check-slow: ## Vet for macOS (part of nightly)
 .PHONY: proto
 proto: ## Generate the Go code of the admin API from its .proto files
 	go run ./admin/api/generate
-
-# The packages whose goroutines share state. The pure ones have none, but other packages read the controller's images concurrently.
-RACE ?= ./admin/... ./backup ./broker/... ./controller/... ./embedded/... ./internal/env ./security/kerberos/... ./link/... ./log/... $(RACE_NODE) ./objstore/... ./internal/resources/... ./partition ./peer \
-  ./registry/internal/rest ./internal/rounds \
-  ./security/audit ./security/certs ./security/jwks ./security/nodes ./shard ./shares/persister ./telemetry/... ./tier/carrier ./txns/courier
-# Iceberg's encoders start no goroutines. The tests of package node use them concurrently.
-RACE_NODE = $(shell go list ./node/... | grep -vE '/iceberg/(datafile|spec|translate)')
-RACEFLAGS ?= -short
-
-.PHONY: race
-race: export CGO_ENABLED = 1
-race: bin/gotestsum ## Run the short tests of the concurrent packages under the race detector (RACE=packages)
-	@$(call gotest,race) -p=3 -race $(RACEFLAGS) $(RACE)
-	@cd compat-tests/embedding && $(call gotest,race-embedding) -race .
-
-# Fills the build cache for `make race`. .ci/run does that while other tests wait.
-.PHONY: race-compile
-race-compile:
-	CGO_ENABLED=1 GOGC=$(TOOL_GOGC) go list -race -test -export $(RACE) >/dev/null
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for FUZZTIME

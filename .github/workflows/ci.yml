@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [check, test, test-rest, race] # what .ci/run runs on one machine
+        stage: [check, test WITH_RACE=1, test-gate, race] # what .ci/run runs on one machine
     steps:
       - &checkout
         uses: actions/checkout@v5
@@ -34,7 +34,7 @@ jobs:
         with:
           go-version: "1.26.x"
           check-latest: true
-      # Root installs the clients and runs the package and container tests.
+      # Root installs the clients.
       - run: sudo env "PATH=$PATH" CI=true make ${{ matrix.stage }}
 
   audit:
@@ -44,6 +44,15 @@ jobs:
       - *checkout
       - *setup-go
       - run: make vulncheck
+
+  test-all:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - *checkout
+      - *setup-go
+      - run: sudo env "PATH=$PATH" CI=true make test-all
 
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -56,7 +65,7 @@ jobs:
 
   release:
     if: github.ref_type == 'tag'
-    needs: [ci, audit]
+    needs: [ci, test-all, audit]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:

@@ -70,7 +70,7 @@ var outside = map[string]string{
 
 	"internal/testwait":        "it is for tests only",
 	"node/internal/quorumtest": "it is for tests only",
-	"internal/cmd/longtests":   "the Makefile runs it",
+	"internal/cmd/selecttests": "the Makefile runs it",
 }
 
 // forbidden are edges that the lines would allow, with the reason why they are broken rules all the same.

@@ -18,16 +18,16 @@ func packageWith(t *testing.T, source string) string {
 
 func TestSwitchesAreFollowedThroughDeclarations(t *testing.T) {
 	got, err := longTests(packageWith(t, `
-const checked = invariants.Enabled
+var checked = testing.Short()
 func seeds() bool { return testing.Short() }
 func (w *world) play() { seeds(); w.play() }
 func TestDirect(t *testing.T) { testing.Short() }
 func TestMethod(t *testing.T) { newWorld().play() }
-func TestConstant(t *testing.T) { use(checked) }
+func TestVariable(t *testing.T) { use(checked) }
 func TestUnaffected(t *testing.T) { command.Short() }
 func BenchmarkSeeds(b *testing.B) { seeds() }
 `))
-	if want := []string{"TestConstant", "TestDirect", "TestMethod"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"TestDirect", "TestMethod", "TestVariable"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
