@@ -69,6 +69,7 @@ var outside = map[string]string{
 	"admin/internal/amplification": "it is tests only",
 
 	"internal/testwait":        "it is for tests only",
+	"internal/bubble":          "it is for tests only",
 	"node/internal/quorumtest": "it is for tests only",
 	"internal/cmd/selecttests": "the Makefile runs it",
 }

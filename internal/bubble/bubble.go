@@ -1,0 +1,85 @@
+// Package bubble runs a test in a testing/synctest bubble that has its own in-memory network. Only tests import it.
+//
+// The bubble's clock advances only while all its goroutines wait. Timeouts therefore cost nothing, and a slow machine cannot make one
+// expire. Harnesses get their network from this package, so they serve both kinds of test: outside a bubble it is the real one.
+//
+// A test hangs if the clock cannot advance. The goroutine dump of go test -timeout shows the cause, as a goroutine of the bubble that is
+// not marked "durable":
+//   - It waits for a sync.Mutex whose holder waits for time to pass. Use a channel as the lock.
+//   - It loops without waiting. Requests take no time, so a loop that produces load needs a time.Sleep.
+//   - It waits on a real socket. Use Net, or keep the test outside a bubble.
+package bubble
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// drainTime is how long goroutines may outlive a test's cleanup, for example in a backoff or a read with a deadline. One that is left
+// afterwards is a leak, and fails the test.
+const drainTime = 5 * time.Minute
+
+// networks has the *env.MemNet of each running bubble. The key is the test's context, which a harness that embeds the test shares.
+var networks sync.Map
+
+// Test runs f in a new bubble. f cannot call t.Run or t.Parallel: call those first.
+func Test(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		networks.Store(t.Context(), env.NewMemNet())
+		t.Cleanup(func() {
+			time.Sleep(drainTime) // the clock stops when the last cleanup returns
+			networks.Delete(t.Context())
+		})
+		f(t)
+	})
+}
+
+// Net returns the network of the test's bubble, or the real one if the test has none.
+func Net(t testing.TB) env.Net {
+	if n, ok := networks.Load(t.Context()); ok {
+		return n.(env.Net)
+	}
+	return env.System().Net
+}
+
+// Env returns env.System with the test's network.
+func Env(t testing.TB) env.Env {
+	e := env.System()
+	e.Net = Net(t)
+	return e
+}
+
+// Listen returns a listener on a free port of 127.0.0.1, which is closed with the test.
+func Listen(t testing.TB) net.Listener {
+	t.Helper()
+	l, err := Net(t).Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// Dial connects to an address of the test's network.
+func Dial(t testing.TB, address string) (net.Conn, error) { return Net(t).Dial("tcp", address, 0) }
+
+// Dialer returns the dial function of the test's network, for kgo.Dialer and http.Transport.
+func Dialer(t testing.TB) func(ctx context.Context, network, address string) (net.Conn, error) {
+	n := Net(t)
+	return func(ctx context.Context, _, address string) (net.Conn, error) { return env.DialTCP(ctx, n, address, 0) }
+}
+
+// Transport returns a new HTTP transport on the test's network. Its idle connections are closed with the test.
+func Transport(t testing.TB) *http.Transport {
+	transport := &http.Transport{DialContext: Dialer(t)}
+	t.Cleanup(transport.CloseIdleConnections)
+	return transport
+}
