@@ -26,7 +26,7 @@ type ioFault struct {
 }
 
 var ioFaults = []ioFault{
-	{"EIO", syscall.EIO, "create open list stat read write allocate sync rename link unlink"},
+	{"EIO", syscall.EIO, "create open list stat read write allocate truncate sync rename link unlink"},
 	{"ENOSPC", syscall.ENOSPC, "create write allocate sync rename link"},
 	{"EMFILE", syscall.EMFILE, "create open list"},
 	{"short-read", io.EOF, "read"},
@@ -183,6 +183,10 @@ func (f ioErrorFS) OpenDirect(name string) (env.File, error) {
 
 func (f ioErrorFS) Rename(from, to string) error {
 	return f.do("rename", from, func(string) error { return f.FS.Rename(from, to) })
+}
+
+func (f ioErrorFS) Truncate(name string, size int64) error {
+	return f.do("truncate", name, func(string) error { return env.Truncate(f.FS, name, size) })
 }
 
 func (f ioErrorFS) WriteFileAtomic(name string, data []byte) error {

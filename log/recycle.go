@@ -4,7 +4,6 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/streambus/streambus/internal/env"
 )
@@ -200,12 +199,9 @@ func (f *file) toBlock(pos int64) int64 {
 // trim frees the space behind the last frame of a WAL file that was sealed before it was full: preallocated blocks, and the old contents
 // of a recycled file. No reader was ever given those bytes.
 func (t *fileTable) trim(f *file) error {
-	info, err := t.fs.VFS().Stat(f.path)
+	size, err := t.fs.Size(f.path)
 	if err != nil {
 		return err
 	}
-	if _, onDisk := info.Sys().(*syscall.Stat_t); !onDisk {
-		return nil // a file system in memory can't truncate
-	}
-	return syscall.Truncate(f.path, min(info.Size(), alignUp(f.end)))
+	return env.Truncate(t.fs, f.path, min(size, alignUp(f.end)))
 }

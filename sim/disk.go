@@ -396,6 +396,24 @@ func (d *disk) Size(name string) (int64, error) {
 	return int64(len(f.data)), nil
 }
 
+// Truncate implements env.Truncater. It takes no time, and is durable at once.
+func (d *disk) Truncate(name string, size int64) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f := d.files[name]
+	if f == nil {
+		return notThere("truncate", name)
+	}
+	if d.abandoned {
+		return nil
+	}
+	f.data = slices.Clip(f.data[:min(size, int64(len(f.data)))])
+	f.durable = slices.Clip(f.durable[:min(size, int64(len(f.durable)))])
+	f.dirty = extent{min(f.dirty.from, size), min(f.dirty.end, size)}
+	f.syncing = extent{min(f.syncing.from, size), min(f.syncing.end, size)}
+	return nil
+}
+
 // Remove is as env.FS says.
 func (d *disk) Remove(name string) error {
 	if inIndex(name) {

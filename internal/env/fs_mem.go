@@ -3,6 +3,7 @@ package env
 import (
 	"errors"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -19,12 +20,16 @@ type MemFS struct {
 	linking     sync.Mutex // see memVFS
 	mu          sync.Mutex
 	free, total uint64
+	handles     map[*memFile]bool // the open files; see Truncate
+	truncated   map[string]bool   // files whose truncation may not be durable
 }
 
 // NewMem returns an empty file system of 1 TiB.
 func NewMem() *MemFS { return wrapMem(vfs.NewCrashableMem()) }
 
-func wrapMem(m *vfs.MemFS) *MemFS { return &MemFS{mem: m, free: 1 << 40, total: 1 << 40} }
+func wrapMem(m *vfs.MemFS) *MemFS {
+	return &MemFS{mem: m, free: 1 << 40, total: 1 << 40, handles: map[*memFile]bool{}, truncated: map[string]bool{}}
+}
 
 // CrashClone returns a copy as a crash at this moment may leave it. The original does not change.
 func (m *MemFS) CrashClone(cfg vfs.CrashCloneCfg) *MemFS {
@@ -82,7 +87,11 @@ func (m *MemFS) wrap(name string, f vfs.File, err error) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &memFile{name: name, f: f}, nil
+	file := &memFile{fs: m, name: name, f: f}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.handles[file] = true
+	return file, nil
 }
 
 // ReadFile is as FS says.
@@ -146,6 +155,9 @@ func (m *MemFS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.truncated, func(name string, _ bool) bool { return filepath.Dir(name) == filepath.Clean(dir) })
 	return errors.Join(d.Sync(), d.Close())
 }
 
@@ -167,8 +179,9 @@ func (m *MemFS) Usage(string) (free, total uint64, err error) {
 
 // memFile serialises writes, because vfs.File allows only one writer.
 type memFile struct {
+	fs   *MemFS
 	name string
-	mu   sync.Mutex
+	mu   sync.RWMutex // also guards f, which Truncate replaces
 	f    vfs.File
 }
 
@@ -180,13 +193,26 @@ func (f *memFile) WriteVAt(bufs [][]byte, off int64) (int, error) {
 	return writeEach(f.f, bufs, off)
 }
 
-func (f *memFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
+func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.f.ReadAt(p, off)
+}
 
-func (f *memFile) SyncData() error { return f.f.SyncData() }
+func (f *memFile) SyncData() error {
+	if err := f.fs.syncTruncation(f.name); err != nil {
+		return err
+	}
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.f.SyncData()
+}
 
 func (f *memFile) Preallocate(int64, int64) error { return nil }
 
 func (f *memFile) Size() (int64, error) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
 	info, err := f.f.Stat()
 	if err != nil {
 		return 0, err
@@ -200,4 +226,9 @@ func (f *memFile) DropCache() error { return nil }
 
 func (f *memFile) WriteBack() error { return nil }
 
-func (f *memFile) Close() error { return f.f.Close() }
+func (f *memFile) Close() error {
+	f.fs.mu.Lock()
+	delete(f.fs.handles, f)
+	f.fs.mu.Unlock()
+	return f.f.Close()
+}
