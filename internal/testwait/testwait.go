@@ -1,6 +1,9 @@
 // Package testwait polls for a condition that another goroutine or process is about to make true. Only tests import it.
 //
-// It can't show that something does not happen. For that, wait for a later event that proves the code has had its chance, such as
+// Prefer a synctest bubble and Idle, which also shows that something does not happen. In a bubble, Until polls in virtual time: use it
+// there only if the condition depends on timers.
+//
+// Outside a bubble, show that something does not happen by waiting for a later event that proves the code has had its chance, such as
 // a sentinel record or another round of a loop, and assert afterwards.
 package testwait
 
