@@ -2,8 +2,11 @@ package log
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // Where the sync of each small write is waited for, zeros lie ahead, and the next writes change the file's size no more.
@@ -16,7 +19,7 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 		"always": {FlushAlways, 1000, true}, "never": {FlushNever, 1000, false}, "interval": {FlushInterval, 1000, false},
 		"large": {FlushAlways, maxWriteWithZeros, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FlushPolicy, o.FileBytes = c.policy, 16<<20 })
 			l := mustLog(t, e, topic(1, 0))
@@ -63,22 +66,24 @@ func TestZerosAreWrittenAheadWhereSyncsAreWaitedFor(t *testing.T) {
 }
 
 func TestNoZerosWhileSyncsAreLarge(t *testing.T) {
-	e := newWorld(t).open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushAlways, 16<<20 })
-	l := mustLog(t, e, topic(1, 0))
-	writtenFor := func(size int) int64 {
-		before := e.counts.writtenBytes.Load()
-		for range 20 {
-			mustAppend(t, l, spec{n: 1, size: size})
-			flush(t, e)
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(func(o *Options) { o.FlushPolicy, o.FileBytes = FlushAlways, 16<<20 })
+		l := mustLog(t, e, topic(1, 0))
+		writtenFor := func(size int) int64 {
+			before := e.counts.writtenBytes.Load()
+			for range 20 {
+				mustAppend(t, l, spec{n: 1, size: size})
+				flush(t, e)
+			}
+			return e.counts.writtenBytes.Load() - before
 		}
-		return e.counts.writtenBytes.Load() - before
-	}
-	const large = maxWriteWithZeros - 1000
-	writtenFor(large)
-	if extra := writtenFor(large) - 20*large; extra >= zerosAhead/2 {
-		t.Errorf("%d bytes were written besides large batches", extra)
-	}
-	if written := writtenFor(100); written < 20*1000 {
-		t.Errorf("only %d bytes were written for small batches: no zeros", written)
-	}
+		const large = maxWriteWithZeros - 1000
+		writtenFor(large)
+		if extra := writtenFor(large) - 20*large; extra >= zerosAhead/2 {
+			t.Errorf("%d bytes were written besides large batches", extra)
+		}
+		if written := writtenFor(100); written < 20*1000 {
+			t.Errorf("only %d bytes were written for small batches: no zeros", written)
+		}
+	})
 }

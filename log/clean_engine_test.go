@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -95,324 +96,342 @@ func mustClean(t *testing.T, e *Engine) {
 // A sorted file in which compaction by key left no record still says that the records in older files are void. They must not come back
 // when the index is rebuilt.
 func TestEmptySortedFileKeepsOldRecordsVoid(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(compacting)
-	beside := mustLog(t, e, topic(2, 0))
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	value := strings.Repeat("x", 900)
-	write(t, l, w.clock.Now(), "deleted", value)
-	for i := range 80 {
-		if i < 4 {
-			mustAppend(t, beside, spec{size: 4000}) // keeps the first files
-		}
-		write(t, l, w.clock.Now(), fmt.Sprint("key ", i%20), value)
-	}
-	write(t, l, w.clock.Now(), "deleted", "")
-	for round := range 3 {
-		for i := range 20 {
-			write(t, l, w.clock.Now(), fmt.Sprint("key ", i), "the last")
-		}
-		if err := e.sealActive(); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		beside := mustLog(t, e, topic(2, 0))
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		if err != nil {
 			t.Fatal(err)
 		}
-		mustClean(t, e)
-		w.clock.Advance(2 * time.Hour) // the tombstone goes
-		values, records, tombstones := lastValues(t, l)
-		if len(values) != 20 || round > 0 && tombstones > 0 {
-			t.Fatalf("round %d: %v, %d tombstones", round, values, tombstones)
+		value := strings.Repeat("x", 900)
+		write(t, l, w.clock.Now(), "deleted", value)
+		for i := range 80 {
+			if i < 4 {
+				mustAppend(t, beside, spec{size: 4000}) // keeps the first files
+			}
+			write(t, l, w.clock.Now(), fmt.Sprint("key ", i%20), value)
 		}
-		for _, lost := range []bool{false, true} {
-			again, _ := w.crashed(lost).open(compacting).Log(l.id)
-			if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records {
-				t.Errorf("round %d, index lost %v: %d records, want %d: %v", round, lost, n, records, got)
+		write(t, l, w.clock.Now(), "deleted", "")
+		for round := range 3 {
+			for i := range 20 {
+				write(t, l, w.clock.Now(), fmt.Sprint("key ", i), "the last")
+			}
+			if err := e.sealActive(); err != nil {
+				t.Fatal(err)
+			}
+			mustClean(t, e)
+			w.clock.Advance(2 * time.Hour) // the tombstone goes
+			values, records, tombstones := lastValues(t, l)
+			if len(values) != 20 || round > 0 && tombstones > 0 {
+				t.Fatalf("round %d: %v, %d tombstones", round, values, tombstones)
+			}
+			for _, lost := range []bool{false, true} {
+				again, _ := w.crashed(lost).open(compacting).Log(l.id)
+				if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records {
+					t.Errorf("round %d, index lost %v: %d records, want %d: %v", round, lost, n, records, got)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
-	w := newWorld(t)
-	rng := rand.New(rand.NewPCG(3, 4))
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	beside := mustLog(t, e, topic(2, 0))
-	for round := range 4 {
-		story(t, w, l, rng, 100)
-		mustAppend(t, beside, spec{size: 3000})
-		want, before, _ := lastValues(t, l)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		rng := rand.New(rand.NewPCG(3, 4))
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		beside := mustLog(t, e, topic(2, 0))
+		for round := range 4 {
+			story(t, w, l, rng, 100)
+			mustAppend(t, beside, spec{size: 3000})
+			want, before, _ := lastValues(t, l)
+			if err := e.sealActive(); err != nil {
+				t.Fatal(err)
+			}
+			mustClean(t, e)
+			got, records, tombstones := lastValues(t, l)
+			if !maps.Equal(got, want) || records > 20+4 || records >= before || tombstones == 0 && round == 0 {
+				t.Fatalf("round %d: %d records, %d of them tombstones, before %d:\n%v, want\n%v", round, records, tombstones, before, got, want)
+			}
+			if s := e.Stats(); s.Cleaned == 0 || s.CleanedAway == 0 || round > 0 && s.Unlinks == 0 {
+				t.Errorf("%+v", s)
+			}
+			w.clock.Advance(time.Hour / 3)
+		}
+		// The tombstones' time is over after an hour; something has to be written for a log to be looked at again.
+		w.clock.Advance(2 * time.Hour)
+		write(t, l, w.clock.Now(), "one", "more")
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
 		mustClean(t, e)
-		got, records, tombstones := lastValues(t, l)
-		if !maps.Equal(got, want) || records > 20+4 || records >= before || tombstones == 0 && round == 0 {
-			t.Fatalf("round %d: %d records, %d of them tombstones, before %d:\n%v, want\n%v", round, records, tombstones, before, got, want)
+		values, records, tombstones := lastValues(t, l)
+		if tombstones > 0 || records != len(values) {
+			t.Errorf("%d records for %d keys, %d of them tombstones", records, len(values), tombstones)
 		}
-		if s := e.Stats(); s.Cleaned == 0 || s.CleanedAway == 0 || round > 0 && s.Unlinks == 0 {
-			t.Errorf("%+v", s)
+		for _, lost := range []bool{false, true} {
+			again, _ := w.crashed(lost).open(compacting).Log(l.id)
+			if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records || again.Ends().Next != l.Ends().Next {
+				t.Errorf("index lost %v: %d records, want %d: %v, want %v", lost, n, records, got, values)
+			}
 		}
-		w.clock.Advance(time.Hour / 3)
-	}
-	// The tombstones' time is over after an hour; something has to be written for a log to be looked at again.
-	w.clock.Advance(2 * time.Hour)
-	write(t, l, w.clock.Now(), "one", "more")
-	if err := e.sealActive(); err != nil {
-		t.Fatal(err)
-	}
-	mustClean(t, e)
-	values, records, tombstones := lastValues(t, l)
-	if tombstones > 0 || records != len(values) {
-		t.Errorf("%d records for %d keys, %d of them tombstones", records, len(values), tombstones)
-	}
-	for _, lost := range []bool{false, true} {
-		again, _ := w.crashed(lost).open(compacting).Log(l.id)
-		if got, n, _ := lastValues(t, again); !maps.Equal(got, values) || n != records || again.Ends().Next != l.Ends().Next {
-			t.Errorf("index lost %v: %d records, want %d: %v, want %v", lost, n, records, got, values)
-		}
-	}
+	})
 }
 
 func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(compacting)
-	cfg := byKey
-	cfg.MinCompactionLag = time.Minute
-	l, err := e.CreateLog(topic(1, 0), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	count := func() int {
-		if err := e.sealActive(); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		cfg := byKey
+		cfg.MinCompactionLag = time.Minute
+		l, err := e.CreateLog(topic(1, 0), cfg)
+		if err != nil {
 			t.Fatal(err)
 		}
-		mustClean(t, e)
-		_, n, _ := lastValues(t, l)
-		return n
-	}
-	write(t, l, w.clock.Now(), "a", "1", "a", "2")
-	if n := count(); n != 2 {
-		t.Errorf("young: %d records", n)
-	}
-	w.clock.Advance(2 * time.Minute)
-	write(t, l, w.clock.Now(), "a", "3")
-	if n := count(); n != 2 {
-		t.Errorf("old, and a young one: %d records, want 2 and 3", n)
-	}
-	w.clock.Advance(2 * time.Minute)
-	mustAppend(t, l, spec{text: "open", pid: 7, txn: true})
-	write(t, l, w.clock.Now().Add(-time.Hour), "a", "4")
-	if n := count(); n != 3 {
-		t.Errorf("beside an open transaction: %d records, want 3, the open one and 4", n)
-	}
-	l.NoteHighWatermark(2)
-	cfg.MinCompactionLag = 0
-	l.SetConfig(cfg)
-	if n := count(); n != 3 {
-		t.Errorf("above the high watermark: %d records", n)
-	}
+		count := func() int {
+			if err := e.sealActive(); err != nil {
+				t.Fatal(err)
+			}
+			mustClean(t, e)
+			_, n, _ := lastValues(t, l)
+			return n
+		}
+		write(t, l, w.clock.Now(), "a", "1", "a", "2")
+		if n := count(); n != 2 {
+			t.Errorf("young: %d records", n)
+		}
+		w.clock.Advance(2 * time.Minute)
+		write(t, l, w.clock.Now(), "a", "3")
+		if n := count(); n != 2 {
+			t.Errorf("old, and a young one: %d records, want 2 and 3", n)
+		}
+		w.clock.Advance(2 * time.Minute)
+		mustAppend(t, l, spec{text: "open", pid: 7, txn: true})
+		write(t, l, w.clock.Now().Add(-time.Hour), "a", "4")
+		if n := count(); n != 3 {
+			t.Errorf("beside an open transaction: %d records, want 3, the open one and 4", n)
+		}
+		l.NoteHighWatermark(2)
+		cfg.MinCompactionLag = 0
+		l.SetConfig(cfg)
+		if n := count(); n != 3 {
+			t.Errorf("above the high watermark: %d records", n)
+		}
+	})
 }
 
 // If the map has no room for all keys, a pass compacts a part of the log, and the next pass continues there.
 func TestManyKeysTakeSeveralPasses(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) {
-		compacting(o)
-		o.CleanMapBytes = 16 * cleanSlotBytes
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			compacting(o)
+			o.CleanMapBytes = 16 * cleanSlotBytes
+		})
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 90 {
+			write(t, l, w.clock.Now(), fmt.Sprint("key ", i%30), fmt.Sprint("value ", i), fmt.Sprint("key ", (i+7)%30), fmt.Sprint("value ", i))
+		}
+		want, _, _ := lastValues(t, l)
+		if err := e.sealActive(); err != nil {
+			t.Fatal(err)
+		}
+		mustClean(t, e)
+		if got, n, _ := lastValues(t, l); !maps.Equal(got, want) || n != 30 {
+			t.Errorf("%d records: %v, want %v", n, got, want)
+		}
 	})
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 90 {
-		write(t, l, w.clock.Now(), fmt.Sprint("key ", i%30), fmt.Sprint("value ", i), fmt.Sprint("key ", (i+7)%30), fmt.Sprint("value ", i))
-	}
-	want, _, _ := lastValues(t, l)
-	if err := e.sealActive(); err != nil {
-		t.Fatal(err)
-	}
-	mustClean(t, e)
-	if got, n, _ := lastValues(t, l); !maps.Equal(got, want) || n != 30 {
-		t.Errorf("%d records: %v, want %v", n, got, want)
-	}
 }
 
 // A consumer that reads committed records gets the same before and after compaction, whether transactions and markers were removed or
 // not.
 func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(compacting)
-	cfg := byKey
-	cfg.DeleteRetention = time.Second
-	l, err := e.CreateLog(topic(1, 0), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	end := func(kind kafkaproto.ControlType, pid kafkaproto.ProducerID) {
-		done := make(chan error, 1)
-		b := kafkaproto.ControlBatch(kind, pid, 0, 1, kafkaproto.Timestamp(w.clock.Now().UnixMilli()))
-		if _, err := l.Append(Append{Data: b, Origin: OriginCoordinator, Done: func(err error) { done <- err }}); err != nil {
-			t.Fatal(err)
-		}
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
-		l.NoteHighWatermark(l.Ends().Written)
-	}
-	for i := range 5 {
-		mustAppend(t, l, spec{text: "aborted", pid: 7, txn: true, seq: int32(2 * i)})
-		end(kafkaproto.ControlAbort, 7)
-		mustAppend(t, l, spec{text: "committed", pid: 7, txn: true, seq: int32(2*i + 1)})
-		end(kafkaproto.ControlCommit, 7)
-		write(t, l, w.clock.Now(), "a", fmt.Sprint(i))
-		if err := e.sealActive(); err != nil {
-			t.Fatal(err)
-		}
-		mustClean(t, e)
-		w.clock.Advance(time.Minute)
-	}
-	check := func(what string, l *Log) {
-		t.Helper()
-		aborted, err := l.Aborted(0, 1<<60)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		cfg := byKey
+		cfg.DeleteRetention = time.Second
+		l, err := e.CreateLog(topic(1, 0), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
-		markers := map[offset]bool{}
-		for _, b := range readAll(t, l, 0, 1<<20) {
-			if b.IsControl() {
-				markers[b.BaseOffset()] = true
+		end := func(kind kafkaproto.ControlType, pid kafkaproto.ProducerID) {
+			done := make(chan error, 1)
+			b := kafkaproto.ControlBatch(kind, pid, 0, 1, kafkaproto.Timestamp(w.clock.Now().UnixMilli()))
+			if _, err := l.Append(Append{Data: b, Origin: OriginCoordinator, Done: func(err error) { done <- err }}); err != nil {
+				t.Fatal(err)
+			}
+			if err := <-done; err != nil {
+				t.Fatal(err)
+			}
+			l.NoteHighWatermark(l.Ends().Written)
+		}
+		for i := range 5 {
+			mustAppend(t, l, spec{text: "aborted", pid: 7, txn: true, seq: int32(2 * i)})
+			end(kafkaproto.ControlAbort, 7)
+			mustAppend(t, l, spec{text: "committed", pid: 7, txn: true, seq: int32(2*i + 1)})
+			end(kafkaproto.ControlCommit, 7)
+			write(t, l, w.clock.Now(), "a", fmt.Sprint(i))
+			if err := e.sealActive(); err != nil {
+				t.Fatal(err)
+			}
+			mustClean(t, e)
+			w.clock.Advance(time.Minute)
+		}
+		check := func(what string, l *Log) {
+			t.Helper()
+			aborted, err := l.Aborted(0, 1<<60)
+			if err != nil {
+				t.Fatal(err)
+			}
+			markers := map[offset]bool{}
+			for _, b := range readAll(t, l, 0, 1<<20) {
+				if b.IsControl() {
+					markers[b.BaseOffset()] = true
+				}
+			}
+			for _, a := range aborted {
+				if !markers[a.Last] {
+					t.Errorf("%s: %+v has lost its marker", what, a)
+				}
+			}
+			if len(aborted) >= 5 {
+				t.Errorf("%s: all of %v are there", what, aborted)
 			}
 		}
-		for _, a := range aborted {
-			if !markers[a.Last] {
-				t.Errorf("%s: %+v has lost its marker", what, a)
-			}
+		check("running", l)
+		for _, lost := range []bool{false, true} {
+			again, _ := w.crashed(lost).open(compacting).Log(l.id)
+			check(fmt.Sprint("index lost ", lost), again)
 		}
-		if len(aborted) >= 5 {
-			t.Errorf("%s: all of %v are there", what, aborted)
-		}
-	}
-	check("running", l)
-	for _, lost := range []bool{false, true} {
-		again, _ := w.crashed(lost).open(compacting).Log(l.id)
-		check(fmt.Sprint("index lost ", lost), again)
-	}
+	})
 }
 
 func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
-	w := newWorld(t)
-	rng := rand.New(rand.NewPCG(5, 6))
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	story(t, w, l, rng, 150)
-	want, _, _ := lastValues(t, l)
-	if err := e.sealActive(); err != nil {
-		t.Fatal(err)
-	}
-	clones := cloned(w, func() { mustClean(t, e) })
-	for i, c := range clones {
-		for _, lost := range []bool{false, true} {
-			l, ok := w.on(c).crashed(lost).open(compacting).Log(l.id)
-			if !ok {
-				t.Fatalf("place %d of %d, index lost %v: no log", i, len(clones), lost)
-			}
-			if got, _, _ := lastValues(t, l); !maps.Equal(got, want) {
-				t.Fatalf("place %d of %d, index lost %v:\n%v, want\n%v", i, len(clones), lost, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		rng := rand.New(rand.NewPCG(5, 6))
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		story(t, w, l, rng, 150)
+		want, _, _ := lastValues(t, l)
+		if err := e.sealActive(); err != nil {
+			t.Fatal(err)
+		}
+		clones := cloned(w, func() { mustClean(t, e) })
+		for i, c := range clones {
+			for _, lost := range []bool{false, true} {
+				l, ok := w.on(c).crashed(lost).open(compacting).Log(l.id)
+				if !ok {
+					t.Fatalf("place %d of %d, index lost %v: no log", i, len(clones), lost)
+				}
+				if got, _, _ := lastValues(t, l); !maps.Equal(got, want) {
+					t.Fatalf("place %d of %d, index lost %v:\n%v, want\n%v", i, len(clones), lost, got, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 // The power fails after the record that dead files will be unlinked, with some of them still there, and the index is lost. Records that
 // compaction by key had removed are still in these files and must not come back.
 func TestCompactedRecordsStayRemovedIfDeadFilesRemain(t *testing.T) {
-	w := newWorld(t)
-	options := func(o *Options) { compacting(o); o.SortedFileBytes = 1 } // a file for each run, those that are empty too
-	e := w.open(options)
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 4 { // of the first two files nothing stays, and so of the sorted files that take their place
-		write(t, l, w.clock.Now(), fmt.Sprint("key", i%2), fmt.Sprint(i))
-		if err := e.sealActive(); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		options := func(o *Options) { compacting(o); o.SortedFileBytes = 1 } // a file for each run, those that are empty too
+		e := w.open(options)
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if i == 1 || i == 3 {
-			if err := e.Clean(); err != nil {
+		for i := range 4 { // of the first two files nothing stays, and so of the sorted files that take their place
+			write(t, l, w.clock.Now(), fmt.Sprint("key", i%2), fmt.Sprint(i))
+			if err := e.sealActive(); err != nil {
 				t.Fatal(err)
 			}
-		}
-	}
-	want := contents(t, e)
-	if got := want[l.id]; len(got) != 2 {
-		t.Fatalf("compacted to %v", got)
-	}
-	gone, deletions := e.seal.dead()
-	if err := e.unlink.checkpoint(gone, deletions); err != nil {
-		t.Fatal(err)
-	}
-	for removed := range len(gone) + 1 {
-		for _, lost := range []bool{false, true} {
-			after := w.crashed(lost)
-			for i, id := range gone {
-				if i != removed { // files go in any order; all but this one have
-					_ = after.mem.Remove(e.filePath(e.seal.catalog.infos[id].kind, id))
+			if i == 1 || i == 3 {
+				if err := e.Clean(); err != nil {
+					t.Fatal(err)
 				}
 			}
-			mustEqual(t, fmt.Sprintf("of %v all but one at %d is gone, index lost: %v", gone, removed, lost), contents(t, after.open(options)), want)
 		}
-	}
-	for _, lost := range []bool{false, true} {
-		mustEqual(t, fmt.Sprintf("all are there, index lost: %v", lost), contents(t, w.crashed(lost).open(options)), want)
-	}
+		want := contents(t, e)
+		if got := want[l.id]; len(got) != 2 {
+			t.Fatalf("compacted to %v", got)
+		}
+		gone, deletions := e.seal.dead()
+		if err := e.unlink.checkpoint(gone, deletions); err != nil {
+			t.Fatal(err)
+		}
+		for removed := range len(gone) + 1 {
+			for _, lost := range []bool{false, true} {
+				after := w.crashed(lost)
+				for i, id := range gone {
+					if i != removed { // files go in any order; all but this one have
+						_ = after.mem.Remove(e.filePath(e.seal.catalog.infos[id].kind, id))
+					}
+				}
+				mustEqual(t, fmt.Sprintf("of %v all but one at %d is gone, index lost: %v", gone, removed, lost), contents(t, after.open(options)), want)
+			}
+		}
+		for _, lost := range []bool{false, true} {
+			mustEqual(t, fmt.Sprintf("all are there, index lost: %v", lost), contents(t, w.crashed(lost).open(options)), want)
+		}
+	})
 }
 
 func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
 	t.Parallel()
-	for _, sorted := range []bool{false, true} {
-		w := newWorld(t)
-		e := w.open(manual)
-		l := logWith(t, e, 1, LogConfig{Compact: true, MinDirtyRatio: 1, MaxCompactionLag: time.Minute, SegmentBytes: 1 << 30})
-		busy := mustLog(t, e, topic(2, 0))
-		for range 3 {
-			write(t, l, w.clock.Now(), "key", "value")
-			mustAppend(t, busy, spec{size: 4000})
-			w.clock.Advance(25 * time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		for _, sorted := range []bool{false, true} {
+			w := newWorld(t)
+			e := w.open(manual)
+			l := logWith(t, e, 1, LogConfig{Compact: true, MinDirtyRatio: 1, MaxCompactionLag: time.Minute, SegmentBytes: 1 << 30})
+			busy := mustLog(t, e, topic(2, 0))
+			for range 3 {
+				write(t, l, w.clock.Now(), "key", "value")
+				mustAppend(t, busy, spec{size: 4000})
+				w.clock.Advance(25 * time.Second)
+			}
+			must(t, errors.Join(e.DeleteLogs(busy.id), e.sealActive()))
+			if sorted {
+				mustCompact(t, e)
+			}
+			mustClean(t, e)
+			wantRecords(t, 1)(fmt.Sprint("sorted: ", sorted), l)
 		}
-		must(t, errors.Join(e.DeleteLogs(busy.id), e.sealActive()))
-		if sorted {
-			mustCompact(t, e)
-		}
-		mustClean(t, e)
-		wantRecords(t, 1)(fmt.Sprint("sorted: ", sorted), l)
-	}
+	})
 }
 
 func TestCompactionOfAHotKeyLeavesNoEmptyFiles(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	mustAppend(t, mustLog(t, e, topic(2, 0)), spec{size: 15_000}) // keeps the oldest file
-	must(t, e.sealActive())
-	l := logWith(t, e, 1, byKey)
-	for i := range 30 {
-		write(t, l, testTime, "key", fmt.Sprintf("%04000d", i))
-	}
-	must(t, e.sealActive())
-	mustClean(t, e)
-	if n := e.Stats().SortedFiles; n != 1 {
-		t.Errorf("%d sorted files", n)
-	}
-	wantRecords(t, 1)("after the pass", l)
-	rebuilt, _ := w.crashed(true).open(manual).Log(l.id)
-	wantRecords(t, 1)("after a rebuild", rebuilt)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		mustAppend(t, mustLog(t, e, topic(2, 0)), spec{size: 15_000}) // keeps the oldest file
+		must(t, e.sealActive())
+		l := logWith(t, e, 1, byKey)
+		for i := range 30 {
+			write(t, l, testTime, "key", fmt.Sprintf("%04000d", i))
+		}
+		must(t, e.sealActive())
+		mustClean(t, e)
+		if n := e.Stats().SortedFiles; n != 1 {
+			t.Errorf("%d sorted files", n)
+		}
+		wantRecords(t, 1)("after the pass", l)
+		rebuilt, _ := w.crashed(true).open(manual).Log(l.id)
+		wantRecords(t, 1)("after a rebuild", rebuilt)
+	})
 }

@@ -5,9 +5,11 @@ import (
 	"math/rand/v2"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 func wantRecords(t *testing.T, want int) func(string, *Log) {
@@ -36,7 +38,7 @@ func TestActiveSegmentIsNotCompacted(t *testing.T) {
 		"internal topic":      {LogConfig{SegmentTime: 10 * time.Second, Internal: true}, 1},
 	} {
 		for _, sealed := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", sealed ", sealed), func(t *testing.T) {
+			testwait.Run(t, fmt.Sprint(name, ", sealed ", sealed), func(t *testing.T) {
 				w := newWorld(t)
 				e := w.open(compacting)
 				l := mustLog(t, e, topic(1, 0))
@@ -62,106 +64,116 @@ func TestActiveSegmentIsNotCompacted(t *testing.T) {
 
 func TestSegmentBoundariesSurviveCompaction(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 300}) // four batches
-	must(t, err)
-	for i := range 14 {
-		write(t, l, w.clock.Now(), "a", "b")
-		mustClean(t, e)
-		acrossRestarts(t, w, l, wantRecords(t, min(i/4, 1)+i%4+1))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 300}) // four batches
+		must(t, err)
+		for i := range 14 {
+			write(t, l, w.clock.Now(), "a", "b")
+			mustClean(t, e)
+			acrossRestarts(t, w, l, wantRecords(t, min(i/4, 1)+i%4+1))
+		}
+	})
 }
 
 func TestActiveSegmentDoesNotPinWALFiles(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
-	must(t, err)
-	other := mustLog(t, e, topic(2, 0))
-	for range 20 {
-		write(t, l, w.clock.Now(), "a", "b")
-		mustAppend(t, other, spec{size: 8000})
-	}
-	must(t, other.AdvanceStart(20))
-	must(t, e.sealActive())
-	must(t, e.Compact())
-	mustClean(t, e)
-	wantRecords(t, 20)("after reclaiming", l)
-	if n := e.Stats().Unlinks; n < 5 {
-		t.Errorf("only %d files were unlinked", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
+		must(t, err)
+		other := mustLog(t, e, topic(2, 0))
+		for range 20 {
+			write(t, l, w.clock.Now(), "a", "b")
+			mustAppend(t, other, spec{size: 8000})
+		}
+		must(t, other.AdvanceStart(20))
+		must(t, e.sealActive())
+		must(t, e.Compact())
+		mustClean(t, e)
+		wantRecords(t, 20)("after reclaiming", l)
+		if n := e.Stats().Unlinks; n < 5 {
+			t.Errorf("only %d files were unlinked", n)
+		}
+	})
 }
 
 func TestResumedSegmentSearchMatchesFreshOne(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
-		rng := rand.New(rand.NewPCG(seed, 0))
-		w := newWorld(t)
-		e := w.open(compacting)
-		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 500, SegmentTime: 10 * time.Second})
-		must(t, err)
-		at := w.clock.Now()
-		for step := range 60 {
-			at = at.Add(time.Duration(rng.IntN(4)) * time.Second)
-			write(t, l, at, "a", "b")
-			ends := l.Ends()
-			switch inside := max(ends.Start, ends.Written-offset(rng.IntN(5))); rng.IntN(12) {
-			case 0:
-				must(t, e.sealActive())
-			case 1:
-				must(t, l.AdvanceStart(inside))
-			case 2:
-				must(t, l.Truncate(inside))
-			}
-			search := func(known cleanable) (offset, cleanable) {
-				l.mu.Lock()
-				l.ownRare().cleanable = known
-				l.mu.Unlock()
-				end, err := cleanableEnd(l, l.Ends().Written, w.clock.Now())
-				must(t, err)
-				return end, l.rare().cleanable
-			}
-			known := l.rare().cleanable
-			want, _ := search(cleanable{})
-			if got, after := search(known); got != want {
-				t.Fatalf("seed %d, step %d: cleanable up to %d, want %d; %+v", seed, step, got, want, after.pending)
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(20) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			w := newWorld(t)
+			e := w.open(compacting)
+			l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentBytes: 500, SegmentTime: 10 * time.Second})
+			must(t, err)
+			at := w.clock.Now()
+			for step := range 60 {
+				at = at.Add(time.Duration(rng.IntN(4)) * time.Second)
+				write(t, l, at, "a", "b")
+				ends := l.Ends()
+				switch inside := max(ends.Start, ends.Written-offset(rng.IntN(5))); rng.IntN(12) {
+				case 0:
+					must(t, e.sealActive())
+				case 1:
+					must(t, l.AdvanceStart(inside))
+				case 2:
+					must(t, l.Truncate(inside))
+				}
+				search := func(known cleanable) (offset, cleanable) {
+					l.mu.Lock()
+					l.ownRare().cleanable = known
+					l.mu.Unlock()
+					end, err := cleanableEnd(l, l.Ends().Written, w.clock.Now())
+					must(t, err)
+					return end, l.rare().cleanable
+				}
+				known := l.rare().cleanable
+				want, _ := search(cleanable{})
+				if got, after := search(known); got != want {
+					t.Fatalf("seed %d, step %d: cleanable up to %d, want %d; %+v", seed, step, got, want, after.pending)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestCleanerDoesNotRereadActiveSegment(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
-	must(t, err)
-	write(t, l, w.clock.Now(), "a", "b")
-	mustClean(t, e)
-	w.fault.Change(func(h *env.FaultHooks) { h.ReadAt = func(string, int64) error { return syscall.EIO } })
-	mustClean(t, e)
-	write(t, l, w.clock.Now(), "a", "c")
-	mustClean(t, e)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), LogConfig{Compact: true, SegmentTime: time.Hour})
+		must(t, err)
+		write(t, l, w.clock.Now(), "a", "b")
+		mustClean(t, e)
+		w.fault.Change(func(h *env.FaultHooks) { h.ReadAt = func(string, int64) error { return syscall.EIO } })
+		mustClean(t, e)
+		write(t, l, w.clock.Now(), "a", "c")
+		mustClean(t, e)
+	})
 }
 
 func TestIdleSegmentClosesByWallClock(t *testing.T) {
 	t.Parallel()
-	for skew, left := range map[time.Duration]int{0: 1, -24 * time.Hour: 1, 24 * time.Hour: 3} {
-		w := newWorld(t)
-		e := w.open(manual)
-		l := logWith(t, e, 1, LogConfig{Compact: true, SegmentTime: time.Hour})
-		for i := range 3 {
-			write(t, l, testTime.Add(skew), "a", "b")
+	synctest.Test(t, func(t *testing.T) {
+		for skew, left := range map[time.Duration]int{0: 1, -24 * time.Hour: 1, 24 * time.Hour: 3} {
+			w := newWorld(t)
+			e := w.open(manual)
+			l := logWith(t, e, 1, LogConfig{Compact: true, SegmentTime: time.Hour})
+			for i := range 3 {
+				write(t, l, testTime.Add(skew), "a", "b")
+				mustClean(t, e)
+				wantRecords(t, i+1)("within segment.ms", l)
+				w.clock.Advance(25 * time.Minute)
+			}
 			mustClean(t, e)
-			wantRecords(t, i+1)("within segment.ms", l)
-			w.clock.Advance(25 * time.Minute)
+			wantRecords(t, left)("after segment.ms", l)
+			write(t, l, testTime.Add(skew), "a", "c")
+			mustClean(t, e)
+			wantRecords(t, left+1)("in the next segment", l)
 		}
-		mustClean(t, e)
-		wantRecords(t, left)("after segment.ms", l)
-		write(t, l, testTime.Add(skew), "a", "c")
-		mustClean(t, e)
-		wantRecords(t, left+1)("in the next segment", l)
-	}
+	})
 }

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // failReads makes a WAL file unreadable.
@@ -24,7 +26,7 @@ func failReads(w *world, file uint32) {
 func TestOneBadFileDoesNotStopReclamation(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []string{"read error", "corruption", "known hole"} {
-		t.Run(fault, func(t *testing.T) {
+		testwait.Run(t, fault, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			small, large := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -71,53 +73,59 @@ func TestOneBadFileDoesNotStopReclamation(t *testing.T) {
 
 func TestOneBadLogDoesNotStopTheCleaner(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []LogConfig{byKey, {Compact: true, SegmentBytes: 100}} { // the pass fails, or the search for segments
-		w := newWorld(t)
-		e := w.open(manual)
-		bad, good := logWith(t, e, 1, cfg), logWith(t, e, 2, byKey)
-		for _, l := range []*Log{bad, good} {
-			write(t, l, testTime, "key", "old")
-			write(t, l, testTime, "key", "new")
-			must(t, e.sealActive())
+	synctest.Test(t, func(t *testing.T) {
+		for _, cfg := range []LogConfig{byKey, {Compact: true, SegmentBytes: 100}} { // the pass fails, or the search for segments
+			w := newWorld(t)
+			e := w.open(manual)
+			bad, good := logWith(t, e, 1, cfg), logWith(t, e, 2, byKey)
+			for _, l := range []*Log{bad, good} {
+				write(t, l, testTime, "key", "old")
+				write(t, l, testTime, "key", "new")
+				must(t, e.sealActive())
+			}
+			failReads(w, 1)
+			first := e.Clean()
+			if err := errors.Join(first, e.Clean()); !errors.Is(err, syscall.EIO) {
+				t.Errorf("the read error was not reported: %v", err)
+			}
+			wantRecords(t, 1)("beside an unreadable log", good)
 		}
-		failReads(w, 1)
-		first := e.Clean()
-		if err := errors.Join(first, e.Clean()); !errors.Is(err, syscall.EIO) {
-			t.Errorf("the read error was not reported: %v", err)
-		}
-		wantRecords(t, 1)("beside an unreadable log", good)
-	}
+	})
 }
 
 func TestRepairedLogIsCompactedAgain(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	l := logWith(t, e, 1, byKey)
-	write(t, l, testTime, "key", "to be corrupted")
-	must(t, e.sealActive())
-	flip(t, w.mem, "to be corrupted", 3)
-	mustClean(t, e)
-	must(t, l.Truncate(0))
-	write(t, l, testTime, "key", "old")
-	write(t, l, testTime, "key", "new")
-	must(t, e.sealActive())
-	mustClean(t, e)
-	wantRecords(t, 1)("after the repair", l)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := logWith(t, e, 1, byKey)
+		write(t, l, testTime, "key", "to be corrupted")
+		must(t, e.sealActive())
+		flip(t, w.mem, "to be corrupted", 3)
+		mustClean(t, e)
+		must(t, l.Truncate(0))
+		write(t, l, testTime, "key", "old")
+		write(t, l, testTime, "key", "new")
+		must(t, e.sealActive())
+		mustClean(t, e)
+		wantRecords(t, 1)("after the repair", l)
+	})
 }
 
 func TestFailedEngineReleasesItsIndex(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	want := scattered(t, w, e)
-	e.fail(syscall.EIO)
-	if err := e.Close(); !errors.Is(err, ErrFailed) {
-		t.Fatal(err)
-	}
-	must(t, e.opts.Directory.Close())
-	if e = w.open(manual); e.Recovery().Rebuilt {
-		t.Error("the index was rebuilt")
-	}
-	mustEqual(t, "reopened", contents(t, e), want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		want := scattered(t, w, e)
+		e.fail(syscall.EIO)
+		if err := e.Close(); !errors.Is(err, ErrFailed) {
+			t.Fatal(err)
+		}
+		must(t, e.opts.Directory.Close())
+		if e = w.open(manual); e.Recovery().Rebuilt {
+			t.Error("the index was rebuilt")
+		}
+		mustEqual(t, "reopened", contents(t, e), want)
+	})
 }

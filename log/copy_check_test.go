@@ -6,8 +6,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // planStep plans the step that is due, as the compactor would.
@@ -40,7 +42,7 @@ func mustKeep(t *testing.T, w *world, e *Engine, want map[tp][]modelBatch) {
 func TestSecondCopyOfARunIsDiscarded(t *testing.T) {
 	t.Parallel()
 	for _, overtaken := range []string{"before reading", "before installing"} {
-		t.Run(overtaken, func(t *testing.T) {
+		testwait.Run(t, overtaken, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			want := scattered(t, w, e)
@@ -83,7 +85,7 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 			return files
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			want := scattered(t, w, e)
@@ -99,58 +101,62 @@ func TestIncompleteCopyIsDiscarded(t *testing.T) {
 
 func TestFailedCommitIsRepeatedWithoutAnotherCopy(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	want := scattered(t, w, e)
-	j, moves := planStep(t, e)
-	files := writeCopy(t, j, moves)
-	must(t, e.sealActive())
-	w.fault.Set(env.FaultHooks{Create: func(path string) error {
-		if strings.HasSuffix(path, "index.seal") {
-			return syscall.ENOSPC
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		want := scattered(t, w, e)
+		j, moves := planStep(t, e)
+		files := writeCopy(t, j, moves)
+		must(t, e.sealActive())
+		w.fault.Set(env.FaultHooks{Create: func(path string) error {
+			if strings.HasSuffix(path, "index.seal") {
+				return syscall.ENOSPC
+			}
+			return nil
+		}})
+		err := e.seal.runJob(func() error {
+			_, err := e.seal.install(files)
+			return err
+		})
+		copied := e.Stats().Compacted
+		if _, again := e.compact.step(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
+			t.Errorf("commit: %v; the next step copied %d bytes: %v", err, e.Stats().Compacted-copied, again)
 		}
-		return nil
-	}})
-	err := e.seal.runJob(func() error {
-		_, err := e.seal.install(files)
-		return err
+		w.fault.Set(env.FaultHooks{})
+		mustCompact(t, e)
+		mustKeep(t, w, e, want)
 	})
-	copied := e.Stats().Compacted
-	if _, again := e.compact.step(false); !errors.Is(err, syscall.ENOSPC) || !errors.Is(again, syscall.ENOSPC) || e.Stats().Compacted != copied {
-		t.Errorf("commit: %v; the next step copied %d bytes: %v", err, e.Stats().Compacted-copied, again)
-	}
-	w.fault.Set(env.FaultHooks{})
-	mustCompact(t, e)
-	mustKeep(t, w, e, want)
 }
 
 // On a copy-on-write file system a write can run out of space despite preallocation, after its first frames are complete.
 func TestCrashAfterAPartlyWrittenInstallation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	want := scattered(t, w, e)
-	j, moves := planStep(t, e)
-	files := writeCopy(t, j, moves)
-	must(t, e.sealActive())
-	id := files[0].id
-	w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) {
-		if n == frameHeaderLen { // only marks a sync
-			return n, nil
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		want := scattered(t, w, e)
+		j, moves := planStep(t, e)
+		files := writeCopy(t, j, moves)
+		must(t, e.sealActive())
+		id := files[0].id
+		w.fault.Set(env.FaultHooks{WriteVAt: func(_ string, _ int64, n int) (int, error) {
+			if n == frameHeaderLen { // only marks a sync
+				return n, nil
+			}
+			return n, syscall.ENOSPC
+		}, Create: func(string) error { return syscall.ENOSPC }})
+		err := e.seal.runJob(func() error {
+			valid, err := e.seal.install(files)
+			if !valid {
+				err = errors.Join(err, e.files.unlink(id)) // as job.install does
+			}
+			return err
+		})
+		if !errors.Is(err, ErrFull) {
+			t.Fatal(err)
 		}
-		return n, syscall.ENOSPC
-	}, Create: func(string) error { return syscall.ENOSPC }})
-	err := e.seal.runJob(func() error {
-		valid, err := e.seal.install(files)
-		if !valid {
-			err = errors.Join(err, e.files.unlink(id)) // as job.install does
-		}
-		return err
+		must(t, w.mem.SyncDir(e.files.dir))
+		killed := w.on(w.mem.Crash(100, rand.New(rand.NewPCG(1, 1))))
+		mustEqual(t, "after the crash", contents(t, killed.open(manual)), want)
 	})
-	if !errors.Is(err, ErrFull) {
-		t.Fatal(err)
-	}
-	must(t, w.mem.SyncDir(e.files.dir))
-	killed := w.on(w.mem.Crash(100, rand.New(rand.NewPCG(1, 1))))
-	mustEqual(t, "after the crash", contents(t, killed.open(manual)), want)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -28,80 +29,84 @@ func (w *world) damagedThird(l *Log) (*world, entry) {
 }
 
 func TestDamageBelowWhatWasSyncedStopsTheStartUntilItIsAccepted(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	for range 5 {
-		mustAppend(t, l, spec{n: 2, size: 500})
-		mustAppend(t, other, spec{n: 1, size: 100})
-		flush(t, e)
-	}
-	w2, third := w.damagedThird(l)
-	_, _, err := w2.tryOpen(nil)
-	var c *CorruptionError
-	if !errors.As(err, &c) || !errors.Is(err, ErrCorrupt) || !c.Known || c.Log != l.ID() || c.First != 4 || c.Last != 5 ||
-		c.Position != int64(third.pos)-frameHeaderLen {
-		t.Fatalf("start: %v", err)
-	}
-	for range 2 {
-		e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
-		l2, _ := e2.Log(l.ID())
-		r, err := l2.Read(ReadRequest{From: 0, UpTo: 100, MaxBytes: 1 << 20})
-		if err != nil || r.Next != 4 {
-			t.Fatalf("read before the hole: %+v %v", r, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		for range 5 {
+			mustAppend(t, l, spec{n: 2, size: 500})
+			mustAppend(t, other, spec{n: 1, size: 100})
+			flush(t, e)
 		}
-		r.Release()
-		if _, err := l2.Read(ReadRequest{From: 4, UpTo: 100, MaxBytes: 1 << 20}); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("read in the hole: %v", err)
+		w2, third := w.damagedThird(l)
+		_, _, err := w2.tryOpen(nil)
+		var c *CorruptionError
+		if !errors.As(err, &c) || !errors.Is(err, ErrCorrupt) || !c.Known || c.Log != l.ID() || c.First != 4 || c.Last != 5 ||
+			c.Position != int64(third.pos)-frameHeaderLen {
+			t.Fatalf("start: %v", err)
 		}
-		if got := len(readAll(t, l2, 6, 1<<20)); got != 2 {
-			t.Fatalf("read behind the hole: %d batches", got)
+		for range 2 {
+			e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
+			l2, _ := e2.Log(l.ID())
+			r, err := l2.Read(ReadRequest{From: 0, UpTo: 100, MaxBytes: 1 << 20})
+			if err != nil || r.Next != 4 {
+				t.Fatalf("read before the hole: %+v %v", r, err)
+			}
+			r.Release()
+			if _, err := l2.Read(ReadRequest{From: 4, UpTo: 100, MaxBytes: 1 << 20}); !errors.Is(err, ErrCorrupt) {
+				t.Fatalf("read in the hole: %v", err)
+			}
+			if got := len(readAll(t, l2, 6, 1<<20)); got != 2 {
+				t.Fatalf("read behind the hole: %d batches", got)
+			}
+			o2, _ := e2.Log(other.ID())
+			if got := len(readAll(t, o2, 0, 1<<20)); got != 5 {
+				t.Fatalf("other log: %d batches", got)
+			}
+			closeEngine(t, e2)
 		}
-		o2, _ := e2.Log(other.ID())
-		if got := len(readAll(t, o2, 0, 1<<20)); got != 5 {
-			t.Fatalf("other log: %d batches", got)
-		}
-		closeEngine(t, e2)
-	}
+	})
 }
 
 // A replica whose log was damaged is cut below the damage and filled up from another one.
 func TestWhatIsCutBelowDamageCanBeWrittenAnew(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
-	l := mustLog(t, e, topic(1, 0))
-	for range 5 {
-		mustAppend(t, l, spec{n: 2, size: 500})
-		flush(t, e)
-	}
-	w2, _ := w.damagedThird(l)
-	_, _, err := w2.tryOpen(nil)
-	if logs, all := Damaged(err); all || len(logs) != 1 || logs[0] != l.ID() {
-		t.Fatalf("damaged: %v %v of %v", logs, all, err)
-	}
-	e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
-	l2, _ := e2.Log(l.ID())
-	first, ok := l2.FirstHole()
-	if !ok || first != 4 {
-		t.Fatalf("the first hole: %d %v", first, ok)
-	}
-	if err := l2.Truncate(first); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if at, ok := l2.FirstHole(); ok {
-			t.Errorf("a hole at %d after the cut", at)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
+		l := mustLog(t, e, topic(1, 0))
+		for range 5 {
+			mustAppend(t, l, spec{n: 2, size: 500})
+			flush(t, e)
 		}
-		for l2.Ends().Written < 10 {
-			mustAppend(t, l2, spec{n: 2, size: 500})
+		w2, _ := w.damagedThird(l)
+		_, _, err := w2.tryOpen(nil)
+		if logs, all := Damaged(err); all || len(logs) != 1 || logs[0] != l.ID() {
+			t.Fatalf("damaged: %v %v of %v", logs, all, err)
 		}
-		if got := len(readAll(t, l2, 0, 1<<20)); got != 5 {
-			t.Fatalf("%d batches", got)
+		e2 := w2.open(func(o *Options) { o.AcceptCorruption = true })
+		l2, _ := e2.Log(l.ID())
+		first, ok := l2.FirstHole()
+		if !ok || first != 4 {
+			t.Fatalf("the first hole: %d %v", first, ok)
 		}
-		closeEngine(t, e2)
-		e2 = w2.open(nil)
-		l2, _ = e2.Log(l.ID())
-	}
+		if err := l2.Truncate(first); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if at, ok := l2.FirstHole(); ok {
+				t.Errorf("a hole at %d after the cut", at)
+			}
+			for l2.Ends().Written < 10 {
+				mustAppend(t, l2, spec{n: 2, size: 500})
+			}
+			if got := len(readAll(t, l2, 0, 1<<20)); got != 5 {
+				t.Fatalf("%d batches", got)
+			}
+			closeEngine(t, e2)
+			e2 = w2.open(nil)
+			l2, _ = e2.Log(l.ID())
+		}
+	})
 }
 
 func TestDamageOfWhichTheLogIsNotKnownMayBeAny(t *testing.T) {
@@ -120,63 +125,67 @@ func TestDamageOfWhichTheLogIsNotKnownMayBeAny(t *testing.T) {
 // A rebuild does not seal a file with a torn tail while it replays it.
 func TestCrashRightAfterARebuildHidesNoRecords(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{size: 10_000}) // keeps the first WAL file
-	must(t, e.sealActive())
-	fillForSorting(t, e, "", 1)
-	mustCompact(t, e)
-	want := contents(t, e)
-	flush(t, e)
-	end := position(e.write.at.Load())
-	w = w.crashed(true)
-	f, err := w.mem.OpenReadWrite(e.filePath(fileWAL, end.file()))
-	must(t, err)
-	_, err = f.WriteVAt([][]byte{[]byte("torn tail")}, end.off()+1000)
-	must(t, errors.Join(err, f.SyncData(), f.Close()))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{size: 10_000}) // keeps the first WAL file
+		must(t, e.sealActive())
+		fillForSorting(t, e, "", 1)
+		mustCompact(t, e)
+		want := contents(t, e)
+		flush(t, e)
+		end := position(e.write.at.Load())
+		w = w.crashed(true)
+		f, err := w.mem.OpenReadWrite(e.filePath(fileWAL, end.file()))
+		must(t, err)
+		_, err = f.WriteVAt([][]byte{[]byte("torn tail")}, end.off()+1000)
+		must(t, errors.Join(err, f.SyncData(), f.Close()))
 
-	var crashed *world
-	w.open(func(o *Options) {
-		manual(o)
-		o.Events.Recovered = func(Recovery) { crashed = w.crashed(false) }
+		var crashed *world
+		w.open(func(o *Options) {
+			manual(o)
+			o.Events.Recovered = func(Recovery) { crashed = w.crashed(false) }
+		})
+		mustEqual(t, "after the second crash", contents(t, crashed.open(manual)), want)
 	})
-	mustEqual(t, "after the second crash", contents(t, crashed.open(manual)), want)
 }
 
 func TestTruncatedSealedFileIsCorruption(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []fileKind{fileWAL, fileSorted} {
-		w := newWorld(t)
-		e := w.open(manual)
-		fillForSorting(t, e, "", 1)
-		cut := topic(2, 0) // its frames are last in both kinds of file
-		if kind == fileSorted {
-			mustCompact(t, e)
-		}
-		want := contents(t, e)
-		last, _, err := e.index.before(cut, 20)
-		must(t, err)
-		closeEngine(t, e)
-		path := e.filePath(kind, last.file)
-		data, err := w.mem.ReadFile(path)
-		must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.pos+last.length-1])))
+	synctest.Test(t, func(t *testing.T) {
+		for _, kind := range []fileKind{fileWAL, fileSorted} {
+			w := newWorld(t)
+			e := w.open(manual)
+			fillForSorting(t, e, "", 1)
+			cut := topic(2, 0) // its frames are last in both kinds of file
+			if kind == fileSorted {
+				mustCompact(t, e)
+			}
+			want := contents(t, e)
+			last, _, err := e.index.before(cut, 20)
+			must(t, err)
+			closeEngine(t, e)
+			path := e.filePath(kind, last.file)
+			data, err := w.mem.ReadFile(path)
+			must(t, errors.Join(err, w.mem.WriteFileAtomic(path, data[:last.pos+last.length-1])))
 
-		_, _, err = w.tryOpen(manual)
-		if logs, all := Damaged(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
-			t.Fatalf("start with a truncated %s file: %v", kind.suffix(), err)
+			_, _, err = w.tryOpen(manual)
+			if logs, all := Damaged(err); !errors.Is(err, ErrCorrupt) || all || len(logs) != 1 || logs[0] != cut {
+				t.Fatalf("start with a truncated %s file: %v", kind.suffix(), err)
+			}
+			closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))
+			e = w.open(manual)
+			l := mustLog(t, e, cut)
+			if hole, found := l.FirstHole(); !found || hole != last.base {
+				t.Fatalf("hole at %d (%v), want %d", hole, found, last.base)
+			}
+			must(t, l.Truncate(last.base)) // as a replica does that repairs itself
+			must(t, e.sealActive())
+			if want[cut] = want[cut][:last.base]; last.base == 0 {
+				delete(want, cut)
+			}
+			mustEqual(t, "after the repair", contents(t, e), want)
 		}
-		closeEngine(t, w.open(func(o *Options) { o.AcceptCorruption = true }))
-		e = w.open(manual)
-		l := mustLog(t, e, cut)
-		if hole, found := l.FirstHole(); !found || hole != last.base {
-			t.Fatalf("hole at %d (%v), want %d", hole, found, last.base)
-		}
-		must(t, l.Truncate(last.base)) // as a replica does that repairs itself
-		must(t, e.sealActive())
-		if want[cut] = want[cut][:last.base]; last.base == 0 {
-			delete(want, cut)
-		}
-		mustEqual(t, "after the repair", contents(t, e), want)
-	}
+	})
 }

@@ -30,6 +30,8 @@ const crashesPerRound = 20
 // what there is of all logs together is the beginning of what was written, without a hole; and the directory is in order.
 //
 // With -log.crashes=1000 it does so 1,000 times under each policy.
+//
+// No synctest bubble: its time passes only when all goroutines are blocked, and timers must interrupt work in progress.
 func TestACrashAtAnyPointLeavesWhatWasPromised(t *testing.T) {
 	for name, policy := range map[string]FlushPolicy{
 		"always": FlushAlways, "interval": FlushInterval, "never": FlushNever, "direct": FlushAlways, "switching": FlushAlways,

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // manyBatches appends frames of several small batches each, and returns the offset behind them.
@@ -57,8 +59,8 @@ func countReads(w *world, reads *int, failing *int) {
 
 // A reader with a cursor gets what one without gets, whatever it asks for, and also when a read in between has failed.
 func TestACursorChangesNothing(t *testing.T) {
-	t.Run("in memory", func(t *testing.T) { compareWithCursor(t, nil, 30, 12) })
-	t.Run("in the index", func(t *testing.T) { compareWithCursor(t, compacting, 400, 3) })
+	testwait.Run(t, "in memory", func(t *testing.T) { compareWithCursor(t, nil, 30, 12) })
+	testwait.Run(t, "in the index", func(t *testing.T) { compareWithCursor(t, compacting, 400, 3) })
 }
 
 func compareWithCursor(t *testing.T, options func(*Options), frames, batches int) {
@@ -124,34 +126,36 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 // What compaction by key has removed must not be read with a cursor from before, though its file is still there: of an aborted transaction,
 // the log forgets that it was aborted.
 func TestACursorDoesNotOutliveCompactionByKey(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 60 {
-		write(t, l, w.clock.Now(), "key", strings.Repeat("x", 900))
-	}
-	if err := e.sealActive(); err != nil {
-		t.Fatal(err)
-	}
-	next := func(from offset, cursor *Cursor) offset {
-		r, err := l.Read(ReadRequest{From: from, UpTo: 60, MaxBytes: 1, MinOneBatch: true, Cursor: cursor})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), byKey)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer r.Release()
-		return r.Next
-	}
-	var cursor Cursor
-	from := next(next(0, &cursor), &cursor)
-	if err := e.Clean(); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := next(from, &cursor), next(from, nil); got != want || want == from+1 {
-		t.Errorf("from %d a read goes up to %d with the cursor, and to %d without", from, got, want)
-	}
+		for range 60 {
+			write(t, l, w.clock.Now(), "key", strings.Repeat("x", 900))
+		}
+		if err := e.sealActive(); err != nil {
+			t.Fatal(err)
+		}
+		next := func(from offset, cursor *Cursor) offset {
+			r, err := l.Read(ReadRequest{From: from, UpTo: 60, MaxBytes: 1, MinOneBatch: true, Cursor: cursor})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Release()
+			return r.Next
+		}
+		var cursor Cursor
+		from := next(next(0, &cursor), &cursor)
+		if err := e.Clean(); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := next(from, &cursor), next(from, nil); got != want || want == from+1 {
+			t.Errorf("from %d a read goes up to %d with the cursor, and to %d without", from, got, want)
+		}
+	})
 }
 
 // placesOf is where a read's bytes lie, with spans that follow one another as one.
@@ -169,28 +173,30 @@ func placesOf(r *Read) []env.Span {
 
 // Who reads small batches one by one costs a read of the file for a good many of them, not for each.
 func TestACursorSparesReadsOfTheFile(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l := mustLog(t, e, topic(1, 0))
-	const frames, batches = 10, 34
-	end := manyBatches(t, l, frames, batches)
-	awaitSeals(t, e)
-	reads, failing := 0, 0
-	countReads(w, &reads, &failing)
-	var cursor Cursor
-	got := 0
-	for from := offset(0); from < end; got++ {
-		r, err := l.Read(ReadRequest{From: from, UpTo: end, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		const frames, batches = 10, 34
+		end := manyBatches(t, l, frames, batches)
+		awaitSeals(t, e)
+		reads, failing := 0, 0
+		countReads(w, &reads, &failing)
+		var cursor Cursor
+		got := 0
+		for from := offset(0); from < end; got++ {
+			r, err := l.Read(ReadRequest{From: from, UpTo: end, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
+			if err != nil {
+				t.Fatal(err)
+			}
+			from = r.Next
+			r.Release()
 		}
-		from = r.Next
-		r.Release()
-	}
-	if got != frames*batches {
-		t.Fatalf("%d reads gave one batch each, of %d", got, frames*batches)
-	}
-	if most := frames * (1 + batches/maxFollowing); reads > most {
-		t.Errorf("%d batches took %d reads of the file, %d at most were to be", got, reads, most)
-	}
+		if got != frames*batches {
+			t.Fatalf("%d reads gave one batch each, of %d", got, frames*batches)
+		}
+		if most := frames * (1 + batches/maxFollowing); reads > most {
+			t.Errorf("%d batches took %d reads of the file, %d at most were to be", got, reads, most)
+		}
+	})
 }

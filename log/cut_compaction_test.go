@@ -3,7 +3,9 @@ package log
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -11,7 +13,7 @@ import (
 // so is sealed, so the sorted file counts with what is void, as one entry with what is not.
 func TestACutDuringACompaction(t *testing.T) {
 	for _, at := range []int{1, 7, 40, 41, 79} {
-		t.Run(fmt.Sprint(at), func(t *testing.T) { cutDuringCompaction(t, offset(at)) })
+		testwait.Run(t, fmt.Sprint(at), func(t *testing.T) { cutDuringCompaction(t, offset(at)) })
 	}
 }
 
@@ -110,33 +112,35 @@ func cutDuringCompaction(t *testing.T, at offset) {
 // The start may lie inside of a batch, and a cut at that batch: what is left of the frame is below the start, and nothing of it stays
 // in the index when the rest of its run is cut off too.
 func TestWhatACutLeavesBelowTheStartIsNotInTheIndex(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) { compacting(o); o.FileBytes = 1 << 20 })
-	l := mustLog(t, e, topic(1, 0))
-	next := manyBatches(t, l, 1, 3) // [0-0], [1-2], [3-5]
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(l.AdvanceStart(4))
-	must(l.Truncate(next - 1))
-	if ends := l.Ends(); ends.Start != 4 || ends.Next != 4 {
-		t.Fatalf("%+v", ends)
-	}
-	for range 2 {
-		mustAppend(t, l, spec{n: 3, size: 100})
-		must(e.sealActive())
-		must(e.index.entries(l.id, 0, 1<<60, func(x *entry) (bool, error) {
-			if x.last < 4 {
-				t.Errorf("the index has %d to %d, the log starts at 4", x.base, x.last)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { compacting(o); o.FileBytes = 1 << 20 })
+		l := mustLog(t, e, topic(1, 0))
+		next := manyBatches(t, l, 1, 3) // [0-0], [1-2], [3-5]
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
 			}
-			return true, nil
-		}))
-		must(l.Truncate(4))
-	}
-	must(e.sealActive())
-	must(e.unlink.run())
-	inOrder(t, "in the end", w.crashed(false))
+		}
+		must(l.AdvanceStart(4))
+		must(l.Truncate(next - 1))
+		if ends := l.Ends(); ends.Start != 4 || ends.Next != 4 {
+			t.Fatalf("%+v", ends)
+		}
+		for range 2 {
+			mustAppend(t, l, spec{n: 3, size: 100})
+			must(e.sealActive())
+			must(e.index.entries(l.id, 0, 1<<60, func(x *entry) (bool, error) {
+				if x.last < 4 {
+					t.Errorf("the index has %d to %d, the log starts at 4", x.base, x.last)
+				}
+				return true, nil
+			}))
+			must(l.Truncate(4))
+		}
+		must(e.sealActive())
+		must(e.unlink.run())
+		inOrder(t, "in the end", w.crashed(false))
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,28 +21,30 @@ import (
 )
 
 func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l := mustLog(t, e, topic(1, 0))
-	hold, held := make(chan struct{}), make(chan struct{}, 100)
-	w.fault.Change(func(h *env.FaultHooks) {
-		h.SyncData = func(string) error { held <- struct{}{}; <-hold; return nil }
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		hold, held := make(chan struct{}), make(chan struct{}, 100)
+		w.fault.Change(func(h *env.FaultHooks) {
+			h.SyncData = func(string) error { held <- struct{}{}; <-hold; return nil }
+		})
+		moved := make(chan struct{}, 100)
+		l.SetListener(func() { moved <- struct{}{} })
+		for range 3 {
+			mustAppend(t, l, spec{n: 2, size: 10})
+		}
+		<-held
+		if ends := l.Ends(); ends.Written != 6 || ends.Flushed != 0 {
+			t.Fatalf("ends %+v", ends)
+		}
+		if got := len(readAll(t, l, 0, 1<<20)); got != 3 {
+			t.Fatalf("read %d batches", got)
+		}
+		close(hold)
+		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 })
+		<-moved
 	})
-	moved := make(chan struct{}, 100)
-	l.SetListener(func() { moved <- struct{}{} })
-	for range 3 {
-		mustAppend(t, l, spec{n: 2, size: 10})
-	}
-	<-held
-	if ends := l.Ends(); ends.Written != 6 || ends.Flushed != 0 {
-		t.Fatalf("ends %+v", ends)
-	}
-	if got := len(readAll(t, l, 0, 1<<20)); got != 3 {
-		t.Fatalf("read %d batches", got)
-	}
-	close(hold)
-	testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 })
-	<-moved
 }
 
 func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
@@ -71,7 +74,7 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			var full atomic.Bool
 			w.fault.Change(func(h *env.FaultHooks) { arm(h, &full) })
@@ -131,7 +134,7 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 		},
 		"sync": func(h *env.FaultHooks) { h.SyncData = func(string) error { return syscall.EIO } },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			failed := make(chan error, 10)
 			e := w.open(func(o *Options) { o.OnFailed = func(err error) { failed <- err } })
@@ -178,78 +181,82 @@ func damageFiles(t *testing.T, m *env.MemFS) (out []string) {
 }
 
 func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) {
-		compacting(o)
-		o.FileBytes, o.CompactRunBytes = 8<<10, 6<<10
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			compacting(o)
+			o.FileBytes, o.CompactRunBytes = 8<<10, 6<<10
+		})
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		for i := range 40 {
+			mustAppend(t, l, spec{n: 3, size: 200, text: "x", pid: 5, seq: int32(3 * i)})
+			mustAppend(t, other, spec{n: 1, size: 100})
+			if i == 25 {
+				if err := e.sealActive(); err != nil {
+					t.Fatal(err)
+				}
+				mustCompact(t, e)
+			}
+		}
+		flush(t, e)
+		synced := e.sync.position()
+		testwait.Until(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
+		flush(t, e)
+		testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 3 })
+		if e.Stats().SortedFiles == 0 {
+			t.Fatal("no sorted file")
+		}
+		crashed := w.mem.CrashClone(vfs.CrashCloneCfg{})
+		want := readAll(t, l, 0, 1<<20)
+		kinds := map[string]bool{}
+		files := damageFiles(t, crashed)
+		for _, path := range files {
+			size, _ := crashed.Size(path)
+			for i := range int64(*flagFlips/len(files) + 1) {
+				off := i * (size - 1) / int64(*flagFlips/len(files))
+				m := w.on(crashed.CrashClone(vfs.CrashCloneCfg{}))
+				flipBit(m, path, 8*off+3)
+				how := noticed(t, m, want)
+				kinds[filepath.Ext(path)+" "+how] = true
+				if how == "" {
+					t.Errorf("%s at %d of %d: nobody noticed and the log is not what it was", path, off, size)
+				}
+			}
+		}
+		t.Log(kinds)
 	})
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	for i := range 40 {
-		mustAppend(t, l, spec{n: 3, size: 200, text: "x", pid: 5, seq: int32(3 * i)})
-		mustAppend(t, other, spec{n: 1, size: 100})
-		if i == 25 {
-			if err := e.sealActive(); err != nil {
-				t.Fatal(err)
-			}
-			mustCompact(t, e)
-		}
-	}
-	flush(t, e)
-	synced := e.sync.position()
-	testwait.Until(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
-	flush(t, e)
-	testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 3 })
-	if e.Stats().SortedFiles == 0 {
-		t.Fatal("no sorted file")
-	}
-	crashed := w.mem.CrashClone(vfs.CrashCloneCfg{})
-	want := readAll(t, l, 0, 1<<20)
-	kinds := map[string]bool{}
-	files := damageFiles(t, crashed)
-	for _, path := range files {
-		size, _ := crashed.Size(path)
-		for i := range int64(*flagFlips/len(files) + 1) {
-			off := i * (size - 1) / int64(*flagFlips/len(files))
-			m := w.on(crashed.CrashClone(vfs.CrashCloneCfg{}))
-			flipBit(m, path, 8*off+3)
-			how := noticed(t, m, want)
-			kinds[filepath.Ext(path)+" "+how] = true
-			if how == "" {
-				t.Errorf("%s at %d of %d: nobody noticed and the log is not what it was", path, off, size)
-			}
-		}
-	}
-	t.Log(kinds)
 }
 
 // A frame that is written during a sync can't tell of that sync. If it needs none itself, no other frame may ever follow.
 func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l := mustLog(t, e, topic(1, 0))
-	flush(t, e)
-	var once sync.Once
-	during := make(chan uint64, 1)
-	w.fault.Change(func(h *env.FaultHooks) {
-		h.SyncData = func(string) (err error) {
-			once.Do(func() {
-				err = e.waitWritten(item{lazy: true})
-				during <- e.write.at.Load()
-			})
-			return err
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		flush(t, e)
+		var once sync.Once
+		during := make(chan uint64, 1)
+		w.fault.Change(func(h *env.FaultHooks) {
+			h.SyncData = func(string) (err error) {
+				once.Do(func() {
+					err = e.waitWritten(item{lazy: true})
+					during <- e.write.at.Load()
+				})
+				return err
+			}
+		})
+		mustAppend(t, l, spec{n: 1, size: 1000})
+		end := <-during
+		testwait.Until(t, "the mark", func() bool { return e.write.at.Load() > end })
+		want := readAll(t, l, 0, 1<<20)
+		flush(t, e)
+		crashed := w.crashed(false)
+		paths := slices.DeleteFunc(damageFiles(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
+		flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
+		if how := noticed(t, crashed, want); how == "" || how == "harmless" {
+			t.Errorf("the damage was %q", how)
 		}
 	})
-	mustAppend(t, l, spec{n: 1, size: 1000})
-	end := <-during
-	testwait.Until(t, "the mark", func() bool { return e.write.at.Load() > end })
-	want := readAll(t, l, 0, 1<<20)
-	flush(t, e)
-	crashed := w.crashed(false)
-	paths := slices.DeleteFunc(damageFiles(t, crashed.mem), func(path string) bool { return filepath.Ext(path) != ".wal" })
-	flipBit(crashed, slices.Max(paths), 8*(position(end).off()-500))
-	if how := noticed(t, crashed, want); how == "" || how == "harmless" {
-		t.Errorf("the damage was %q", how)
-	}
 }
 
 // noticed tells by what a flipped bit shows, or that it changed nothing.
@@ -297,6 +304,7 @@ func noticed(t *testing.T, w *world, want []kafkaproto.Batch) string {
 	return ""
 }
 
+// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
 func TestAnIndexThatPebbleCantWriteFailsTheDirectoryWithoutHanging(t *testing.T) {
 	w := newWorld(t)
 	failed := make(chan error, 1)
@@ -322,6 +330,7 @@ func TestAnIndexThatPebbleCantWriteFailsTheDirectoryWithoutHanging(t *testing.T)
 	}
 }
 
+// No synctest bubble: a fatal error of Pebble blocks its goroutines forever (indexLogger).
 func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 	w := newWorld(t)
 	e := w.open(nil)
@@ -348,36 +357,40 @@ func TestAStartOnAFullDiskLeavesTheIndexAlone(t *testing.T) {
 
 func TestShortReadInRecoveryIsNoTornTail(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 10})
-	flush(t, e)
-	want := contents(t, e)
-	w = w.crashed(false)
-	var once sync.Once
-	w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) (err error) {
-		once.Do(func() { err = io.EOF })
-		return err
-	}})
-	if _, _, err := w.tryOpen(manual); err == nil || errors.Is(err, ErrCorrupt) {
-		t.Fatalf("start with a short read: %v", err)
-	}
-	mustEqual(t, "second start", contents(t, w.open(manual)), want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 10})
+		flush(t, e)
+		want := contents(t, e)
+		w = w.crashed(false)
+		var once sync.Once
+		w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) (err error) {
+			once.Do(func() { err = io.EOF })
+			return err
+		}})
+		if _, _, err := w.tryOpen(manual); err == nil || errors.Is(err, ErrCorrupt) {
+			t.Fatalf("start with a short read: %v", err)
+		}
+		mustEqual(t, "second start", contents(t, w.open(manual)), want)
+	})
 }
 
 func TestUnreadableStateIsNotTakenForEmpty(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{size: 10, leader: 3})
-	must(t, e.sealActive())
-	unreadable := keyValue{logKey(nil, keyState, l.id), []byte{0xff}}
-	must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{unreadable}}) }))
-	l.mu.Lock()
-	l.state = nil // as after a start
-	l.mu.Unlock()
-	if epoch, _ := l.LatestEpoch(); e.Failed() == nil {
-		t.Errorf("the log has epoch %d, and the engine works", epoch)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{size: 10, leader: 3})
+		must(t, e.sealActive())
+		unreadable := keyValue{logKey(nil, keyState, l.id), []byte{0xff}}
+		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{unreadable}}) }))
+		l.mu.Lock()
+		l.state = nil // as after a start
+		l.mu.Unlock()
+		if epoch, _ := l.LatestEpoch(); e.Failed() == nil {
+			t.Errorf("the log has epoch %d, and the engine works", epoch)
+		}
+	})
 }

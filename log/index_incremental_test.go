@@ -3,76 +3,81 @@ package log
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 func TestSealIndexesOnlyChangedProducers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
-	l := mustLog(t, e, topic(1, 0))
-	for id := range int64(2 * minProducersForDelta) {
-		mustAppend(t, l, spec{pid: 1 + id})
-	}
-	check := func(wantDelta int) {
-		t.Helper()
-		must(t, e.sealActive())
-		v, err := e.index.get(logKey(nil, keyDelta, l.id))
-		must(t, err)
-		var delta logState
-		if v != nil {
-			must(t, delta.decode(v))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FileBytes = 1 << 20 })
+		l := mustLog(t, e, topic(1, 0))
+		for id := range int64(2 * minProducersForDelta) {
+			mustAppend(t, l, spec{pid: 1 + id})
 		}
-		if n := len(delta.producers().byID); n != wantDelta {
-			t.Errorf("%d producers in the delta, want %d", n, wantDelta)
+		check := func(wantDelta int) {
+			t.Helper()
+			must(t, e.sealActive())
+			v, err := e.index.get(logKey(nil, keyDelta, l.id))
+			must(t, err)
+			var delta logState
+			if v != nil {
+				must(t, delta.decode(v))
+			}
+			if n := len(delta.producers().byID); n != wantDelta {
+				t.Errorf("%d producers in the delta, want %d", n, wantDelta)
+			}
+			after, _ := w.crashed(false).open(nil).Log(l.id)
+			if !slices.Equal(after.Producers(), l.Producers()) || after.LastStable(1000) != l.LastStable(1000) {
+				t.Errorf("the producers differ after a crash with a delta of %d", wantDelta)
+			}
 		}
-		after, _ := w.crashed(false).open(nil).Log(l.id)
-		if !slices.Equal(after.Producers(), l.Producers()) || after.LastStable(1000) != l.LastStable(1000) {
-			t.Errorf("the producers differ after a crash with a delta of %d", wantDelta)
+		check(0)
+		mustAppend(t, l, spec{pid: 1, seq: 1, txn: true})
+		check(1)
+		mustAppend(t, l, spec{pid: 999})
+		check(2)
+		must(t, l.Truncate(l.Ends().Next-1))
+		check(0)
+		for id := range int64(20) {
+			mustAppend(t, l, spec{pid: 10 + id, seq: 1})
 		}
-	}
-	check(0)
-	mustAppend(t, l, spec{pid: 1, seq: 1, txn: true})
-	check(1)
-	mustAppend(t, l, spec{pid: 999})
-	check(2)
-	must(t, l.Truncate(l.Ends().Next-1))
-	check(0)
-	for id := range int64(20) {
-		mustAppend(t, l, spec{pid: 10 + id, seq: 1})
-	}
-	check(20)
-	mustAppend(t, l, spec{pid: 3, seq: 1})
-	check(0) // instead of writing those 20 again and again
-	mustAppend(t, l, spec{pid: 2, seq: 1})
-	check(1)
-	want := l.Producers()
-	closeEngine(t, e)
-	e = w.open(nil)
-	if l, _ = e.Log(l.id); e.index.hasDeltas.Load() || !slices.Equal(l.Producers(), want) {
-		t.Error("a clean shutdown did not merge the delta")
-	}
+		check(20)
+		mustAppend(t, l, spec{pid: 3, seq: 1})
+		check(0) // instead of writing those 20 again and again
+		mustAppend(t, l, spec{pid: 2, seq: 1})
+		check(1)
+		want := l.Producers()
+		closeEngine(t, e)
+		e = w.open(nil)
+		if l, _ = e.Log(l.id); e.index.hasDeltas.Load() || !slices.Equal(l.Producers(), want) {
+			t.Error("a clean shutdown did not merge the delta")
+		}
+	})
 }
 
 func TestCachedSizeFollowsTheLog(t *testing.T) {
 	t.Parallel()
-	e := newWorld(t).open(manual)
-	l := mustLog(t, e, topic(1, 0))
-	check := func(err error) {
-		t.Helper()
-		must(t, err)
-		if got, want := l.Size(), Carry(l).SizeFrom(0); got != want {
-			t.Fatalf("size %d, want %d", got, want)
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		check := func(err error) {
+			t.Helper()
+			must(t, err)
+			if got, want := l.Size(), Carry(l).SizeFrom(0); got != want {
+				t.Fatalf("size %d, want %d", got, want)
+			}
 		}
-	}
-	for range 3 * minRunsToCache {
-		mustAppend(t, l, spec{size: 100})
+		for range 3 * minRunsToCache {
+			mustAppend(t, l, spec{size: 100})
+			check(e.sealActive())
+		}
+		check(l.AdvanceStart(3))
+		check(l.Truncate(40))
 		check(e.sealActive())
-	}
-	check(l.AdvanceStart(3))
-	check(l.Truncate(40))
-	check(e.sealActive())
-	check(e.Compact())
-	if len(e.index.sizes.bytes) != 1 || e.Stats().SortedFiles == 0 {
-		t.Error("the size was not cached, or the small files were not merged")
-	}
+		check(e.Compact())
+		if len(e.index.sizes.bytes) != 1 || e.Stats().SortedFiles == 0 {
+			t.Error("the size was not cached, or the small files were not merged")
+		}
+	})
 }

@@ -3,21 +3,24 @@ package log
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 )
 
 func TestIndexReadAfterCloseFails(t *testing.T) {
-	e := newWorld(t).open(nil)
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{n: 1, size: 100, text: "x"})
-	closeEngine(t, e)
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(nil)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{n: 1, size: 100, text: "x"})
+		closeEngine(t, e)
 
-	_, scanErr := CleanedEnd(l, 0, 1)
-	_, getErr := e.index.engineState()
-	_, _, beforeErr := e.index.before(l.id, 1)
-	_, runsErr := e.index.runsIn(nil)
-	for i, err := range []error{scanErr, getErr, beforeErr, runsErr} {
-		if !errors.Is(err, ErrClosed) {
-			t.Errorf("read %d returned %v, want %v", i, err, ErrClosed)
+		_, scanErr := CleanedEnd(l, 0, 1)
+		_, getErr := e.index.engineState()
+		_, _, beforeErr := e.index.before(l.id, 1)
+		_, runsErr := e.index.runsIn(nil)
+		for i, err := range []error{scanErr, getErr, beforeErr, runsErr} {
+			if !errors.Is(err, ErrClosed) {
+				t.Errorf("read %d returned %v, want %v", i, err, ErrClosed)
+			}
 		}
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
@@ -38,44 +39,48 @@ func appendForSync(t *testing.T, l *Log, s spec) <-chan error {
 }
 
 func TestAnInlineAppendIsWrittenByTheAppender(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
-	l := mustLog(t, e, topic(1, 0))
-	testwait.Until(t, "rest", func() bool {
-		e.queue.mu.Lock()
-		defer e.queue.mu.Unlock()
-		return len(e.queue.items) == 0 && !e.queue.busy
-	})
-	select {
-	case err := <-appendInline(t, l, spec{}):
-		if err != nil || l.Ends().Written != 1 {
-			t.Fatalf("%v, written up to %d", err, l.Ends().Written)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
+		l := mustLog(t, e, topic(1, 0))
+		testwait.Until(t, "rest", func() bool {
+			e.queue.mu.Lock()
+			defer e.queue.mu.Unlock()
+			return len(e.queue.items) == 0 && !e.queue.busy
+		})
+		select {
+		case err := <-appendInline(t, l, spec{}):
+			if err != nil || l.Ends().Written != 1 {
+				t.Fatalf("%v, written up to %d", err, l.Ends().Written)
+			}
+		default:
+			t.Fatal("WriteInline has returned, and nothing is written")
 		}
-	default:
-		t.Fatal("WriteInline has returned, and nothing is written")
-	}
-	if err := <-appendInline(t, l, spec{size: 2 * MaxInline}); err != nil { // the writer's goroutine does that
-		t.Fatal(err)
-	}
-	readAll(t, l, 0, 1<<20)
+		if err := <-appendInline(t, l, spec{size: 2 * MaxInline}); err != nil { // the writer's goroutine does that
+			t.Fatal(err)
+		}
+		readAll(t, l, 0, 1<<20)
+	})
 }
 
 func TestAnInlineAppendDuringAWriteIsWrittenNext(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	flush(t, e)
-	g := w.gate()
-	push1(t, other, spec{})
-	<-g.at
-	done := appendInline(t, l, spec{})
-	if l.Ends().Written != 0 {
-		t.Fatal("written while another write was under way")
-	}
-	close(g.pass)
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		flush(t, e)
+		g := w.gate()
+		push1(t, other, spec{})
+		<-g.at
+		done := appendInline(t, l, spec{})
+		if l.Ends().Written != 0 {
+			t.Fatal("written while another write was under way")
+		}
+		close(g.pass)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // writeOrLeave ends an inline append in one of the two ways.
@@ -117,63 +122,71 @@ func inASync(t *testing.T, err error) (*Engine, *Log, *gate) {
 }
 
 func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
-	e, l, g := inASync(t, nil)
-	other, _ := e.Log(topic(2, 0))
-	var left []<-chan error
-	for i := range 10 {
-		left = append(left, appendForSync(t, []*Log{l, other}[i%2], spec{}))
-	}
-	writes := e.Stats().Writes
-	if n := l.Ends().Written + other.Ends().Written; n != 1 {
-		t.Fatalf("%d batches are written while a sync is under way", n)
-	}
-	close(g.pass)
-	for _, done := range left {
-		if err := <-done; err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		e, l, g := inASync(t, nil)
+		other, _ := e.Log(topic(2, 0))
+		var left []<-chan error
+		for i := range 10 {
+			left = append(left, appendForSync(t, []*Log{l, other}[i%2], spec{}))
 		}
-	}
-	if n := e.Stats().Writes - writes; n > 2 { // one, and the mark behind a sync
-		t.Errorf("%d writes for what was left", n)
-	}
-	testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
+		writes := e.Stats().Writes
+		if n := l.Ends().Written + other.Ends().Written; n != 1 {
+			t.Fatalf("%d batches are written while a sync is under way", n)
+		}
+		close(g.pass)
+		for _, done := range left {
+			if err := <-done; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := e.Stats().Writes - writes; n > 2 { // one, and the mark behind a sync
+			t.Errorf("%d writes for what was left", n)
+		}
+		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
+	})
 }
 
 func TestAppendsAreNotLeftForTheNextSyncBeyondMaxInline(t *testing.T) {
-	_, l, g := inASync(t, nil)
-	var left []<-chan error
-	for range 3 {
-		left = append(left, appendForSync(t, l, spec{size: MaxInline / 3}))
-	}
-	for _, done := range left {
-		if err := <-done; err != nil { // the sync still goes on
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		_, l, g := inASync(t, nil)
+		var left []<-chan error
+		for range 3 {
+			left = append(left, appendForSync(t, l, spec{size: MaxInline / 3}))
 		}
-	}
-	close(g.pass)
+		for _, done := range left {
+			if err := <-done; err != nil { // the sync still goes on
+				t.Fatal(err)
+			}
+		}
+		close(g.pass)
+	})
 }
 
 func TestAppendsLeftForTheNextSyncFailIfTheSyncFails(t *testing.T) {
-	_, l, g := inASync(t, syscall.EIO)
-	done := appendForSync(t, l, spec{})
-	close(g.pass)
-	if err := <-done; !errors.Is(err, ErrFailed) {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, l, g := inASync(t, syscall.EIO)
+		done := appendForSync(t, l, spec{})
+		close(g.pass)
+		if err := <-done; !errors.Is(err, ErrFailed) {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestAppendsLeftForTheNextSyncAreWrittenWhenTheEngineCloses(t *testing.T) {
-	e, l, g := inASync(t, nil)
-	done := appendForSync(t, l, spec{})
-	closed := make(chan error, 1)
-	go func() { closed <- e.Close() }()
-	if err := <-done; err != nil { // the writer does it
-		t.Fatal(err)
-	}
-	close(g.pass)
-	if err := <-closed; err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e, l, g := inASync(t, nil)
+		done := appendForSync(t, l, spec{})
+		closed := make(chan error, 1)
+		go func() { closed <- e.Close() }()
+		if err := <-done; err != nil { // the writer does it
+			t.Fatal(err)
+		}
+		close(g.pass)
+		if err := <-closed; err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // syncs reports whether the syncer is busy or about to be.
@@ -184,62 +197,66 @@ func (e *Engine) syncs() bool {
 }
 
 func TestInlineAndOtherAppendsMix(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.FileBytes = 64 << 10 })
-	const appenders, each = 8, 200
-	var written atomic.Int64
-	var all sync.WaitGroup
-	for i := range appenders {
-		l := mustLog(t, e, topic(1+i/2, 0)) // two share a log
-		all.Go(func() {
-			for n := range each {
-				if (n+i)%3 == 0 {
-					mustAppend(t, l, spec{size: 10 * n})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.FileBytes = 64 << 10 })
+		const appenders, each = 8, 200
+		var written atomic.Int64
+		var all sync.WaitGroup
+		for i := range appenders {
+			l := mustLog(t, e, topic(1+i/2, 0)) // two share a log
+			all.Go(func() {
+				for n := range each {
+					if (n+i)%3 == 0 {
+						mustAppend(t, l, spec{size: 10 * n})
+						written.Add(1)
+						continue
+					}
+					how := appendInline
+					if n%2 == 0 {
+						how = appendForSync
+					}
+					if err := <-how(t, l, spec{size: 10 * n}); err != nil {
+						t.Error(err)
+					}
 					written.Add(1)
-					continue
 				}
-				how := appendInline
-				if n%2 == 0 {
-					how = appendForSync
-				}
-				if err := <-how(t, l, spec{size: 10 * n}); err != nil {
-					t.Error(err)
-				}
-				written.Add(1)
-			}
-		})
-	}
-	all.Wait()
-	total := 0
-	for i := range appenders / 2 {
-		total += len(readAll(t, mustLog(t, e, topic(1+i, 0)), 0, 1<<20))
-	}
-	if total != int(written.Load()) || total != appenders*each {
-		t.Errorf("%d batches are there, %d were acknowledged", total, written.Load())
-	}
+			})
+		}
+		all.Wait()
+		total := 0
+		for i := range appenders / 2 {
+			total += len(readAll(t, mustLog(t, e, topic(1+i, 0)), 0, 1<<20))
+		}
+		if total != int(written.Load()) || total != appenders*each {
+			t.Errorf("%d batches are there, %d were acknowledged", total, written.Load())
+		}
+	})
 }
 
 func TestDataThatNobodyWaitsForIsFlushedAMomentLaterOrWithOtherData(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	flush(t, e)
-	put := func() {
-		t.Helper()
-		done := make(chan error, 1)
-		if _, err := l.Append(Append{Data: spec{n: 1}.batch(t), Unawaited: true, Done: func(err error) { done <- err }}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		flush(t, e)
+		put := func() {
+			t.Helper()
+			done := make(chan error, 1)
+			if _, err := l.Append(Append{Data: spec{n: 1}.batch(t), Unawaited: true, Done: func(err error) { done <- err }}); err != nil {
+				t.Fatal(err)
+			}
+			if err := <-done; err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := <-done; err != nil {
-			t.Fatal(err)
+		put()
+		if ends := l.Ends(); ends.Written != 1 || ends.Flushed != 0 {
+			t.Errorf("written up to %d and flushed up to %d, want 1 and 0", ends.Written, ends.Flushed)
 		}
-	}
-	put()
-	if ends := l.Ends(); ends.Written != 1 || ends.Flushed != 0 {
-		t.Errorf("written up to %d and flushed up to %d, want 1 and 0", ends.Written, ends.Flushed)
-	}
-	testwait.Until(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
-	put()
-	mustAppend(t, other, spec{n: 1})
-	testwait.Until(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
+		testwait.Until(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
+		put()
+		mustAppend(t, other, spec{n: 1})
+		testwait.Until(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
+	})
 }

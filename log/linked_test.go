@@ -14,9 +14,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -32,103 +34,113 @@ func countSegmentReads(w *world) *atomic.Int64 {
 }
 
 func TestImportAndRetentionReadNoBatchAndLeaveKafkasFiles(t *testing.T) {
-	w := newWorld(t)
-	k := plainKafkaLog(w, 4, 10, 10)
-	before, reads := mustRead(w, k.Segments[0].Path), countSegmentReads(w)
-	e, l := k.open()
-	l.SetConfig(LogConfig{Delete: true, RetentionTime: -1, RetentionBytes: 2 * k.Segments[0].Bytes, SegmentBytes: 1 << 30})
-	must(t, e.Retain())
-	if l.Ends().Start != 60 || reads.Load() > 0 || e.Stats().Linked.Files != 2 {
-		t.Errorf("%+v after %d reads, %+v", l.Ends(), reads.Load(), e.Stats().Linked)
-	}
-	if _, err := w.mem.Size(e.linked.path(1)); !errors.Is(err, fs.ErrNotExist) || !bytes.Equal(mustRead(w, k.Segments[0].Path), before) {
-		t.Errorf("the link is still there (%v), or Kafka's file has changed", err)
-	}
-	wantBatches(t, readAll(t, l, 60, 500), k.batches[20:])
-	held := e.opts.Directory.KafkaHoldsRoom()
-	must(t, FinishImport(w.mem, testDir))
-	if !held || e.opts.Directory.KafkaHoldsRoom() {
-		t.Error("Kafka holds the room until the import is finished, and no longer")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		k := plainKafkaLog(w, 4, 10, 10)
+		before, reads := mustRead(w, k.Segments[0].Path), countSegmentReads(w)
+		e, l := k.open()
+		l.SetConfig(LogConfig{Delete: true, RetentionTime: -1, RetentionBytes: 2 * k.Segments[0].Bytes, SegmentBytes: 1 << 30})
+		must(t, e.Retain())
+		if l.Ends().Start != 60 || reads.Load() > 0 || e.Stats().Linked.Files != 2 {
+			t.Errorf("%+v after %d reads, %+v", l.Ends(), reads.Load(), e.Stats().Linked)
+		}
+		if _, err := w.mem.Size(e.linked.path(1)); !errors.Is(err, fs.ErrNotExist) || !bytes.Equal(mustRead(w, k.Segments[0].Path), before) {
+			t.Errorf("the link is still there (%v), or Kafka's file has changed", err)
+		}
+		wantBatches(t, readAll(t, l, 60, 500), k.batches[20:])
+		held := e.opts.Directory.KafkaHoldsRoom()
+		must(t, FinishImport(w.mem, testDir))
+		if !held || e.opts.Directory.KafkaHoldsRoom() {
+			t.Error("Kafka holds the room until the import is finished, and no longer")
+		}
+	})
 }
 
 func TestFirstReaderOfALinkedFileReadsLittleOfIt(t *testing.T) {
-	w := newWorld(t)
-	k := plainKafkaLog(w, 1, 2000, 1400) // 8 MiB: 520 reads of all headers
-	_, l := k.open()
-	reads := countSegmentReads(w)
-	wantBatches(t, readAll(t, l, k.End-1, 1), k.batches[1999:])
-	found, _, err := l.FindTimestamp(k.batches[1900].MaxTimestamp(), k.End)
-	if err != nil || found.Offset != 5700 || reads.Load() > 100 {
-		t.Errorf("%+v, %v after %d reads", found, err, reads.Load())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		k := plainKafkaLog(w, 1, 2000, 1400) // 8 MiB: 520 reads of all headers
+		_, l := k.open()
+		reads := countSegmentReads(w)
+		wantBatches(t, readAll(t, l, k.End-1, 1), k.batches[1999:])
+		found, _, err := l.FindTimestamp(k.batches[1900].MaxTimestamp(), k.End)
+		if err != nil || found.Offset != 5700 || reads.Load() > 100 {
+			t.Errorf("%+v, %v after %d reads", found, err, reads.Load())
+		}
+	})
 }
 
 func TestOnlyImportedDirectoriesHaveTheNewerVersions(t *testing.T) {
-	for imported, want := range map[bool]string{false: "version=1 3", true: "version=2 4"} {
-		w := newWorld(t)
-		if imported {
-			mustImport(w)
+	synctest.Test(t, func(t *testing.T) {
+		for imported, want := range map[bool]string{false: "version=1 3", true: "version=2 4"} {
+			w := newWorld(t)
+			if imported {
+				mustImport(w)
+			}
+			e := w.open(nil)
+			must(t, e.opts.Directory.SetClusterID("c"))
+			v, err := e.index.get([]byte{keyEngine})
+			must(t, err)
+			if got := fmt.Sprintf("%.9s %d", mustRead(w, filepath.Join(testDir, metaFile)), v[0]); got != want {
+				t.Errorf("imported %v: %s, want %s", imported, got, want)
+			}
 		}
-		e := w.open(nil)
-		must(t, e.opts.Directory.SetClusterID("c"))
-		v, err := e.index.get([]byte{keyEngine})
-		must(t, err)
-		if got := fmt.Sprintf("%.9s %d", mustRead(w, filepath.Join(testDir, metaFile)), v[0]); got != want {
-			t.Errorf("imported %v: %s, want %s", imported, got, want)
-		}
-	}
+	})
 }
 
 func TestImportedProducersAndTransactionsGoOn(t *testing.T) {
-	w := newWorld(t)
-	k := plainKafkaLog(w, 1, 10, 10)
-	k.Aborted = []AbortedTxn{{Producer: 9, First: 3, Last: 8, LastStable: 9}}
-	k.Producers = []ProducerState{
-		{ID: 7, LastSequence: 2, OffsetDelta: 2, LastOffset: 11, TxnStart: -1},
-		{ID: 7, LastSequence: 5, OffsetDelta: 2, LastOffset: 14, TxnStart: -1},
-		{ID: 8, LastSequence: -1, LastOffset: 17, TxnStart: 15},
-	}
-	_, l := k.open()
-	check := func(l *Log, importedEnd offset) {
-		t.Helper()
-		aborted, err := l.Aborted(0, 30)
-		must(t, err)
-		again := mustAppend(t, l, spec{n: 3, pid: 7, leader: 6})
-		end, _ := ImportedEnd(l)
-		if !slices.Equal(aborted, k.Aborted) || !again.Duplicate || again.First != 9 || l.LastStable(21) != 15 || end != importedEnd {
-			t.Errorf("aborted %v, sent again %+v, stable below %d, imported up to %d", aborted, again, l.LastStable(21), end)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		k := plainKafkaLog(w, 1, 10, 10)
+		k.Aborted = []AbortedTxn{{Producer: 9, First: 3, Last: 8, LastStable: 9}}
+		k.Producers = []ProducerState{
+			{ID: 7, LastSequence: 2, OffsetDelta: 2, LastOffset: 11, TxnStart: -1},
+			{ID: 7, LastSequence: 5, OffsetDelta: 2, LastOffset: 14, TxnStart: -1},
+			{ID: 8, LastSequence: -1, LastOffset: 17, TxnStart: 15},
 		}
-	}
-	check(l, 30)
-	must(t, l.Truncate(22)) // inside the entry that has the marker
-	mustAppend(t, l, spec{n: 20, leader: 6})
-	flush(t, l.e)
-	check(l, 21)
-	for _, lost := range []bool{false, true} {
-		_, l := k.openOn(w.crashed(lost))
+		_, l := k.open()
+		check := func(l *Log, importedEnd offset) {
+			t.Helper()
+			aborted, err := l.Aborted(0, 30)
+			must(t, err)
+			again := mustAppend(t, l, spec{n: 3, pid: 7, leader: 6})
+			end, _ := ImportedEnd(l)
+			if !slices.Equal(aborted, k.Aborted) || !again.Duplicate || again.First != 9 || l.LastStable(21) != 15 || end != importedEnd {
+				t.Errorf("aborted %v, sent again %+v, stable below %d, imported up to %d", aborted, again, l.LastStable(21), end)
+			}
+		}
+		check(l, 30)
+		must(t, l.Truncate(22)) // inside the entry that has the marker
+		mustAppend(t, l, spec{n: 20, leader: 6})
+		flush(t, l.e)
 		check(l, 21)
-	}
-	must(t, l.e.DeleteLogs(k.ID))
-	if _, imported := ImportedEnd(mustLog(t, l.e, k.ID)); imported {
-		t.Error("a log that was made again counts as imported")
-	}
+		for _, lost := range []bool{false, true} {
+			_, l := k.openOn(w.crashed(lost))
+			check(l, 21)
+		}
+		must(t, l.e.DeleteLogs(k.ID))
+		if _, imported := ImportedEnd(mustLog(t, l.e, k.ID)); imported {
+			t.Error("a log that was made again counts as imported")
+		}
+	})
 }
 
 func TestImportRefusesWhatNoLogCanBe(t *testing.T) {
-	for name, spoil := range map[string]func(*kafkaLog){
-		"start behind end":   func(k *kafkaLog) { k.Start = k.End + 1 },
-		"segments disorder":  func(k *kafkaLog) { slices.Reverse(k.Segments) },
-		"segment behind end": func(k *kafkaLog) { k.End = 2 },
-		"segment too large":  func(k *kafkaLog) { k.Segments[0].Bytes = 1 << 32 },
-		"directory was used": func(k *kafkaLog) { closeEngine(t, k.w.open(nil)) },
-	} {
-		k := plainKafkaLog(newWorld(t), 2, 2, 1)
-		spoil(k)
-		if err := tryImport(k.w, ImportOptions{}, k); err == nil || k.w.open(nil).opts.Directory.Imported() {
-			t.Errorf("%s: %v, or the directory has changed", name, err)
+	synctest.Test(t, func(t *testing.T) {
+		for name, spoil := range map[string]func(*kafkaLog){
+			"start behind end":   func(k *kafkaLog) { k.Start = k.End + 1 },
+			"segments disorder":  func(k *kafkaLog) { slices.Reverse(k.Segments) },
+			"segment behind end": func(k *kafkaLog) { k.End = 2 },
+			"segment too large":  func(k *kafkaLog) { k.Segments[0].Bytes = 1 << 32 },
+			"directory was used": func(k *kafkaLog) { closeEngine(t, k.w.open(nil)) },
+		} {
+			k := plainKafkaLog(newWorld(t), 2, 2, 1)
+			spoil(k)
+			if err := tryImport(k.w, ImportOptions{}, k); err == nil || k.w.open(nil).opts.Directory.Imported() {
+				t.Errorf("%s: %v, or the directory has changed", name, err)
+			}
 		}
-	}
+	})
 }
 
 // crashesDuring returns what a loss of power may leave before each creation and each sync of work.
@@ -152,26 +164,28 @@ func crashesDuring(w *world, seed uint64, work func()) []*env.MemFS {
 }
 
 func TestCrashDuringImportLeavesAllOrNothing(t *testing.T) {
-	for _, o := range []ImportOptions{{}, {Copy: true}} {
-		w := newWorld(t)
-		k := plainKafkaLog(w, 3, 5, 10)
-		seen := map[string]int{}
-		for _, clone := range crashesDuring(w, 1, func() { must(t, tryImport(w, o, k)) }) {
-			e, d, err := w.on(clone).tryOpen(nil)
-			if errors.Is(err, ErrImportUnfinished) {
-				seen["refused"]++
-				continue
+	synctest.Test(t, func(t *testing.T) {
+		for _, o := range []ImportOptions{{}, {Copy: true}} {
+			w := newWorld(t)
+			k := plainKafkaLog(w, 3, 5, 10)
+			seen := map[string]int{}
+			for _, clone := range crashesDuring(w, 1, func() { must(t, tryImport(w, o, k)) }) {
+				e, d, err := w.on(clone).tryOpen(nil)
+				if errors.Is(err, ErrImportUnfinished) {
+					seen["refused"]++
+					continue
+				}
+				if must(t, err); d.Imported() {
+					seen["whole"]++
+					wantBatches(t, readAll(t, mustLog(t, e, k.ID), 0, 1000), k.batches)
+				}
+				closeEngine(t, e)
 			}
-			if must(t, err); d.Imported() {
-				seen["whole"]++
-				wantBatches(t, readAll(t, mustLog(t, e, k.ID), 0, 1000), k.batches)
+			if len(seen) != 2 {
+				t.Errorf("copy %v: %v", o.Copy, seen)
 			}
-			closeEngine(t, e)
 		}
-		if len(seen) != 2 {
-			t.Errorf("copy %v: %v", o.Copy, seen)
-		}
-	}
+	})
 }
 
 func keyedKafkaLog(w *world, rng *rand.Rand) *kafkaLog {
@@ -192,91 +206,101 @@ func keyedKafkaLog(w *world, rng *rand.Rand) *kafkaLog {
 }
 
 func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
-	for seed := range uint64(max(*flagSeeds/6, 2)) {
-		w, rng := newWorld(t), rand.New(rand.NewPCG(seed, 3))
-		k := keyedKafkaLog(w, rng)
-		mustImport(w, k)
-		e := w.open(func(o *Options) { o.SortedFileBytes, o.CleanMapBytes = 4<<10, int64(seed%2)*28*cleanSlotBytes })
-		l, err := e.CreateLog(k.ID, byKey)
-		must(t, err)
-		must(t, l.Truncate(k.End-offset(rng.IntN(30))))
-		write(t, l, testTime, "1", "new")
-		must(t, e.sealActive())
-		want, _, _ := lastValues(t, l)
-		for i, clone := range crashesDuring(w, seed, func() { mustClean(t, e) }) {
-			if rng.IntN(2) == 0 {
-				must(t, clone.RemoveAll(filepath.Join(testDir, indexDir)))
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(max(*flagSeeds/6, 2)) {
+			w, rng := newWorld(t), rand.New(rand.NewPCG(seed, 3))
+			k := keyedKafkaLog(w, rng)
+			mustImport(w, k)
+			e := w.open(func(o *Options) { o.SortedFileBytes, o.CleanMapBytes = 4<<10, int64(seed%2)*28*cleanSlotBytes })
+			l, err := e.CreateLog(k.ID, byKey)
+			must(t, err)
+			must(t, l.Truncate(k.End-offset(rng.IntN(30))))
+			write(t, l, testTime, "1", "new")
+			must(t, e.sealActive())
+			want, _, _ := lastValues(t, l)
+			for i, clone := range crashesDuring(w, seed, func() { mustClean(t, e) }) {
+				if rng.IntN(2) == 0 {
+					must(t, clone.RemoveAll(filepath.Join(testDir, indexDir)))
+				}
+				e, again := k.openOn(w.on(clone))
+				if got, _, _ := lastValues(t, again); !maps.Equal(got, want) || again.Ends().Next != l.Ends().Next {
+					t.Fatalf("seed %d, crash %d: %+v, %v, want %v", seed, i, again.Ends(), got, want)
+				}
+				closeEngine(t, e)
 			}
-			e, again := k.openOn(w.on(clone))
-			if got, _, _ := lastValues(t, again); !maps.Equal(got, want) || again.Ends().Next != l.Ends().Next {
-				t.Fatalf("seed %d, crash %d: %+v, %v, want %v", seed, i, again.Ends(), got, want)
+			for _, lost := range []bool{false, true} {
+				e, l := k.openOn(w.crashed(lost))
+				if got, n, _ := lastValues(t, l); !maps.Equal(got, want) || n != len(want) || e.Stats().Linked.Files > 0 {
+					t.Errorf("seed %d: %d records for %d keys, %+v", seed, n, len(want), e.Stats().Linked)
+				}
 			}
-			closeEngine(t, e)
 		}
-		for _, lost := range []bool{false, true} {
-			e, l := k.openOn(w.crashed(lost))
-			if got, n, _ := lastValues(t, l); !maps.Equal(got, want) || n != len(want) || e.Stats().Linked.Files > 0 {
-				t.Errorf("seed %d: %d records for %d keys, %+v", seed, n, len(want), e.Stats().Linked)
-			}
-		}
-	}
+	})
 }
 
 func TestWhatKafkaWouldNotCompactStays(t *testing.T) {
-	k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
-	k.Cleaned = k.Segments[3].Base
-	e, l := k.open()
-	l.SetConfig(byKey)
-	mustClean(t, e)
-	wantBatches(t, readAll(t, l, 0, 1000), k.batches)
+	synctest.Test(t, func(t *testing.T) {
+		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
+		k.Cleaned = k.Segments[3].Base
+		e, l := k.open()
+		l.SetConfig(byKey)
+		mustClean(t, e)
+		wantBatches(t, readAll(t, l, 0, 1000), k.batches)
+	})
 }
 
 // A reader's cursor has an entry that may be replaced by entries with other bounds.
 func TestReaderRepeatsNothingWhenAFileIsDividedAnew(t *testing.T) {
-	k := plainKafkaLog(newWorld(t), 1, 42, 10)
-	e, l := k.open()
-	var cursor Cursor
-	r, err := l.Read(ReadRequest{UpTo: k.End, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
-	must(t, err)
-	r.Release()
-	if must(t, CheckLinked(e, nil)); e.linked.cached(1)[0].last == cursor.entry.last {
-		t.Fatal("the bounds are the same")
-	}
-	r, err = l.Read(ReadRequest{From: r.Next, UpTo: k.End, MaxBytes: 1 << 20, Cursor: &cursor})
-	must(t, err)
-	defer r.Release()
-	wantBatches(t, batchesOf(t, r), k.batches[1:])
+	synctest.Test(t, func(t *testing.T) {
+		k := plainKafkaLog(newWorld(t), 1, 42, 10)
+		e, l := k.open()
+		var cursor Cursor
+		r, err := l.Read(ReadRequest{UpTo: k.End, MaxBytes: 1, MinOneBatch: true, Cursor: &cursor})
+		must(t, err)
+		r.Release()
+		if must(t, CheckLinked(e, nil)); e.linked.cached(1)[0].last == cursor.entry.last {
+			t.Fatal("the bounds are the same")
+		}
+		r, err = l.Read(ReadRequest{From: r.Next, UpTo: k.End, MaxBytes: 1 << 20, Cursor: &cursor})
+		must(t, err)
+		defer r.Release()
+		wantBatches(t, batchesOf(t, r), k.batches[1:])
+	})
 }
 
 func TestFirstCheckFindsEachFlippedBitOfABatch(t *testing.T) {
-	k := plainKafkaLog(newWorld(t), 1, 12, 4)
-	e, _ := k.open()
-	for _, i := range []int{0, 5, 11} {
-		b := k.batches[i]
-		for bit := range len(b) * 8 {
-			if inEpoch := bit/8 >= 12 && bit/8 < 16; inEpoch && i != 5 {
-				continue // an epoch needs both neighbours
+	synctest.Test(t, func(t *testing.T) {
+		k := plainKafkaLog(newWorld(t), 1, 12, 4)
+		e, _ := k.open()
+		for _, i := range []int{0, 5, 11} {
+			b := k.batches[i]
+			for bit := range len(b) * 8 {
+				if inEpoch := bit/8 >= 12 && bit/8 < 16; inEpoch && i != 5 {
+					continue // an epoch needs both neighbours
+				}
+				k.flip(i, bit)
+				pieces, err := e.linked.scan(e.linked.file(1), unpaced)
+				must(t, err)
+				bad := slices.DeleteFunc(pieces, func(p linkPiece) bool { return p.corruption == corruptionNone })
+				if len(bad) != 1 || bad[0].base != b.BaseOffset() || bad[0].last != b.LastOffset() {
+					t.Errorf("batch %d, bit %d: %+v", i, bit, bad)
+				}
+				k.flip(i, bit)
 			}
-			k.flip(i, bit)
-			pieces, err := e.linked.scan(e.linked.file(1), unpaced)
-			must(t, err)
-			bad := slices.DeleteFunc(pieces, func(p linkPiece) bool { return p.corruption == corruptionNone })
-			if len(bad) != 1 || bad[0].base != b.BaseOffset() || bad[0].last != b.LastOffset() {
-				t.Errorf("batch %d, bit %d: %+v", i, bit, bad)
-			}
-			k.flip(i, bit)
 		}
-	}
+	})
 }
 
 func TestFirstCheckAcceptsTheEpochsOfOldLogs(t *testing.T) {
-	k := newKafkaLog(newWorld(t), topic(1, 0), 0)
-	for _, k.epoch = range []kafkaproto.LeaderEpoch{-1, 0, -1, 1, 7, 7, 2, 2, 3} {
-		k.add(spec{}.batch(t))
-	}
-	k.roll()
-	e, _ := k.open()
-	must(t, CheckLinked(e, nil))
+	synctest.Test(t, func(t *testing.T) {
+		k := newKafkaLog(newWorld(t), topic(1, 0), 0)
+		for _, k.epoch = range []kafkaproto.LeaderEpoch{-1, 0, -1, 1, 7, 7, 2, 2, 3} {
+			k.add(spec{}.batch(t))
+		}
+		k.roll()
+		e, _ := k.open()
+		must(t, CheckLinked(e, nil))
+	})
 }
 
 func wantUnchecked(w *world, want int) {
@@ -300,7 +324,7 @@ func wantHole(t *testing.T, l *Log, before []kafkaproto.Batch) {
 
 func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 	for name, bit := range map[string]int{"record": 70 * 8, "base offset": 61, "length": 8*8 + 3} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			k := plainKafkaLog(w, 3, 20, 10)
 			k.flip(27, bit)
@@ -339,83 +363,96 @@ func TestDamageInALinkedFileIsNotServedAndCanBeReplaced(t *testing.T) {
 }
 
 func TestAfterItsFirstCheckEachByteOfALinkedFileHasAChecksum(t *testing.T) {
-	w := newWorld(t)
-	k := plainKafkaLog(w, 1, 20, 10)
-	e, _ := k.open()
-	must(t, CheckLinked(e, nil))
-	closeEngine(t, e)
-	k.flip(19, 15*8) // a higher epoch at the end, which breaks no order
-	e, l := k.openOn(w)
-	if damage, _ := scrubbed(t, w, e); !slices.Equal(damage, []found{{k.ID, 54}}) {
-		t.Fatalf("the scrubber found %v", damage)
-	}
-	wantHole(t, l, k.batches[:18])
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		k := plainKafkaLog(w, 1, 20, 10)
+		e, _ := k.open()
+		must(t, CheckLinked(e, nil))
+		closeEngine(t, e)
+		k.flip(19, 15*8) // a higher epoch at the end, which breaks no order
+		e, l := k.openOn(w)
+		if damage, _ := scrubbed(t, w, e); !slices.Equal(damage, []found{{k.ID, 54}}) {
+			t.Fatalf("the scrubber found %v", damage)
+		}
+		wantHole(t, l, k.batches[:18])
+	})
 }
 
 func TestCompactionDoesNotCopyDamageFromALinkedFile(t *testing.T) {
-	k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
-	k.flip(7, 62)
-	e, l := k.open()
-	l.SetConfig(byKey)
-	mustClean(t, e)
-	wantHole(t, l, k.batches[:7])
+	synctest.Test(t, func(t *testing.T) {
+		k := keyedKafkaLog(newWorld(t), rand.New(rand.NewPCG(1, 1)))
+		k.flip(7, 62)
+		e, l := k.open()
+		l.SetConfig(byKey)
+		mustClean(t, e)
+		wantHole(t, l, k.batches[:7])
+	})
 }
 
 func TestMissingLinkedFileIsDamage(t *testing.T) {
-	for _, lost := range []bool{false, true} {
-		k := plainKafkaLog(newWorld(t), 3, 5, 10)
-		mustImport(k.w, k)
-		w := k.w.crashed(lost)
-		must(t, w.mem.Remove(linkedPath(fileLinked.name(2))))
-		_, _, err := w.tryOpen(nil)
-		if logs, all := Damaged(err); all || !slices.Equal(logs, []tp{k.ID}) {
-			t.Fatalf("index lost %v: %v", lost, err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, lost := range []bool{false, true} {
+			k := plainKafkaLog(newWorld(t), 3, 5, 10)
+			mustImport(k.w, k)
+			w := k.w.crashed(lost)
+			must(t, w.mem.Remove(linkedPath(fileLinked.name(2))))
+			_, _, err := w.tryOpen(nil)
+			if logs, all := Damaged(err); all || !slices.Equal(logs, []tp{k.ID}) {
+				t.Fatalf("index lost %v: %v", lost, err)
+			}
+			e := w.open(func(o *Options) { o.AcceptCorruption = true })
+			l := mustLog(t, e, k.ID)
+			wantHole(t, l, k.batches[:5])
+			must(t, errors.Join(l.Truncate(15), e.sealActive(), e.Retain()))
+			_, l = k.openOn(w.crashed(true))
+			wantBatches(t, readAll(t, l, 0, 1000), k.batches[:5])
 		}
-		e := w.open(func(o *Options) { o.AcceptCorruption = true })
-		l := mustLog(t, e, k.ID)
-		wantHole(t, l, k.batches[:5])
-		must(t, errors.Join(l.Truncate(15), e.sealActive(), e.Retain()))
-		_, l = k.openOn(w.crashed(true))
-		wantBatches(t, readAll(t, l, 0, 1000), k.batches[:5])
-	}
+	})
 }
 
 func TestLinkedFileThatWasCutIsServedUpToThere(t *testing.T) {
-	k := plainKafkaLog(newWorld(t), 1, 9, 10)
-	_, l := k.open()
-	must(t, k.w.mem.WriteFileAtomic(l.e.linked.path(1), slices.Concat(k.batches...)[:k.places[4].pos+70]))
-	wantHole(t, l, k.batches[:4])
+	synctest.Test(t, func(t *testing.T) {
+		k := plainKafkaLog(newWorld(t), 1, 9, 10)
+		_, l := k.open()
+		must(t, k.w.mem.WriteFileAtomic(l.e.linked.path(1), slices.Concat(k.batches...)[:k.places[4].pos+70]))
+		wantHole(t, l, k.batches[:4])
+	})
 }
 
 func TestDamageToTableOrChecksLosesNothing(t *testing.T) {
-	k, rng := plainKafkaLog(newWorld(t), 2, 9, 10), rand.New(rand.NewPCG(1, 2))
-	e, _ := k.open()
-	must(t, CheckLinked(e, nil))
-	for i := range 30 {
-		w := k.w.crashed(true)
-		path := linkedPath([]string{tableFile, checksFile}[i%2])
-		flipBit(w, path, rng.Int64N(int64(min(len(mustRead(w, path)), 1+i*i))*8))
-		e, l := k.openOn(w)
-		wantBatches(t, readAll(t, l, 0, 300), k.batches)
-		must(t, l.CheckAt(0, 1<<20))
-		closeEngine(t, e)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		k, rng := plainKafkaLog(newWorld(t), 2, 9, 10), rand.New(rand.NewPCG(1, 2))
+		e, _ := k.open()
+		must(t, CheckLinked(e, nil))
+		for i := range 30 {
+			w := k.w.crashed(true)
+			path := linkedPath([]string{tableFile, checksFile}[i%2])
+			flipBit(w, path, rng.Int64N(int64(min(len(mustRead(w, path)), 1+i*i))*8))
+			e, l := k.openOn(w)
+			wantBatches(t, readAll(t, l, 0, 300), k.batches)
+			must(t, l.CheckAt(0, 1<<20))
+			closeEngine(t, e)
+		}
+	})
 }
 
 func TestFirstCheckPassesOnAFullDisk(t *testing.T) {
-	k := plainKafkaLog(newWorld(t), 2, 9, 10)
-	e, l := k.open()
-	k.w.fault.Set(env.FaultHooks{WriteVAt: func(name string, off int64, n int) (int, error) {
-		if size, _ := k.w.mem.Size(name); off+int64(n) > size {
-			return 0, syscall.ENOSPC
-		}
-		return n, nil
-	}})
-	must(t, CheckLinked(e, nil))
-	wantUnchecked(k.w, 0)
-	wantBatches(t, readAll(t, l, 0, 300), k.batches)
+	synctest.Test(t, func(t *testing.T) {
+		k := plainKafkaLog(newWorld(t), 2, 9, 10)
+		e, l := k.open()
+		k.w.fault.Set(env.FaultHooks{WriteVAt: func(name string, off int64, n int) (int, error) {
+			if size, _ := k.w.mem.Size(name); off+int64(n) > size {
+				return 0, syscall.ENOSPC
+			}
+			return n, nil
+		}})
+		must(t, CheckLinked(e, nil))
+		wantUnchecked(k.w, 0)
+		wantBatches(t, readAll(t, l, 0, 300), k.batches)
+	})
 }
 
+// No synctest bubble: its time passes only when all goroutines are blocked, and the readers must interrupt work in progress.
 func TestLinkedFilesAreReadWhileTheyAreCheckedAndUnlinked(t *testing.T) {
 	k := plainKafkaLog(newWorld(t), 30, 10, 10)
 	e, l := k.open()

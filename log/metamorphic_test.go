@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -219,13 +220,15 @@ func TestOperationsLeaveWhatThePlainModelHas(t *testing.T) {
 			seed := *flagSeed + i
 			t.Run(fmt.Sprintf("%s/%d", name, seed), func(t *testing.T) {
 				t.Parallel()
-				s := &simulation{
-					t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
-				}
-				if strings.HasPrefix(name, "imported") {
-					s.importLogs()
-				}
-				s.run(*flagOps)
+				synctest.Test(t, func(t *testing.T) {
+					s := &simulation{
+						t: t, w: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1)), options: optionSets[name], now: model{},
+					}
+					if strings.HasPrefix(name, "imported") {
+						s.importLogs()
+					}
+					s.run(*flagOps)
+				})
 			})
 		}
 	}

@@ -6,42 +6,45 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/testwait"
 )
 
 // No other file names the newest one: the index does.
 func TestAStartNoticesThatTheNewestFileIsMissing(t *testing.T) {
-	small := func(o *Options) { o.FileBytes = 8 << 10 }
-	w := newWorld(t)
-	e := w.open(small)
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{n: 2, size: 10})
-	flush(t, e)
-	w.missesNewest(t, "in a new directory")
+	synctest.Test(t, func(t *testing.T) {
+		small := func(o *Options) { o.FileBytes = 8 << 10 }
+		w := newWorld(t)
+		e := w.open(small)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{n: 2, size: 10})
+		flush(t, e)
+		w.missesNewest(t, "in a new directory")
 
-	for e.Stats().Seals < 2 {
-		mustAppend(t, l, spec{n: 2, size: 1000})
-	}
-	flush(t, e)
-	testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
-	w.missesNewest(t, "behind sealed ones")
-
-	w = w.crashed(false)
-	e = w.open(small)
-	testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
-	w.missesNewest(t, "after a recovery")
-
-	closeEngine(t, e)
-	for range 2 {
-		e = w.crashed(false).open(small)
-		if !e.Recovery().Clean {
-			t.Error("a file stands behind a clean stop")
+		for e.Stats().Seals < 2 {
+			mustAppend(t, l, spec{n: 2, size: 1000})
 		}
+		flush(t, e)
+		testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+		w.missesNewest(t, "behind sealed ones")
+
+		w = w.crashed(false)
+		e = w.open(small)
+		testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+		w.missesNewest(t, "after a recovery")
+
 		closeEngine(t, e)
-	}
-	w.open(small)
-	w.missesNewest(t, "after a clean stop")
+		for range 2 {
+			e = w.crashed(false).open(small)
+			if !e.Recovery().Clean {
+				t.Error("a file stands behind a clean stop")
+			}
+			closeEngine(t, e)
+		}
+		w.open(small)
+		w.missesNewest(t, "after a clean stop")
+	})
 }
 
 // missesNewest crashes the machine, removes its newest WAL file and wants that to be told.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -51,22 +52,24 @@ func TestPackingDoesNotChangeProducerState(t *testing.T) {
 
 func TestPackedProducersStayIdempotent(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	l := mustLog(t, w.open(func(o *Options) { o.FileBytes = 1 << 20 }), topic(1, 0))
-	for id := range int64(minNewProducersToPack) {
-		mustAppend(t, l, spec{pid: 1 + id})
-	}
-	acrossRestarts(t, w, l, func(when string, l *Log) {
-		if r := mustAppend(t, l, spec{pid: 8}); !r.Duplicate || r.First != 7 {
-			t.Errorf("%s: a retry returned %+v", when, r)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(func(o *Options) { o.FileBytes = 1 << 20 }), topic(1, 0))
+		for id := range int64(minNewProducersToPack) {
+			mustAppend(t, l, spec{pid: 1 + id})
 		}
-		if _, err := append1(t, l, spec{pid: 8, seq: 2}); err == nil {
-			t.Errorf("%s: a sequence gap was accepted", when)
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if n := l.state.table.packed.count; n != minNewProducersToPack {
-			t.Errorf("%s: %d producers are packed", when, n)
-		}
+		acrossRestarts(t, w, l, func(when string, l *Log) {
+			if r := mustAppend(t, l, spec{pid: 8}); !r.Duplicate || r.First != 7 {
+				t.Errorf("%s: a retry returned %+v", when, r)
+			}
+			if _, err := append1(t, l, spec{pid: 8, seq: 2}); err == nil {
+				t.Errorf("%s: a sequence gap was accepted", when)
+			}
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if n := l.state.table.packed.count; n != minNewProducersToPack {
+				t.Errorf("%s: %d producers are packed", when, n)
+			}
+		})
 	})
 }

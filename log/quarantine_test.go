@@ -2,24 +2,27 @@ package log
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 func TestQuarantineEndsAfterTheConfiguredTime(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(func(o *Options) {
-		manual(o)
-		o.QuarantineTime = time.Hour
-	})
-	stray := mustLog(t, e, topic(1, 0))
-	mustAppend(t, stray, spec{n: 3})
-	must(t, e.Quarantine(stray.id))
-	for _, kept := range []bool{true, false} {
-		w.clock.Advance(40 * time.Minute)
-		must(t, e.Retain())
-		if e.Holds(stray.id) != kept {
-			t.Fatalf("after %v the log is kept: %v", w.clock.Now().Sub(testTime), !kept)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			manual(o)
+			o.QuarantineTime = time.Hour
+		})
+		stray := mustLog(t, e, topic(1, 0))
+		mustAppend(t, stray, spec{n: 3})
+		must(t, e.Quarantine(stray.id))
+		for _, kept := range []bool{true, false} {
+			w.clock.Advance(40 * time.Minute)
+			must(t, e.Retain())
+			if e.Holds(stray.id) != kept {
+				t.Fatalf("after %v the log is kept: %v", w.clock.Now().Sub(testTime), !kept)
+			}
 		}
-	}
+	})
 }

@@ -9,8 +9,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -166,7 +168,7 @@ func TestPersistentReadErrorBecomesAHole(t *testing.T) {
 	}
 	for name, read := range readers {
 		for _, fault := range []error{syscall.EIO, io.EOF} {
-			t.Run(fmt.Sprint(name, "/", fault), func(t *testing.T) {
+			testwait.Run(t, fmt.Sprint(name, "/", fault), func(t *testing.T) {
 				d := newFailingDisk(t)
 				d.fail(fault, 1<<40)
 				if err := read(d); !errors.Is(err, kafkaproto.ErrKafkaStorageError) || errors.Is(err, io.EOF) {
@@ -206,17 +208,19 @@ func TestPersistentReadErrorBecomesAHole(t *testing.T) {
 // The readChecker does not run, so there is no hole yet.
 func TestAfterAFailedSpanTheLookupFails(t *testing.T) {
 	t.Parallel()
-	d := newFailingDisk(t)
-	d.fail(syscall.EIO, 1<<40)
-	if _, lookup, send := readSpans(0, d.victim); lookup != nil || send == nil {
-		t.Fatalf("first read: %v, %v", lookup, send)
-	}
-	if _, lookup, _ := readSpans(0, d.victim); !errors.Is(lookup, kafkaproto.ErrKafkaStorageError) {
-		t.Errorf("second read: %v", lookup)
-	}
-	if next, lookup, send := readSpans(0, d.other); next != 9 || lookup != nil || send != nil {
-		t.Errorf("the other log: %d, %v, %v", next, lookup, send)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := newFailingDisk(t)
+		d.fail(syscall.EIO, 1<<40)
+		if _, lookup, send := readSpans(0, d.victim); lookup != nil || send == nil {
+			t.Fatalf("first read: %v, %v", lookup, send)
+		}
+		if _, lookup, _ := readSpans(0, d.victim); !errors.Is(lookup, kafkaproto.ErrKafkaStorageError) {
+			t.Errorf("second read: %v", lookup)
+		}
+		if next, lookup, send := readSpans(0, d.other); next != 9 || lookup != nil || send != nil {
+			t.Errorf("the other log: %d, %v, %v", next, lookup, send)
+		}
+	})
 }
 
 func TestTransientReadErrorMakesNoHole(t *testing.T) {
@@ -225,7 +229,7 @@ func TestTransientReadErrorMakesNoHole(t *testing.T) {
 		err   error
 		reads int64
 	}{{syscall.EIO, 1}, {syscall.EIO, 2}, {io.EOF, 1}, {syscall.ENOMEM, 1 << 40}, {syscall.EMFILE, 1 << 40}} {
-		t.Run(fmt.Sprint(c.err, "/", c.reads), func(t *testing.T) {
+		testwait.Run(t, fmt.Sprint(c.err, "/", c.reads), func(t *testing.T) {
 			d := newFailingDisk(t)
 			d.fail(c.err, c.reads)
 			if _, _, err := readSpans(0, d.victim); err == nil {
@@ -247,46 +251,50 @@ func TestTransientReadErrorMakesNoHole(t *testing.T) {
 
 func TestRepairDoesNotReadTheBadFrame(t *testing.T) {
 	t.Parallel()
-	for _, start := range []offset{0, 5} { // the second is inside the frame
-		d := newFailingDisk(t)
-		must(t, d.victim.AdvanceStart(start))
-		if start == 0 {
-			d.fail(syscall.EIO, 1<<40)
-		} else {
-			f := &sectorFault{path: filepath.Join(testDir, walDir, fileName(1)), begin: 1024, end: 1 << 40, err: syscall.EIO}
-			f.left.Store(1 << 40)
-			d.disk.fault.Store(f)
-		}
-		_, _, _ = readSpans(start, d.victim)
-		d.pass()
-		at := max(start, 3)
-		d.wantHole(d.victim, at)
-		must(t, d.victim.Truncate(at))
-		for o := at; o < 9; o++ {
-			mustAppend(t, d.victim, spec{size: 10, follower: true, base: o})
-		}
-		for _, when := range []string{"before", "after"} {
-			if n := len(readAll(t, d.victim, start, 1<<20)); n != int(9-start) {
-				t.Errorf("start %d, %s the restart: %d batches", start, when, n)
+	synctest.Test(t, func(t *testing.T) {
+		for _, start := range []offset{0, 5} { // the second is inside the frame
+			d := newFailingDisk(t)
+			must(t, d.victim.AdvanceStart(start))
+			if start == 0 {
+				d.fail(syscall.EIO, 1<<40)
+			} else {
+				f := &sectorFault{path: filepath.Join(testDir, walDir, fileName(1)), begin: 1024, end: 1 << 40, err: syscall.EIO}
+				f.left.Store(1 << 40)
+				d.disk.fault.Store(f)
 			}
+			_, _, _ = readSpans(start, d.victim)
 			d.pass()
-			d.wantHole(d.victim, -1)
-			closeEngine(t, d.e)
-			d.start()
+			at := max(start, 3)
+			d.wantHole(d.victim, at)
+			must(t, d.victim.Truncate(at))
+			for o := at; o < 9; o++ {
+				mustAppend(t, d.victim, spec{size: 10, follower: true, base: o})
+			}
+			for _, when := range []string{"before", "after"} {
+				if n := len(readAll(t, d.victim, start, 1<<20)); n != int(9-start) {
+					t.Errorf("start %d, %s the restart: %d batches", start, when, n)
+				}
+				d.pass()
+				d.wantHole(d.victim, -1)
+				closeEngine(t, d.e)
+				d.start()
+			}
 		}
-	}
+	})
 }
 
 func TestAppendVerifiedReportsAWrongCRC(t *testing.T) {
 	t.Parallel()
-	d := newFailingDisk(t)
-	flip(t, d.mem, "1 at 4-", 3)
-	r, err := d.victim.Read(ReadRequest{UpTo: 9, MaxBytes: 1 << 20})
-	must(t, err)
-	defer r.Release()
-	if got, err := r.AppendVerified([]byte("kept")); !errors.Is(err, ErrCorrupt) || string(got) != "kept" {
-		t.Fatalf("%d bytes, %v", len(got), err)
-	}
-	d.pass()
-	d.wantHole(d.victim, 3)
+	synctest.Test(t, func(t *testing.T) {
+		d := newFailingDisk(t)
+		flip(t, d.mem, "1 at 4-", 3)
+		r, err := d.victim.Read(ReadRequest{UpTo: 9, MaxBytes: 1 << 20})
+		must(t, err)
+		defer r.Release()
+		if got, err := r.AppendVerified([]byte("kept")); !errors.Is(err, ErrCorrupt) || string(got) != "kept" {
+			t.Fatalf("%d bytes, %v", len(got), err)
+		}
+		d.pass()
+		d.wantHole(d.victim, 3)
+	})
 }

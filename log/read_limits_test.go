@@ -1,43 +1,48 @@
 package log
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestReadsPinALimitedNumberOfFiles(t *testing.T) {
 	t.Parallel()
-	e := newWorld(t).open(func(o *Options) {
-		o.FileBytes = 64 << 10
-		o.MaxReadFiles = 4
-	})
-	l := mustLog(t, e, topic(1, 0))
-	for range 6 { // a file each, too large to be sorted
-		mustAppend(t, l, spec{n: 1, size: 300 << 10})
-		flush(t, e)
-	}
-	var held []*Read
-	for _, c := range []struct {
-		name              string
-		from, next        offset
-		first, deferrable bool
-	}{
-		{"up to half of the limit", 0, 2, true, true},
-		{"a pinned file", 1, 2, false, true},
-		{"a later partition of a response", 2, 2, false, true},
-		{"the first file of a response", 2, 3, true, true},
-		{"the last free descriptor", 3, 4, true, true},
-		{"a consumer at the limit", 4, 4, true, true},
-		{"a follower at the limit", 4, 5, false, false},
-	} {
-		r, err := l.Read(ReadRequest{From: c.from, UpTo: 6, MaxBytes: 1 << 30, MinOneBatch: c.first, Deferrable: c.deferrable})
-		must(t, err)
-		if r.Next != c.next || !r.Limited {
-			t.Errorf("%s: read to %d, want %d; limited: %v", c.name, r.Next, c.next, r.Limited)
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(func(o *Options) {
+			o.FileBytes = 64 << 10
+			o.MaxReadFiles = 4
+		})
+		l := mustLog(t, e, topic(1, 0))
+		for range 6 { // a file each, too large to be sorted
+			mustAppend(t, l, spec{n: 1, size: 300 << 10})
+			flush(t, e)
 		}
-		held = append(held, r)
-	}
-	for _, r := range held {
-		r.Release()
-	}
-	if n := e.files.pinned.Load(); n != 0 {
-		t.Errorf("%d files are still pinned", n)
-	}
+		var held []*Read
+		for _, c := range []struct {
+			name              string
+			from, next        offset
+			first, deferrable bool
+		}{
+			{"up to half of the limit", 0, 2, true, true},
+			{"a pinned file", 1, 2, false, true},
+			{"a later partition of a response", 2, 2, false, true},
+			{"the first file of a response", 2, 3, true, true},
+			{"the last free descriptor", 3, 4, true, true},
+			{"a consumer at the limit", 4, 4, true, true},
+			{"a follower at the limit", 4, 5, false, false},
+		} {
+			r, err := l.Read(ReadRequest{From: c.from, UpTo: 6, MaxBytes: 1 << 30, MinOneBatch: c.first, Deferrable: c.deferrable})
+			must(t, err)
+			if r.Next != c.next || !r.Limited {
+				t.Errorf("%s: read to %d, want %d; limited: %v", c.name, r.Next, c.next, r.Limited)
+			}
+			held = append(held, r)
+		}
+		for _, r := range held {
+			r.Release()
+		}
+		if n := e.files.pinned.Load(); n != 0 {
+			t.Errorf("%d files are still pinned", n)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -65,207 +66,221 @@ func logWith(t testing.TB, e *Engine, n int, cfg LogConfig) *Log {
 
 func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{10, 1500} { // of the surviving batches: files become nearly empty, or stay mostly live
-		w := newWorld(t)
-		e := w.open(func(o *Options) {
-			compacting(o)
-			o.FlushPolicy = FlushNever
-			o.Env.FS = smallDisk{w.fault, 512 << 10}
-			o.ReserveBytes = 96 << 10
-		})
-		gone, stays := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-		for !e.Full() {
-			mustAppend(t, gone, spec{size: 1000})
+	synctest.Test(t, func(t *testing.T) {
+		for _, size := range []int{10, 1500} { // of the surviving batches: files become nearly empty, or stay mostly live
+			w := newWorld(t)
+			e := w.open(func(o *Options) {
+				compacting(o)
+				o.FlushPolicy = FlushNever
+				o.Env.FS = smallDisk{w.fault, 512 << 10}
+				o.ReserveBytes = 96 << 10
+			})
+			gone, stays := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+			for !e.Full() {
+				mustAppend(t, gone, spec{size: 1000})
+				mustAppend(t, stays, spec{size: size})
+				e.disk.check()
+			}
+			must(t, e.DeleteLogs(gone.id))
+			want := contents(t, e)
+			testwait.Until(t, "free space", func() bool {
+				w.clock.Advance(time.Second)
+				return e.Free() > 200<<10 && !e.Full()
+			})
+			mustEqual(t, "reclaimed", contents(t, e), want)
 			mustAppend(t, stays, spec{size: size})
-			e.disk.check()
 		}
-		must(t, e.DeleteLogs(gone.id))
-		want := contents(t, e)
-		testwait.Until(t, "free space", func() bool {
-			w.clock.Advance(time.Second)
-			return e.Free() > 200<<10 && !e.Full()
-		})
-		mustEqual(t, "reclaimed", contents(t, e), want)
-		mustAppend(t, stays, spec{size: size})
-	}
+	})
 }
 
 func TestReserveAdmitsCoordinatorsAndMarkers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(func(o *Options) { o.ReserveBytes = 1 << 20 })
-	user, internal := mustLog(t, e, topic(1, 0)), logWith(t, e, 2, LogConfig{Internal: true})
-	for _, free := range []uint64{900 << 10, 400 << 10} {
-		w.mem.SetUsage(free, 1<<30)
-		e.disk.check()
-		for i, c := range []struct {
-			l                *Log
-			origin           Origin
-			marker, admitted bool
-		}{
-			{user, OriginClient, false, false},
-			{user, OriginReplication, false, false},
-			{user, OriginCoordinator, true, true},
-			{user, OriginReplication, true, true},
-			{internal, OriginClient, false, false},
-			{internal, OriginCoordinator, false, true},
-			{internal, OriginReplication, false, true},
-		} {
-			b := spec{}.batch(t)
-			if c.marker {
-				b = kafkaproto.ControlBatch(kafkaproto.ControlCommit, 1, 0, 0, 0)
-			}
-			b.SetBaseOffset(c.l.Ends().Next)
-			_, err := c.l.Append(Append{Data: b, Origin: c.origin, Follower: c.origin == OriginReplication})
-			var want error
-			if !c.admitted || free < 512<<10 {
-				want = ErrFull
-			}
-			if !errors.Is(err, want) {
-				t.Errorf("case %d with %d bytes free: %v, want %v", i, free, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { o.ReserveBytes = 1 << 20 })
+		user, internal := mustLog(t, e, topic(1, 0)), logWith(t, e, 2, LogConfig{Internal: true})
+		for _, free := range []uint64{900 << 10, 400 << 10} {
+			w.mem.SetUsage(free, 1<<30)
+			e.disk.check()
+			for i, c := range []struct {
+				l                *Log
+				origin           Origin
+				marker, admitted bool
+			}{
+				{user, OriginClient, false, false},
+				{user, OriginReplication, false, false},
+				{user, OriginCoordinator, true, true},
+				{user, OriginReplication, true, true},
+				{internal, OriginClient, false, false},
+				{internal, OriginCoordinator, false, true},
+				{internal, OriginReplication, false, true},
+			} {
+				b := spec{}.batch(t)
+				if c.marker {
+					b = kafkaproto.ControlBatch(kafkaproto.ControlCommit, 1, 0, 0, 0)
+				}
+				b.SetBaseOffset(c.l.Ends().Next)
+				_, err := c.l.Append(Append{Data: b, Origin: c.origin, Follower: c.origin == OriginReplication})
+				var want error
+				if !c.admitted || free < 512<<10 {
+					want = ErrFull
+				}
+				if !errors.Is(err, want) {
+					t.Errorf("case %d with %d bytes free: %v, want %v", i, free, err, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestDeletedRecordsLeaveTheDiskByTheDeadline(t *testing.T) {
 	t.Parallel()
-	for _, where := range []string{"active file", "sealed file", "sorted file", "after restart"} {
-		w := newWorld(t)
-		e := w.open(manual)
-		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-		mustAppend(t, l, spec{size: 20, text: "secret"})
-		for range 3 {
-			mustAppend(t, l, spec{size: 1200})
-			mustAppend(t, other, spec{size: 1200})
-			if where == "sorted file" {
+	synctest.Test(t, func(t *testing.T) {
+		for _, where := range []string{"active file", "sealed file", "sorted file", "after restart"} {
+			w := newWorld(t)
+			e := w.open(manual)
+			l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+			mustAppend(t, l, spec{size: 20, text: "secret"})
+			for range 3 {
+				mustAppend(t, l, spec{size: 1200})
+				mustAppend(t, other, spec{size: 1200})
+				if where == "sorted file" {
+					must(t, e.sealActive())
+				}
+			}
+			if where != "active file" {
 				must(t, e.sealActive())
+				mustCompact(t, e)
 			}
-		}
-		if where != "active file" {
-			must(t, e.sealActive())
-			mustCompact(t, e)
-		}
-		must(t, l.AdvanceStart(1))
-		want := contents(t, e)
-		if !onDisk(w, "secret") {
-			t.Fatalf("%s: the record was never on disk", where)
-		}
-		for hour := range 24 {
-			if where == "after restart" && hour%8 == 7 {
-				closeEngine(t, e)
-				e = w.open(manual)
+			must(t, l.AdvanceStart(1))
+			want := contents(t, e)
+			if !onDisk(w, "secret") {
+				t.Fatalf("%s: the record was never on disk", where)
 			}
-			w.clock.Advance(time.Hour)
-			e.disk.check()
-			must(t, e.unlink.runThrottled())
-			must(t, e.Compact())
+			for hour := range 24 {
+				if where == "after restart" && hour%8 == 7 {
+					closeEngine(t, e)
+					e = w.open(manual)
+				}
+				w.clock.Advance(time.Hour)
+				e.disk.check()
+				must(t, e.unlink.runThrottled())
+				must(t, e.Compact())
+			}
+			if onDisk(w, "secret") {
+				t.Errorf("%s: the record is still on disk", where)
+			}
+			mustEqual(t, where, contents(t, w.crashed(true).open(manual)), want)
 		}
-		if onDisk(w, "secret") {
-			t.Errorf("%s: the record is still on disk", where)
-		}
-		mustEqual(t, where, contents(t, w.crashed(true).open(manual)), want)
-	}
+	})
 }
 
 func TestUnlinkingDuringRetentionMissesNoDeletion(t *testing.T) {
 	t.Parallel()
-	e := newWorld(t).open(manual)
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{size: 1000})
-	must(t, e.sealActive())
-	record := e.keep.moveStart(nil, l, 1)
-	must(t, e.unlink.run())
-	e.keep.push(record)
-	must(t, e.unlink.run())
-	if s := e.Stats(); s.LiveBytes != 0 || s.Unlinks == 0 {
-		t.Errorf("%d live bytes, %d files unlinked", s.LiveBytes, s.Unlinks)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(manual)
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{size: 1000})
+		must(t, e.sealActive())
+		record := e.keep.moveStart(nil, l, 1)
+		must(t, e.unlink.run())
+		e.keep.push(record)
+		must(t, e.unlink.run())
+		if s := e.Stats(); s.LiveBytes != 0 || s.Unlinks == 0 {
+			t.Errorf("%d live bytes, %d files unlinked", s.LiveBytes, s.Unlinks)
+		}
+	})
 }
 
 func TestSmallFramesAreSortedByRetentionWithFewReads(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(func(o *Options) {
-		o.FileBytes = 4 << 20
-		o.FlushPolicy = FlushNever
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) {
+			o.FileBytes = 4 << 20
+			o.FlushPolicy = FlushNever
+		})
+		hour := logWith(t, e, 1, LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
+		week := logWith(t, e, 2, LogConfig{Delete: true, RetentionTime: 168 * time.Hour, RetentionBytes: -1})
+		for range 400 {
+			mustAppend(t, hour, spec{size: 1000})
+			mustAppend(t, week, spec{size: 1000})
+		}
+		must(t, e.sealActive())
+		want := contents(t, e)
+		if s := e.Stats(); s.Backlog.Sort != s.LiveBytes {
+			t.Errorf("backlog of %d bytes, want %d", s.Backlog.Sort, s.LiveBytes)
+		}
+		var reads atomic.Int64
+		w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) error { reads.Add(1); return nil }})
+		mustCompact(t, e)
+		if s := e.Stats(); s.SortedFiles != 2 || s.Backlog.Sort != 0 || reads.Load() > 10 {
+			t.Errorf("%d sorted files after %d reads, backlog %d", s.SortedFiles, reads.Load(), s.Backlog.Sort)
+		}
+		mustEqual(t, "sorted", contents(t, e), want)
 	})
-	hour := logWith(t, e, 1, LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
-	week := logWith(t, e, 2, LogConfig{Delete: true, RetentionTime: 168 * time.Hour, RetentionBytes: -1})
-	for range 400 {
-		mustAppend(t, hour, spec{size: 1000})
-		mustAppend(t, week, spec{size: 1000})
-	}
-	must(t, e.sealActive())
-	want := contents(t, e)
-	if s := e.Stats(); s.Backlog.Sort != s.LiveBytes {
-		t.Errorf("backlog of %d bytes, want %d", s.Backlog.Sort, s.LiveBytes)
-	}
-	var reads atomic.Int64
-	w.fault.Set(env.FaultHooks{ReadAt: func(string, int64) error { reads.Add(1); return nil }})
-	mustCompact(t, e)
-	if s := e.Stats(); s.SortedFiles != 2 || s.Backlog.Sort != 0 || reads.Load() > 10 {
-		t.Errorf("%d sorted files after %d reads, backlog %d", s.SortedFiles, reads.Load(), s.Backlog.Sort)
-	}
-	mustEqual(t, "sorted", contents(t, e), want)
 }
 
 func TestReclamationWaitsForRecordsAboutToExpire(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	cfg := LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1}
-	first, second := logWith(t, e, 1, cfg), logWith(t, e, 2, cfg)
-	mustAppend(t, first, spec{size: 8000})
-	mustAppend(t, second, spec{size: 5000})
-	must(t, first.AdvanceStart(1))
-	must(t, e.sealActive())
-	for _, copies := range []bool{false, true} {
-		mustCompact(t, e)
-		if n := e.Stats().Compacted; n > 0 != copies {
-			t.Errorf("%d bytes copied at %v", n, w.clock.Now())
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		cfg := LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1}
+		first, second := logWith(t, e, 1, cfg), logWith(t, e, 2, cfg)
+		mustAppend(t, first, spec{size: 8000})
+		mustAppend(t, second, spec{size: 5000})
+		must(t, first.AdvanceStart(1))
+		must(t, e.sealActive())
+		for _, copies := range []bool{false, true} {
+			mustCompact(t, e)
+			if n := e.Stats().Compacted; n > 0 != copies {
+				t.Errorf("%d bytes copied at %v", n, w.clock.Now())
+			}
+			w.clock.Advance(maxExpiryWait)
 		}
-		w.clock.Advance(maxExpiryWait)
-	}
+	})
 }
 
 func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	e.SetCleanerThreads(2)
-	scattered(t, w, e)
-	gate := &cleanerGate{open: make(chan struct{})}
-	open := sync.OnceFunc(func() { close(gate.open) })
-	defer open()
-	cfg := byKey
-	cfg.Replicas = gate
-	logs := []*Log{logWith(t, e, 11, cfg), logWith(t, e, 12, cfg)}
-	update := func() {
-		for i := range 40 {
-			write(t, logs[i%2], testTime, "key", strings.Repeat("v", 400))
-			if i%8 == 7 {
-				must(t, e.sealActive())
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		e.SetCleanerThreads(2)
+		scattered(t, w, e)
+		gate := &cleanerGate{open: make(chan struct{})}
+		open := sync.OnceFunc(func() { close(gate.open) })
+		defer open()
+		cfg := byKey
+		cfg.Replicas = gate
+		logs := []*Log{logWith(t, e, 11, cfg), logWith(t, e, 12, cfg)}
+		update := func() {
+			for i := range 40 {
+				write(t, logs[i%2], testTime, "key", strings.Repeat("v", 400))
+				if i%8 == 7 {
+					must(t, e.sealActive())
+				}
 			}
 		}
-	}
-	update()
-	e.compact.cleaner.startWorkers()
-	testwait.Until(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
-	update()
-	mustCompact(t, e)
-	if s := e.Stats(); s.Unlinks == 0 || s.Compacted == 0 || s.Backlog.Clean == 0 {
-		t.Errorf("during the passes: %+v", s)
-	}
-	open()
-	testwait.Until(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
-	mustClean(t, e)
-	for _, l := range logs {
-		if _, records, _ := lastValues(t, l); records != 1 {
-			t.Errorf("log %s has %d records", l.id, records)
+		update()
+		e.compact.cleaner.startWorkers()
+		testwait.Until(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
+		update()
+		mustCompact(t, e)
+		if s := e.Stats(); s.Unlinks == 0 || s.Compacted == 0 || s.Backlog.Clean == 0 {
+			t.Errorf("during the passes: %+v", s)
 		}
-	}
-	mustEqual(t, "rebuilt", contents(t, w.crashed(true).open(manual)), contents(t, e))
+		open()
+		testwait.Until(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
+		mustClean(t, e)
+		for _, l := range logs {
+			if _, records, _ := lastValues(t, l); records != 1 {
+				t.Errorf("log %s has %d records", l.id, records)
+			}
+		}
+		mustEqual(t, "rebuilt", contents(t, w.crashed(true).open(manual)), contents(t, e))
+	})
 }
 
 // cleanerGate blocks a pass after it has claimed its log.
@@ -297,31 +312,35 @@ func checkClones(t *testing.T, w *world, clones []*env.MemFS, want map[tp][]mode
 
 func TestCrashDuringReclamationLosesNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(func(o *Options) { manual(o); o.ReserveBytes = 1 << 20 })
-	scattered(t, w, e)
-	w.mem.SetUsage(1<<19, 1<<30)
-	e.disk.check()
-	must(t, e.DeleteLogs(topic(5, 0), topic(6, 0)))
-	want := contents(t, e)
-	checkClones(t, w, cloned(w, func() {
-		for more := true; more; {
-			must(t, e.unlink.runThrottled())
-			var err error
-			more, err = e.compact.step(true)
-			must(t, err)
-		}
-	}), want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(func(o *Options) { manual(o); o.ReserveBytes = 1 << 20 })
+		scattered(t, w, e)
+		w.mem.SetUsage(1<<19, 1<<30)
+		e.disk.check()
+		must(t, e.DeleteLogs(topic(5, 0), topic(6, 0)))
+		want := contents(t, e)
+		checkClones(t, w, cloned(w, func() {
+			for more := true; more; {
+				must(t, e.unlink.runThrottled())
+				var err error
+				more, err = e.compact.step(true)
+				must(t, err)
+			}
+		}), want)
+	})
 }
 
 func TestCrashDuringIndexRebuildLosesNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	want := scattered(t, w, e)
-	mustCompact(t, e)
-	w = w.crashed(true)
-	checkClones(t, w, cloned(w, func() { w.open(manual) }), want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		want := scattered(t, w, e)
+		mustCompact(t, e)
+		w = w.crashed(true)
+		checkClones(t, w, cloned(w, func() { w.open(manual) }), want)
+	})
 }
 
 func TestSealFreesTheUnusedTail(t *testing.T) {

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // fill appends until n files have been sealed.
@@ -64,87 +66,91 @@ func spareFiles(t *testing.T, w *world) (n int) {
 }
 
 func TestADeadFileIsWrittenAgain(t *testing.T) {
-	for _, policy := range []FlushPolicy{FlushAlways, FlushNever} {
-		w := newWorld(t)
-		options := func(o *Options) { o.FlushPolicy = policy }
-		e := w.open(options)
-		old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-		fill(t, e, old, 5)
-		die(t, e, old)
-		spares := e.Stats().Spares
-		if spares < 4 || spareFiles(t, w) != spares || e.Stats().Recycled != 0 {
-			t.Fatalf("%d files are kept, %d are there: %+v", spares, spareFiles(t, w), e.Stats())
-		}
-		fill(t, e, other, int64(spares)/2)
-		mustAppend(t, other, spec{size: 10})
-		if s := e.Stats(); s.Recycled == 0 || s.Spares >= spares {
-			t.Fatalf("none of the %d kept files was written again: %+v", spares, s)
-		}
-		flush(t, e)
-		next := other.Ends().Next
-		// The active file has what the old log had behind its end, whole frames too.
-		for name, cfg := range map[string]vfs.CrashCloneCfg{
-			"kill": {UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}, "power cut": {},
-		} {
-			for _, lose := range []bool{false, true} {
-				clone := w.on(w.mem.CrashClone(cfg))
-				if report, err := Verify(clone.mem, testDir); err != nil || len(report.Problems) > 0 || report.Torn != "" {
-					t.Fatalf("%s: %+v %v", name, report, err)
-				}
-				dump, err := DumpWAL(clone.mem, filepath.Join(testDir, walDir, fileName(e.write.active.id)), 0, 0)
-				if err != nil || len(dump.Damage) > 0 || len(dump.Frames) < 2 {
-					t.Fatalf("%s: %+v %v", name, dump, err)
-				}
-				if lose {
-					if err := clone.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
-						t.Fatal(err)
-					}
-				}
-				again := clone.open(options)
-				l, ok := again.Log(other.id)
-				if !ok || l.Ends().Next != next || len(readAll(t, l, 0, 3000)) != int(next) {
-					t.Fatalf("%s, index lost %v: the log has not all that was flushed", name, lose)
-				}
-				if _, there := again.Log(old.id); there {
-					t.Errorf("%s: the deleted log is there", name)
-				}
-				closeEngine(t, again)
+	synctest.Test(t, func(t *testing.T) {
+		for _, policy := range []FlushPolicy{FlushAlways, FlushNever} {
+			w := newWorld(t)
+			options := func(o *Options) { o.FlushPolicy = policy }
+			e := w.open(options)
+			old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+			fill(t, e, old, 5)
+			die(t, e, old)
+			spares := e.Stats().Spares
+			if spares < 4 || spareFiles(t, w) != spares || e.Stats().Recycled != 0 {
+				t.Fatalf("%d files are kept, %d are there: %+v", spares, spareFiles(t, w), e.Stats())
 			}
+			fill(t, e, other, int64(spares)/2)
+			mustAppend(t, other, spec{size: 10})
+			if s := e.Stats(); s.Recycled == 0 || s.Spares >= spares {
+				t.Fatalf("none of the %d kept files was written again: %+v", spares, s)
+			}
+			flush(t, e)
+			next := other.Ends().Next
+			// The active file has what the old log had behind its end, whole frames too.
+			for name, cfg := range map[string]vfs.CrashCloneCfg{
+				"kill": {UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}, "power cut": {},
+			} {
+				for _, lose := range []bool{false, true} {
+					clone := w.on(w.mem.CrashClone(cfg))
+					if report, err := Verify(clone.mem, testDir); err != nil || len(report.Problems) > 0 || report.Torn != "" {
+						t.Fatalf("%s: %+v %v", name, report, err)
+					}
+					dump, err := DumpWAL(clone.mem, filepath.Join(testDir, walDir, fileName(e.write.active.id)), 0, 0)
+					if err != nil || len(dump.Damage) > 0 || len(dump.Frames) < 2 {
+						t.Fatalf("%s: %+v %v", name, dump, err)
+					}
+					if lose {
+						if err := clone.mem.RemoveAll(filepath.Join(testDir, indexDir)); err != nil {
+							t.Fatal(err)
+						}
+					}
+					again := clone.open(options)
+					l, ok := again.Log(other.id)
+					if !ok || l.Ends().Next != next || len(readAll(t, l, 0, 3000)) != int(next) {
+						t.Fatalf("%s, index lost %v: the log has not all that was flushed", name, lose)
+					}
+					if _, there := again.Log(old.id); there {
+						t.Errorf("%s: the deleted log is there", name)
+					}
+					closeEngine(t, again)
+				}
+			}
+			closeEngine(t, e)
 		}
-		closeEngine(t, e)
-	}
+	})
 }
 
 // A block of which a part is written is read from the disk first, unless it is in memory: zeros fill the last one.
 func TestWhatIsWrittenOverOldBytesEndsWithABlock(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	fill(t, e, old, 3)
-	die(t, e, old)
-	fill(t, e, other, 2) // the first one was begun by old, but not filled
-	f, pos := e.write.active, position(e.write.at.Load()).off()
-	if f.stale == 0 || pos >= f.stale-2*env.BlockSize {
-		t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.stale)
-	}
-	for range 4 {
-		mustAppend(t, other, spec{size: 100})
-		const more = 2000 // more than a batch
-		var rest []byte
-		var err error
-		// Read as the writer: the frame that confirms a sync may otherwise arrive between taking the position and reading there.
-		must(t, e.waitWritten(item{lazy: true, build: func() []byte {
-			pos = e.write.pos
-			rest = make([]byte, env.BlockSize-pos%env.BlockSize+more)
-			err = readFull(f.handle, rest, pos)
-			return nil
-		}}))
-		must(t, err)
-		zero, behind := rest[:env.BlockSize-pos%env.BlockSize], rest[env.BlockSize-pos%env.BlockSize:]
-		if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(behind, []byte("xxx")) {
-			t.Fatalf("behind %d there is no block's end with old bytes behind it", pos)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		fill(t, e, old, 3)
+		die(t, e, old)
+		fill(t, e, other, 2) // the first one was begun by old, but not filled
+		f, pos := e.write.active, position(e.write.at.Load()).off()
+		if f.stale == 0 || pos >= f.stale-2*env.BlockSize {
+			t.Fatalf("the active file is no used one: %d of %d bytes", pos, f.stale)
 		}
-	}
+		for range 4 {
+			mustAppend(t, other, spec{size: 100})
+			const more = 2000 // more than a batch
+			var rest []byte
+			var err error
+			// Read as the writer: the frame that confirms a sync may otherwise arrive between taking the position and reading there.
+			must(t, e.waitWritten(item{lazy: true, build: func() []byte {
+				pos = e.write.pos
+				rest = make([]byte, env.BlockSize-pos%env.BlockSize+more)
+				err = readFull(f.handle, rest, pos)
+				return nil
+			}}))
+			must(t, err)
+			zero, behind := rest[:env.BlockSize-pos%env.BlockSize], rest[env.BlockSize-pos%env.BlockSize:]
+			if !bytes.Equal(zero, make([]byte, len(zero))) || !bytes.Contains(behind, []byte("xxx")) {
+				t.Fatalf("behind %d there is no block's end with old bytes behind it", pos)
+			}
+		}
+	})
 }
 
 func TestAFileThatSomebodyMayStillReadIsNotWrittenAgain(t *testing.T) {
@@ -159,7 +165,7 @@ func TestAFileThatSomebodyMayStillReadIsNotWrittenAgain(t *testing.T) {
 		"lent for good":         {func(r *Read, _ *Loan) { r.Lend(); r.Release() }, false},
 		"lent for good, a loan": {func(r *Read, loan *Loan) { r.Lend(); loan.Lend(r); r.Release(); loan.Return() }, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(nil)
 			old, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
@@ -190,114 +196,122 @@ func TestAFileThatSomebodyMayStillReadIsNotWrittenAgain(t *testing.T) {
 
 // A loan is known to the process that made it: what it has lent may lie in a socket for longer than it lives.
 func TestFilesOfAnEarlierProcessAreNotWrittenAgainButItsSparesAre(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	first, second := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	fill(t, e, second, 3)
-	fill(t, e, first, 3)
-	die(t, e, first)
-	spares := e.Stats().Spares
-	if spares == 0 {
-		t.Fatal("nothing was kept")
-	}
-	closeEngine(t, e)
-	e = w.open(nil)
-	if got := e.Stats().Spares; got != spares {
-		t.Fatalf("%d files are kept after a restart, %d before", got, spares)
-	}
-	l, _ := e.Log(second.id)
-	unlinks := e.Stats().Unlinks
-	die(t, e, l)
-	if s := e.Stats(); s.Unlinks == unlinks || s.Spares != spares {
-		t.Errorf("%d files of the earlier process went, and %d more are kept", s.Unlinks-unlinks, s.Spares-spares)
-	}
-	closeEngine(t, e)
-	e = w.open(func(o *Options) { o.RecycleBytes = -1 })
-	if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
-		t.Errorf("%d files are kept where none are to be", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		first, second := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		fill(t, e, second, 3)
+		fill(t, e, first, 3)
+		die(t, e, first)
+		spares := e.Stats().Spares
+		if spares == 0 {
+			t.Fatal("nothing was kept")
+		}
+		closeEngine(t, e)
+		e = w.open(nil)
+		if got := e.Stats().Spares; got != spares {
+			t.Fatalf("%d files are kept after a restart, %d before", got, spares)
+		}
+		l, _ := e.Log(second.id)
+		unlinks := e.Stats().Unlinks
+		die(t, e, l)
+		if s := e.Stats(); s.Unlinks == unlinks || s.Spares != spares {
+			t.Errorf("%d files of the earlier process went, and %d more are kept", s.Unlinks-unlinks, s.Spares-spares)
+		}
+		closeEngine(t, e)
+		e = w.open(func(o *Options) { o.RecycleBytes = -1 })
+		if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
+			t.Errorf("%d files are kept where none are to be", n)
+		}
+	})
 }
 
 func TestNothingIsKeptWhereTheDiskIsLow(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l, other, third := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
-	fill(t, e, l, 3)
-	die(t, e, l)
-	if spareFiles(t, w) == 0 {
-		t.Fatal("nothing was kept")
-	}
-	w.mem.SetUsage(100<<20, 10<<30)
-	e.disk.check()
-	if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
-		t.Errorf("%d files are kept though the disk is low", n)
-	}
-	fill(t, e, other, 2)
-	die(t, e, other)
-	if n := spareFiles(t, w); n != 0 {
-		t.Errorf("%d files were kept while the disk is low", n)
-	}
-	w.mem.SetUsage(9<<30, 10<<30)
-	e.disk.check()
-	fill(t, e, third, 2)
-	die(t, e, third)
-	if spareFiles(t, w) == 0 {
-		t.Error("nothing is kept when there is room again")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l, other, third := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0)), mustLog(t, e, topic(3, 0))
+		fill(t, e, l, 3)
+		die(t, e, l)
+		if spareFiles(t, w) == 0 {
+			t.Fatal("nothing was kept")
+		}
+		w.mem.SetUsage(100<<20, 10<<30)
+		e.disk.check()
+		if n := spareFiles(t, w); n != 0 || e.Stats().Spares != 0 {
+			t.Errorf("%d files are kept though the disk is low", n)
+		}
+		fill(t, e, other, 2)
+		die(t, e, other)
+		if n := spareFiles(t, w); n != 0 {
+			t.Errorf("%d files were kept while the disk is low", n)
+		}
+		w.mem.SetUsage(9<<30, 10<<30)
+		e.disk.check()
+		fill(t, e, third, 2)
+		die(t, e, third)
+		if spareFiles(t, w) == 0 {
+			t.Error("nothing is kept when there is room again")
+		}
+	})
 }
 
 func TestASpareThatSomebodyTookAwayIsNotMissed(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	fill(t, e, l, 3)
-	die(t, e, l)
-	names, err := w.mem.List(filepath.Join(testDir, walDir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range names {
-		if strings.HasSuffix(name, spareSuffix) {
-			if err := w.mem.Remove(filepath.Join(testDir, walDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		fill(t, e, l, 3)
+		die(t, e, l)
+		names, err := w.mem.List(filepath.Join(testDir, walDir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range names {
+			if strings.HasSuffix(name, spareSuffix) {
+				if err := w.mem.Remove(filepath.Join(testDir, walDir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	fill(t, e, other, 5)
-	if s := e.Stats(); s.Recycled != 0 || s.Spares != 0 {
-		t.Errorf("%+v", s)
-	}
+		fill(t, e, other, 5)
+		if s := e.Stats(); s.Recycled != 0 || s.Spares != 0 {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 func TestSparesGoWhereTheDiskHasNoRoom(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
-	fill(t, e, l, 3)
-	die(t, e, l)
-	if spareFiles(t, w) == 0 {
-		t.Fatal("nothing was kept")
-	}
-	w.fault.Change(func(h *env.FaultHooks) {
-		h.Preallocate = func(string) error {
-			if spareFiles(t, w) > 0 {
-				return syscall.ENOSPC
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l, other := mustLog(t, e, topic(1, 0)), mustLog(t, e, topic(2, 0))
+		fill(t, e, l, 3)
+		die(t, e, l)
+		if spareFiles(t, w) == 0 {
+			t.Fatal("nothing was kept")
+		}
+		w.fault.Change(func(h *env.FaultHooks) {
+			h.Preallocate = func(string) error {
+				if spareFiles(t, w) > 0 {
+					return syscall.ENOSPC
+				}
+				return nil
 			}
-			return nil
+		})
+		mustAppend(t, other, spec{size: 10})
+		fill(t, e, other, 2)
+		if s := e.Stats(); s.Spares != 0 || spareFiles(t, w) != 0 {
+			t.Errorf("%+v", s)
 		}
+		// What is about to be kept is no room that one could wait for.
+		e.files.spares.renamed = append(e.files.spares.renamed, "one")
+		w.fault.Change(func(h *env.FaultHooks) { h.Preallocate = func(string) error { return syscall.ENOSPC } })
+		for range 40 {
+			if _, err := append1(t, other, spec{size: 1000}); err != nil {
+				return
+			}
+		}
+		t.Error("a full disk took everything")
 	})
-	mustAppend(t, other, spec{size: 10})
-	fill(t, e, other, 2)
-	if s := e.Stats(); s.Spares != 0 || spareFiles(t, w) != 0 {
-		t.Errorf("%+v", s)
-	}
-	// What is about to be kept is no room that one could wait for.
-	e.files.spares.renamed = append(e.files.spares.renamed, "one")
-	w.fault.Change(func(h *env.FaultHooks) { h.Preallocate = func(string) error { return syscall.ENOSPC } })
-	for range 40 {
-		if _, err := append1(t, other, spec{size: 1000}); err != nil {
-			return
-		}
-	}
-	t.Error("a full disk took everything")
 }

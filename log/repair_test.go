@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -13,7 +14,7 @@ func TestTruncationReopensOnlyTransactionsWithBatches(t *testing.T) {
 	t.Parallel()
 	for passes := range 4 { // compaction removes the records, sets the delete horizon, and empties the marker
 		for epoch := range kafkaproto.ProducerEpoch(2) { // a new epoch makes the log forget the producer's batches
-			t.Run(fmt.Sprintf("passes=%d,epoch=%d", passes, epoch), func(t *testing.T) {
+			testwait.Run(t, fmt.Sprintf("passes=%d,epoch=%d", passes, epoch), func(t *testing.T) {
 				w := newWorld(t)
 				var l *Log
 				e, clean := openWithInstallHook(t, w, func() { writeCheckpoint(t, l) })

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -60,69 +61,75 @@ func checkRebuilt(t *testing.T, w *world, id tp, acceptCorruption bool, check fu
 
 func TestRebuildDropsAbortedTransactionOfStaleCheckpoint(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	var l *Log
-	e, clean := openWithInstallHook(t, w, func() { writeCheckpoint(t, l) })
-	l = logWith(t, e, 1, byKey)
-	mustAppend(t, l, spec{pid: 7, txn: true})
-	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-	for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
-		w.clock.Advance(time.Duration(pass) * time.Hour)
-		if pass == 2 { // this marker stays
-			mustAppend(t, l, spec{pid: 8, txn: true})
-			endTxn(t, l, kafkaproto.ControlAbort, 8, 1)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var l *Log
+		e, clean := openWithInstallHook(t, w, func() { writeCheckpoint(t, l) })
+		l = logWith(t, e, 1, byKey)
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
+			w.clock.Advance(time.Duration(pass) * time.Hour)
+			if pass == 2 { // this marker stays
+				mustAppend(t, l, spec{pid: 8, txn: true})
+				endTxn(t, l, kafkaproto.ControlAbort, 8, 1)
+			}
+			write(t, l, w.clock.Now(), "key", "value")
+			clean()
 		}
-		write(t, l, w.clock.Now(), "key", "value")
-		clean()
-	}
-	wantAborted(t, 1)("running", l)
-	for _, accept := range []bool{false, true} {
-		checkRebuilt(t, crashWithTornTail(t, w, e), l.id, accept, wantAborted(t, 1))
-	}
+		wantAborted(t, 1)("running", l)
+		for _, accept := range []bool{false, true} {
+			checkRebuilt(t, crashWithTornTail(t, w, e), l.id, accept, wantAborted(t, 1))
+		}
+	})
 }
 
 func TestRebuildKeepsAbortedTransactionAtReusedOffsets(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(manual)
-	l := logWith(t, e, 1, byKey)
-	for i := range 6 {
-		write(t, l, testTime, fmt.Sprint(i), "value")
-	}
-	must(t, e.sealActive())
-	mustClean(t, e)
-	must(t, l.Truncate(1))
-	mustAppend(t, l, spec{pid: 7, txn: true})
-	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-	marker := readAll(t, l, 2, 1<<20)[0]
-	mustAppend(t, l, spec{})
-	writeCheckpoint(t, l)
-	checkRebuilt(t, crashWithTornTail(t, w, e), l.id, false, wantAborted(t, 1))
-
-	w = crashWithTornTail(t, w, e)
-	flip(t, w.mem, string(marker), len(marker)-1)
-	checkRebuilt(t, w, l.id, true, func(when string, l *Log) {
-		wantAborted(t, 1)(when, l)
-		if at, found := l.FirstHole(); !found || at != 2 {
-			t.Errorf("%s: the corrupt marker is not a hole", when)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		l := logWith(t, e, 1, byKey)
+		for i := range 6 {
+			write(t, l, testTime, fmt.Sprint(i), "value")
 		}
+		must(t, e.sealActive())
+		mustClean(t, e)
+		must(t, l.Truncate(1))
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		marker := readAll(t, l, 2, 1<<20)[0]
+		mustAppend(t, l, spec{})
+		writeCheckpoint(t, l)
+		checkRebuilt(t, crashWithTornTail(t, w, e), l.id, false, wantAborted(t, 1))
+
+		w = crashWithTornTail(t, w, e)
+		flip(t, w.mem, string(marker), len(marker)-1)
+		checkRebuilt(t, w, l.id, true, func(when string, l *Log) {
+			wantAborted(t, 1)(when, l)
+			if at, found := l.FirstHole(); !found || at != 2 {
+				t.Errorf("%s: the corrupt marker is not a hole", when)
+			}
+		})
 	})
 }
 
 func TestRebuildFindsSortedFilesAfterAcceptedCorruption(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	var victim *Log
-	e, clean := openWithInstallHook(t, w, func() { mustAppend(t, victim, spec{size: 100, text: "victim"}) })
-	victim = mustLog(t, e, topic(2, 0))
-	l := logWith(t, e, 1, byKey)
-	write(t, l, testTime, "key", "value")
-	clean()
-	w = crashWithTornTail(t, w, e)
-	flip(t, w.mem, "victim", 3)
-	checkRebuilt(t, w, l.id, true, func(when string, l *Log) {
-		if values, _, _ := lastValues(t, l); values["key"] != "value" {
-			t.Errorf("%s: the intact log has %v", when, values)
-		}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var victim *Log
+		e, clean := openWithInstallHook(t, w, func() { mustAppend(t, victim, spec{size: 100, text: "victim"}) })
+		victim = mustLog(t, e, topic(2, 0))
+		l := logWith(t, e, 1, byKey)
+		write(t, l, testTime, "key", "value")
+		clean()
+		w = crashWithTornTail(t, w, e)
+		flip(t, w.mem, "victim", 3)
+		checkRebuilt(t, w, l.id, true, func(when string, l *Log) {
+			if values, _, _ := lastValues(t, l); values["key"] != "value" {
+				t.Errorf("%s: the intact log has %v", when, values)
+			}
+		})
 	})
 }

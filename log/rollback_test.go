@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -10,68 +11,72 @@ import (
 // The producer's batch is still remembered, so no checkpoint follows the truncation: its record alone must reopen the transaction.
 func TestRollbackReopensWithTheTruncation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	l := mustLog(t, w.open(compacting), topic(1, 0))
-	mustAppend(t, l, spec{n: 2})
-	mustAppend(t, l, spec{pid: 7, txn: true})
-	endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
-	rollback := Rollback{Log: l, To: 3}
-	_, err := rollback.Prepare()
-	must(t, err)
-	must(t, rollback.Truncate())
-	acrossRestarts(t, w, l, wantStable(t, 2))
-	must(t, l.e.sealActive())
-	acrossRestarts(t, w, l, wantStable(t, 2))
-	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-	acrossRestarts(t, w, l, wantAborted(t, 1))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(compacting), topic(1, 0))
+		mustAppend(t, l, spec{n: 2})
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
+		rollback := Rollback{Log: l, To: 3}
+		_, err := rollback.Prepare()
+		must(t, err)
+		must(t, rollback.Truncate())
+		acrossRestarts(t, w, l, wantStable(t, 2))
+		must(t, l.e.sealActive())
+		acrossRestarts(t, w, l, wantStable(t, 2))
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		acrossRestarts(t, w, l, wantAborted(t, 1))
+	})
 }
 
 func TestCompactionIsNotInstalledAroundRollback(t *testing.T) {
 	t.Parallel()
-	for _, installFirst := range []bool{true, false} {
-		w := newWorld(t)
-		e := w.open(compacting)
-		l, err := e.CreateLog(topic(1, 0), byKey)
-		must(t, err)
-		write(t, l, w.clock.Now(), "a", "kept", "b", "kept")
-		write(t, l, w.clock.Now(), "a", "abandoned")
-		must(t, e.sealActive())
-		dirty, err := e.compact.cleaner.dirtyPart(l, w.clock.Now())
-		must(t, err)
-		j := newJob(e, jobClean, false)
-		moves, err := j.clean(dirty)
-		must(t, err)
-		file, err := j.write(moves, dirty.dirty)
-		must(t, err)
-		install := func() {
-			if err := j.install([]*sortedFile{file}); !errors.Is(err, errStop) {
-				t.Errorf("install (before the truncation: %v): %v, want it cancelled", installFirst, err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, installFirst := range []bool{true, false} {
+			w := newWorld(t)
+			e := w.open(compacting)
+			l, err := e.CreateLog(topic(1, 0), byKey)
+			must(t, err)
+			write(t, l, w.clock.Now(), "a", "kept", "b", "kept")
+			write(t, l, w.clock.Now(), "a", "abandoned")
+			must(t, e.sealActive())
+			dirty, err := e.compact.cleaner.dirtyPart(l, w.clock.Now())
+			must(t, err)
+			j := newJob(e, jobClean, false)
+			moves, err := j.clean(dirty)
+			must(t, err)
+			file, err := j.write(moves, dirty.dirty)
+			must(t, err)
+			install := func() {
+				if err := j.install([]*sortedFile{file}); !errors.Is(err, errStop) {
+					t.Errorf("install (before the truncation: %v): %v, want it cancelled", installFirst, err)
+				}
 			}
-		}
 
-		rollback := Rollback{Log: l, To: 2}
-		resume, err := rollback.PauseCompaction()
-		must(t, err)
-		if installFirst {
-			install()
+			rollback := Rollback{Log: l, To: 2}
+			resume, err := rollback.PauseCompaction()
+			must(t, err)
+			if installFirst {
+				install()
+				mustClean(t, e)
+			}
+			must(t, rollback.Truncate())
+			resume()
+			if !installFirst {
+				install()
+			}
+			acrossRestarts(t, w, l, func(when string, l *Log) {
+				if values, _, _ := lastValues(t, l); values["a"] != "kept" {
+					t.Errorf("%s: the log has %v", when, values)
+				}
+			})
+
+			write(t, l, w.clock.Now(), "a", "new")
+			must(t, e.sealActive())
 			mustClean(t, e)
-		}
-		must(t, rollback.Truncate())
-		resume()
-		if !installFirst {
-			install()
-		}
-		acrossRestarts(t, w, l, func(when string, l *Log) {
-			if values, _, _ := lastValues(t, l); values["a"] != "kept" {
-				t.Errorf("%s: the log has %v", when, values)
+			if _, records, _ := lastValues(t, l); records != 2 {
+				t.Errorf("%d records after compaction has resumed, want 2", records)
 			}
-		})
-
-		write(t, l, w.clock.Now(), "a", "new")
-		must(t, e.sealActive())
-		mustClean(t, e)
-		if _, records, _ := lastValues(t, l); records != 2 {
-			t.Errorf("%d records after compaction has resumed, want 2", records)
 		}
-	}
+	})
 }

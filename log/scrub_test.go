@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
@@ -95,60 +96,66 @@ func sealedWorld(t *testing.T, events Events) (*world, *Engine, *Log) {
 }
 
 func TestAScrubFindsWhatNobodyReads(t *testing.T) {
-	w, e, _ := sealedWorld(t, Events{})
-	if damage, files := scrubbed(t, w, e); len(damage) > 0 || files < 2 {
-		t.Errorf("intact: %v in %d files", damage, files)
-	}
-	w, e, l := sealedWorld(t, Events{})
-	flip(t, w.mem, "two", 100)
-	damage, _ := scrubbed(t, w, e)
-	if len(damage) != 1 || damage[0] != (found{topic(1, 0), 1}) {
-		t.Errorf("found %v", damage)
-	}
-	if hole, ok := l.FirstHole(); !ok || hole != 1 {
-		t.Errorf("the log does not know: %d, %v", hole, ok)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w, e, _ := sealedWorld(t, Events{})
+		if damage, files := scrubbed(t, w, e); len(damage) > 0 || files < 2 {
+			t.Errorf("intact: %v in %d files", damage, files)
+		}
+		w, e, l := sealedWorld(t, Events{})
+		flip(t, w.mem, "two", 100)
+		damage, _ := scrubbed(t, w, e)
+		if len(damage) != 1 || damage[0] != (found{topic(1, 0), 1}) {
+			t.Errorf("found %v", damage)
+		}
+		if hole, ok := l.FirstHole(); !ok || hole != 1 {
+			t.Errorf("the log does not know: %d, %v", hole, ok)
+		}
+	})
 }
 
 // A damaged frame header keeps nobody from reading the records, but the index could not be made anew: it is told, and nothing is
 // given up for it.
 func TestAScrubTellsOfADamagedHeader(t *testing.T) {
-	var told []*CorruptionError
-	w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
-	d := dumped(t, w.mem, 0, 0)
-	var at int64
-	for _, f := range d.Frames {
-		if len(f.Batches) > 0 && f.Partition == l.id.String() {
-			at = f.Position
+	synctest.Test(t, func(t *testing.T) {
+		var told []*CorruptionError
+		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
+		d := dumped(t, w.mem, 0, 0)
+		var at int64
+		for _, f := range d.Frames {
+			if len(f.Batches) > 0 && f.Partition == l.id.String() {
+				at = f.Position
+			}
 		}
-	}
-	f, err := w.mem.OpenReadWrite(filepath.Join(testDir, walDir, fileName(1)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteVAt([][]byte{{0xff}}, at+crcOffset); err != nil {
-		t.Fatal(err)
-	}
-	damage, _ := scrubbed(t, w, e)
-	if len(damage) > 0 || len(told) != 1 || told[0].Position != at {
-		t.Errorf("given up: %v, told: %v", damage, told)
-	}
-	if _, ok := l.FirstHole(); ok {
-		t.Error("the log has a hole")
-	}
+		f, err := w.mem.OpenReadWrite(filepath.Join(testDir, walDir, fileName(1)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := f.WriteVAt([][]byte{{0xff}}, at+crcOffset); err != nil {
+			t.Fatal(err)
+		}
+		damage, _ := scrubbed(t, w, e)
+		if len(damage) > 0 || len(told) != 1 || told[0].Position != at {
+			t.Errorf("given up: %v, told: %v", damage, told)
+		}
+		if _, ok := l.FirstHole(); ok {
+			t.Error("the log has a hole")
+		}
+	})
 }
 
 // What was cut off, or deleted, is nobody's any more.
 func TestAScrubIgnoresWhatIsDead(t *testing.T) {
-	var told []*CorruptionError
-	w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
-	flip(t, w.mem, "two", 100)
-	if err := l.Truncate(1); err != nil {
-		t.Fatal(err)
-	}
-	mustAppend(t, l, spec{n: 1, size: 5000, text: "instead"})
-	if damage, _ := scrubbed(t, w, e); len(damage) > 0 || len(told) > 0 {
-		t.Errorf("found %v, told %v", damage, told)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var told []*CorruptionError
+		w, e, l := sealedWorld(t, Events{Corruption: func(c *CorruptionError) { told = append(told, c) }})
+		flip(t, w.mem, "two", 100)
+		if err := l.Truncate(1); err != nil {
+			t.Fatal(err)
+		}
+		mustAppend(t, l, spec{n: 1, size: 5000, text: "instead"})
+		if damage, _ := scrubbed(t, w, e); len(damage) > 0 || len(told) > 0 {
+			t.Errorf("found %v, told %v", damage, told)
+		}
+	})
 }

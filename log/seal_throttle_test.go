@@ -6,9 +6,11 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/env"
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // What the engine does for itself must not hold up appends, or take the processors from them.
@@ -42,7 +44,7 @@ func TestASealRestsUntilItIsNeeded(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			clock := &slowClock{FakeClock: w.clock, asked: make(chan time.Duration, 1)}
 			sealed := make(chan uint32, 8)
@@ -72,33 +74,35 @@ func TestASealRestsUntilItIsNeeded(t *testing.T) {
 }
 
 func TestASealTakesNoMemoryForAFrame(t *testing.T) {
-	const frames = 100_000
-	e := newWorld(t).open(nil)
-	c := capture{log: mustLog(t, e, topic(1, 0)), changes: noChanges, meta: []byte{1}}
-	for o := range offset(frames) {
-		c.entries = append(c.entries, entry{base: o + 1, last: o + 1, file: 7, length: 100})
-	}
-	b := e.seal.newChange()
-	b.f = &file{id: 7}
-	b.setEntry(c.log.id, &entry{file: 6})
-	b.setEntry(c.log.id, &entry{last: 5, file: 6}) // the later one wins
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	if err := b.addCapture(&c); err != nil {
-		t.Fatal(err)
-	}
-	var last []byte
-	keys := 0
-	for key := range b.write().keys() {
-		if bytes.Compare(key, last) <= 0 {
-			t.Fatalf("%x follows %x", key, last)
+	synctest.Test(t, func(t *testing.T) {
+		const frames = 100_000
+		e := newWorld(t).open(nil)
+		c := capture{log: mustLog(t, e, topic(1, 0)), changes: noChanges, meta: []byte{1}}
+		for o := range offset(frames) {
+			c.entries = append(c.entries, entry{base: o + 1, last: o + 1, file: 7, length: 100})
 		}
-		last, keys = append(last[:0], key...), keys+1
-	}
-	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > 10 || keys != frames+3 { // with the older entry, the meta and the run
-		t.Errorf("%d keys, and %d bytes for each", keys, each)
-	}
+		b := e.seal.newChange()
+		b.f = &file{id: 7}
+		b.setEntry(c.log.id, &entry{file: 6})
+		b.setEntry(c.log.id, &entry{last: 5, file: 6}) // the later one wins
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := b.addCapture(&c); err != nil {
+			t.Fatal(err)
+		}
+		var last []byte
+		keys := 0
+		for key := range b.write().keys() {
+			if bytes.Compare(key, last) <= 0 {
+				t.Fatalf("%x follows %x", key, last)
+			}
+			last, keys = append(last[:0], key...), keys+1
+		}
+		runtime.ReadMemStats(&after)
+		if each := (after.TotalAlloc - before.TotalAlloc) / frames; each > 10 || keys != frames+3 { // with the older entry, the meta and the run
+			t.Errorf("%d keys, and %d bytes for each", keys, each)
+		}
+	})
 }
 
 func TestLogsThatFillAlikeDoNotGrowTogether(t *testing.T) {
@@ -140,45 +144,49 @@ func (f reservingFile) Preallocate(_, n int64) error {
 }
 
 func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
-	w := newWorld(t)
-	var steps []int64
-	w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
-	e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = 64<<20, FlushNever, time.Hour })
-	l := mustLog(t, e, topic(1, 0))
-	write := func(megabytes int, each time.Duration) {
-		for range 2 * megabytes {
-			w.clock.Advance(each / 2)
-			mustAppend(t, l, spec{size: 512 << 10})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var steps []int64
+		w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
+		e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = 64<<20, FlushNever, time.Hour })
+		l := mustLog(t, e, topic(1, 0))
+		write := func(megabytes int, each time.Duration) {
+			for range 2 * megabytes {
+				w.clock.Advance(each / 2)
+				mustAppend(t, l, spec{size: 512 << 10})
+			}
 		}
-	}
-	if write(8, time.Second); slices.Max(steps) != firstReserve {
-		t.Errorf("for 1 MB/s: %v", steps)
-	}
-	if write(12, time.Millisecond); steps[len(steps)-1] < 8<<20 {
-		t.Errorf("for 1 GB/s: %v", steps)
-	}
-	if write(20, time.Second); steps[len(steps)-1] != firstReserve {
-		t.Errorf("for 1 MB/s again: %v", steps)
-	}
+		if write(8, time.Second); slices.Max(steps) != firstReserve {
+			t.Errorf("for 1 MB/s: %v", steps)
+		}
+		if write(12, time.Millisecond); steps[len(steps)-1] < 8<<20 {
+			t.Errorf("for 1 GB/s: %v", steps)
+		}
+		if write(20, time.Second); steps[len(steps)-1] != firstReserve {
+			t.Errorf("for 1 MB/s again: %v", steps)
+		}
+	})
 }
 
 // A sealed file keeps what was reserved for it.
 func TestNoRoomIsReservedBeyondTheEndOfAFile(t *testing.T) {
-	const fileBytes = 5 << 20
-	w := newWorld(t)
-	var steps []int64
-	w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
-	e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = fileBytes, FlushNever, time.Hour })
-	l := mustLog(t, e, topic(1, 0))
-	for range 60 {
-		mustAppend(t, l, spec{size: 512 << 10})
-	}
-	files := int64(position(e.write.at.Load()).file())
-	var sum int64
-	for _, n := range steps {
-		sum += n
-	}
-	if sum > files*(fileBytes+firstReserve) { // the room for its header is reserved twice
-		t.Errorf("%d files have got %v", files, steps)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const fileBytes = 5 << 20
+		w := newWorld(t)
+		var steps []int64
+		w.fault = env.NewFaultFS(reservingFS{w.mem, &steps})
+		e := w.open(func(o *Options) { o.FileBytes, o.FlushPolicy, o.MaintenanceInterval = fileBytes, FlushNever, time.Hour })
+		l := mustLog(t, e, topic(1, 0))
+		for range 60 {
+			mustAppend(t, l, spec{size: 512 << 10})
+		}
+		files := int64(position(e.write.at.Load()).file())
+		var sum int64
+		for _, n := range steps {
+			sum += n
+		}
+		if sum > files*(fileBytes+firstReserve) { // the room for its header is reserved twice
+			t.Errorf("%d files have got %v", files, steps)
+		}
+	})
 }

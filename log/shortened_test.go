@@ -3,44 +3,47 @@ package log
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 // TestShortenedEntryIsDroppedWhenTruncationIsSealed: the part of an entry that a truncation leaves may be in a sorted file with a
 // higher number than the WAL files of later entries. It must still go when the file with the truncation is sealed, and not earlier.
 func TestShortenedEntryIsDroppedWhenTruncationIsSealed(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(nil)
-	l := mustLog(t, e, topic(1, 0))
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	left := entry{base: 0, last: 3, file: 21}
-	next := entry{base: 4, last: 5, file: 20}
-	later := entry{base: 6, last: 7, file: 22}
-	for _, c := range []struct {
-		entries, captured, kept []entry
-		sealed                  offset
-	}{
-		{[]entry{left}, []entry{left}, nil, 4},
-		{[]entry{left, next}, []entry{left, next}, nil, 6},
-		{[]entry{left, next, later}, []entry{left, next}, []entry{later}, 6},
-		{[]entry{left, later}, []entry{left}, []entry{later}, 4},
-	} {
-		l.unsealed, l.sealed, l.cutIn = unsealed{entries: c.entries, shortened: true}, 0, 20
-		if got := l.unsealed.upTo(20); !slices.Equal(got, c.captured) {
-			t.Errorf("of %v: %v", c.entries, got)
-		}
-		l.mu.Unlock()
-		l.forget(19)
-		if !slices.Equal(l.unsealed.entries, c.entries) || l.sealed != 0 {
-			t.Errorf("%v forgotten before the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
-		}
-		l.forget(20)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(nil)
+		l := mustLog(t, e, topic(1, 0))
 		l.mu.Lock()
-		if !slices.Equal(l.unsealed.entries, c.kept) || l.sealed != c.sealed || l.unsealed.shortened {
-			t.Errorf("%v when the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
+		defer l.mu.Unlock()
+		left := entry{base: 0, last: 3, file: 21}
+		next := entry{base: 4, last: 5, file: 20}
+		later := entry{base: 6, last: 7, file: 22}
+		for _, c := range []struct {
+			entries, captured, kept []entry
+			sealed                  offset
+		}{
+			{[]entry{left}, []entry{left}, nil, 4},
+			{[]entry{left, next}, []entry{left, next}, nil, 6},
+			{[]entry{left, next, later}, []entry{left, next}, []entry{later}, 6},
+			{[]entry{left, later}, []entry{left}, []entry{later}, 4},
+		} {
+			l.unsealed, l.sealed, l.cutIn = unsealed{entries: c.entries, shortened: true}, 0, 20
+			if got := l.unsealed.upTo(20); !slices.Equal(got, c.captured) {
+				t.Errorf("of %v: %v", c.entries, got)
+			}
+			l.mu.Unlock()
+			l.forget(19)
+			if !slices.Equal(l.unsealed.entries, c.entries) || l.sealed != 0 {
+				t.Errorf("%v forgotten before the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
+			}
+			l.forget(20)
+			l.mu.Lock()
+			if !slices.Equal(l.unsealed.entries, c.kept) || l.sealed != c.sealed || l.unsealed.shortened {
+				t.Errorf("%v when the cut is sealed: %v from %d on", c.entries, l.unsealed.entries, l.sealed)
+			}
 		}
-	}
-	l.unsealed = unsealed{}
+		l.unsealed = unsealed{}
+	})
 }
 
 // TestUnsealedCutKeepsShortenedEntry: a shortened entry stays one when it is cut again, and is removed by a cut below it.

@@ -1,19 +1,24 @@
 package log
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 func TestAdvanceStartDuringFirstUpload(t *testing.T) {
 	t.Parallel()
-	e := newWorld(t).open(nil)
-	for i := range 100 {
-		l := mustLog(t, e, topic(i+1, 0))
-		mustAppend(t, l, spec{pid: 7, n: 3})
-		advanced := make(chan error)
-		go func() { advanced <- l.AdvanceStart(1) }()
-		must(t, Carry(l).SetEnd(3))
-		must(t, <-advanced)
-		if start := l.Ends().Start; start != 1 {
-			t.Fatalf("log %d starts at %d, want 1", i, start)
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(nil)
+		for i := range 100 {
+			l := mustLog(t, e, topic(i+1, 0))
+			mustAppend(t, l, spec{pid: 7, n: 3})
+			advanced := make(chan error)
+			go func() { advanced <- l.AdvanceStart(1) }()
+			must(t, Carry(l).SetEnd(3))
+			must(t, <-advanced)
+			if start := l.Ends().Start; start != 1 {
+				t.Fatalf("log %d starts at %d, want 1", i, start)
+			}
 		}
-	}
+	})
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -29,30 +30,32 @@ func wantAborted(t *testing.T, n int) func(string, *Log) {
 
 func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	e := w.open(compacting)
-	l, err := e.CreateLog(topic(1, 0), byKey)
-	must(t, err)
-	mustAppend(t, l, spec{pid: 7, txn: true})
-	endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-	for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
-		Repair(l)
-		wantAborted(t, 1)("while the marker exists", l)
-		w.clock.Advance(time.Duration(pass) * time.Hour)
-		write(t, l, w.clock.Now(), "key", "value")
-		must(t, e.sealActive())
-		mustClean(t, e)
-	}
-	if b := readAll(t, l, 0, 1<<20)[0]; !b.IsControl() || b.NumRecords() != 0 {
-		t.Fatal("the log does not begin with an emptied marker")
-	}
-	acrossRestarts(t, w, l, wantAborted(t, 0))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(compacting)
+		l, err := e.CreateLog(topic(1, 0), byKey)
+		must(t, err)
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+		for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
+			Repair(l)
+			wantAborted(t, 1)("while the marker exists", l)
+			w.clock.Advance(time.Duration(pass) * time.Hour)
+			write(t, l, w.clock.Now(), "key", "value")
+			must(t, e.sealActive())
+			mustClean(t, e)
+		}
+		if b := readAll(t, l, 0, 1<<20)[0]; !b.IsControl() || b.NumRecords() != 0 {
+			t.Fatal("the log does not begin with an emptied marker")
+		}
+		acrossRestarts(t, w, l, wantAborted(t, 0))
 
-	stale := keyValue{offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
-	must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
-	wantAborted(t, 1)("as an earlier release left it", l)
-	Repair(l)
-	acrossRestarts(t, w, l, wantAborted(t, 0))
+		stale := keyValue{offsetKey(nil, keyAborted, l.id, 1), encodeAborted(nil, &AbortedTxn{Producer: 7, Last: 1, LastStable: 2})}
+		must(t, e.seal.runJob(func() error { return e.index.ingest(&indexWrite{sets: []keyValue{stale}}) }))
+		wantAborted(t, 1)("as an earlier release left it", l)
+		Repair(l)
+		acrossRestarts(t, w, l, wantAborted(t, 0))
+	})
 }
 
 func wantStable(t *testing.T, want offset) func(string, *Log) {
@@ -66,93 +69,105 @@ func wantStable(t *testing.T, want offset) func(string, *Log) {
 
 func TestSkippingOffsetsForgetsProducers(t *testing.T) {
 	t.Parallel()
-	for _, truncate := range []bool{false, true} { // a move between log dirs only skips, a follower truncates first
-		w := newWorld(t)
-		l := mustLog(t, w.open(nil), topic(1, 0))
-		mustAppend(t, l, spec{pid: 8, txn: true})
-		mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
-		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-		must(t, l.AdvanceStart(2))
-		if truncate {
-			must(t, l.Truncate(2))
+	synctest.Test(t, func(t *testing.T) {
+		for _, truncate := range []bool{false, true} { // a move between log dirs only skips, a follower truncates first
+			w := newWorld(t)
+			l := mustLog(t, w.open(nil), topic(1, 0))
+			mustAppend(t, l, spec{pid: 8, txn: true})
+			mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
+			endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+			must(t, l.AdvanceStart(2))
+			if truncate {
+				must(t, l.Truncate(2))
+			}
+			must(t, l.AdvanceStart(9))
+			mustAppend(t, l, spec{pid: 8, seq: 3})
+			acrossRestarts(t, w, l, wantStable(t, 10))
 		}
-		must(t, l.AdvanceStart(9))
-		mustAppend(t, l, spec{pid: 8, seq: 3})
-		acrossRestarts(t, w, l, wantStable(t, 10))
-	}
+	})
 }
 
 func TestRepairClosesOnlyTransactionsBelowLogStart(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	l := mustLog(t, w.open(nil), topic(1, 0))
-	mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
-	mustAppend(t, l, spec{n: 2})
-	must(t, l.AdvanceStart(2))
-	Repair(l)
-	acrossRestarts(t, w, l, wantStable(t, 2))
-	must(t, l.AdvanceStart(3))
-	Repair(l)
-	acrossRestarts(t, w, l, wantStable(t, 5))
-	mustAppend(t, l, spec{pid: 7, txn: true, seq: 3})
-	acrossRestarts(t, w, l, wantStable(t, 5))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(nil), topic(1, 0))
+		mustAppend(t, l, spec{pid: 7, txn: true, n: 3})
+		mustAppend(t, l, spec{n: 2})
+		must(t, l.AdvanceStart(2))
+		Repair(l)
+		acrossRestarts(t, w, l, wantStable(t, 2))
+		must(t, l.AdvanceStart(3))
+		Repair(l)
+		acrossRestarts(t, w, l, wantStable(t, 5))
+		mustAppend(t, l, spec{pid: 7, txn: true, seq: 3})
+		acrossRestarts(t, w, l, wantStable(t, 5))
+	})
 }
 
 func TestTruncationKeepsSequenceOfOpenTransaction(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	l := mustLog(t, w.open(nil), topic(1, 0))
-	for seq := range int32(2 + keptBatches) {
-		mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
-	}
-	must(t, l.Truncate(2))
-	acrossRestarts(t, w, l, func(when string, l *Log) {
-		if p, _ := l.Producer(7); p.LastSequence != 1 || p.TxnStart != 0 {
-			t.Errorf("%s: %+v", when, p)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(nil), topic(1, 0))
+		for seq := range int32(2 + keptBatches) {
+			mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
 		}
+		must(t, l.Truncate(2))
+		acrossRestarts(t, w, l, func(when string, l *Log) {
+			if p, _ := l.Producer(7); p.LastSequence != 1 || p.TxnStart != 0 {
+				t.Errorf("%s: %+v", when, p)
+			}
+		})
+		mustAppend(t, l, spec{pid: 7, txn: true, seq: 2})
 	})
-	mustAppend(t, l, spec{pid: 7, txn: true, seq: 2})
 }
 
 func TestMovedTieredLogKeepsAbortedTransactions(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	l := mustLog(t, w.open(nil), topic(1, 0))
-	mustAppend(t, l, spec{pid: 7, txn: true})
-	endTxn(t, l, kafkaproto.ControlAbort, 7, 0)
-	must(t, Carry(l).Take(Tiered{}, Carry(l).Epochs()))
-	acrossRestarts(t, w, l, wantAborted(t, 1))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		l := mustLog(t, w.open(nil), topic(1, 0))
+		mustAppend(t, l, spec{pid: 7, txn: true})
+		endTxn(t, l, kafkaproto.ControlAbort, 7, 0)
+		must(t, Carry(l).Take(Tiered{}, Carry(l).Epochs()))
+		acrossRestarts(t, w, l, wantAborted(t, 1))
+	})
 }
 
 func TestCompactionBeginsAtLogStart(t *testing.T) {
 	t.Parallel()
-	for start := range offset(5) { // before, inside and after the aborted transaction, and inside the next batch
-		w := newWorld(t)
-		e := w.open(compacting)
-		l, err := e.CreateLog(topic(1, 0), byKey)
-		must(t, err)
-		mustAppend(t, l, spec{pid: 7, txn: true, n: 2})
-		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
-		write(t, l, w.clock.Now(), "key", "1", "key", "2", "key", "3")
-		must(t, e.sealActive())
-		must(t, l.AdvanceStart(start))
-		mustClean(t, e)
-		if got := readAll(t, l, 5, 1<<20); len(got) != 1 || got[0].NumRecords() != 1 {
-			t.Errorf("log start %d: not compacted", start)
+	synctest.Test(t, func(t *testing.T) {
+		for start := range offset(5) { // before, inside and after the aborted transaction, and inside the next batch
+			w := newWorld(t)
+			e := w.open(compacting)
+			l, err := e.CreateLog(topic(1, 0), byKey)
+			must(t, err)
+			mustAppend(t, l, spec{pid: 7, txn: true, n: 2})
+			endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
+			write(t, l, w.clock.Now(), "key", "1", "key", "2", "key", "3")
+			must(t, e.sealActive())
+			must(t, l.AdvanceStart(start))
+			mustClean(t, e)
+			if got := readAll(t, l, 5, 1<<20); len(got) != 1 || got[0].NumRecords() != 1 {
+				t.Errorf("log start %d: not compacted", start)
+			}
 		}
-	}
+	})
 }
 
 func TestHighWatermarkFreesClosedTransactions(t *testing.T) {
 	t.Parallel()
-	l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
-	for seq := range int32(20) {
-		mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
-		endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if n := cap(l.state.table.closing); n > 0 {
-		t.Errorf("memory for %d transactions is kept", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := mustLog(t, newWorld(t).open(nil), topic(1, 0))
+		for seq := range int32(20) {
+			mustAppend(t, l, spec{pid: 7, txn: true, seq: seq})
+			endTxn(t, l, kafkaproto.ControlCommit, 7, 0)
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if n := cap(l.state.table.closing); n > 0 {
+			t.Errorf("memory for %d transactions is kept", n)
+		}
+	})
 }

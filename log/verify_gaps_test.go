@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"github.com/streambus/streambus/internal/testwait"
 )
 
 // fillForSorting appends 20 batches of one record to each of two logs, in two files that are due for sorting. With a step of 2 they
@@ -58,7 +61,7 @@ func TestVerifyReportsLostRecords(t *testing.T) {
 		{name: "no keys", unlinked: true, sorted: true, evidence: "without a key"},
 		{name: "no evidence", key: "k", unlinked: true, sorted: true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		testwait.Run(t, c.name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			l := fillForSorting(t, e, c.key, 1)
@@ -120,7 +123,7 @@ func TestVerifyAcceptsGapsOfCompaction(t *testing.T) {
 			mustClean(t, e)
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(manual)
 			c.fill(t, e)
@@ -133,10 +136,12 @@ func TestVerifyAcceptsGapsOfCompaction(t *testing.T) {
 
 // A leader whose topic became compacted can have a gap right before an old record without a key.
 func TestVerifyAcceptsAReplicatedGapBeforeAKeylessRecord(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(manual)
-	fillForSorting(t, e, "", 2)
-	if report := verifyStopped(t, w, e); len(report.Problems) > 0 {
-		t.Errorf("want no problems, got %v", report.Problems)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(manual)
+		fillForSorting(t, e, "", 2)
+		if report := verifyStopped(t, w, e); len(report.Problems) > 0 {
+			t.Errorf("want no problems, got %v", report.Problems)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
@@ -27,78 +28,88 @@ func setWALIO(e *Engine, mode WALIO) error {
 func (w *world) killed() *world { return w.on(w.mem.Crash(100, rand.New(rand.NewPCG(1, 1)))) }
 
 func TestRelaxedPoliciesSurviveAKillInDirectFiles(t *testing.T) {
-	for _, policy := range []FlushPolicy{FlushNever, FlushInterval} {
-		w := newWorld(t)
-		e := w.open(func(o *Options) { o.WALIO = WALDirect })
-		strict := mustLog(t, e, topic(1, 0))
-		relaxed, err := e.CreateLog(topic(2, 0), LogConfig{Policy: policy})
-		must(t, err)
-		resume := make(chan struct{})
-		t.Cleanup(func() { close(resume) })
-		w.fault.Set(env.FaultHooks{SyncData: func(string) error { <-resume; return nil }})
-		for i := range 6 { // into the next file
-			mustAppend(t, strict, spec{size: 2000})
-			mustAppend(t, relaxed, spec{size: 2000})
-			l, _ := w.killed().open(nil).Log(relaxed.id)
-			if got := len(readAll(t, l, 0, 1<<20)); got != i+1 {
-				t.Fatalf("policy %d: %d of %d written batches survive", policy, got, i+1)
+	synctest.Test(t, func(t *testing.T) {
+		for _, policy := range []FlushPolicy{FlushNever, FlushInterval} {
+			w := newWorld(t)
+			e := w.open(func(o *Options) { o.WALIO = WALDirect })
+			strict := mustLog(t, e, topic(1, 0))
+			relaxed, err := e.CreateLog(topic(2, 0), LogConfig{Policy: policy})
+			must(t, err)
+			resume := make(chan struct{})
+			t.Cleanup(func() { close(resume) })
+			w.fault.Set(env.FaultHooks{SyncData: func(string) error { <-resume; return nil }})
+			for i := range 6 { // into the next file
+				mustAppend(t, strict, spec{size: 2000})
+				mustAppend(t, relaxed, spec{size: 2000})
+				l, _ := w.killed().open(nil).Log(relaxed.id)
+				if got := len(readAll(t, l, 0, 1<<20)); got != i+1 {
+					t.Fatalf("policy %d: %d of %d written batches survive", policy, got, i+1)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestLeavingFlushAlwaysFlushesTheRing(t *testing.T) {
-	for _, queued := range []bool{false, true} {
-		w := newWorld(t)
-		e := w.open(directIO)
-		l := mustLog(t, e, topic(1, 0))
-		written := make(chan error, 1)
-		// The clock stands still, so an unawaited append gets no sync.
-		_, err := l.Append(Append{Data: spec{}.batch(t), Unawaited: true, Inline: true, Done: func(err error) { written <- err }})
-		must(t, err)
-		if queued {
+	synctest.Test(t, func(t *testing.T) {
+		for _, queued := range []bool{false, true} {
+			w := newWorld(t)
+			e := w.open(directIO)
+			l := mustLog(t, e, topic(1, 0))
+			written := make(chan error, 1)
+			// The clock stands still, so an unawaited append gets no sync.
+			_, err := l.Append(Append{Data: spec{}.batch(t), Unawaited: true, Inline: true, Done: func(err error) { written <- err }})
+			must(t, err)
+			if queued {
+				l.SetConfig(LogConfig{Policy: FlushInterval})
+			}
+			l.WriteInline(nil)
+			must(t, <-written)
 			l.SetConfig(LogConfig{Policy: FlushInterval})
+			if recovered, _ := w.killed().open(nil).Log(l.id); recovered.Ends().Written != 1 {
+				t.Errorf("queued %t: a written record does not survive a kill", queued)
+			}
 		}
-		l.WriteInline(nil)
-		must(t, <-written)
-		l.SetConfig(LogConfig{Policy: FlushInterval})
-		if recovered, _ := w.killed().open(nil).Log(l.id); recovered.Ends().Written != 1 {
-			t.Errorf("queued %t: a written record does not survive a kill", queued)
-		}
-	}
+	})
 }
 
 func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
-	e := newWorld(t).open(func(o *Options) { o.FlushPolicy = FlushNever })
-	l := mustLog(t, e, topic(1, 0))
-	mustAppend(t, l, spec{})
-	l.SetConfig(LogConfig{Policy: FlushAlways})
-	testwait.Until(t, "the record is flushed", func() bool { return l.Ends().Flushed == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		e := newWorld(t).open(func(o *Options) { o.FlushPolicy = FlushNever })
+		l := mustLog(t, e, topic(1, 0))
+		mustAppend(t, l, spec{})
+		l.SetConfig(LogConfig{Policy: FlushAlways})
+		testwait.Until(t, "the record is flushed", func() bool { return l.Ends().Flushed == 1 })
+	})
 }
 
 func TestSyncMarkerLeavesTheRing(t *testing.T) {
-	w := newWorld(t)
-	e := w.open(directIO)
-	mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 100})
-	flush(t, e)
-	testwait.Until(t, "a frame after the last sync survives a kill", func() bool {
-		w.clock.Advance(writeBackDelay)
-		return w.killed().open(nil).Recovery().CutPosition > e.sync.position().off()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		e := w.open(directIO)
+		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 100})
+		flush(t, e)
+		testwait.Until(t, "a frame after the last sync survives a kill", func() bool {
+			w.clock.Advance(writeBackDelay)
+			return w.killed().open(nil).Recovery().CutPosition > e.sync.position().off()
+		})
 	})
 }
 
 func TestFailedDirectWriteIsNotAcknowledged(t *testing.T) {
-	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
-		w := newWorld(t)
-		e := w.open(directIO)
-		l := mustLog(t, e, topic(1, 0))
-		w.fault.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { return 0, cause }})
-		_, _ = append1(t, l, spec{size: 100})
-		testwait.Until(t, "the engine fails", func() bool { return errors.Is(e.Failed(), cause) })
-		if flushed := l.Ends().Flushed; flushed != 0 {
-			t.Errorf("flushed up to %d after %v", flushed, cause)
+	synctest.Test(t, func(t *testing.T) {
+		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
+			w := newWorld(t)
+			e := w.open(directIO)
+			l := mustLog(t, e, topic(1, 0))
+			w.fault.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { return 0, cause }})
+			_, _ = append1(t, l, spec{size: 100})
+			testwait.Until(t, "the engine fails", func() bool { return errors.Is(e.Failed(), cause) })
+			if flushed := l.Ends().Flushed; flushed != 0 {
+				t.Errorf("flushed up to %d after %v", flushed, cause)
+			}
 		}
-	}
+	})
 }
 
 type noDirectFS struct{ env.FS }
@@ -106,12 +117,14 @@ type noDirectFS struct{ env.FS }
 func (noDirectFS) OpenDirect(string) (env.File, error) { return nil, syscall.EINVAL }
 
 func TestDirectIsNeverSilentlyBuffered(t *testing.T) {
-	w := newWorld(t)
-	_, _, err := w.tryOpen(func(o *Options) { o.WALIO, o.Env.FS = WALDirect, noDirectFS{w.fault} })
-	if !errors.Is(err, syscall.EINVAL) {
-		t.Fatalf("got %v, want the file system's error", err)
-	}
-	mustLog(t, w.open(nil), topic(1, 0))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		_, _, err := w.tryOpen(func(o *Options) { o.WALIO, o.Env.FS = WALDirect, noDirectFS{w.fault} })
+		if !errors.Is(err, syscall.EINVAL) {
+			t.Fatalf("got %v, want the file system's error", err)
+		}
+		mustLog(t, w.open(nil), topic(1, 0))
+	})
 }
 
 func TestAutoSwitchesBetweenDirectAndBuffered(t *testing.T) {
@@ -127,7 +140,7 @@ func TestAutoSwitchesBetweenDirectAndBuffered(t *testing.T) {
 		"another flush policy":   func(_ *testing.T, _ *world, l *Log) { l.SetConfig(LogConfig{Policy: FlushNever}) },
 		"open for direct writes": nil,
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			var reason atomic.Value
 			e := w.open(func(o *Options) {

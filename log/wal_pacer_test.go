@@ -74,7 +74,7 @@ func TestWhatEndsThePacedWait(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			e := w.open(func(o *Options) { o.FileBytes = 4 * maxPacedBytes })
 			l := mustLog(t, e, topic(1, 0))

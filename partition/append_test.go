@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -46,7 +48,7 @@ func TestAppendRefusesWhatKafkaRefuses(t *testing.T) {
 		{"future epoch", plain, AppendRequest{Records: batch("a"), CurrentLeaderEpoch: 1}, kafkaproto.ErrUnknownLeaderEpoch},
 		{"a transaction without coordinator", plain, AppendRequest{Records: build(producer(1, 0, 0, true), "a")}, kafkaproto.ErrInvalidTxnState},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		testwait.Run(t, c.name, func(t *testing.T) {
 			r := c.request
 			r.Client = true
 			if r.Version == 0 {
@@ -66,16 +68,18 @@ func TestAppendRefusesWhatKafkaRefuses(t *testing.T) {
 }
 
 func TestRecordsThatAreRefusedAreNamed(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t", "cleanup.policy", "compact")
-	b := kafkaproto.NewBuilder()
-	b.Append(kafkaproto.Record{Timestamp: testTime, Key: []byte("k")})
-	b.Append(kafkaproto.Record{Timestamp: testTime, Value: []byte("v")})
-	records, _ := b.Batch()
-	res := n.send(p, -1, records).waitErr(kafkaproto.ErrInvalidRecord)
-	if len(res.RecordErrors) != 1 || res.RecordErrors[0].BatchIndex != 1 {
-		t.Fatalf("record errors: %+v", res.RecordErrors)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", "cleanup.policy", "compact")
+		b := kafkaproto.NewBuilder()
+		b.Append(kafkaproto.Record{Timestamp: testTime, Key: []byte("k")})
+		b.Append(kafkaproto.Record{Timestamp: testTime, Value: []byte("v")})
+		records, _ := b.Batch()
+		res := n.send(p, -1, records).waitErr(kafkaproto.ErrInvalidRecord)
+		if len(res.RecordErrors) != 1 || res.RecordErrors[0].BatchIndex != 1 {
+			t.Fatalf("record errors: %+v", res.RecordErrors)
+		}
+	})
 }
 
 func codec(c kafkaproto.Codec) func(*kafkaproto.Builder) {
@@ -97,55 +101,64 @@ func at(ts kafkaproto.Timestamp) []byte {
 }
 
 func TestAcksZeroIsNotAnsweredAndStillValidatedAndWritten(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	quiet := n.send(p, replication.AcksNone, batch("a"))
-	n.send(p, replication.AcksAll, batch("b")).waitOK()
-	quiet.silent()
-	if quiet.released.Load() != 1 {
-		t.Fatal("the bytes were not released")
-	}
-	sees(t, p, 2, "a", "b")
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		quiet := n.send(p, replication.AcksNone, batch("a"))
+		n.send(p, replication.AcksAll, batch("b")).waitOK()
+		quiet.silent()
+		if quiet.released.Load() != 1 {
+			t.Fatal("the bytes were not released")
+		}
+		sees(t, p, 2, "a", "b")
+	})
 }
 
 func TestTwoBatchesAreFineBeforeVersionThree(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	r := n.request(p, AppendRequest{Records: append(batch("a"), batch("b", "c")...), Acks: -1, Timeout: time.Second, Client: true, Version: 2, CurrentLeaderEpoch: -1})
-	r.waitOK()
-	sees(t, p, 3, "a", "b", "c")
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		r := n.request(p, AppendRequest{Records: append(batch("a"), batch("b", "c")...), Acks: -1, Timeout: time.Second, Client: true, Version: 2, CurrentLeaderEpoch: -1})
+		r.waitOK()
+		sees(t, p, 3, "a", "b", "c")
+	})
 }
 
 func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t", "message.timestamp.type", "LogAppendTime")
-	n.clock.Advance(5 * time.Second)
-	want := testTime + 5000
-	res := n.send(p, -1, batch("a", "b")).waitOK()
-	if res.LogAppendTime != want {
-		t.Fatalf("answered time %d, want %d", res.LogAppendTime, want)
-	}
-	b := kafkaproto.Batch(bytesOf(t, p.Read(fetch(0))))
-	if b.CheckCRC() != nil || b.MaxTimestamp() != want || b.TimestampType() != kafkaproto.LogAppendTime {
-		t.Fatalf("stored batch: %v, max timestamp %d, type %d", b.CheckCRC(), b.MaxTimestamp(), b.TimestampType())
-	}
-	found, err := p.ListOffset(ListRequest{Timestamp: int64(want), CurrentLeaderEpoch: -1})
-	if err != nil || found.Offset != 0 || found.Timestamp != want {
-		t.Fatalf("found %+v, %v", found, err)
-	}
-	if found, _ = p.ListOffset(ListRequest{Timestamp: int64(want) + 1, CurrentLeaderEpoch: -1}); found != noListResult {
-		t.Fatalf("found %+v after the last record", found)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", "message.timestamp.type", "LogAppendTime")
+		n.clock.Advance(5 * time.Second)
+		want := testTime + 5000
+		res := n.send(p, -1, batch("a", "b")).waitOK()
+		if res.LogAppendTime != want {
+			t.Fatalf("answered time %d, want %d", res.LogAppendTime, want)
+		}
+		b := kafkaproto.Batch(bytesOf(t, p.Read(fetch(0))))
+		if b.CheckCRC() != nil || b.MaxTimestamp() != want || b.TimestampType() != kafkaproto.LogAppendTime {
+			t.Fatalf("stored batch: %v, max timestamp %d, type %d", b.CheckCRC(), b.MaxTimestamp(), b.TimestampType())
+		}
+		found, err := p.ListOffset(ListRequest{Timestamp: int64(want), CurrentLeaderEpoch: -1})
+		if err != nil || found.Offset != 0 || found.Timestamp != want {
+			t.Fatalf("found %+v, %v", found, err)
+		}
+		if found, _ = p.ListOffset(ListRequest{Timestamp: int64(want) + 1, CurrentLeaderEpoch: -1}); found != noListResult {
+			t.Fatalf("found %+v after the last record", found)
+		}
+	})
 }
 
 func TestProducersTimestampsAreKept(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	if res := n.send(p, -1, batch("a")).waitOK(); res.LogAppendTime != -1 {
-		t.Fatalf("log append time %d", res.LogAppendTime)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		if res := n.send(p, -1, batch("a")).waitOK(); res.LogAppendTime != -1 {
+			t.Fatalf("log append time %d", res.LogAppendTime)
+		}
+	})
 }
 
+// No synctest bubble: pooled zstd coders contain channels, which two bubbles must not share.
 func TestCompressionTypeOfTheTopicIsApplied(t *testing.T) {
 	codecs := []kafkaproto.Codec{kafkaproto.CodecNone, kafkaproto.CodecGzip, kafkaproto.CodecSnappy, kafkaproto.CodecLZ4, kafkaproto.CodecZstd}
 	n := startNode(t, "always")
@@ -181,33 +194,39 @@ func TestCompressionTypeOfTheTopicIsApplied(t *testing.T) {
 }
 
 func TestRecompressedBatchMustFitToo(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t", "compression.type", "uncompressed", "max.message.bytes", "500")
-	r := n.send(p, -1, build(codec(kafkaproto.CodecGzip), strings.Repeat("a", 2000)))
-	r.waitErr(kafkaproto.ErrMessageTooLarge)
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", "compression.type", "uncompressed", "max.message.bytes", "500")
+		r := n.send(p, -1, build(codec(kafkaproto.CodecGzip), strings.Repeat("a", 2000)))
+		r.waitErr(kafkaproto.ErrMessageTooLarge)
+	})
 }
 
 func TestConfigChangesHoldForTheNextAppend(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	n.send(p, -1, batch(strings.Repeat("a", 300))).waitOK()
-	n.happen(setConfigs("t", "max.message.bytes", "200")...)
-	n.send(p, -1, batch(strings.Repeat("a", 300))).waitErr(kafkaproto.ErrMessageTooLarge)
-	n.happen(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: "t"}, Key: "max.message.bytes"})
-	n.send(p, -1, batch(strings.Repeat("a", 300))).waitOK()
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		n.send(p, -1, batch(strings.Repeat("a", 300))).waitOK()
+		n.happen(setConfigs("t", "max.message.bytes", "200")...)
+		n.send(p, -1, batch(strings.Repeat("a", 300))).waitErr(kafkaproto.ErrMessageTooLarge)
+		n.happen(&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.TopicConfig, Name: "t"}, Key: "max.message.bytes"})
+		n.send(p, -1, batch(strings.Repeat("a", 300))).waitOK()
+	})
 }
 
 func TestIdempotentProducersSequence(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	n.send(p, -1, build(producer(5, 0, 0, false), "a", "b")).waitOK()
-	n.send(p, -1, build(producer(5, 0, 3, false), "d")).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
-	if res := n.send(p, 1, build(producer(5, 0, 0, false), "a", "b")).waitOK(); res.BaseOffset != 0 {
-		t.Fatalf("a duplicate got offset %d", res.BaseOffset)
-	}
-	n.send(p, -1, build(producer(5, 1, 0, false), "c")).waitOK()
-	n.send(p, -1, build(producer(5, 0, 2, false), "x")).waitErr(kafkaproto.ErrInvalidProducerEpoch)
-	sees(t, p, 3, "a", "b", "c")
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		n.send(p, -1, build(producer(5, 0, 0, false), "a", "b")).waitOK()
+		n.send(p, -1, build(producer(5, 0, 3, false), "d")).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
+		if res := n.send(p, 1, build(producer(5, 0, 0, false), "a", "b")).waitOK(); res.BaseOffset != 0 {
+			t.Fatalf("a duplicate got offset %d", res.BaseOffset)
+		}
+		n.send(p, -1, build(producer(5, 1, 0, false), "c")).waitOK()
+		n.send(p, -1, build(producer(5, 0, 2, false), "x")).waitErr(kafkaproto.ErrInvalidProducerEpoch)
+		sees(t, p, 3, "a", "b", "c")
+	})
 }
 
 // FuzzAppend sends anything as records: nothing panics, and what is stored is a batch.
@@ -234,17 +253,19 @@ func FuzzAppend(f *testing.F) {
 }
 
 func TestRefusedRecordsAreAnsweredWithTheLogStart(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	n.send(p, -1, build(producer(7, 0, 0, false), "a")).waitOK()
-	if _, err := p.DeleteRecords(1); err != nil {
-		t.Fatal(err)
-	}
-	gap := n.send(p, -1, build(producer(7, 0, 5, false), "b")).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
-	corrupt := batch("c")
-	corrupt[len(corrupt)-1] ^= 1
-	damaged := n.send(p, -1, corrupt).waitErr(kafkaproto.ErrCorruptMessage)
-	if gap.LogStart != 1 || damaged.LogStart != -1 {
-		t.Fatalf("log start %d after a gap, %d after a wrong checksum", gap.LogStart, damaged.LogStart)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		n.send(p, -1, build(producer(7, 0, 0, false), "a")).waitOK()
+		if _, err := p.DeleteRecords(1); err != nil {
+			t.Fatal(err)
+		}
+		gap := n.send(p, -1, build(producer(7, 0, 5, false), "b")).waitErr(kafkaproto.ErrOutOfOrderSequenceNumber)
+		corrupt := batch("c")
+		corrupt[len(corrupt)-1] ^= 1
+		damaged := n.send(p, -1, corrupt).waitErr(kafkaproto.ErrCorruptMessage)
+		if gap.LogStart != 1 || damaged.LogStart != -1 {
+			t.Fatalf("log start %d after a gap, %d after a wrong checksum", gap.LogStart, damaged.LogStart)
+		}
+	})
 }

@@ -78,6 +78,8 @@ func startStableCluster(t testing.TB, policy string) *testCluster {
 
 func startClusterWith(t testing.TB, bucket *objstore.Mem, policy string, set ...string) *testCluster {
 	t.Helper()
+	// A synctest bubble's clock starts in 2000, but the records of testTime must be old. Outside a bubble this returns at once.
+	time.Sleep(time.Until(testStart.AddDate(1, 0, 0)))
 	c := &testCluster{t: t, policy: policy, timeout: 15 * time.Second, img: controller.NewImage(), bucket: bucket}
 	c.set = append([]string{"log.flush.policy=" + policy, "replica.lag.time.max.ms=400", "replica.fetch.wait.max.ms=50",
 		"replica.fetch.backoff.ms=40"}, set...)

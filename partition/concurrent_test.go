@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -14,31 +15,33 @@ import (
 // TestProduceFetchAndDeleteAtOnce has producers, tailing consumers and a metadata that deletes and makes topics at the
 // same time. Each consumer must see each producer's acknowledged records in order, without holes, until the topic goes.
 func TestProduceFetchAndDeleteAtOnce(t *testing.T) {
-	n := startNode(t, "always")
-	for round := range 4 {
-		p := n.one(fmt.Sprint("t", round))
-		var acked [3]atomic.Int64
-		var running sync.WaitGroup
-		for id := range acked {
-			running.Go(func() { produceUntilGone(t, n, p, int64(id), &acked[id]) })
-		}
-		var seen [2]atomic.Int64
-		for i := range seen {
-			running.Go(func() { consumeUntilGone(t, p, len(acked), &seen[i]) })
-		}
-		untilMoved(p, func() bool {
-			total := int64(0)
-			for i := range acked {
-				total += acked[i].Load()
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		for round := range 4 {
+			p := n.one(fmt.Sprint("t", round))
+			var acked [3]atomic.Int64
+			var running sync.WaitGroup
+			for id := range acked {
+				running.Go(func() { produceUntilGone(t, n, p, int64(id), &acked[id]) })
 			}
-			return total >= 300 && seen[0].Load() >= 100 && seen[1].Load() >= 100
-		})
-		if _, err := p.DeleteRecords(10); err != nil {
-			t.Error(err)
+			var seen [2]atomic.Int64
+			for i := range seen {
+				running.Go(func() { consumeUntilGone(t, p, len(acked), &seen[i]) })
+			}
+			untilMoved(p, func() bool {
+				total := int64(0)
+				for i := range acked {
+					total += acked[i].Load()
+				}
+				return total >= 300 && seen[0].Load() >= 100 && seen[1].Load() >= 100
+			})
+			if _, err := p.DeleteRecords(10); err != nil {
+				t.Error(err)
+			}
+			n.happen(&controller.TopicDeleted{ID: p.id.Topic})
+			running.Wait()
 		}
-		n.happen(&controller.TopicDeleted{ID: p.id.Topic})
-		running.Wait()
-	}
+	})
 }
 
 // untilMoved waits until it is enough, looking whenever the partition has moved.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/testwait"
@@ -45,107 +46,117 @@ func wantWake(t *testing.T, p *Partition, change func()) {
 }
 
 func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t", delayKey, "1000")
-	n.send(p, -1, batch("a", "b")).waitOK()
-	n.clock.Advance(time.Second)
-	n.send(p, -1, batch("c")).waitOK()
-	wantDue(t, p, "")
-	if w, _ := p.Gate.Waiting(); w != (kafkaproto.Waiting{Records: 3, NextDue: testTime + 1001}) {
-		t.Errorf("waiting: %+v", w)
-	}
-	wantWake(t, p, func() { n.clock.Advance(time.Millisecond) })
-	wantDue(t, p, "ab")
-	if u, err := FindUnread(p, 0, 2); err != nil || u.Since != testTime+1000 {
-		t.Errorf("the lag does not count from the due time: %+v, %v", u, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", delayKey, "1000")
+		n.send(p, -1, batch("a", "b")).waitOK()
+		n.clock.Advance(time.Second)
+		n.send(p, -1, batch("c")).waitOK()
+		wantDue(t, p, "")
+		if w, _ := p.Gate.Waiting(); w != (kafkaproto.Waiting{Records: 3, NextDue: testTime + 1001}) {
+			t.Errorf("waiting: %+v", w)
+		}
+		wantWake(t, p, func() { n.clock.Advance(time.Millisecond) })
+		wantDue(t, p, "ab")
+		if u, err := FindUnread(p, 0, 2); err != nil || u.Since != testTime+1000 {
+			t.Errorf("the lag does not count from the due time: %+v, %v", u, err)
+		}
 
-	n.restart()
-	p = n.partition(p.id.Topic, 0)
-	wantDue(t, p, "ab")
-	n.happen(setConfigs("t", delayKey, "5000")...)
-	wantDue(t, p, "")
-	if res := p.Read(fetch(2)); len(values(t, res)) > 0 || res.HighWatermark != 2 {
-		t.Errorf("past the due offset: %+v", res)
-	}
-	if to, err := p.DeleteRecords(-1); to != 0 || err != nil {
-		t.Errorf("deleting up to the end removed waiting records: %d, %v", to, err)
-	}
-	wantWake(t, p, func() { n.happen(setConfigs("t", delayKey, "0")...) })
-	wantDue(t, p, "abc")
+		n.restart()
+		p = n.partition(p.id.Topic, 0)
+		wantDue(t, p, "ab")
+		n.happen(setConfigs("t", delayKey, "5000")...)
+		wantDue(t, p, "")
+		if res := p.Read(fetch(2)); len(values(t, res)) > 0 || res.HighWatermark != 2 {
+			t.Errorf("past the due offset: %+v", res)
+		}
+		if to, err := p.DeleteRecords(-1); to != 0 || err != nil {
+			t.Errorf("deleting up to the end removed waiting records: %d, %v", to, err)
+		}
+		wantWake(t, p, func() { n.happen(setConfigs("t", delayKey, "0")...) })
+		wantDue(t, p, "abc")
+	})
 }
 
 func TestDelayOfExistingCreateTimeBatches(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t")
-	for i, age := range []kafkaproto.Timestamp{5000, -600_000, 0, 5000} {
-		b := kafkaproto.NewBuilder()
-		b.Append(kafkaproto.Record{Timestamp: testTime - age, Value: []byte{'a' + byte(i)}})
-		records, err := b.Batch()
-		n.must(err)
-		n.send(p, -1, records).waitOK()
-	}
-	n.happen(setConfigs("t", delayKey, "1000")...)
-	wantDue(t, p, "ab") // a future timestamp does not block; an older batch does not overtake
-	n.clock.Advance(1001 * time.Millisecond)
-	wantDue(t, p, "abcd")
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t")
+		for i, age := range []kafkaproto.Timestamp{5000, -600_000, 0, 5000} {
+			b := kafkaproto.NewBuilder()
+			b.Append(kafkaproto.Record{Timestamp: testTime - age, Value: []byte{'a' + byte(i)}})
+			records, err := b.Batch()
+			n.must(err)
+			n.send(p, -1, records).waitOK()
+		}
+		n.happen(setConfigs("t", delayKey, "1000")...)
+		wantDue(t, p, "ab") // a future timestamp does not block; an older batch does not overtake
+		n.clock.Advance(1001 * time.Millisecond)
+		wantDue(t, p, "abcd")
+	})
 }
 
 func TestRetentionSparesDelayedRecords(t *testing.T) {
-	for _, limit := range []string{"retention.bytes", "retention.ms"} {
-		n := startNode(t, "always")
-		p := n.one("t", delayKey, "1000", limit, "0")
-		n.send(p, -1, batch("a")).waitOK()
-		for _, want := range []string{"", "a"} {
+	synctest.Test(t, func(t *testing.T) {
+		for _, limit := range []string{"retention.bytes", "retention.ms"} {
+			n := startNode(t, "always")
+			p := n.one("t", delayKey, "1000", limit, "0")
+			n.send(p, -1, batch("a")).waitOK()
+			for _, want := range []string{"", "a"} {
+				n.clock.Advance(900 * time.Millisecond)
+				n.must(n.engine.Retain())
+				wantDue(t, p, want)
+			}
 			n.clock.Advance(900 * time.Millisecond)
-			n.must(n.engine.Retain())
-			wantDue(t, p, want)
+			testwait.Until(t, limit+" applies after the grace period", func() bool {
+				n.must(n.engine.Retain())
+				return p.Status().Start == 1
+			})
 		}
-		n.clock.Advance(900 * time.Millisecond)
-		testwait.Until(t, limit+" applies after the grace period", func() bool {
-			n.must(n.engine.Retain())
-			return p.Status().Start == 1
-		})
-	}
+	})
 }
 
 func TestCompactionSparesDelayedRecords(t *testing.T) {
-	n := startNode(t, "always")
-	p := n.one("t", delayKey, "86400000", "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
-	for _, value := range []string{"a", "b", "c", "d", "e"} { // all with the same key
-		n.send(p, -1, batch(value)).waitOK()
-		n.clock.Advance(time.Second)
-	}
-	all := fetch(0)
-	all.Undelayed = true
-	n.clock.Advance(25 * time.Hour)
-	for _, value := range []string{"f", "g", "h"} {
-		n.send(p, -1, batch(value)).waitOK()
-		n.clock.Advance(time.Second)
-	}
-	var got string
-	testwait.Until(t, "the due records are compacted", func() bool {
-		n.clock.Advance(5 * time.Second)
-		got = strings.Join(values(t, p.Read(all)), "")
-		return !strings.Contains(got, "d")
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		p := n.one("t", delayKey, "86400000", "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
+		for _, value := range []string{"a", "b", "c", "d", "e"} { // all with the same key
+			n.send(p, -1, batch(value)).waitOK()
+			n.clock.Advance(time.Second)
+		}
+		all := fetch(0)
+		all.Undelayed = true
+		n.clock.Advance(25 * time.Hour)
+		for _, value := range []string{"f", "g", "h"} {
+			n.send(p, -1, batch(value)).waitOK()
+			n.clock.Advance(time.Second)
+		}
+		var got string
+		testwait.Until(t, "the due records are compacted", func() bool {
+			n.clock.Advance(5 * time.Second)
+			got = strings.Join(values(t, p.Read(all)), "")
+			return !strings.Contains(got, "d")
+		})
+		if got != "efgh" {
+			t.Errorf("the log has %q, want the last due value and all waiting ones", got)
+		}
 	})
-	if got != "efgh" {
-		t.Errorf("the log has %q, want the last due value and all waiting ones", got)
-	}
 }
 
 func TestFollowerReplicatesAtOnceAndDelaysConsumers(t *testing.T) {
-	c := startCluster(t, "always", byRack, "replica.lag.time.max.ms=600000")
-	id := part(c.topic("t", 1, delayKey, "3600000"), 0)
-	c.mustProduce(id, "a")
-	follower := c.on(2, id)
-	var res ReadResult
-	testwait.Until(t, "the follower serves consumers", func() bool {
-		committed := follower.Status().HighWatermark == 1
-		res = follower.Read(nearNode2(0))
-		return committed && res.Read != nil
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", byRack, "replica.lag.time.max.ms=600000")
+		id := part(c.topic("t", 1, delayKey, "3600000"), 0)
+		c.mustProduce(id, "a")
+		follower := c.on(2, id)
+		var res ReadResult
+		testwait.Until(t, "the follower serves consumers", func() bool {
+			committed := follower.Status().HighWatermark == 1
+			res = follower.Read(nearNode2(0))
+			return committed && res.Read != nil
+		})
+		if got := values(t, res); len(got) > 0 || res.HighWatermark != 0 {
+			t.Errorf("read %q with high watermark %d", got, res.HighWatermark)
+		}
 	})
-	if got := values(t, res); len(got) > 0 || res.HighWatermark != 0 {
-		t.Errorf("read %q with high watermark %d", got, res.HighWatermark)
-	}
 }

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
@@ -9,17 +10,19 @@ import (
 
 // A leader acknowledges by the flushed end, so it must read the true one whether or not it knows kafkaproto.TagAllFlushed.
 func TestAFetchLeavesOutTheFlushedEndOnlyWhereTheLeaderCanTellIt(t *testing.T) {
-	f := &following{p: startNode(t, "always").one("t"), suspect: kafkaproto.NoOffset}
-	for _, c := range []struct {
-		allFlushed bool
-		flushed    kafkaproto.Offset
-		tags       int
-	}{{true, 9, 0}, {true, 8, 1}, {true, 0, 1}, {false, 9, 1}, {false, 8, 1}} {
-		topics := fetchTopics{allFlushed: c.allFlushed}
-		topics.add(f, replication.Fetch{Offset: 9, FlushedEnd: c.flushed}, kafkaproto.AnyHighWatermark, 1)
-		p := &topics.list[0].Partitions[0]
-		if got := kafkaproto.FlushedEnd(p, c.allFlushed); got != c.flushed || p.UnknownTags.Len() != c.tags {
-			t.Errorf("%+v: the leader reads %d from %d tags", c, got, p.UnknownTags.Len())
+	synctest.Test(t, func(t *testing.T) {
+		f := &following{p: startNode(t, "always").one("t"), suspect: kafkaproto.NoOffset}
+		for _, c := range []struct {
+			allFlushed bool
+			flushed    kafkaproto.Offset
+			tags       int
+		}{{true, 9, 0}, {true, 8, 1}, {true, 0, 1}, {false, 9, 1}, {false, 8, 1}} {
+			topics := fetchTopics{allFlushed: c.allFlushed}
+			topics.add(f, replication.Fetch{Offset: 9, FlushedEnd: c.flushed}, kafkaproto.AnyHighWatermark, 1)
+			p := &topics.list[0].Partitions[0]
+			if got := kafkaproto.FlushedEnd(p, c.allFlushed); got != c.flushed || p.UnknownTags.Len() != c.tags {
+				t.Errorf("%+v: the leader reads %d from %d tags", c, got, p.UnknownTags.Len())
+			}
 		}
-	}
+	})
 }

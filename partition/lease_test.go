@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -37,90 +38,98 @@ func poll(p *Partition, offset kafkaproto.Offset) (bytes int, err error) {
 }
 
 func TestLeaderWithoutLeaseServesWhileItsISRFollows(t *testing.T) {
-	c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
-	for i, acks := range []int16{replication.AcksLeader, replication.AcksAll} {
-		if got := c.produceTo(1, id, acks, batch("two")); got.Err != nil || got.BaseOffset != kafkaproto.Offset(1+i) {
-			t.Errorf("acks=%d: %+v", acks, got)
+	synctest.Test(t, func(t *testing.T) {
+		c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
+		for i, acks := range []int16{replication.AcksLeader, replication.AcksAll} {
+			if got := c.produceTo(1, id, acks, batch("two")); got.Err != nil || got.BaseOffset != kafkaproto.Offset(1+i) {
+				t.Errorf("acks=%d: %+v", acks, got)
+			}
 		}
-	}
-	p := c.on(1, id)
-	if _, err := poll(p, 3); err != nil {
-		t.Errorf("a consumer at the end: %v", err)
-	}
-	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
-		t.Errorf("a coordinator: %v", err)
-	}
+		p := c.on(1, id)
+		if _, err := poll(p, 3); err != nil {
+			t.Errorf("a consumer at the end: %v", err)
+		}
+		if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
+			t.Errorf("a coordinator: %v", err)
+		}
+	})
 }
 
 // A leader that reaches neither the controller nor its followers may have been replaced. It takes no writes, but committed records
 // can be read.
 func TestALeaderWhoseLeaseIsOverTakesNoWrites(t *testing.T) {
-	c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
-	p := c.on(1, id)
-	woken := make(chan struct{})
-	w := NewOneTimeWaiter(func() { close(woken) })
-	c.net.isolate(1, true)
-	p.Wait(w)
-	if got := c.produceTo(1, id, replication.AcksAll, batch("waits")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
-		t.Errorf("a waiting write: %v", got.Err)
-	}
-	c.awaitAuthority(id, replication.Isolated)
-	testwait.Until(t, "a consumer at the end is sent away", func() bool {
-		_, err := poll(p, 1)
-		return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower)
-	})
-	<-woken
-	for _, acks := range []int16{replication.AcksAll, replication.AcksLeader} {
-		if got := c.produceTo(1, id, acks, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
-			t.Errorf("acks=%d: %v", acks, got.Err)
+	synctest.Test(t, func(t *testing.T) {
+		c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
+		p := c.on(1, id)
+		woken := make(chan struct{})
+		w := NewOneTimeWaiter(func() { close(woken) })
+		c.net.isolate(1, true)
+		p.Wait(w)
+		if got := c.produceTo(1, id, replication.AcksAll, batch("waits")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("a waiting write: %v", got.Err)
 		}
-	}
-	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
-		t.Errorf("a coordinator: %v", err)
-	}
-	if bytes, err := poll(p, 0); err != nil || bytes == 0 {
-		t.Errorf("reading: %d bytes, %v", bytes, err)
-	}
-	if _, err := poll(p, 100); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
-		t.Errorf("a consumer that has read further at a new leader: %v", err)
-	}
+		c.awaitAuthority(id, replication.Isolated)
+		testwait.Until(t, "a consumer at the end is sent away", func() bool {
+			_, err := poll(p, 1)
+			return errors.Is(err, kafkaproto.ErrNotLeaderOrFollower)
+		})
+		<-woken
+		for _, acks := range []int16{replication.AcksAll, replication.AcksLeader} {
+			if got := c.produceTo(1, id, acks, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+				t.Errorf("acks=%d: %v", acks, got.Err)
+			}
+		}
+		if _, _, err := p.AppendRecords(CoordinatorAppend{Records: batch("three"), Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("a coordinator: %v", err)
+		}
+		if bytes, err := poll(p, 0); err != nil || bytes == 0 {
+			t.Errorf("reading: %d bytes, %v", bytes, err)
+		}
+		if _, err := poll(p, 100); !errors.Is(err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("a consumer that has read further at a new leader: %v", err)
+		}
 
-	c.net.isolate(1, false) // the followers return, but not the controller
-	if _, err := poll(p, c.mustProduce(id, "four")+1); err != nil {
-		t.Errorf("a consumer after the followers have returned: %v", err)
-	}
+		c.net.isolate(1, false) // the followers return, but not the controller
+		if _, err := poll(p, c.mustProduce(id, "four")+1); err != nil {
+			t.Errorf("a consumer after the followers have returned: %v", err)
+		}
+	})
 }
 
 // The contact timeout is an hour, so only the followers' last requests can tell the leader.
 func TestReplacedLeaderLearnsItFromItsFollowers(t *testing.T) {
-	c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
-	c.mu.Lock()
-	old := c.nodes[1].manager
-	c.nodes[1].frozen = true
-	c.mu.Unlock()
-	c.do(controller.FenceBroker{ID: 1, Epoch: c.nodes[1].epoch})
-	testwait.Until(t, "the old leader is isolated", func() bool { return old.Authority(id) == replication.Isolated })
-	if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
-		t.Errorf("acks=1: %v", got.Err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, id := leaselessLeader(t, "broker.session.timeout.ms=3600000")
+		c.mu.Lock()
+		old := c.nodes[1].manager
+		c.nodes[1].frozen = true
+		c.mu.Unlock()
+		c.do(controller.FenceBroker{ID: 1, Epoch: c.nodes[1].epoch})
+		testwait.Until(t, "the old leader is isolated", func() bool { return old.Authority(id) == replication.Isolated })
+		if got := c.produceTo(1, id, replication.AcksLeader, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("acks=1: %v", got.Err)
+		}
+	})
 }
 
 func TestISROfOneNeedsToKnowThatTheOtherReplicasHaveStopped(t *testing.T) {
-	c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
-	for _, n := range c.nodes[2:] {
-		c.net.isolate(n.id, true)
-		c.do(controller.FenceBroker{ID: n.id, Epoch: n.epoch})
-	}
-	c.inSync(id, 1)
-	c.awaitAuthority(id, replication.Isolated)
-	if got := c.produceTo(1, id, replication.AcksAll, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
-		t.Errorf("while the others are silent: %v", got.Err)
-	}
-	c.net.stop(2)
-	c.net.stop(3)
-	if got := c.produceTo(1, id, replication.AcksAll, batch("two")); got.Err != nil || got.BaseOffset != 1 {
-		t.Errorf("after they have stopped: %+v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, id := leaselessLeader(t, "broker.session.timeout.ms=1000")
+		for _, n := range c.nodes[2:] {
+			c.net.isolate(n.id, true)
+			c.do(controller.FenceBroker{ID: n.id, Epoch: n.epoch})
+		}
+		c.inSync(id, 1)
+		c.awaitAuthority(id, replication.Isolated)
+		if got := c.produceTo(1, id, replication.AcksAll, batch("two")); !errors.Is(got.Err, kafkaproto.ErrNotLeaderOrFollower) {
+			t.Errorf("while the others are silent: %v", got.Err)
+		}
+		c.net.stop(2)
+		c.net.stop(3)
+		if got := c.produceTo(1, id, replication.AcksAll, batch("two")); got.Err != nil || got.BaseOffset != 1 {
+			t.Errorf("after they have stopped: %+v", got)
+		}
+	})
 }
 
 // A process that resumes after a pause finds requests in its sockets that are as old as the pause.
@@ -169,8 +178,10 @@ func TestNewFetchSessionKeepsTheEvidenceOfTheOldOne(t *testing.T) {
 
 // Where there is no other replica, nobody else can lead, and there is nothing to wait for.
 func TestALeaseDoesNotMatterToASingleReplica(t *testing.T) {
-	c := startCluster(t, "always")
-	id := kafkaproto.TopicPartition{Topic: c.topicOn("alone", 1)}
-	c.nodes[1].leaseExpired.Store(true)
-	c.mustProduce(id, "one")
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := kafkaproto.TopicPartition{Topic: c.topicOn("alone", 1)}
+		c.nodes[1].leaseExpired.Store(true)
+		c.mustProduce(id, "one")
+	})
 }

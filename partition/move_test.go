@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -80,7 +81,7 @@ func (n *testNode) inOne(p *Partition, path string) {
 
 func TestALogMovesToAnotherDirectoryWhileItIsWritten(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
-		t.Run(policy, func(t *testing.T) {
+		testwait.Run(t, policy, func(t *testing.T) {
 			n := startTwoDirs(t, policy)
 			p := n.one("t")
 			if p.Dir().Path != "data" {
@@ -124,131 +125,139 @@ func TestALogMovesToAnotherDirectoryWhileItIsWritten(t *testing.T) {
 
 // What is cut off the log while it is copied is cut off the copy, also where other records have taken its place.
 func TestACopyFollowsTruncations(t *testing.T) {
-	n := startTwoDirs(t, "never")
-	p := n.one("t")
-	for range 40 {
-		n.send(p, -1, batch(strings.Repeat("a", 40_000), "a")).waitOK()
-	}
-	n.manager.moving.set(1, n.clock.Now()) // room for one piece
-	n.move(p, "other")
-	testwait.Until(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
-	p.role.RLock()
-	n.must(p.truncate(log.Rollback{To: 11})) // inside a batch
-	p.role.RUnlock()
-	n.send(p, 1, batch("b", "b")).waitOK()
-	n.manager.moving.set(math.MaxInt64, n.clock.Now())
-	testwait.Until(t, "the copy to go on", func() bool {
-		n.clock.Advance(2 * time.Second) // it may only now begin to wait
-		return p.moving() == nil
+	synctest.Test(t, func(t *testing.T) {
+		n := startTwoDirs(t, "never")
+		p := n.one("t")
+		for range 40 {
+			n.send(p, -1, batch(strings.Repeat("a", 40_000), "a")).waitOK()
+		}
+		n.manager.moving.set(1, n.clock.Now()) // room for one piece
+		n.move(p, "other")
+		testwait.Until(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
+		p.role.RLock()
+		n.must(p.truncate(log.Rollback{To: 11})) // inside a batch
+		p.role.RUnlock()
+		n.send(p, 1, batch("b", "b")).waitOK()
+		n.manager.moving.set(math.MaxInt64, n.clock.Now())
+		testwait.Until(t, "the copy to go on", func() bool {
+			n.clock.Advance(2 * time.Second) // it may only now begin to wait
+			return p.moving() == nil
+		})
+		n.inOne(p, "other")
+		got := n.all(p)
+		if len(got) != 12 || got[9] != "9=a" || got[10] != "10=b" || got[11] != "11=b" {
+			t.Errorf("the copy has %d records, the last %v", len(got), got[max(0, len(got)-3):])
+		}
 	})
-	n.inOne(p, "other")
-	got := n.all(p)
-	if len(got) != 12 || got[9] != "9=a" || got[10] != "10=b" || got[11] != "11=b" {
-		t.Errorf("the copy has %d records, the last %v", len(got), got[max(0, len(got)-3):])
-	}
 }
 
 func TestWhereAReplicaCantMoveKafkasErrorSaysWhy(t *testing.T) {
-	n := startTwoDirs(t, "always")
-	p := n.one("t")
-	other, _ := filepath.Abs("other")
-	check := func(what string, topic, path string, want *kafkaproto.Error) {
-		t.Helper()
-		if err := n.manager.MoveReplica(topic, 0, path); !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", what, err, want)
-		}
-	}
-	check("no directory of this node", "t", "/elsewhere", kafkaproto.ErrLogDirNotFound)
-	check("not here yet", "later", other, kafkaproto.ErrReplicaNotAvailable)
-	if q := n.one("later"); q.Dir().Path != "other" {
-		t.Errorf("it was made in %s", q.Dir().Path)
-	}
-	n.faults.Change(func(h *env.FaultHooks) {
-		h.SyncData = func(name string) error {
-			if strings.HasPrefix(name, "other/") {
-				return syscall.EIO
+	synctest.Test(t, func(t *testing.T) {
+		n := startTwoDirs(t, "always")
+		p := n.one("t")
+		other, _ := filepath.Abs("other")
+		check := func(what string, topic, path string, want *kafkaproto.Error) {
+			t.Helper()
+			if err := n.manager.MoveReplica(topic, 0, path); !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", what, err, want)
 			}
-			return nil
+		}
+		check("no directory of this node", "t", "/elsewhere", kafkaproto.ErrLogDirNotFound)
+		check("not here yet", "later", other, kafkaproto.ErrReplicaNotAvailable)
+		if q := n.one("later"); q.Dir().Path != "other" {
+			t.Errorf("it was made in %s", q.Dir().Path)
+		}
+		n.faults.Change(func(h *env.FaultHooks) {
+			h.SyncData = func(name string) error {
+				if strings.HasPrefix(name, "other/") {
+					return syscall.EIO
+				}
+				return nil
+			}
+		})
+		n.quiet.Store(true)
+		check("it fails under the move", "t", other, kafkaproto.ErrKafkaStorageError)
+		check("the directory is offline", "t", other, kafkaproto.ErrKafkaStorageError)
+		n.send(p, -1, batch("a")).waitOK()
+		if p.Dir().Path != "data" {
+			t.Errorf("it has moved to %s, which has failed", p.Dir().Path)
 		}
 	})
-	n.quiet.Store(true)
-	check("it fails under the move", "t", other, kafkaproto.ErrKafkaStorageError)
-	check("the directory is offline", "t", other, kafkaproto.ErrKafkaStorageError)
-	n.send(p, -1, batch("a")).waitOK()
-	if p.Dir().Path != "data" {
-		t.Errorf("it has moved to %s, which has failed", p.Dir().Path)
-	}
 }
 
 // At every point at which the power may go, one log counts, and it has all that was acknowledged.
 func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
-	for seed := range uint64(6) {
-		n := startTwoDirs(t, "always")
-		p := n.one("t")
-		var mu sync.Mutex
-		var clones []crashed
-		acked := 0
-		rng := rand.New(rand.NewPCG(seed, 1))
-		take := func(string) error {
-			mu.Lock()
-			defer mu.Unlock()
-			if len(clones) < 200 {
-				clones = append(clones, crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(seed) * 20, RNG: rng}), acked})
-			}
-			return nil
-		}
-		send := func(count int) {
-			for range count {
-				n.send(p, -1, batch(strings.Repeat("x", 3000))).waitOK()
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(6) {
+			n := startTwoDirs(t, "always")
+			p := n.one("t")
+			var mu sync.Mutex
+			var clones []crashed
+			acked := 0
+			rng := rand.New(rand.NewPCG(seed, 1))
+			take := func(string) error {
 				mu.Lock()
-				acked++
-				mu.Unlock()
+				defer mu.Unlock()
+				if len(clones) < 200 {
+					clones = append(clones, crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(seed) * 20, RNG: rng}), acked})
+				}
+				return nil
 			}
+			send := func(count int) {
+				for range count {
+					n.send(p, -1, batch(strings.Repeat("x", 3000))).waitOK()
+					mu.Lock()
+					acked++
+					mu.Unlock()
+				}
+			}
+			send(5)
+			n.faults.Change(func(h *env.FaultHooks) { h.SyncData, h.SyncDir, h.Create = take, take, take })
+			n.move(p, "other")
+			for p.Dir().Path == "data" {
+				send(1)
+			}
+			n.inOne(p, "other")
+			send(2)
+			n.faults.Change(func(h *env.FaultHooks) { *h = env.FaultHooks{} })
+			where := map[string]int{}
+			for i, c := range clones {
+				where[n.afterCrash(c, p.id, i)]++
+			}
+			t.Logf("seed %d: %d crashes, found in %v", seed, len(clones), where)
+			if where["data"] == 0 || where["other"] == 0 {
+				t.Errorf("seed %d: not both sides of the moment were seen: %v", seed, where)
+			}
+			n.close()
 		}
-		send(5)
-		n.faults.Change(func(h *env.FaultHooks) { h.SyncData, h.SyncDir, h.Create = take, take, take })
-		n.move(p, "other")
-		for p.Dir().Path == "data" {
-			send(1)
-		}
-		n.inOne(p, "other")
-		send(2)
-		n.faults.Change(func(h *env.FaultHooks) { *h = env.FaultHooks{} })
-		where := map[string]int{}
-		for i, c := range clones {
-			where[n.afterCrash(c, p.id, i)]++
-		}
-		t.Logf("seed %d: %d crashes, found in %v", seed, len(clones), where)
-		if where["data"] == 0 || where["other"] == 0 {
-			t.Errorf("seed %d: not both sides of the moment were seen: %v", seed, where)
-		}
-		n.close()
-	}
+	})
 }
 
 // The note that makes the copy count is written, and can't be synced. Either log may count after a crash, so neither takes any more.
 func TestWhereItIsNotKnownWhichLogCountsNothingIsTaken(t *testing.T) {
-	n := startTwoDirs(t, "always")
-	n.quiet.Store(true)
-	p := n.one("t")
-	n.send(p, -1, batch("a", "b")).waitOK()
-	n.faults.Change(func(h *env.FaultHooks) {
-		h.SyncDir = func(name string) error {
-			if names, _ := n.mem.List("other/moves"); strings.HasSuffix(name, "moves") && len(names) == 1 && strings.HasSuffix(names[0], ".taken") {
-				return syscall.EIO
+	synctest.Test(t, func(t *testing.T) {
+		n := startTwoDirs(t, "always")
+		n.quiet.Store(true)
+		p := n.one("t")
+		n.send(p, -1, batch("a", "b")).waitOK()
+		n.faults.Change(func(h *env.FaultHooks) {
+			h.SyncDir = func(name string) error {
+				if names, _ := n.mem.List("other/moves"); strings.HasSuffix(name, "moves") && len(names) == 1 && strings.HasSuffix(names[0], ".taken") {
+					return syscall.EIO
+				}
+				return nil
 			}
-			return nil
+		})
+		n.move(p, "other")
+		testwait.Until(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
+		n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
+		for unsynced, want := range map[int]string{0: "data", 100: "other"} {
+			left := crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(1, 1))}), 2}
+			if found := n.afterCrash(left, p.id, unsynced); found != want {
+				t.Errorf("the log was found in %s, want %s", found, want)
+			}
 		}
 	})
-	n.move(p, "other")
-	testwait.Until(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
-	n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
-	for unsynced, want := range map[int]string{0: "data", 100: "other"} {
-		left := crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(1, 1))}), 2}
-		if found := n.afterCrash(left, p.id, unsynced); found != want {
-			t.Errorf("the log was found in %s, want %s", found, want)
-		}
-	}
 }
 
 type crashed struct {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/internal/testwait"
@@ -11,79 +12,85 @@ import (
 
 func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000") // no timer helps
-	id := part(c.topicOn("t", 1, 3), 0)
-	committed := c.mustProduce(id, "a") + 1
-	leader, follower := c.on(1, id), c.on(3, id)
-	high := func() kafkaproto.Offset { return leader.snapshot(kafkaproto.NoLeaderEpoch).high }
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000") // no timer helps
+		id := part(c.topicOn("t", 1, 3), 0)
+		committed := c.mustProduce(id, "a") + 1
+		leader, follower := c.on(1, id), c.on(3, id)
+		high := func() kafkaproto.Offset { return leader.snapshot(kafkaproto.NoLeaderEpoch).high }
 
-	release := holdSyncs(t, c.nodes[3].faults)
-	for range 5 {
-		c.produceTo(1, id, replication.AcksLeader, batch("b"))
-		testwait.Until(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
-	}
-	if got := high(); got != committed {
-		t.Fatalf("high watermark %d before the follower's sync, want %d", got, committed)
-	}
-	release()
-	testwait.Until(t, "the commit after the sync", func() bool { return high() == committed+5 })
+		release := holdSyncs(t, c.nodes[3].faults)
+		for range 5 {
+			c.produceTo(1, id, replication.AcksLeader, batch("b"))
+			testwait.Until(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
+		}
+		if got := high(); got != committed {
+			t.Fatalf("high watermark %d before the follower's sync, want %d", got, committed)
+		}
+		release()
+		testwait.Until(t, "the commit after the sync", func() bool { return high() == committed+5 })
+	})
 }
 
 func TestFollowerChangesLaneWithISRMembership(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
-	id := part(c.topicOn("t", 1, 3), 0)
-	p := c.on(3, id)
-	replicatesIn := func(number int) {
-		t.Helper()
-		testwait.Until(t, "the change of lane", func() bool {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return p.follows.lane != nil && p.follows.lane.id.number == number
-		})
-		last := c.mustProduce(id, "a")
-		testwait.Until(t, "replication", func() bool { return p.log().Ends().Flushed > last })
-	}
-	for range 3 {
-		replicatesIn(0)
-		c.do(controller.FenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
-		replicatesIn(1)
-		c.do(controller.UnfenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=600000")
+		id := part(c.topicOn("t", 1, 3), 0)
+		p := c.on(3, id)
+		replicatesIn := func(number int) {
+			t.Helper()
+			testwait.Until(t, "the change of lane", func() bool {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return p.follows.lane != nil && p.follows.lane.id.number == number
+			})
+			last := c.mustProduce(id, "a")
+			testwait.Until(t, "replication", func() bool { return p.log().Ends().Flushed > last })
+		}
+		for range 3 {
+			replicatesIn(0)
+			c.do(controller.FenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
+			replicatesIn(1)
+			c.do(controller.UnfenceBroker{ID: 3, Epoch: c.nodes[3].epoch})
+		}
+	})
 }
 
 // On a slow network, waiting for a response would add a round trip to each commit.
 func TestReportOfSyncDoesNotWaitForAResponse(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000")
-	id := part(c.topicOn("t", 1, 3), 0)
-	committed := c.mustProduce(id, "a") + 1
-	leader, follower := c.on(1, id), c.on(3, id)
-	awaitHigh := func(want kafkaproto.Offset) {
-		t.Helper()
-		testwait.Until(t, "the commit", func() bool { return leader.snapshot(kafkaproto.NoLeaderEpoch).high == want })
-	}
-	awaitWritten := func(want kafkaproto.Offset) {
-		t.Helper()
-		testwait.Until(t, "replication", func() bool { return follower.log().Ends().Written == want })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always", "replica.lag.time.max.ms=600000", "replica.fetch.wait.max.ms=300000")
+		id := part(c.topicOn("t", 1, 3), 0)
+		committed := c.mustProduce(id, "a") + 1
+		leader, follower := c.on(1, id), c.on(3, id)
+		awaitHigh := func(want kafkaproto.Offset) {
+			t.Helper()
+			testwait.Until(t, "the commit", func() bool { return leader.snapshot(kafkaproto.NoLeaderEpoch).high == want })
+		}
+		awaitWritten := func(want kafkaproto.Offset) {
+			t.Helper()
+			testwait.Until(t, "replication", func() bool { return follower.log().Ends().Written == want })
+		}
 
-	release := holdSyncs(t, c.nodes[3].faults)
-	c.produceTo(1, id, replication.AcksLeader, batch("b"))
-	awaitWritten(committed + 1)
-	testwait.Until(t, "the next fetch has reached the leader", func() bool { return c.nodes[1].fetches.offset.Load() == int64(committed+1) })
-	responses := make(chan struct{}) // each value lets one through
-	defer close(responses)
-	c.net.mu.Lock()
-	c.net.holds, c.net.heldUntil = func(int) bool { return true }, responses
-	c.net.mu.Unlock()
-	c.produceTo(1, id, replication.AcksLeader, batch("c"))
-	release()
-	awaitHigh(committed + 1) // two responses are in transit: the one with "c", and that to the report of "b"
+		release := holdSyncs(t, c.nodes[3].faults)
+		c.produceTo(1, id, replication.AcksLeader, batch("b"))
+		awaitWritten(committed + 1)
+		testwait.Until(t, "the next fetch has reached the leader", func() bool { return c.nodes[1].fetches.offset.Load() == int64(committed+1) })
+		responses := make(chan struct{}) // each value lets one through
+		defer close(responses)
+		c.net.mu.Lock()
+		c.net.holds, c.net.heldUntil = func(int) bool { return true }, responses
+		c.net.mu.Unlock()
+		c.produceTo(1, id, replication.AcksLeader, batch("c"))
+		release()
+		awaitHigh(committed + 1) // two responses are in transit: the one with "c", and that to the report of "b"
 
-	release = holdSyncs(t, c.nodes[3].faults)
-	responses <- struct{}{}
-	awaitWritten(committed + 2)
-	release()
-	awaitHigh(committed + 2)
+		release = holdSyncs(t, c.nodes[3].faults)
+		responses <- struct{}{}
+		awaitWritten(committed + 2)
+		release()
+		awaitHigh(committed + 2)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -33,7 +34,7 @@ func (c *testCluster) equal(id kafkaproto.TopicPartition) {
 
 func TestAcksAllWaitsForEveryMemberOfTheISR(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
-		t.Run(policy, func(t *testing.T) {
+		testwait.Run(t, policy, func(t *testing.T) {
 			c := startStableCluster(t, policy)
 			id := part(c.topic("t", 1, "min.insync.replicas", "2"), 0)
 			for i := range 20 {
@@ -53,35 +54,37 @@ func TestAcksAllWaitsForEveryMemberOfTheISR(t *testing.T) {
 }
 
 func TestAFollowerThatIsCutOffLeavesTheISRAndComesBack(t *testing.T) {
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1, "min.insync.replicas", "3"), 0)
-	c.mustProduce(id, "a")
-	c.net.isolate(3, true)
-	c.timeout = 500 * time.Millisecond
-	if a := c.produceTo(1, id, replication.AcksAll, batch("b")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicasAfterAppend.Num {
-		if kafkaproto.Code(a.Err) != kafkaproto.ErrRequestTimedOut.Num {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1, "min.insync.replicas", "3"), 0)
+		c.mustProduce(id, "a")
+		c.net.isolate(3, true)
+		c.timeout = 500 * time.Millisecond
+		if a := c.produceTo(1, id, replication.AcksAll, batch("b")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicasAfterAppend.Num {
+			if kafkaproto.Code(a.Err) != kafkaproto.ErrRequestTimedOut.Num {
+				t.Fatalf("got %v", a.Err)
+			}
+		}
+		c.inSync(id, 2)
+		if a := c.produceTo(1, id, replication.AcksAll, batch("c")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicas.Num {
 			t.Fatalf("got %v", a.Err)
 		}
-	}
-	c.inSync(id, 2)
-	if a := c.produceTo(1, id, replication.AcksAll, batch("c")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicas.Num {
-		t.Fatalf("got %v", a.Err)
-	}
-	if a := c.produceTo(1, id, replication.AcksLeader, batch("d")); a.Err != nil {
-		t.Fatal(a.Err)
-	}
-	if high := c.on(1, id).Status().HighWatermark; high != 1 {
-		t.Fatalf("with too few in sync the high watermark is %d", high)
-	}
-	c.net.isolate(3, false)
-	c.inSync(id, 3)
-	c.mustProduce(id, "e")
-	c.equal(id)
+		if a := c.produceTo(1, id, replication.AcksLeader, batch("d")); a.Err != nil {
+			t.Fatal(a.Err)
+		}
+		if high := c.on(1, id).Status().HighWatermark; high != 1 {
+			t.Fatalf("with too few in sync the high watermark is %d", high)
+		}
+		c.net.isolate(3, false)
+		c.inSync(id, 3)
+		c.mustProduce(id, "e")
+		c.equal(id)
+	})
 }
 
 func TestAFormerLeaderCutsWhatNobodyElseHas(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
-		t.Run(policy, func(t *testing.T) {
+		testwait.Run(t, policy, func(t *testing.T) {
 			c := startStableCluster(t, policy)
 			id := part(c.topic("t", 1), 0)
 			c.mustProduce(id, "a")
@@ -106,165 +109,182 @@ func TestAFormerLeaderCutsWhatNobodyElseHas(t *testing.T) {
 }
 
 func TestAFollowerBehindTheLeadersStartBeginsThere(t *testing.T) {
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	c.mustProduce(id, "a")
-	c.nodes[3].crash(true)
-	for i := range 10 {
-		c.mustProduce(id, strconv.Itoa(i))
-	}
-	if _, err := c.on(1, id).DeleteRecords(8); err != nil {
-		t.Fatal(err)
-	}
-	c.nodes[3].start()
-	c.inSync(id, 3)
-	c.mustProduce(id, "b")
-	for node := int32(2); node <= 3; node++ {
-		testwait.Until(t, "log start", func() bool { return c.on(node, id).log().Ends().Start == 8 })
-	}
-	c.equal(id)
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		c.mustProduce(id, "a")
+		c.nodes[3].crash(true)
+		for i := range 10 {
+			c.mustProduce(id, strconv.Itoa(i))
+		}
+		if _, err := c.on(1, id).DeleteRecords(8); err != nil {
+			t.Fatal(err)
+		}
+		c.nodes[3].start()
+		c.inSync(id, 3)
+		c.mustProduce(id, "b")
+		for node := int32(2); node <= 3; node++ {
+			testwait.Until(t, "log start", func() bool { return c.on(node, id).log().Ends().Start == 8 })
+		}
+		c.equal(id)
+	})
 }
 
 func TestFollowerJoinsISRWithLogStartInsideBatch(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	c.nodes[3].crash(true)
-	c.mustProduce(id, "a", "b", "c", "d")
-	if _, err := c.on(1, id).DeleteRecords(2); err != nil {
-		t.Fatal(err)
-	}
-	c.nodes[3].start()
-	c.inSync(id, 3)
-	testwait.Until(t, "log start", func() bool { return c.on(3, id).log().Ends().Start == 2 })
-	c.equal(id)
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		c.nodes[3].crash(true)
+		c.mustProduce(id, "a", "b", "c", "d")
+		if _, err := c.on(1, id).DeleteRecords(2); err != nil {
+			t.Fatal(err)
+		}
+		c.nodes[3].start()
+		c.inSync(id, 3)
+		testwait.Until(t, "log start", func() bool { return c.on(3, id).log().Ends().Start == 2 })
+		c.equal(id)
+	})
 }
 
 func TestTheLowWatermarkHasReachedWhatIsGoneFromAllReplicas(t *testing.T) {
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	for i := range 5 {
-		c.mustProduce(id, strconv.Itoa(i))
-	}
-	leader := c.on(1, id)
-	if _, err := leader.DeleteRecords(4); err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "low watermark", func() bool {
-		low, err := leader.LowWatermark()
-		return err == nil && low == 4
-	})
-	for node := int32(1); node <= 3; node++ {
-		if start := c.on(node, id).log().Ends().Start; start != 4 {
-			t.Errorf("node %d starts at %d", node, start)
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		for i := range 5 {
+			c.mustProduce(id, strconv.Itoa(i))
 		}
-	}
+		leader := c.on(1, id)
+		if _, err := leader.DeleteRecords(4); err != nil {
+			t.Fatal(err)
+		}
+		testwait.Until(t, "low watermark", func() bool {
+			low, err := leader.LowWatermark()
+			return err == nil && low == 4
+		})
+		for node := int32(1); node <= 3; node++ {
+			if start := c.on(node, id).log().Ends().Start; start != 4 {
+				t.Errorf("node %d starts at %d", node, start)
+			}
+		}
+	})
 }
 
 func TestAFollowerGoesBelowItsOwnStartWhenTheLeaderHasLostAll(t *testing.T) {
-	c := startStableCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	for i := range 5 {
-		c.mustProduce(id, strconv.Itoa(i))
-	}
-	c.equal(id)
-	c.nodes[2].crash(true)
-	p := c.on(3, id)
-	if err := p.log().AdvanceStart(5); err != nil { // as a retention that the others have not seen
-		t.Fatal(err)
-	}
-	c.nodes[1].crash(true)
-	// Node 3 alone is left; then it goes, and node 1 is back as the only one, from further down.
-	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
-	if got := p.log().Ends().Start; got != 5 {
-		t.Fatalf("starts at %d", got)
-	}
-	f := &following{p: p, metadataLeader: leaderHint{1, c.state(id).LeaderEpoch + 1}}
-	p.become(notLeader, f.metadataLeader, f)
-	c.nodes[3].manager.replaceLog(f, 2)
-	anew := c.on(3, id)
-	if ends := anew.log().Ends(); anew == p || ends.Start != 2 || ends.Next != 2 {
-		t.Fatalf("ends %+v, another partition: %v", ends, anew != p)
-	}
-	c.mustProduce(id, "anew")
-}
-
-func TestAFetchOfAnOldRegistrationIsRefused(t *testing.T) {
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	c.mustProduce(id, "a")
-	r := fetch(1)
-	r.ReplicaID, r.CurrentLeaderEpoch, r.LastFetchedEpoch = 3, c.state(id).LeaderEpoch, c.state(id).LeaderEpoch
-	r.BrokerEpoch = c.nodes[3].epoch
-	if res := c.on(1, id).Read(r); res.Err != nil {
-		t.Fatal(res.Err)
-	}
-	r.BrokerEpoch = c.nodes[1].epoch // below that of node 3
-	wantErr(t, c.on(1, id).Read(r).Err, kafkaproto.ErrNotLeaderOrFollower)
-}
-
-func TestAPartitionWithoutPeersFollowsNobody(t *testing.T) {
-	n := startNode(t, "always")
-	id := n.topic("t", 1)
-	image, _ := n.img.Partition(part(id, 0))
-	p := *image
-	p.Leader, p.LeaderEpoch, p.Replicas = 2, p.LeaderEpoch+1, []int32{1, 2}
-	n.happen(&controller.PartitionChanged{Topic: id, Partition: p})
-	if got := n.partition(id, 0); got.follows != nil || got.Status().Leading || got.Leads() {
-		t.Error("it follows")
-	}
-}
-
-func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
-	c := startCluster(t, "always")
-	topic := c.topic("t", 30)
-	for i := range 30 {
-		c.mustProduce(part(topic, i), "a")
-	}
-	c.net.mu.Lock()
-	before := c.net.named
-	c.net.mu.Unlock()
-	c.mustProduce(part(topic, 0), "b") // one partition, two followers, and what they tell of their ends
-	fetches := func() int {
-		c.net.mu.Lock()
-		defer c.net.mu.Unlock()
-		return c.net.fetches
-	}
-	for start := fetches(); fetches() < start+20; tick() {
-	}
-	c.net.mu.Lock()
-	defer c.net.mu.Unlock()
-	if n := c.net.named - before; n > 100 { // what was still under way before, too
-		t.Errorf("%d partitions were named for one record", n)
-	}
-}
-
-func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
-	c := startCluster(t, "always")
-	stays, moves := part(c.topicOn("stays", 1, 2), 0), part(c.topicOn("moves", 1, 3), 0)
-	c.mustProduce(stays, "a")
-	c.mustProduce(moves, "a")
-	copied := make(chan struct{})
-	c.net.mu.Lock()
-	c.net.holds, c.net.heldUntil = func(lane int) bool { return lane != FetchLane }, copied
-	c.net.mu.Unlock()
-	c.do(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "moves", Replicas: []int32{1, 2}}}})
-	for range 20 {
-		c.mustProduce(stays, "b")
-	}
-	if c.on(2, moves).log().Ends().Written > 0 {
-		t.Error("it was copied in the lane of the other partition")
-	}
-	close(copied)
-	testwait.Until(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
-	leader := c.nodes[1].fetches
-	testwait.Until(t, "one session at the leader, of the lane that is left", func() bool {
-		leader.mu.Lock()
-		defer leader.mu.Unlock()
-		return len(leader.sessions) == 1
+	synctest.Test(t, func(t *testing.T) {
+		c := startStableCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		for i := range 5 {
+			c.mustProduce(id, strconv.Itoa(i))
+		}
+		c.equal(id)
+		c.nodes[2].crash(true)
+		p := c.on(3, id)
+		if err := p.log().AdvanceStart(5); err != nil { // as a retention that the others have not seen
+			t.Fatal(err)
+		}
+		c.nodes[1].crash(true)
+		// Node 3 alone is left; then it goes, and node 1 is back as the only one, from further down.
+		testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+		if got := p.log().Ends().Start; got != 5 {
+			t.Fatalf("starts at %d", got)
+		}
+		f := &following{p: p, metadataLeader: leaderHint{1, c.state(id).LeaderEpoch + 1}}
+		p.become(notLeader, f.metadataLeader, f)
+		c.nodes[3].manager.replaceLog(f, 2)
+		anew := c.on(3, id)
+		if ends := anew.log().Ends(); anew == p || ends.Start != 2 || ends.Next != 2 {
+			t.Fatalf("ends %+v, another partition: %v", ends, anew != p)
+		}
+		c.mustProduce(id, "anew")
 	})
 }
 
+func TestAFetchOfAnOldRegistrationIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		c.mustProduce(id, "a")
+		r := fetch(1)
+		r.ReplicaID, r.CurrentLeaderEpoch, r.LastFetchedEpoch = 3, c.state(id).LeaderEpoch, c.state(id).LeaderEpoch
+		r.BrokerEpoch = c.nodes[3].epoch
+		if res := c.on(1, id).Read(r); res.Err != nil {
+			t.Fatal(res.Err)
+		}
+		r.BrokerEpoch = c.nodes[1].epoch // below that of node 3
+		wantErr(t, c.on(1, id).Read(r).Err, kafkaproto.ErrNotLeaderOrFollower)
+	})
+}
+
+func TestAPartitionWithoutPeersFollowsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, "always")
+		id := n.topic("t", 1)
+		image, _ := n.img.Partition(part(id, 0))
+		p := *image
+		p.Leader, p.LeaderEpoch, p.Replicas = 2, p.LeaderEpoch+1, []int32{1, 2}
+		n.happen(&controller.PartitionChanged{Topic: id, Partition: p})
+		if got := n.partition(id, 0); got.follows != nil || got.Status().Leading || got.Leads() {
+			t.Error("it follows")
+		}
+	})
+}
+
+func TestIdlePartitionsAreNotNamedInFetches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		topic := c.topic("t", 30)
+		for i := range 30 {
+			c.mustProduce(part(topic, i), "a")
+		}
+		c.net.mu.Lock()
+		before := c.net.named
+		c.net.mu.Unlock()
+		c.mustProduce(part(topic, 0), "b") // one partition, two followers, and what they tell of their ends
+		fetches := func() int {
+			c.net.mu.Lock()
+			defer c.net.mu.Unlock()
+			return c.net.fetches
+		}
+		for start := fetches(); fetches() < start+20; tick() {
+		}
+		c.net.mu.Lock()
+		defer c.net.mu.Unlock()
+		if n := c.net.named - before; n > 100 { // what was still under way before, too
+			t.Errorf("%d partitions were named for one record", n)
+		}
+	})
+}
+
+func TestANewReplicaIsCopiedBesideWhatProducersWaitFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		stays, moves := part(c.topicOn("stays", 1, 2), 0), part(c.topicOn("moves", 1, 3), 0)
+		c.mustProduce(stays, "a")
+		c.mustProduce(moves, "a")
+		copied := make(chan struct{})
+		c.net.mu.Lock()
+		c.net.holds, c.net.heldUntil = func(lane int) bool { return lane != FetchLane }, copied
+		c.net.mu.Unlock()
+		c.do(controller.AlterReassignments{Partitions: []controller.Reassignment{{Topic: "moves", Replicas: []int32{1, 2}}}})
+		for range 20 {
+			c.mustProduce(stays, "b")
+		}
+		if c.on(2, moves).log().Ends().Written > 0 {
+			t.Error("it was copied in the lane of the other partition")
+		}
+		close(copied)
+		testwait.Until(t, "the end of the move", func() bool { return !c.state(moves).Moving() })
+		leader := c.nodes[1].fetches
+		testwait.Until(t, "one session at the leader, of the lane that is left", func() bool {
+			leader.mu.Lock()
+			defer leader.mu.Unlock()
+			return len(leader.sessions) == 1
+		})
+	})
+}
+
+// No synctest bubble: its time passes only when all goroutines are blocked, and the crashes must interrupt work in progress.
 func TestNothingAcknowledgedIsLostWhenNodesCrash(t *testing.T) {
 	for _, policy := range []string{"always", "never"} {
 		t.Run(policy, func(t *testing.T) {
@@ -360,16 +380,18 @@ func (c *testCluster) has(id kafkaproto.TopicPartition, want map[kafkaproto.Offs
 
 func TestFailedFetchesAndISRUpdatesAreReported(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, "always")
-	id := part(c.topic("t", 1), 0)
-	c.mustProduce(id, "a")
-	c.nodes[2].retried.Clear()
-	c.net.isolate(1, true)
-	c.produceTo(1, id, replication.AcksLeader, batch("b"))
-	for node, operation := range map[int]string{1: "isr_update", 2: "replica_fetch"} {
-		testwait.Until(t, operation, func() bool {
-			_, ok := c.nodes[node].retried.Load(operation)
-			return ok
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t, "always")
+		id := part(c.topic("t", 1), 0)
+		c.mustProduce(id, "a")
+		c.nodes[2].retried.Clear()
+		c.net.isolate(1, true)
+		c.produceTo(1, id, replication.AcksLeader, batch("b"))
+		for node, operation := range map[int]string{1: "isr_update", 2: "replica_fetch"} {
+			testwait.Until(t, operation, func() bool {
+				_, ok := c.nodes[node].retried.Load(operation)
+				return ok
+			})
+		}
+	})
 }

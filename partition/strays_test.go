@@ -2,9 +2,11 @@ package partition
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -52,7 +54,7 @@ func TestMissedChangesDeleteALogOnlyOnEvidence(t *testing.T) {
 		"metadata older than the log": {moved(2, written-1), false},
 		"restored metadata":           {moved(2, written-1+1<<16), false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		testwait.Run(t, name, func(t *testing.T) {
 			n := startNode(t, "always")
 			id := n.one("t").id
 			for range written {
@@ -68,20 +70,22 @@ func TestMissedChangesDeleteALogOnlyOnEvidence(t *testing.T) {
 }
 
 func TestDeletingATopicEndsItsQuarantine(t *testing.T) {
-	for _, whileDown := range []bool{false, true} {
-		n := startNode(t, "always")
-		id := n.one("t").id
-		n.startAfter(reassignment(id.Topic, controller.NoLeader, 1))
-		if len(n.strange) != 1 {
-			t.Fatalf("quarantined: %v", n.strange)
+	synctest.Test(t, func(t *testing.T) {
+		for _, whileDown := range []bool{false, true} {
+			n := startNode(t, "always")
+			id := n.one("t").id
+			n.startAfter(reassignment(id.Topic, controller.NoLeader, 1))
+			if len(n.strange) != 1 {
+				t.Fatalf("quarantined: %v", n.strange)
+			}
+			if events := deletionOf(n.img, id.Topic); whileDown {
+				n.startAfter(events)
+			} else {
+				n.happen(events...)
+			}
+			if n.engine.Holds(id) {
+				t.Errorf("deleted while the node was down: %v: the log is still there", whileDown)
+			}
 		}
-		if events := deletionOf(n.img, id.Topic); whileDown {
-			n.startAfter(events)
-		} else {
-			n.happen(events...)
-		}
-		if n.engine.Holds(id) {
-			t.Errorf("deleted while the node was down: %v: the log is still there", whileDown)
-		}
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/config"
+	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -54,7 +55,7 @@ func TestReplicasAreThrottledByName(t *testing.T) {
 // A replica that lags catches up no faster than it may, while producing goes on; one that is in sync is never held.
 func TestAReplicaThatLagsIsThrottled(t *testing.T) {
 	for _, side := range []string{"follower", "leader"} {
-		t.Run(side, func(t *testing.T) {
+		testwait.Run(t, side, func(t *testing.T) {
 			c := startCluster(t, "always", "replica.fetch.max.bytes=65536")
 			topic := c.topic("orders", 1, side+".replication.throttled.replicas", "*")
 			id := kafkaproto.TopicPartition{Topic: topic}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/controller"
@@ -94,147 +95,159 @@ func (c *testCluster) onlyStored(node int32, id kafkaproto.TopicPartition) {
 }
 
 func TestReplicasDropWhatTheStoreHasAndConsumersDoNotNotice(t *testing.T) {
-	c, id := startTieredCluster(t)
-	var want []byte
-	for range 100 {
-		records := batch(strings.Repeat("x", 1000))
-		at := c.mustProduce(id, strings.Repeat("x", 1000))
-		b := kafkaproto.Batch(records)
-		b.SetBaseOffset(at)
-		b.SetPartitionLeaderEpoch(c.state(id).LeaderEpoch)
-		want = append(want, b...)
-	}
-	for node := int32(1); node <= 3; node++ {
-		c.onlyStored(node, id)
-	}
-	if !bytes.Equal(c.consume(id), want) {
-		t.Error("a consumer gets something else than was produced")
-	}
-	if s := c.nodes[1].manager.TopicTraffic()[0].Store; s == nil || s.Fetches.Load() == 0 || s.Objects == 0 || s.Bytes > s.CopiedBytes.Load() {
-		t.Errorf("%d fetches and %d copied bytes are counted, with %+v", s.Fetches.Load(), s.CopiedBytes.Load(), s.Stock)
-	}
-	p := c.on(1, id)
-	ends, stored := p.log().Ends(), tieredEnd(p.log())
-	for asked, want := range map[int64]kafkaproto.Offset{
-		EarliestTimestamp: 0, EarliestLocalTimestamp: ends.Local, LatestTieredTimestamp: stored - 1, EarliestPendingUploadTimestamp: stored, LatestTimestamp: 100,
-		int64(testTime): 0, int64(testTime) + 1: -1,
-	} {
-		if r, err := p.ListOffset(ListRequest{Timestamp: asked, CurrentLeaderEpoch: -1}); err != nil || r.Offset != want {
-			t.Errorf("time %d: offset %d, %v, want %d", asked, r.Offset, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		c, id := startTieredCluster(t)
+		var want []byte
+		for range 100 {
+			records := batch(strings.Repeat("x", 1000))
+			at := c.mustProduce(id, strings.Repeat("x", 1000))
+			b := kafkaproto.Batch(records)
+			b.SetBaseOffset(at)
+			b.SetPartitionLeaderEpoch(c.state(id).LeaderEpoch)
+			want = append(want, b...)
 		}
-	}
-	c.nodes[1].crash(true)
-	if c.state(id).Leader == 1 {
-		t.Fatal("node 1 leads yet")
-	}
-	if !bytes.Equal(c.consume(id), want) {
-		t.Error("from the next leader a consumer gets something else")
-	}
+		for node := int32(1); node <= 3; node++ {
+			c.onlyStored(node, id)
+		}
+		if !bytes.Equal(c.consume(id), want) {
+			t.Error("a consumer gets something else than was produced")
+		}
+		if s := c.nodes[1].manager.TopicTraffic()[0].Store; s == nil || s.Fetches.Load() == 0 || s.Objects == 0 || s.Bytes > s.CopiedBytes.Load() {
+			t.Errorf("%d fetches and %d copied bytes are counted, with %+v", s.Fetches.Load(), s.CopiedBytes.Load(), s.Stock)
+		}
+		p := c.on(1, id)
+		ends, stored := p.log().Ends(), tieredEnd(p.log())
+		for asked, want := range map[int64]kafkaproto.Offset{
+			EarliestTimestamp: 0, EarliestLocalTimestamp: ends.Local, LatestTieredTimestamp: stored - 1, EarliestPendingUploadTimestamp: stored, LatestTimestamp: 100,
+			int64(testTime): 0, int64(testTime) + 1: -1,
+		} {
+			if r, err := p.ListOffset(ListRequest{Timestamp: asked, CurrentLeaderEpoch: -1}); err != nil || r.Offset != want {
+				t.Errorf("time %d: offset %d, %v, want %d", asked, r.Offset, err, want)
+			}
+		}
+		c.nodes[1].crash(true)
+		if c.state(id).Leader == 1 {
+			t.Fatal("node 1 leads yet")
+		}
+		if !bytes.Equal(c.consume(id), want) {
+			t.Error("from the next leader a consumer gets something else")
+		}
+	})
 }
 
 // A replica whose disk is new does not copy what the store has.
 func TestANewReplicaBeginsWhereTheLeadersDiskDoes(t *testing.T) {
-	c, id := startTieredCluster(t)
-	for range 100 {
-		c.mustProduce(id, strings.Repeat("x", 1000))
-	}
-	c.onlyStored(1, id)
-	want := c.consume(id)
-	c.nodes[3].crash(true)
-	c.nodes[3].mem = env.NewMem()
-	c.nodes[3].start()
-	c.inSync(id, 3)
-	if ends, leader := c.on(3, id).log().Ends(), c.on(1, id).log().Ends(); ends.Start != 0 || ends.Local != leader.Local {
-		t.Errorf("the new replica has %+v, the leader %+v", ends, leader)
-	}
-	for _, node := range []int32{1, 2} {
-		c.nodes[node].crash(false)
-	}
-	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
-	if !bytes.Equal(c.consume(id), want) {
-		t.Error("from the new replica a consumer gets something else")
-	}
-	c.mustProduce(id, "more")
+	synctest.Test(t, func(t *testing.T) {
+		c, id := startTieredCluster(t)
+		for range 100 {
+			c.mustProduce(id, strings.Repeat("x", 1000))
+		}
+		c.onlyStored(1, id)
+		want := c.consume(id)
+		c.nodes[3].crash(true)
+		c.nodes[3].mem = env.NewMem()
+		c.nodes[3].start()
+		c.inSync(id, 3)
+		if ends, leader := c.on(3, id).log().Ends(), c.on(1, id).log().Ends(); ends.Start != 0 || ends.Local != leader.Local {
+			t.Errorf("the new replica has %+v, the leader %+v", ends, leader)
+		}
+		for _, node := range []int32{1, 2} {
+			c.nodes[node].crash(false)
+		}
+		testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+		if !bytes.Equal(c.consume(id), want) {
+			t.Error("from the new replica a consumer gets something else")
+		}
+		c.mustProduce(id, "more")
+	})
 }
 
 // After an unclean election the store may have committed records that the leader lacks. They are not lost.
 func TestAnUncleanLeaderGoesOnBehindTheStore(t *testing.T) {
-	c, id := startTieredCluster(t)
-	c.mustProduce(id, "first")
-	c.nodes[3].crash(true)
-	for range 100 {
-		c.mustProduce(id, strings.Repeat("x", 1000))
-	}
-	c.onlyStored(1, id)
-	want, stored := c.consume(id), tieredEnd(c.on(1, id).log())
-	for _, node := range []int32{1, 2} {
-		c.nodes[node].crash(false)
-	}
-	c.nodes[3].start()
-	c.do(controller.ElectLeaders{Unclean: true, Topics: []controller.ElectLeadersTopic{{Name: "t", Partitions: []kafkaproto.PartitionID{0}}}})
-	testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
-	if at := c.mustProduce(id, "next"); at != stored {
-		t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
-	}
-	got := c.consume(id)
-	n := len(got) - len(batch("next"))
-	if !bytes.Equal(got[:n], want[:n]) {
-		t.Error("a consumer gets something else than was committed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, id := startTieredCluster(t)
+		c.mustProduce(id, "first")
+		c.nodes[3].crash(true)
+		for range 100 {
+			c.mustProduce(id, strings.Repeat("x", 1000))
+		}
+		c.onlyStored(1, id)
+		want, stored := c.consume(id), tieredEnd(c.on(1, id).log())
+		for _, node := range []int32{1, 2} {
+			c.nodes[node].crash(false)
+		}
+		c.nodes[3].start()
+		c.do(controller.ElectLeaders{Unclean: true, Topics: []controller.ElectLeadersTopic{{Name: "t", Partitions: []kafkaproto.PartitionID{0}}}})
+		testwait.Until(t, "node 3 leads", func() bool { return c.state(id).Leader == 3 })
+		if at := c.mustProduce(id, "next"); at != stored {
+			t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
+		}
+		got := c.consume(id)
+		n := len(got) - len(batch("next"))
+		if !bytes.Equal(got[:n], want[:n]) {
+			t.Error("a consumer gets something else than was committed")
+		}
+	})
 }
 
 func TestALogThatMovesKeepsWhatIsKnownOfTheStore(t *testing.T) {
-	n := startTwoDirs(t, "always")
-	p := n.one("t")
-	for range 20 {
-		n.send(p, -1, batch(strings.Repeat("x", 100))).waitOK()
-	}
-	n.must(log.Carry(p.log()).SetEnd(12))
-	p.log().SetConfig(log.LogConfig{Delete: true, Tiered: true, RetentionTime: -1, SegmentBytes: 500})
-	n.must(n.dirs[0].Engine.Retain())
-	before := p.log().Ends()
-	if before.Start != 0 || before.Local == 0 {
-		t.Fatalf("the log has %+v", before)
-	}
-	epochs := log.Carry(p.log()).Epochs()
-	n.move(p, "other")
-	n.inOne(p, "other")
-	n.send(p, -1, batch("after")).waitOK()
-	stored, _ := log.Carry(p.log()).Tiered()
-	if ends := p.log().Ends(); ends.Start != 0 || ends.Local != before.Local || ends.Next != 21 || stored.End != 12 {
-		t.Errorf("it had %+v, and has %+v, %+v", before, ends, stored)
-	}
-	if got := log.Carry(p.log()).Epochs(); !slices.Equal(got, epochs) {
-		t.Errorf("its epochs were %v, and are %v", epochs, got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startTwoDirs(t, "always")
+		p := n.one("t")
+		for range 20 {
+			n.send(p, -1, batch(strings.Repeat("x", 100))).waitOK()
+		}
+		n.must(log.Carry(p.log()).SetEnd(12))
+		p.log().SetConfig(log.LogConfig{Delete: true, Tiered: true, RetentionTime: -1, SegmentBytes: 500})
+		n.must(n.dirs[0].Engine.Retain())
+		before := p.log().Ends()
+		if before.Start != 0 || before.Local == 0 {
+			t.Fatalf("the log has %+v", before)
+		}
+		epochs := log.Carry(p.log()).Epochs()
+		n.move(p, "other")
+		n.inOne(p, "other")
+		n.send(p, -1, batch("after")).waitOK()
+		stored, _ := log.Carry(p.log()).Tiered()
+		if ends := p.log().Ends(); ends.Start != 0 || ends.Local != before.Local || ends.Next != 21 || stored.End != 12 {
+			t.Errorf("it had %+v, and has %+v, %+v", before, ends, stored)
+		}
+		if got := log.Carry(p.log()).Epochs(); !slices.Equal(got, epochs) {
+			t.Errorf("its epochs were %v, and are %v", epochs, got)
+		}
+	})
 }
 
 // The only replica has lost its disk. Whoever writes at once must not make an end of what the store has.
 func TestALeaderWithANewDiskGoesOnBehindTheStore(t *testing.T) {
-	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
-	id := part(c.create("t", [][]int32{{1}}, tieredBySize...), 0)
-	for range 100 {
-		c.mustProduce(id, strings.Repeat("x", 1000))
-	}
-	c.onlyStored(1, id)
-	want, stored := c.consume(id), tieredEnd(c.on(1, id).log())
-	c.nodes[1].crash(false)
-	c.nodes[1].mem = env.NewMem()
-	c.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Delay: 300 * time.Millisecond} })
-	c.nodes[1].start()
-	if a := c.produceTo(1, id, 1, batch("too early")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicas.Num {
-		t.Errorf("a record was appended before the store has answered: %+v", a)
-	}
-	if at := c.mustProduce(id, "next"); at != stored {
-		t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
-	}
-	got := c.consume(id)
-	if n := len(got) - len(batch("next")); !bytes.Equal(got[:n], want[:n]) {
-		t.Error("a consumer gets something else than was committed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
+		id := part(c.create("t", [][]int32{{1}}, tieredBySize...), 0)
+		for range 100 {
+			c.mustProduce(id, strings.Repeat("x", 1000))
+		}
+		c.onlyStored(1, id)
+		want, stored := c.consume(id), tieredEnd(c.on(1, id).log())
+		c.nodes[1].crash(false)
+		c.nodes[1].mem = env.NewMem()
+		c.bucket.SetFaults(func(string, string) objstore.Fault { return objstore.Fault{Delay: 300 * time.Millisecond} })
+		c.nodes[1].start()
+		if a := c.produceTo(1, id, 1, batch("too early")); kafkaproto.Code(a.Err) != kafkaproto.ErrNotEnoughReplicas.Num {
+			t.Errorf("a record was appended before the store has answered: %+v", a)
+		}
+		if at := c.mustProduce(id, "next"); at != stored {
+			t.Errorf("the next record has offset %d, and the store has the log up to %d", at, stored)
+		}
+		got := c.consume(id)
+		if n := len(got) - len(batch("next")); !bytes.Equal(got[:n], want[:n]) {
+			t.Error("a consumer gets something else than was committed")
+		}
+	})
 }
 
 // A topic is not tiered any more, and is again before the disk has heard of it. Its next leader must not go on with objects that are deleted then.
+//
+// No synctest bubble: the test delays the write with a mutex, and a goroutine that waits for a mutex is not idle.
 func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true")
 	id := part(c.create("t", [][]int32{{1}}, "remote.storage.enable", "true", "internal.segment.bytes", "20000"), 0)
@@ -262,41 +275,45 @@ func TestObjectsAreForgottenBeforeALogCanBeTieredAgain(t *testing.T) {
 
 // With backups the store keeps a deleted topic: a restore may need it.
 func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
-	c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", "backup.enable=true")
-	c.create("t", [][]int32{{1}}, "remote.storage.enable", "true")
-	deleted := make(chan string, 100)
-	c.bucket.SetFaults(func(call, name string) objstore.Fault {
-		if call == "delete" {
-			deleted <- name
+	synctest.Test(t, func(t *testing.T) {
+		c := startClusterWith(t, objstore.NewMem(env.System().Clock), "always", "remote.log.storage.system.enable=true", "backup.enable=true")
+		c.create("t", [][]int32{{1}}, "remote.storage.enable", "true")
+		deleted := make(chan string, 100)
+		c.bucket.SetFaults(func(call, name string) objstore.Fault {
+			if call == "delete" {
+				deleted <- name
+			}
+			return objstore.Fault{}
+		})
+		c.do(controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "t"}}})
+		select {
+		case name := <-deleted:
+			t.Errorf("%s is deleted", name)
+		case <-time.After(100 * time.Millisecond):
 		}
-		return objstore.Fault{}
 	})
-	c.do(controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "t"}}})
-	select {
-	case name := <-deleted:
-		t.Errorf("%s is deleted", name)
-	case <-time.After(100 * time.Millisecond):
-	}
 }
 
 func TestReadPastStoreListsAbortedTransactions(t *testing.T) {
 	t.Parallel()
-	c, _ := startTieredCluster(t)
-	id := part(c.topic("kept", 1, "remote.storage.enable", "true", "retention.ms", "-1"), 0)
-	c.mustProduce(id, "a") // may be uploaded alone, so the read starts after it
-	p := c.on(1, id)
-	marker := Marker{ProducerID: 7}
-	records := append(build(producer(7, 0, 0, true), "aborted"), marker.Batch(0)...)
-	if _, _, err := p.AppendRecords(CoordinatorAppend{Records: records, Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
-		t.Fatal(err)
-	}
-	end := c.mustProduce(id, "b")
-	var res ReadResult
-	testwait.Until(t, "records from the disk", func() bool {
-		readCold(p, &ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
-		return len(bytesOf(t, res)) > 0
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startTieredCluster(t)
+		id := part(c.topic("kept", 1, "remote.storage.enable", "true", "retention.ms", "-1"), 0)
+		c.mustProduce(id, "a") // may be uploaded alone, so the read starts after it
+		p := c.on(1, id)
+		marker := Marker{ProducerID: 7}
+		records := append(build(producer(7, 0, 0, true), "aborted"), marker.Batch(0)...)
+		if _, _, err := p.AppendRecords(CoordinatorAppend{Records: records, Epoch: c.state(id).LeaderEpoch, Written: func(error) {}}); err != nil {
+			t.Fatal(err)
+		}
+		end := c.mustProduce(id, "b")
+		var res ReadResult
+		testwait.Until(t, "records from the disk", func() bool {
+			readCold(p, &ReadRequest{Offset: 1, MaxBytes: 1 << 20, ReadCommitted: true, ReplicaID: -1}, end, &res)
+			return len(bytesOf(t, res)) > 0
+		})
+		if len(res.Aborted) != 1 {
+			t.Errorf("aborted transactions: %v", res.Aborted)
+		}
 	})
-	if len(res.Aborted) != 1 {
-		t.Errorf("aborted transactions: %v", res.Aborted)
-	}
 }

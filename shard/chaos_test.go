@@ -16,6 +16,8 @@ import (
 // Everything at once: writers, readers, transactions, timers, messages that get lost, panics, a disk that is full now and then,
 // and leadership that moves. Each input is answered once, what was acknowledged stays, a message arrives if and only if its
 // record stays, and in the end nothing is held.
+//
+// No synctest bubble: its time passes only when all goroutines are blocked, and the faults must interrupt work in progress.
 func TestChaosLosesNothingThatWasAcknowledged(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/internal/machine"
@@ -57,22 +58,24 @@ func withPost(n *node) post {
 }
 
 func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing.T) {
-	var mail post
-	n := startNode(t, func(n *node) { mail = withPost(n) })
-	n.topic(1)
-	release := n.holdSyncs()
-	posted := n.submit(0, letter("a"))
-	n.parked(0, 1)
-	n.clock.Advance(time.Minute)
-	posted.fails(kafkaproto.ErrCoordinatorNotAvailable) // an answer does not wait that long
-	mail.nothing(t)
-	release()
-	d := mail.next(t)
-	if want := (machine.Send{To: machine.Place{Topic: "mail", Partition: 3}, Message: "a"}); d.send != want {
-		t.Errorf("sent %v, want %v", d.send, want)
-	}
-	d.done("thanks", nil)
-	testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+	synctest.Test(t, func(t *testing.T) {
+		var mail post
+		n := startNode(t, func(n *node) { mail = withPost(n) })
+		n.topic(1)
+		release := n.holdSyncs()
+		posted := n.submit(0, letter("a"))
+		n.parked(0, 1)
+		n.clock.Advance(time.Minute)
+		posted.fails(kafkaproto.ErrCoordinatorNotAvailable) // an answer does not wait that long
+		mail.nothing(t)
+		release()
+		d := mail.next(t)
+		if want := (machine.Send{To: machine.Place{Topic: "mail", Partition: 3}, Message: "a"}); d.send != want {
+			t.Errorf("sent %v, want %v", d.send, want)
+		}
+		d.done("thanks", nil)
+		testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+	})
 }
 
 // neighbours is a post to places that the coordinator's records precede.
@@ -81,67 +84,75 @@ type neighbours struct{ post }
 func (neighbours) Precedes(*partition.Partition, machine.Place) bool { return true }
 
 func TestWhatIsContinuedLeavesWhenItsRecordsAreWritten(t *testing.T) {
-	var mail post
-	n := startNode(t, func(n *node) {
-		mail = withPost(n)
-		n.options.Courier = neighbours{mail}
+	synctest.Test(t, func(t *testing.T) {
+		var mail post
+		n := startNode(t, func(n *node) {
+			mail = withPost(n)
+			n.options.Courier = neighbours{mail}
+		})
+		n.topic(1)
+		release := n.holdSyncs()
+		posted := n.submit(0, letter("a"))
+		mail.next(t)
+		n.parked(0, 1) // the answer waits for the sync, though the message has left
+		continued := &reply{t: t, ch: make(chan answered, 2)}
+		n.host.SubmitContinued(0, set{"key", "x"}, func(value any, err error) { continued.ch <- answered{value, err} })
+		continued.ok(int64(1))
+		release()
+		n.submit(0, set{"key", "y"}).ok(int64(2)) // which is flushed with all before it
+		posted.ok("posted")
 	})
-	n.topic(1)
-	release := n.holdSyncs()
-	posted := n.submit(0, letter("a"))
-	mail.next(t)
-	n.parked(0, 1) // the answer waits for the sync, though the message has left
-	continued := &reply{t: t, ch: make(chan answered, 2)}
-	n.host.SubmitContinued(0, set{"key", "x"}, func(value any, err error) { continued.ch <- answered{value, err} })
-	continued.ok(int64(1))
-	release()
-	n.submit(0, set{"key", "y"}).ok(int64(2)) // which is flushed with all before it
-	posted.ok("posted")
 }
 
 func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
-	var mail post
-	n := startNode(t, func(n *node) { mail, n.options.QueueLimit = withPost(n), 3 })
-	n.topic(1)
-	n.submit(0, letter("a")).ok("posted")
-	d := mail.next(t)
-	n.submit(0, wait("bell"))
-	n.submit(0, wait("bell"))
-	n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the place is taken
-	d.done("thanks", nil)
-	testwait.Until(t, "the machine knows", func() bool {
-		a := n.submit(0, get("letter a")).wait()
-		return a.err == nil && a.value == "thanks"
+	synctest.Test(t, func(t *testing.T) {
+		var mail post
+		n := startNode(t, func(n *node) { mail, n.options.QueueLimit = withPost(n), 3 })
+		n.topic(1)
+		n.submit(0, letter("a")).ok("posted")
+		d := mail.next(t)
+		n.submit(0, wait("bell"))
+		n.submit(0, wait("bell"))
+		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the place is taken
+		d.done("thanks", nil)
+		testwait.Until(t, "the machine knows", func() bool {
+			a := n.submit(0, get("letter a")).wait()
+			return a.err == nil && a.value == "thanks"
+		})
 	})
 }
 
 func TestAnOutcomeIsOnlyForTheMachineThatSent(t *testing.T) {
-	var mail post
-	n := startNode(t, func(n *node) { mail = withPost(n) })
-	n.topic(1)
-	n.submit(0, letter("a")).ok("posted")
-	first := mail.next(t)
-	n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-	second := mail.next(t) // the next machine finds in its log what is to be sent
-	first.done("too late", nil)
-	n.lead(1)
-	third := mail.next(t)
-	second.done("too late", nil)
-	if got := n.ask(0, get("letter a")); got != "open" {
-		t.Errorf("the letter is %q", got)
-	}
-	third.done("thanks", nil)
-	testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
-	testwait.Until(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		var mail post
+		n := startNode(t, func(n *node) { mail = withPost(n) })
+		n.topic(1)
+		n.submit(0, letter("a")).ok("posted")
+		first := mail.next(t)
+		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
+		second := mail.next(t) // the next machine finds in its log what is to be sent
+		first.done("too late", nil)
+		n.lead(1)
+		third := mail.next(t)
+		second.done("too late", nil)
+		if got := n.ask(0, get("letter a")); got != "open" {
+			t.Errorf("the letter is %q", got)
+		}
+		third.done("thanks", nil)
+		testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+		testwait.Until(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
+	})
 }
 
 func TestAMachineThatSendsWithoutACourierFails(t *testing.T) {
-	n := startNode(t, nil)
-	n.topic(1)
-	n.submit(0, letter("a")).fails(kafkaproto.ErrUnknownServerError)
-	if failed := n.failed(); len(failed) != 1 || !errors.Is(failed[0], errNoCourier) {
-		t.Errorf("failures: %v", failed)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		n := startNode(t, nil)
+		n.topic(1)
+		n.submit(0, letter("a")).fails(kafkaproto.ErrUnknownServerError)
+		if failed := n.failed(); len(failed) != 1 || !errors.Is(failed[0], errNoCourier) {
+			t.Errorf("failures: %v", failed)
+		}
+	})
 }
 
 // lossyPost loses messages and answers, and brings the rest sooner or later.

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/partition"
@@ -21,13 +22,15 @@ func (n *node) enter(p int32, input any) *reply {
 }
 
 func TestLeadershipThatGoesWhileATransactionIsLookedUpIsToldAsACoordinators(t *testing.T) {
-	asked := make(questions, 1)
-	n := startNode(t, func(n *node) { n.verifier = asked })
-	n.topic(1)
-	waiting := n.enter(0, set{"a", "1"})
-	answer := <-asked
-	n.lead(2)
-	waiting.fails(kafkaproto.ErrNotCoordinator)
-	answer(nil)
-	n.enter(0, set{"a", "1"}).fails(kafkaproto.ErrNotCoordinator)
+	synctest.Test(t, func(t *testing.T) {
+		asked := make(questions, 1)
+		n := startNode(t, func(n *node) { n.verifier = asked })
+		n.topic(1)
+		waiting := n.enter(0, set{"a", "1"})
+		answer := <-asked
+		n.lead(2)
+		waiting.fails(kafkaproto.ErrNotCoordinator)
+		answer(nil)
+		n.enter(0, set{"a", "1"}).fails(kafkaproto.ErrNotCoordinator)
+	})
 }
