@@ -27,6 +27,8 @@ var inCI = os.Getenv("CI") == "true"
 // atOnce is how many parallel tests run: they wait for processes and sessions most of the time.
 const atOnce = "6"
 
+var prebuild = flag.Bool("prebuild", false, "run no test; compile the Go client driver and the earlier releases of -tier into their caches")
+
 func TestMain(m *testing.M) {
 	flag.Parse()
 	asked := false
@@ -38,7 +40,28 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
+	if *prebuild {
+		if err := fillCaches(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	os.Exit(run(m))
+}
+
+// fillCaches compiles what the tests would otherwise compile on first use. CI does that while earlier stages wait.
+func fillCaches() error {
+	defer removeDrivers()
+	if _, err := buildDriver(); err != nil {
+		return err
+	}
+	for _, r := range testedReleases() {
+		if _, err := r.build(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func run(m *testing.M) int {

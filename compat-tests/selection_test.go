@@ -1,18 +1,24 @@
 package compat
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"testing"
 )
 
-var testTier = flag.String("tier", "", `"smoke" runs only the tests of make test, "rest" only the others`)
+var testTier = flag.String("tier", "", `"smoke" runs the tests of make test, "gate" those of make test-gate, "rest" all but the smoke tier`)
 
 // smokeFiles hold the smoke tier. Their tests need nothing but what `setup.sh smoke` installs: no root, no git history.
 // Tests in any other file belong to `make test-all`.
 var smokeFiles = []string{
+	"selection_test.go",
 	"smoke_test.go",
 	"handshake_test.go",
 	"metadata_test.go",
@@ -27,33 +33,197 @@ var smokeFiles = []string{
 	"link_relay_test.go",
 }
 
-var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+// gateTests are the gate tier, which CI runs after the smoke tier. An entry is a test, or a path to one of its subtests.
+//
+// The gate covers each feature once, in about seven minutes on two cores. To add a test, remove another or show that there is
+// time left. A listed test uses only what `setup.sh gate` installs, and builds no second variant of the product. Client matrices
+// shrink to gateClients, and upgrade tests to the last release.
+var gateTests = []string{
+	// Produce, consume, groups, transactions, compaction
+	"TestEveryClientWorksOnThreeNodes",
+	"TestRealInputGoesThroughThreeNodes",
+	"TestGroupsOfNewerKindsAnswerAsKafkaDoes",
+	"TestHangingTransactionsAreFoundAndAborted",
+	"TestCompactionKeepsTheLastValueOfEachKey",
+
+	// Share groups, delayed delivery, Kafka Streams, Kafka Connect
+	"TestShareGroupsOutliveNodes",
+	"TestDelaysWithUnchangedClients",
+	"TestStreamsCountsEachWordOnceWithTasksOfTheBroker",
+	"TestConnectWritesEachLineOnce",
+
+	// Storage: syncs, direct writes, a full disk, a failed disk
+	"TestEveryAcknowledgementHasItsSync",
+	"TestPowerCutKeepsAcknowledgedRecords/ext4/direct",
+	"TestFullDisk",
+	"TestADiskInAClusterFails",
+
+	// Cluster: quorum membership, roles, reassignment and balancing, fetch from follower, gateway listener
+	"TestOurCommandsForNodes",
+	"TestControllersAndBrokersOfTheirOwn",
+	"TestAFourthNodeGetsItsShareByItself",
+	"TestConsumersReadFromTheirOwnRack",
+	"TestEveryClientPassesThroughOnePortWhileANodeDies",
+
+	// Rolling upgrade and rollback, stored data of the last release
+	"TestUpgradeAndBackUnderLoad",
+	"TestDataDirectoriesOpenInBothReleases",
+
+	// Import and links
+	"TestKafkaIsImportedAndGetsItsDataBack",
+	"TestMovingFromApacheKafka",
+	"TestClientsGoOnThroughSwitches",
+
+	// Tiered storage, backup, disaster recovery
+	"TestConsumersCannotTellWhatOnlyTheStoreHas",
+	"TestABackupBringsAClusterBack",
+	"TestRehearse/raft",
+
+	// Schema registry and Iceberg topics
+	"TestSchemaRegistryClients/franz-go",
+	"TestIcebergReaders/transactions",
+
+	// TLS, PLAIN, SCRAM, OAUTHBEARER, delegation tokens, ACLs, quotas, audit log, Kerberos, LDAP
+	"TestClientsLogIn",
+	"TestEveryRequestNeedsKafkasRights",
+	"TestThrottleTimeFollowsTheMostSpecificQuota",
+	"TestTheCommandsOfTheSecurityPageWork",
+	"TestKerberos/franz-go",
+	"TestKerberos/kcat",
+	"TestCompanyLogins/franz-go",
+
+	// The console and single sign-on, in a browser
+	"TestCompanyLogins/browser",
+
+	// REST, gRPC, metrics, Kafka's tools and the built-in ones
+	"TestTheCurlLinesOfTheManualWork",
+	"TestTheExamplesOfGRPCWork/Go",
+	"TestClientsPushTheirMetrics",
+	"TestKafkaToolsOnThreeNodes",
+	"TestBuiltInToolsMatchKafkas/three_nodes",
+
+	// The CLI, server.properties, the systemd unit
+	"TestGettingStartedGuide",
+	"TestDeploymentGuide",
+	"TestSystemdTakesTheUnit",
+}
+
+// gateClients represent Go, Java and librdkafka in the client matrices of the gate tier.
+var gateClients = []string{"franz-go", "kafka-clients-4.4.0", "confluent-kafka"}
+
+func inGate() bool { return *testTier == "gate" }
 
 // selectTier turns -tier into -run or -skip.
 func selectTier() error {
 	if *testTier == "" {
 		return nil
 	}
-	filter, ok := map[string]string{"smoke": "test.run", "rest": "test.skip"}[*testTier]
+	filter, ok := map[string]string{"smoke": "test.run", "gate": "test.run", "rest": "test.skip"}[*testTier]
 	if !ok {
-		return fmt.Errorf("-tier=%s: want smoke or rest", *testTier)
+		return fmt.Errorf("-tier=%s: want smoke, gate or rest", *testTier)
 	}
 	if flag.Lookup(filter).Value.String() != "" {
 		return fmt.Errorf("-tier=%s cannot be combined with -%s", *testTier, filter)
 	}
-	var names []string
-	for _, file := range smokeFiles {
-		source, err := os.ReadFile(file)
+	files, err := findTests()
+	if err != nil {
+		return err
+	}
+	paths := gateTests
+	if inGate() {
+		err = checkGate(files, paths)
+	} else {
+		paths, err = smokeTests(files)
+	}
+	if err != nil {
+		return fmt.Errorf("-tier=%s: %w", *testTier, err)
+	}
+	return flag.Set(filter, testPattern(paths))
+}
+
+// testPattern returns the value of -run that matches exactly these tests and subtests.
+func testPattern(paths []string) string {
+	var alternatives []string
+	for _, path := range paths {
+		alternatives = append(alternatives, "^"+strings.ReplaceAll(regexp.QuoteMeta(path), "/", "$/^")+"$")
+	}
+	return strings.Join(alternatives, "|")
+}
+
+var testDeclaration = regexp.MustCompile(`(?m)^func (Test\w+)\(\w+ \*testing\.T\)`)
+
+// testFile is a source file of this package.
+type testFile struct{ name, source string }
+
+// findTests maps each test to the file that declares it.
+func findTests() (map[string]testFile, error) {
+	names, err := filepath.Glob("*_test.go")
+	if err != nil {
+		return nil, err
+	}
+	files := map[string]testFile{}
+	for _, name := range names {
+		source, err := os.ReadFile(name)
 		if err != nil {
-			return fmt.Errorf("smoke tier: %w", err)
+			return nil, err
 		}
-		tests := testDeclaration.FindAllSubmatch(source, -1)
-		if len(tests) == 0 {
-			return fmt.Errorf("smoke tier: %s has no test", file)
-		}
-		for _, test := range tests {
-			names = append(names, string(test[1]))
+		file := testFile{name, string(source)}
+		for _, match := range testDeclaration.FindAllStringSubmatch(file.source, -1) {
+			files[match[1]] = file
 		}
 	}
-	return flag.Set(filter, "^("+strings.Join(names, "|")+")$")
+	return files, nil
+}
+
+func smokeTests(files map[string]testFile) ([]string, error) {
+	var tests []string
+	for _, name := range smokeFiles {
+		before := len(tests)
+		for test, file := range files {
+			if file.name == name {
+				tests = append(tests, test)
+			}
+		}
+		if len(tests) == before {
+			return nil, fmt.Errorf("%s has no test", name)
+		}
+	}
+	return tests, nil
+}
+
+// checkGate rejects entries that repeat the smoke tier or match nothing, which -run would accept silently. Subtests exist only
+// at run time, so the name of a listed one must be a string literal in the file of its test.
+func checkGate(files map[string]testFile, paths []string) error {
+	var errs []error
+	for _, path := range paths {
+		names := strings.Split(path, "/")
+		file, ok := files[names[0]]
+		if !ok {
+			errs = append(errs, fmt.Errorf("%s: no such test", path))
+			continue
+		}
+		if slices.Contains(smokeFiles, file.name) {
+			errs = append(errs, fmt.Errorf("%s: already in the smoke tier", path))
+		}
+		for _, subtest := range names[1:] {
+			if !strings.Contains(file.source, strconv.Quote(subtest)) {
+				errs = append(errs, fmt.Errorf("%s: no subtest %q in %s", path, subtest, file.name))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func TestGateListsExistingTests(t *testing.T) {
+	files, err := findTests()
+	noError(t, err)
+	noError(t, checkGate(files, gateTests))
+	for _, name := range gateClients {
+		clientNamed(t, name)
+	}
+	for _, path := range []string{"TestRenamed", "TestMain", "TestKerberos/renamed", "TestSmokeFailover"} {
+		if checkGate(files, []string{path}) == nil {
+			t.Errorf("%s is accepted", path)
+		}
+	}
 }

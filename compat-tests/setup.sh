@@ -2,16 +2,18 @@
 # Installs what the tests need beside Go.
 #
 #   setup.sh smoke   for `make test`: kcat, a JDK, Maven, and apt's package lists (the tests' real input)
-#   setup.sh [all]   for `make test-all`: also strace, systemd, Prometheus, Docker, Chromium, Kerberos, slapd, Python and Node.js,
-#                    and the client libraries that drivers/ pins, which go into the user's cache directory; Spark only with COMPAT_FULL=1
+#   setup.sh gate    for `make test-gate`: also strace, systemd, Chromium, Kerberos, slapd, Python and Node.js, the newest Java client,
+#                    confluent-kafka and the Iceberg readers
+#   setup.sh [all]   for `make test-all`: also Prometheus, Docker, XFS and the other libraries that drivers/ pins; Spark only with COMPAT_FULL=1
 #
+# Libraries go into the user's cache directory.
 # System packages are installed only as root on a Debian. What is missing afterwards is named, and the tests that need it
 # are skipped; with CI=true that is a failure. It runs on macOS's bash 3.2 too.
 set -euo pipefail
 tier="${1:-all}"
 case "$tier" in
-  smoke | all) ;;
-  *) echo "usage: $0 [smoke|all]" >&2 && exit 2 ;;
+  smoke | gate | all) ;;
+  *) echo "usage: $0 [smoke|gate|all]" >&2 && exit 2 ;;
 esac
 cd "$(dirname "${BASH_SOURCE[0]}")"
 source drivers/containers/folders.sh
@@ -32,12 +34,15 @@ missing_tools() {
   command -v kinit >/dev/null || echo krb5-user
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || echo libsasl2-modules-gssapi-mit
   command -v strace >/dev/null || echo strace
-  [ -x /sbin/mkfs.xfs ] || echo xfsprogs
+  command -v openssl >/dev/null || echo openssl
+  [ -x /sbin/mkfs.ext4 ] || echo e2fsprogs
   command -v python3 >/dev/null || echo python3
   can_make_venv || echo python3-venv
   command -v npm >/dev/null || echo npm
   command -v chromium >/dev/null || echo chromium
   command -v systemd-analyze >/dev/null || echo systemd
+  if [ "$tier" = gate ]; then return; fi
+  [ -x /sbin/mkfs.xfs ] || echo xfsprogs
   command -v promtool >/dev/null || echo prometheus
   command -v dockerd >/dev/null || echo docker.io
   command -v docker-compose >/dev/null || echo docker-compose
@@ -221,23 +226,25 @@ if [ ${#missing[@]} -gt 0 ] || [ "$lists" = no ]; then
 fi
 left_out=($(missing_tools))
 
-if [ "$tier" = all ]; then
+if [ "$tier" = gate ]; then java_versions="${java_versions%% *}"; fi
+if [ "$tier" != smoke ]; then
   have "the Python clients" python_works -- into "$(python_folder)" python_install
   have "axe-core and oidc-provider" browser_works -- into "$(browser_folder)" browser_install
-  have "the JavaScript clients" node_works -- into "$(node_folder)" node_install
+  have "Node.js and the JavaScript clients" node_works -- into "$(node_folder)" node_install
   for version in $java_versions; do
     have "kafka-clients $version" java_works "$version" -- into "$(java_folder "$version")" java_install "$version"
     java_archive "$version"
   done
-  for language in java python node; do
-    have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
-  done
-  for language in python node; do
-    have "the schema registry client for $language" registry_works "$language" -- into "$(registry_folder "$language")" registry_install "$language"
-  done
+  have "the schema registry client for python" registry_works python -- into "$(registry_folder python)" registry_install python
   for reader in python java ${COMPAT_FULL:+spark}; do
     have "the Iceberg reader for $reader" iceberg_works "$reader" -- into "$(iceberg_folder "$reader")" iceberg_install "$reader"
   done
+fi
+if [ "$tier" = all ]; then
+  for language in java python node; do
+    have "testcontainers for $language" containers_work "$language" -- into "$(containers_folder "$language")" "containers_$language"
+  done
+  have "the schema registry client for node" registry_works node -- into "$(registry_folder node)" registry_install node
   for language in python node java; do
     have "gRPC for the examples in $language" greetings_work "$language" -- into "$(greetings_folder "$language")" greetings_install "$language"
   done

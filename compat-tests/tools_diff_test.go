@@ -28,11 +28,12 @@ func TestBuiltInToolsMatchKafkas(t *testing.T) {
 	notKafka(t)
 	replicated := *toolLines / 8
 	for _, part := range []struct {
+		name  string
 		nodes int
 		tools []toolGrammar
 		lines uint64
-	}{{1, singleNodeTools, *toolLines - replicated}, {3, threeNodeTools, replicated}} {
-		t.Run(fmt.Sprintf("nodes=%d", part.nodes), func(t *testing.T) {
+	}{{"one_node", 1, singleNodeTools, *toolLines - replicated}, {"three_nodes", 3, threeNodeTools, replicated}} {
+		t.Run(part.name, func(t *testing.T) {
 			d := startToolComparison(t, part.nodes)
 			for seed := *toolSeed; seed < *toolSeed+part.lines; seed++ {
 				d.compare(fmt.Sprintf("seed %d", seed), generateLine(part.tools, seed))

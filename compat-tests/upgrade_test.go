@@ -37,10 +37,20 @@ var releases = []earlierRelease{
 // newestLevel is this release's highest streambus.version.
 const newestLevel = 5
 
-// withEachRelease runs a test for each earlier release.
+func lastRelease() earlierRelease { return releases[len(releases)-1] }
+
+// testedReleases returns all earlier releases, or only the last in the gate tier: each takes minutes to compile.
+func testedReleases() []earlierRelease {
+	if inGate() {
+		return []earlierRelease{lastRelease()}
+	}
+	return releases
+}
+
+// withEachRelease runs a test for each tested release.
 func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
 	notKafka(t)
-	for _, r := range releases {
+	for _, r := range testedReleases() {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -48,53 +58,66 @@ func withEachRelease(t *testing.T, test func(*testing.T, earlierRelease)) {
 	}
 }
 
-var buildRelease sync.Mutex
-
 // programBefore builds the release before this one.
-func programBefore(t testing.TB) string { return programOf(t, releases[len(releases)-1].name) }
+func programBefore(t testing.TB) string { return programOf(t, lastRelease().name) }
 
-// programOf builds a release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
-// already has every package that has not changed since.
+// programOf returns the binary of a release.
 func programOf(t testing.TB, name string) string {
 	t.Helper()
-	i := slices.IndexFunc(releases, func(r earlierRelease) bool { return r.name == name })
+	tested := testedReleases()
+	i := slices.IndexFunc(tested, func(r earlierRelease) bool { return r.name == name })
 	if i < 0 {
-		t.Fatalf("unknown release %s", name)
+		t.Fatalf("release %s is unknown, or not part of this tier", name)
 	}
-	release := releases[i].commit
+	binary, err := tested[i].build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
+var buildRelease sync.Mutex
+
+// build compiles the release from the repository's history, once for each commit and machine. It uses the Makefile's flags, so the build cache
+// already has every package that has not changed since.
+func (r earlierRelease) build() (binary string, err error) {
 	buildRelease.Lock()
 	defer buildRelease.Unlock()
-	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", release+"^{commit}").Output()
+	commit, err := exec.Command("git", "rev-parse", "--verify", "--quiet", r.commit+"^{commit}").Output()
 	if err != nil {
-		t.Fatalf("this clone lacks commit %s, release %s, which the test builds: fetch the whole history (git fetch --unshallow)", release, name)
+		return "", fmt.Errorf("this clone lacks commit %s, release %s, which the test builds: fetch the whole history (git fetch --unshallow)", r.commit, r.name)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
 	dir := filepath.Join(cache, "streambus-tests")
-	binary := filepath.Join(dir, "streambus-"+strings.TrimSpace(string(commit)))
+	binary = filepath.Join(dir, "streambus-"+strings.TrimSpace(string(commit)))
 	if _, err := os.Stat(binary); err == nil {
-		return binary
+		return binary, nil
 	}
-	source := t.TempDir()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
+		return "", err
 	}
+	source, err := os.MkdirTemp("", "streambus-release")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(source)
 	built := fmt.Sprintf("%s.%d", binary, os.Getpid())
 	defer os.Remove(built)
 	for _, command := range []string{
-		`git -C "$(git rev-parse --show-toplevel)" archive "` + release + `" | tar -x -C "$SOURCE"`,
+		`git -C "$(git rev-parse --show-toplevel)" archive "` + r.commit + `" | tar -x -C "$SOURCE"`,
 		`cd "$SOURCE" && CGO_ENABLED=0 go build -buildvcs=false -trimpath -gcflags=all=-dwarf=false -o "$BUILT" ./cmd/streambus`,
-		`mv "$BUILT" "$BINARY"`, // whole or not at all, whoever else builds it
+		`mv "$BUILT" "$BINARY"`, // atomic, because another process may build it too
 	} {
 		build := exec.Command("sh", "-c", command)
 		build.Env = append(os.Environ(), "SOURCE="+source, "BUILT="+built, "BINARY="+binary)
 		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("building release %s: %s: %v\n%s", name, command, err, lastBytes(out, 4000))
+			return "", fmt.Errorf("building release %s: %s: %w\n%s", r.name, command, err, lastBytes(out, 4000))
 		}
 	}
-	return binary
+	return binary, nil
 }
 
 // feature runs `streambus feature` and returns what it prints.
