@@ -112,9 +112,13 @@ func (e *Engine) Compact() error {
 func (c *compactor) picker() picker {
 	e := c.e
 	disk := e.Disk()
+	sortBytes := sortStepFiles * e.opts.SortedFileBytes
+	if e.opts.PageCacheBytes > 0 {
+		sortBytes = min(sortBytes, e.opts.PageCacheBytes) // see copy_load.go
+	}
 	return picker{
 		catalog: &e.seal.catalog, lowSpace: disk.Low, purgeBefore: e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2),
-		reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortStepFiles * e.opts.SortedFileBytes,
+		reclaimBytes: e.opts.SortedFileBytes, sortBytes: sortBytes,
 		reclaimSpace: e.disk.available(disk.floor(reclaimFloor)), sortSpace: e.disk.available(disk.Reserve),
 	}
 }

@@ -18,11 +18,13 @@ type job struct {
 	backlog    int64 // bytes that waited to be copied when it began
 	burst      burst
 	window     readWindow
+	loader     frameLoader
 }
 
 func newJob(e *Engine, kind jobKind, background bool) *job {
 	j := &job{e: e, kind: kind, background: background}
 	j.window.limit = e.opts.CopyBufferBytes
+	j.loader.gapBudget = initialGapBudget
 	if kind == jobClean {
 		j.window.limit /= 4
 	}

@@ -4,32 +4,25 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// How a job reads its sources. It needs the frames ordered by log, but a WAL file has them in order of arrival, and one read for each
-// small frame would be limited by the disk's IOPS. So it collects the entries of as many frames as fit into a window, loads these in
-// file order with large reads, and then processes them in log order.
+// How a job reads its sources. It needs the frames ordered by log, but a WAL file has them in order of arrival. So it collects the entries
+// of as many frames as fit into a window, loads these in file order (copy_load.go), and then processes them in log order.
 
-const (
-	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
-	maxReadGap = 32 << 10
-	// windowFrameBytes is the bookkeeping memory for one frame of a window.
-	windowFrameBytes = 80
-)
+// windowFrameBytes is the bookkeeping memory for one frame of a window.
+const windowFrameBytes = 80
 
 // batchFunc receives a batch of a move and the header of its frame. Both are valid during the call.
 type batchFunc func(m *move, b kafkaproto.Batch, from *frameHeader) error
 
 type readWindow struct {
-	limit   int64
-	frames  []windowFrame // in log order
-	bytes   int           // of the frames
-	order   []framePlace  // in file order
-	data    []byte
-	scratch []byte
+	limit  int64
+	frames []windowFrame // in log order
+	bytes  int           // of the frames
+	order  []framePlace  // in file order
+	data   []byte
 }
 
 type windowFrame struct {
@@ -50,6 +43,7 @@ func (f *windowFrame) size() int { return frameHeaderLen + int(f.length) }
 func (j *job) read(moves []move, each batchFunc) error {
 	w := &j.window
 	w.reset()
+	j.loader.begin(moves)
 	for i := range moves {
 		m := &moves[i]
 		if j.kind != jobClean { // the cleaner has set it
@@ -106,13 +100,8 @@ func (j *job) flush(each batchFunc) error {
 	if len(w.data) < w.bytes {
 		w.data = make([]byte, max(w.bytes, min(2*w.bytes, int(w.limit))))
 	}
-	slices.SortFunc(w.order, func(a, b framePlace) int { return cmp.Compare(a.at, b.at) })
-	for rest := w.order; len(rest) > 0; {
-		n, bytes := w.load(j.e.files, rest)
-		rest = rest[n:]
-		if err := j.pace(bytes / 2); err != nil {
-			return err
-		}
+	if err := j.load(); err != nil {
+		return err
 	}
 	var h frameHeader
 	for i := range w.frames {
@@ -135,41 +124,6 @@ func (j *job) flush(each batchFunc) error {
 		}
 	}
 	return nil
-}
-
-// load loads the first n frames of places with one read. If that fails they stay unloaded, and job.verified finds the frame at fault.
-func (w *readWindow) load(files *fileTable, places []framePlace) (n int, bytes int64) {
-	begin := places[0].at
-	end := begin
-	for _, p := range places {
-		size := w.frames[p.index].size()
-		if n > 0 && (p.at.file() != begin.file() || p.at > end+maxReadGap || p.at+position(size) > begin+scanWindow) {
-			break
-		}
-		end = max(end, p.at+position(size))
-		bytes += int64(size)
-		n++
-	}
-	source, err := files.acquire(begin.file())
-	if err != nil {
-		return n, 0
-	}
-	defer files.release(source)
-	if n == 1 {
-		f := &w.frames[places[0].index]
-		f.loaded = readFull(source.handle, w.data[f.at:][:f.size()], begin.off()) == nil
-		return n, bytes
-	}
-	w.scratch = slices.Grow(w.scratch[:0], int(end-begin))[:end-begin]
-	if readFull(source.handle, w.scratch, begin.off()) != nil {
-		return n, 0
-	}
-	for _, p := range places[:n] {
-		f := &w.frames[p.index]
-		copy(w.data[f.at:][:f.size()], w.scratch[p.at-begin:])
-		f.loaded = true
-	}
-	return n, bytes
 }
 
 // verified returns the payload of a frame after verifying its checksums, and sets h. Otherwise corrupt bytes would get a valid checksum in

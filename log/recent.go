@@ -88,6 +88,13 @@ func (h *directHandle) ReadAt(p []byte, off int64) (int, error) {
 	return h.direct.ReadAt(h.File, p, off)
 }
 
+// Prefetch implements env.Prefetcher.
+func (h *directHandle) Prefetch(off, length int64) {
+	if h.direct.Evicted(off + 1) {
+		env.Prefetch(h.File, off, length)
+	}
+}
+
 func (h *directHandle) Fd() (uintptr, bool) { return 0, false }
 
 func (h *directHandle) WriteBack() error { return h.direct.Flush() }

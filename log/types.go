@@ -81,6 +81,8 @@ type Options struct {
 	QuarantineTime time.Duration
 	// CopyBufferBytes is the read buffer of reclamation and sorting (32 MiB). Each cleaner thread uses another quarter of that.
 	CopyBufferBytes int64
+	// PageCacheBytes is the page cache that the directory can count on. It limits the input of a sorting step. Zero means unknown.
+	PageCacheBytes int64
 	// IndexCacheBytes is the size of the index's block cache (4 MiB), and IndexOpenFiles the limit of its file descriptors (48).
 	IndexCacheBytes int64
 	IndexOpenFiles  int

@@ -182,6 +182,7 @@ func engineOptions(c *config.Config, b *budget, e env.Env, d *log.Directory) log
 		IndexOpenFiles:     b.descriptors.IndexFiles,
 		IndexCacheBytes:    b.memory.IndexCache(b.dirs),
 		CopyBufferBytes:    b.memory.CopyBuffer(b.dirs),
+		PageCacheBytes:     b.system.PageCache(b.memory) / b.dirs,
 		FlushPolicy:        partition.FlushPolicy(c),
 		FileBytes:          c.Int64("log.wal.file.bytes"),
 		PaceSyncs:          c.Bool("log.flush.pacing.enable"),

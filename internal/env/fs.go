@@ -73,6 +73,20 @@ type File interface {
 	Close() error
 }
 
+// Prefetcher is a File that hides its descriptor, but supports Prefetch.
+type Prefetcher interface {
+	Prefetch(off, length int64)
+}
+
+// Prefetch asks the kernel to read a part of a file into the page cache. It is only a hint: it does not wait, and reports no error.
+func Prefetch(f File, off, length int64) {
+	if p, ok := f.(Prefetcher); ok {
+		p.Prefetch(off, length)
+	} else if fd, ok := f.Fd(); ok {
+		prefetch(fd, off, length)
+	}
+}
+
 // Span is a part of a file. A fetch is answered with spans instead of bytes. The file stays open until the reader releases its reference.
 type Span struct {
 	File File

@@ -178,6 +178,14 @@ func dropCache(f *os.File) error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
 
+// prefetch divides the range, because the kernel cuts each call down to the device's read-ahead size, by default 128 KiB.
+func prefetch(fd uintptr, off, length int64) {
+	const part = 128 << 10
+	for end := off + length; off < end; off += part {
+		_ = unix.Fadvise(int(fd), off, min(part, end-off), unix.FADV_WILLNEED)
+	}
+}
+
 func diskUsage(dir string) (free, total uint64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

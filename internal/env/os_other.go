@@ -23,6 +23,8 @@ func writeBack(*os.File) error { return nil }
 
 func dropCache(*os.File) error { return nil }
 
+func prefetch(uintptr, int64, int64) {}
+
 func unpaced(string, string, syscall.RawConn) error { return nil }
 
 func diskUsage(dir string) (free, total uint64, err error) {

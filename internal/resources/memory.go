@@ -4,6 +4,7 @@
 package resources
 
 import (
+	"cmp"
 	"io/fs"
 	"math"
 	"os"
@@ -97,6 +98,13 @@ func (l Limits) Budget() (budget Memory, source string) {
 		return max(Memory(l.Machine/2), MinMemory), "machine"
 	}
 	return DefaultMemory, "default"
+}
+
+// PageCache returns the memory that a budget leaves to the page cache, or 0 if that is unknown. It assumes at least a quarter of the
+// memory: a node with a larger budget rarely uses all of it.
+func (l Limits) PageCache(budget Memory) int64 {
+	available := cmp.Or(l.Cgroup, l.Machine)
+	return max(available-int64(budget), available/4)
 }
 
 // cgroupLimit returns the lowest memory limit of the process's cgroup and its ancestors, or 0. Missing directories are skipped: a

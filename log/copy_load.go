@@ -1,0 +1,181 @@
+package log
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"github.com/streambus/streambus/internal/env"
+)
+
+// How the frames of a window (copy_read.go) get from their files into memory.
+//
+// A window holds the frames of a few logs, and these are spread over all source files. Two obvious ways to read them fail:
+//
+//   - Large reads that span the gaps between the frames. The gaps are the frames of the other windows, so every window reads most of the
+//     input again: 24 times for a sorting step of 3,000 logs.
+//   - One read for each frame. After direct writes the files are not in the page cache, so the disk's IOPS would limit the job.
+//
+// So the two concerns are separated. Reads span only as many gaps as a budget allows, the smallest first, which bounds the bytes read. And
+// where the job is going to make many small reads, it first has the kernel prefetch that block of the file, once for all windows. The disk
+// then sees each block once, as a large read, provided that the page cache can hold the input (Options.PageCacheBytes).
+
+const (
+	// maxReadGap is the largest gap between two frames that is read over instead of starting another read.
+	maxReadGap = 32 << 10
+	// Gaps below freeReadGap are sync marks or padding, and have no room for a batch. No other window reads them.
+	freeReadGap = 128
+	// A job's budget for reading other gaps is initialGapBudget plus one byte for each bytesPerGapByte bytes of its frames.
+	initialGapBudget = 1 << 20
+	bytesPerGapByte  = 8
+	// prefetchBytes is the size of a block. Cloud disks count up to this much as one operation.
+	prefetchBytes = 256 << 10
+)
+
+// frameLoader has the state that outlasts a window.
+type frameLoader struct {
+	gapBudget  int64
+	planned    map[uint32]int64  // by source file, the bytes of all windows
+	prefetched map[position]bool // by the start of the block
+	scratch    []byte
+}
+
+// begin prepares for the windows of some moves.
+func (l *frameLoader) begin(moves []move) {
+	l.planned = map[uint32]int64{}
+	l.prefetched = map[position]bool{}
+	for i := range moves {
+		for _, s := range moves[i].sources {
+			l.planned[s.file] += s.bytes
+		}
+	}
+}
+
+// load loads the frames of the job's window.
+func (j *job) load() error {
+	w := &j.window
+	slices.SortFunc(w.order, func(a, b framePlace) int { return cmp.Compare(a.at, b.at) })
+	gapLimit := j.loader.chooseGapLimit(w)
+	for rest := w.order; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].at.file() == rest[0].at.file() {
+			n++
+		}
+		if err := j.loadFile(rest[:n], gapLimit); err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	return nil
+}
+
+// chooseGapLimit returns the size below which the window's gaps are read over, and charges these gaps to the budget.
+func (l *frameLoader) chooseGapLimit(w *readWindow) position {
+	var byLength [64]int64 // total size of the gaps, by the bit length of their size
+	for i := 1; i < len(w.order); i++ {
+		previous, p := w.order[i-1], w.order[i]
+		if end := w.end(previous); p.at.file() == end.file() && p.at > end {
+			byLength[bits.Len64(uint64(p.at-end))] += int64(p.at - end)
+		}
+	}
+	l.gapBudget += int64(w.bytes) / bytesPerGapByte
+	limit := position(freeReadGap)
+	for ; limit < maxReadGap; limit *= 2 {
+		cost := byLength[bits.Len64(uint64(limit))]
+		if cost > l.gapBudget {
+			break
+		}
+		l.gapBudget -= cost
+	}
+	return limit
+}
+
+// loadFile loads the frames of one file. Those that cannot be read stay unloaded, and job.verified finds the frame at fault.
+func (j *job) loadFile(places []framePlace, gapLimit position) error {
+	source, err := j.e.files.acquire(places[0].at.file())
+	if err != nil {
+		return nil // job.verified reports it
+	}
+	defer j.e.files.release(source)
+	scattered := j.isScattered(places, gapLimit)
+	for len(places) > 0 {
+		r := j.window.nextRead(places, gapLimit)
+		places = places[len(r.places):]
+		if scattered {
+			j.loader.prefetch(source.handle, &r)
+		}
+		j.loader.read(source.handle, &r, &j.window)
+		if err := j.pace(r.bytes / 2); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isScattered reports whether the job reads a file in so many pieces that reading all of it is cheaper for the disk. It extrapolates from
+// the places of one window.
+func (j *job) isScattered(places []framePlace, gapLimit position) bool {
+	id := places[0].at.file()
+	var reads, bytes int64
+	for len(places) > 0 {
+		r := j.window.nextRead(places, gapLimit)
+		places = places[len(r.places):]
+		reads++
+		bytes += r.bytes
+	}
+	reads = max(reads, reads*j.loader.planned[id]/bytes)
+	j.e.seal.mu.Lock()
+	defer j.e.seal.mu.Unlock()
+	info := j.e.seal.catalog.infos[id]
+	return info != nil && info.end/reads <= maxReadGap
+}
+
+// frameRead is one read of a file.
+type frameRead struct {
+	places     []framePlace
+	begin, end position
+	bytes      int64 // of the frames, without the gaps
+}
+
+// nextRead returns the read that begins with the first of the places, which are all in one file.
+func (w *readWindow) nextRead(places []framePlace, gapLimit position) frameRead {
+	r := frameRead{begin: places[0].at, end: places[0].at}
+	for i, p := range places {
+		end := w.end(p)
+		if i > 0 && (p.at >= r.end+gapLimit || end > r.begin+scanWindow) {
+			break
+		}
+		r.places = places[:i+1]
+		r.end = max(r.end, end)
+		r.bytes += int64(end - p.at)
+	}
+	return r
+}
+
+func (w *readWindow) end(p framePlace) position { return p.at + position(w.frames[p.index].size()) }
+
+func (l *frameLoader) prefetch(file env.File, r *frameRead) {
+	for block := r.begin &^ (prefetchBytes - 1); block < r.end; block += prefetchBytes {
+		if !l.prefetched[block] {
+			l.prefetched[block] = true
+			env.Prefetch(file, block.off(), prefetchBytes)
+		}
+	}
+}
+
+func (l *frameLoader) read(file env.File, r *frameRead, w *readWindow) {
+	if len(r.places) == 1 {
+		f := &w.frames[r.places[0].index]
+		f.loaded = readFull(file, w.data[f.at:][:f.size()], r.begin.off()) == nil
+		return
+	}
+	l.scratch = slices.Grow(l.scratch[:0], int(r.end-r.begin))[:r.end-r.begin]
+	if readFull(file, l.scratch, r.begin.off()) != nil {
+		return
+	}
+	for _, p := range r.places {
+		f := &w.frames[p.index]
+		copy(w.data[f.at:][:f.size()], l.scratch[p.at-r.begin:])
+		f.loaded = true
+	}
+}
