@@ -121,7 +121,7 @@ func TestEmptySortedFileKeepsOldRecordsVoid(t *testing.T) {
 				t.Fatal(err)
 			}
 			mustClean(t, e)
-			w.clock.Advance(2 * time.Hour) // the tombstone goes
+			w.advance(2 * time.Hour) // the tombstone goes
 			values, records, tombstones := lastValues(t, l)
 			if len(values) != 20 || round > 0 && tombstones > 0 {
 				t.Fatalf("round %d: %v, %d tombstones", round, values, tombstones)
@@ -161,10 +161,10 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 			if s := e.Stats(); s.Cleaned == 0 || s.CleanedAway == 0 || round > 0 && s.Unlinks == 0 {
 				t.Errorf("%+v", s)
 			}
-			w.clock.Advance(time.Hour / 3)
+			w.advance(time.Hour / 3)
 		}
 		// The tombstones' time is over after an hour; something has to be written for a log to be looked at again.
-		w.clock.Advance(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		write(t, l, w.clock.Now(), "one", "more")
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
@@ -205,12 +205,12 @@ func TestYoungAndUncommittedRecordsAreNotCompacted(t *testing.T) {
 		if n := count(); n != 2 {
 			t.Errorf("young: %d records", n)
 		}
-		w.clock.Advance(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		write(t, l, w.clock.Now(), "a", "3")
 		if n := count(); n != 2 {
 			t.Errorf("old, and a young one: %d records, want 2 and 3", n)
 		}
-		w.clock.Advance(2 * time.Minute)
+		w.advance(2 * time.Minute)
 		mustAppend(t, l, spec{text: "open", pid: 7, txn: true})
 		write(t, l, w.clock.Now().Add(-time.Hour), "a", "4")
 		if n := count(); n != 3 {
@@ -284,7 +284,7 @@ func TestAbortedTransactionsAreRemovedWithTheirMarkers(t *testing.T) {
 				t.Fatal(err)
 			}
 			mustClean(t, e)
-			w.clock.Advance(time.Minute)
+			w.advance(time.Minute)
 		}
 		check := func(what string, l *Log) {
 			t.Helper()
@@ -402,7 +402,7 @@ func TestMaxCompactionLagDoesNotDependOnSorting(t *testing.T) {
 			for range 3 {
 				write(t, l, w.clock.Now(), "key", "value")
 				mustAppend(t, busy, spec{size: 4000})
-				w.clock.Advance(25 * time.Second)
+				w.advance(25 * time.Second)
 			}
 			must(t, errors.Join(e.DeleteLogs(busy.id), e.sealActive()))
 			if sorted {

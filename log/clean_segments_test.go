@@ -44,12 +44,12 @@ func TestActiveSegmentIsNotCompacted(t *testing.T) {
 				l := mustLog(t, e, topic(1, 0))
 				for i := range 7 {
 					write(t, l, w.clock.Now(), "a", fmt.Sprint(i))
-					w.clock.Advance(time.Second)
+					w.advance(time.Second)
 				}
 				if sealed {
 					must(t, e.sealActive())
 				}
-				w.clock.Advance(time.Minute)
+				w.advance(time.Minute)
 				c.cfg.Compact = true
 				acrossRestarts(t, w, l, func(when string, l *Log) {
 					l.NoteHighWatermark(7)
@@ -167,7 +167,7 @@ func TestIdleSegmentClosesByWallClock(t *testing.T) {
 				write(t, l, testTime.Add(skew), "a", "b")
 				mustClean(t, e)
 				wantRecords(t, i+1)("within segment.ms", l)
-				w.clock.Advance(25 * time.Minute)
+				w.advance(25 * time.Minute)
 			}
 			mustClean(t, e)
 			wantRecords(t, left)("after segment.ms", l)

@@ -54,7 +54,7 @@ func TestOneBadFileDoesNotStopReclamation(t *testing.T) {
 			}
 			if fault == "read error" {
 				w.fault.Set(env.FaultHooks{})
-				w.clock.Advance(time.Hour)
+				w.advance(time.Hour)
 				mustCompact(t, e)
 				if dead := e.Stats().Backlog.DeadBytes; dead > 5000 || len(readAll(t, small, 0, 1<<20)) != 20 {
 					t.Errorf("after the disk recovered: %d dead bytes, or records are missing", dead)

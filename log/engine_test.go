@@ -36,7 +36,7 @@ func TestWhatIsAppendedIsReadBackAlsoAfterRestart(t *testing.T) {
 			}
 		}
 		check(e)
-		testwait.Until(t, "seal", func() bool { return e.Stats().Seals > 0 })
+		testwait.Idle(t, "seal", func() bool { return e.Stats().Seals > 0 })
 		closeEngine(t, e)
 		e = w.open(nil)
 		check(e)

@@ -35,6 +35,7 @@ func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
 			mustAppend(t, l, spec{n: 2, size: 10})
 		}
 		<-held
+		synctest.Wait()
 		if ends := l.Ends(); ends.Written != 6 || ends.Flushed != 0 {
 			t.Fatalf("ends %+v", ends)
 		}
@@ -42,7 +43,7 @@ func TestNothingIsFlushedWhileTheSyncIsHeldBack(t *testing.T) {
 			t.Fatalf("read %d batches", got)
 		}
 		close(hold)
-		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 })
+		testwait.Idle(t, "flush", func() bool { return l.Ends().Flushed == 6 })
 		<-moved
 	})
 }
@@ -83,7 +84,8 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 			mustAppend(t, l, spec{n: 3, size: 10, pid: 9})
 			full.Store(true)
 			if name == "reserve" {
-				testwait.Until(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
+				w.advance(time.Second)
+				testwait.Idle(t, "full", e.Full)
 			}
 			failed := 0
 			for i := range 4 {
@@ -105,8 +107,8 @@ func TestAFullDiskFailsAppendsAndHealsByItself(t *testing.T) {
 				t.Fatalf("read %d batches", got)
 			}
 			full.Store(false)
-			testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
-			testwait.Until(t, "the writer has reopened its queue", func() bool { return e.waitWritten(item{}) == nil })
+			w.advance(time.Second)
+			testwait.Idle(t, "room again", func() bool { return !e.Full() })
 			r := mustAppend(t, l, spec{n: 1, size: 10, pid: 9, seq: 3})
 			if r.First != 3 {
 				t.Fatalf("appended at %d", r.First)
@@ -142,7 +144,7 @@ func TestAFailedWriteOrSyncPoisonsTheDirectory(t *testing.T) {
 			mustAppend(t, l, spec{n: 1, size: 10})
 			flush(t, e)
 			// The mark behind the flush goes out by itself; let it, so that the fault meets the append.
-			testwait.Until(t, "idle", func() bool { return e.queue.empty() })
+			synctest.Wait()
 			w.fault.Change(arm)
 			_, _ = append1(t, l, spec{n: 1, size: 10})
 			if err := <-failed; !errors.Is(err, ErrFailed) || kafkaproto.Code(err) != kafkaproto.ErrKafkaStorageError.Num {
@@ -200,9 +202,9 @@ func TestAFlippedBitIsNoticedInEveryKindOfFile(t *testing.T) {
 		}
 		flush(t, e)
 		synced := e.sync.position()
-		testwait.Until(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
+		testwait.Idle(t, "the mark", func() bool { return position(e.write.at.Load()) > synced })
 		flush(t, e)
-		testwait.Until(t, "seals", func() bool { return e.Stats().Seals >= 3 })
+		testwait.Idle(t, "seals", func() bool { return e.Stats().Seals >= 3 })
 		if e.Stats().SortedFiles == 0 {
 			t.Fatal("no sorted file")
 		}
@@ -247,7 +249,7 @@ func TestDamageToTheLastRecordIsNoTornTailAfterAWriteDuringItsSync(t *testing.T)
 		})
 		mustAppend(t, l, spec{n: 1, size: 1000})
 		end := <-during
-		testwait.Until(t, "the mark", func() bool { return e.write.at.Load() > end })
+		testwait.Idle(t, "the mark", func() bool { return e.write.at.Load() > end })
 		want := readAll(t, l, 0, 1<<20)
 		flush(t, e)
 		crashed := w.crashed(false)

@@ -18,22 +18,16 @@ func TestTheSyncerDoesNotWaitForAppendsWhenASealWaitsForIt(t *testing.T) {
 		w.fault.Set(env.FaultHooks{SyncData: func(string) error { w.clock.Advance(3 * time.Millisecond); return nil }})
 		flushedTo := func(end offset) func() bool { return func() bool { return l.Ends().Flushed >= end } }
 		first := mustAppend(t, l, spec{size: 2 * minGatherBytes})
-		testwait.Until(t, "the first is flushed", flushedTo(first.Last+1))
+		testwait.Idle(t, "the first is flushed", flushedTo(first.Last+1))
 		timers := w.clock.Pending()
 		second := mustAppend(t, l, spec{size: 10}) // less than the last sync made durable: the syncer waits for more
-		testwait.Until(t, "the syncer waits for more appends", func() bool { return w.clock.Pending() > timers })
+		testwait.Idle(t, "the syncer waits for more appends", func() bool { return w.clock.Pending() > timers })
 		if l.Ends().Flushed > second.First {
 			t.Fatal("the syncer has not waited, so this test shows nothing")
 		}
 		sealed := make(chan error, 1)
 		go func() { sealed <- e.sealActive() }()
-		select {
-		case err := <-sealed:
-			if err != nil {
-				t.Fatal(err)
-			}
-		case <-time.After(20 * time.Second):
-			t.Fatal("a seal waits for time to pass")
-		}
+		testwait.Idle(t, "the seal ends although no time passes", func() bool { return len(sealed) == 1 })
+		must(t, <-sealed)
 	})
 }

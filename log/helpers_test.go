@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -66,6 +67,13 @@ func (w *world) crashed(loseIndex bool) *world {
 		}
 	}
 	return clone
+}
+
+// advance lets the engine become idle, moves the clock by d, and waits until all work that became due is done. It needs a synctest bubble.
+func (w *world) advance(d time.Duration) {
+	synctest.Wait()
+	w.clock.Advance(d)
+	synctest.Wait()
 }
 
 func (w *world) env() env.Env { return env.Env{Clock: w.clock, Rand: w.rand, FS: w.fault} }

@@ -43,11 +43,7 @@ func TestAnInlineAppendIsWrittenByTheAppender(t *testing.T) {
 		w := newWorld(t)
 		e := w.open(func(o *Options) { o.FlushPolicy = FlushNever })
 		l := mustLog(t, e, topic(1, 0))
-		testwait.Until(t, "rest", func() bool {
-			e.queue.mu.Lock()
-			defer e.queue.mu.Unlock()
-			return len(e.queue.items) == 0 && !e.queue.busy
-		})
+		synctest.Wait()
 		select {
 		case err := <-appendInline(t, l, spec{}):
 			if err != nil || l.Ends().Written != 1 {
@@ -73,6 +69,7 @@ func TestAnInlineAppendDuringAWriteIsWrittenNext(t *testing.T) {
 		push1(t, other, spec{})
 		<-g.at
 		done := appendInline(t, l, spec{})
+		synctest.Wait()
 		if l.Ends().Written != 0 {
 			t.Fatal("written while another write was under way")
 		}
@@ -129,6 +126,7 @@ func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
 		for i := range 10 {
 			left = append(left, appendForSync(t, []*Log{l, other}[i%2], spec{}))
 		}
+		synctest.Wait()
 		writes := e.Stats().Writes
 		if n := l.Ends().Written + other.Ends().Written; n != 1 {
 			t.Fatalf("%d batches are written while a sync is under way", n)
@@ -142,7 +140,7 @@ func TestAppendsLeftForTheNextSyncAreWrittenTogetherBeforeIt(t *testing.T) {
 		if n := e.Stats().Writes - writes; n > 2 { // one, and the mark behind a sync
 			t.Errorf("%d writes for what was left", n)
 		}
-		testwait.Until(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
+		testwait.Idle(t, "flush", func() bool { return l.Ends().Flushed == 6 && other.Ends().Flushed == 5 })
 	})
 }
 
@@ -251,12 +249,14 @@ func TestDataThatNobodyWaitsForIsFlushedAMomentLaterOrWithOtherData(t *testing.T
 			}
 		}
 		put()
+		w.advance(unawaitedFlush - 1)
 		if ends := l.Ends(); ends.Written != 1 || ends.Flushed != 0 {
 			t.Errorf("written up to %d and flushed up to %d, want 1 and 0", ends.Written, ends.Flushed)
 		}
-		testwait.Until(t, "the flush", func() bool { w.clock.Advance(unawaitedFlush); return l.Ends().Flushed == 1 })
+		w.advance(1)
+		testwait.Idle(t, "the flush", func() bool { return l.Ends().Flushed == 1 })
 		put()
 		mustAppend(t, other, spec{n: 1})
-		testwait.Until(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
+		testwait.Idle(t, "the flush with other data", func() bool { return l.Ends().Flushed == 2 })
 	})
 }

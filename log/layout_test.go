@@ -35,8 +35,8 @@ func TestRetentionDoesNotDependOnTheLayout(t *testing.T) {
 					mustCompact(t, mixed.e)
 				}
 				pause := time.Duration(r.IntN(90)) * time.Second
-				plainWorld.clock.Advance(pause)
-				mixedWorld.clock.Advance(pause)
+				plainWorld.advance(pause)
+				mixedWorld.advance(pause)
 				for _, l := range []*Log{plain, mixed} {
 					l.NoteHighWatermark(l.Ends().Next)
 					must(t, l.e.Retain())

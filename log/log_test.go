@@ -144,7 +144,7 @@ func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
 		for i := range 20 {
 			mustAppend(t, l, spec{n: 1, size: 1000, time: testTime.Add(time.Duration(i) * time.Minute).UnixMilli()})
 		}
-		w.clock.Advance(70 * time.Minute)
+		w.advance(70 * time.Minute)
 		if err := e.Retain(); err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +158,7 @@ func TestRetentionByTimeGivesTheDiskBack(t *testing.T) {
 		if start := l.Ends().Start; start < 5 || start > 11 {
 			t.Fatalf("start %d", start)
 		}
-		testwait.Until(t, "unlink a file", func() bool { return e.Stats().Unlinks > 0 })
+		testwait.Idle(t, "unlink a file", func() bool { return e.Stats().Unlinks > 0 })
 	})
 }
 
@@ -169,8 +169,8 @@ func TestTheHighWatermarkOfAQuietLogSurvivesACrash(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{n: 3, size: 10})
 		l.NoteHighWatermark(2)
-		testwait.Until(t, "write the high watermark", func() bool {
-			w.clock.Advance(time.Second)
+		w.advance(highWatermarkInterval)
+		testwait.Idle(t, "write the high watermark", func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return l.highLogged == 2
@@ -233,7 +233,7 @@ func TestQuarantineHidesALogAndDeletesItAfterAWeek(t *testing.T) {
 		if back := mustLog(t, e, a.ID()); back.Ends().Written != 1 {
 			t.Fatalf("taken back with %+v", back.Ends())
 		}
-		w.clock.Advance(QuarantineTime)
+		w.advance(QuarantineTime)
 		if err := e.Retain(); err != nil {
 			t.Fatal(err)
 		}

@@ -26,12 +26,12 @@ func TestAStartNoticesThatTheNewestFileIsMissing(t *testing.T) {
 			mustAppend(t, l, spec{n: 2, size: 1000})
 		}
 		flush(t, e)
-		testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+		testwait.Idle(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
 		w.missesNewest(t, "behind sealed ones")
 
 		w = w.crashed(false)
 		e = w.open(small)
-		testwait.Until(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
+		testwait.Idle(t, "all full files are sealed", func() bool { return e.Stats().UnsealedFiles == 1 })
 		w.missesNewest(t, "after a recovery")
 
 		closeEngine(t, e)

@@ -18,7 +18,7 @@ func TestQuarantineEndsAfterTheConfiguredTime(t *testing.T) {
 		mustAppend(t, stray, spec{n: 3})
 		must(t, e.Quarantine(stray.id))
 		for _, kept := range []bool{true, false} {
-			w.clock.Advance(40 * time.Minute)
+			w.advance(40 * time.Minute)
 			must(t, e.Retain())
 			if e.Holds(stray.id) != kept {
 				t.Fatalf("after %v the log is kept: %v", w.clock.Now().Sub(testTime), !kept)

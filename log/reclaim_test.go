@@ -83,10 +83,10 @@ func TestFullDiskRecoversAfterDeletion(t *testing.T) {
 			}
 			must(t, e.DeleteLogs(gone.id))
 			want := contents(t, e)
-			testwait.Until(t, "free space", func() bool {
-				w.clock.Advance(time.Second)
-				return e.Free() > 200<<10 && !e.Full()
-			})
+			for range 5 { // rewriting, unlinking and measuring the disk may each wait for another tick
+				w.advance(time.Second)
+			}
+			testwait.Idle(t, "free space", func() bool { return e.Free() > 200<<10 && !e.Full() })
 			mustEqual(t, "reclaimed", contents(t, e), want)
 			mustAppend(t, stays, spec{size: size})
 		}
@@ -162,7 +162,7 @@ func TestDeletedRecordsLeaveTheDiskByTheDeadline(t *testing.T) {
 					closeEngine(t, e)
 					e = w.open(manual)
 				}
-				w.clock.Advance(time.Hour)
+				w.advance(time.Hour)
 				e.disk.check()
 				must(t, e.unlink.runThrottled())
 				must(t, e.Compact())
@@ -237,7 +237,7 @@ func TestReclamationWaitsForRecordsAboutToExpire(t *testing.T) {
 			if n := e.Stats().Compacted; n > 0 != copies {
 				t.Errorf("%d bytes copied at %v", n, w.clock.Now())
 			}
-			w.clock.Advance(maxExpiryWait)
+			w.advance(maxExpiryWait)
 		}
 	})
 }
@@ -265,14 +265,14 @@ func TestCleanerThreadsRunBesideReclamation(t *testing.T) {
 		}
 		update()
 		e.compact.cleaner.startWorkers()
-		testwait.Until(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
+		testwait.Idle(t, "two passes at once", func() bool { return gate.waiting.Load() == 2 })
 		update()
 		mustCompact(t, e)
 		if s := e.Stats(); s.Unlinks == 0 || s.Compacted == 0 || s.Backlog.Clean == 0 {
 			t.Errorf("during the passes: %+v", s)
 		}
 		open()
-		testwait.Until(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
+		testwait.Idle(t, "the end of the passes", func() bool { return e.compact.cleaner.running.Load() == 0 })
 		mustClean(t, e)
 		for _, l := range logs {
 			if _, records, _ := lastValues(t, l); records != 1 {

@@ -25,7 +25,7 @@ func TestTruncationReopensOnlyTransactionsWithBatches(t *testing.T) {
 				mustAppend(t, l, spec{pid: 7, epoch: int16(epoch), seq: int32(1 - epoch), txn: true})
 				endTxn(t, l, kafkaproto.ControlAbort, 7, epoch)
 				for pass := range passes {
-					w.clock.Advance(time.Duration(pass) * time.Hour)
+					w.advance(time.Duration(pass) * time.Hour)
 					write(t, l, w.clock.Now(), "key", "value")
 					clean()
 				}

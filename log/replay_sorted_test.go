@@ -69,7 +69,7 @@ func TestRebuildDropsAbortedTransactionOfStaleCheckpoint(t *testing.T) {
 		mustAppend(t, l, spec{pid: 7, txn: true})
 		endTxn(t, l, kafkaproto.ControlAbort, 7, 1)
 		for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
-			w.clock.Advance(time.Duration(pass) * time.Hour)
+			w.advance(time.Duration(pass) * time.Hour)
 			if pass == 2 { // this marker stays
 				mustAppend(t, l, spec{pid: 8, txn: true})
 				endTxn(t, l, kafkaproto.ControlAbort, 8, 1)

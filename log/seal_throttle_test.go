@@ -152,7 +152,7 @@ func TestRoomIsReservedAtTheRateOfWriting(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		write := func(megabytes int, each time.Duration) {
 			for range 2 * megabytes {
-				w.clock.Advance(each / 2)
+				w.advance(each / 2)
 				mustAppend(t, l, spec{size: 512 << 10})
 			}
 		}

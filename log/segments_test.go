@@ -104,9 +104,9 @@ func TestRetentionByTimeWaitsForTheLargestTimestampOfASegment(t *testing.T) {
 			mustAppend(t, l, sized(t, 100, testTime.Add(time.Duration(minute)*time.Minute)))
 		}
 		l.NoteHighWatermark(8)
-		w.clock.Advance(90 * time.Minute)
+		w.advance(90 * time.Minute)
 		retainAt(t, e, l, 0)
-		w.clock.Advance(time.Millisecond)
+		w.advance(time.Millisecond)
 		retainAt(t, e, l, 8) // the active segment is old as well
 		mustAppend(t, l, sized(t, 100, w.clock.Now()))
 		retainAt(t, e, l, 8)
@@ -122,7 +122,7 @@ func TestRetentionLeavesASegmentThatTheHighWatermarkIsIn(t *testing.T) {
 		for range 7 {
 			mustAppend(t, l, sized(t, 100, testTime))
 		}
-		w.clock.Advance(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		for _, c := range []struct{ high, start offset }{{2, 0}, {3, 3}, {5, 3}, {6, 6}, {7, 7}} {
 			l.NoteHighWatermark(c.high)
 			retainAt(t, e, l, c.start)
@@ -274,25 +274,25 @@ func TestRecordsWithoutATimestampExpireByWhenTheyWereWritten(t *testing.T) {
 		for range 3 {
 			mustAppend(t, l, timeless)
 		}
-		w.clock.Advance(30 * time.Minute)
+		w.advance(30 * time.Minute)
 		mustAppend(t, l, timeless)
 		mustAppend(t, l, sized(t, 100, testTime)) // an old timestamp counts for the segment, and not when it was written
 		mustAppend(t, l, timeless)
 		mustAppend(t, l, timeless)
 		l.NoteHighWatermark(7)
-		w.clock.Advance(30 * time.Minute)
+		w.advance(30 * time.Minute)
 		retainAt(t, e, l, 0)
 		if _, ok, err := l.FindMaxTimestamp(3); ok || err != nil {
 			t.Errorf("a largest timestamp where there is none: %v, %v", ok, err)
 		}
-		w.clock.Advance(time.Minute)
+		w.advance(time.Minute)
 		retainAt(t, e, l, 6)
 		closeEngine(t, e)
 		e = w.open(nil)
 		l, _ = e.Log(id)
 		l.SetConfig(cfg)
 		retainAt(t, e, l, 6)
-		w.clock.Advance(30 * time.Minute)
+		w.advance(30 * time.Minute)
 		retainAt(t, e, l, 7)
 	})
 }
@@ -311,7 +311,7 @@ func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
 		if err := e.sealActive(); err != nil {
 			t.Fatal(err)
 		}
-		w.clock.Advance(50 * time.Minute)
+		w.advance(50 * time.Minute)
 		if err := e.Compact(); err != nil || e.Stats().Compacted == 0 {
 			t.Fatalf("%v, %d bytes compacted", err, e.Stats().Compacted)
 		}
@@ -319,7 +319,7 @@ func TestSortedFilesKeepWhenRecordsWithoutATimestampWereWritten(t *testing.T) {
 		l.SetConfig(LogConfig{Delete: true, RetentionTime: time.Hour, RetentionBytes: -1})
 		l.NoteHighWatermark(40)
 		retainAt(t, e, l, 0)
-		w.clock.Advance(11 * time.Minute)
+		w.advance(11 * time.Minute)
 		retainAt(t, e, l, 40)
 	})
 }
@@ -342,11 +342,11 @@ func TestRetentionLeavesYoungLogsAlone(t *testing.T) {
 		if l.retentionSkip.until != testTime.Add(time.Hour).UnixMilli() || l.retentionSkip.bytes != math.MaxInt64 {
 			t.Errorf("nothing to do up to %d, or %d bytes", l.retentionSkip.until, l.retentionSkip.bytes)
 		}
-		w.clock.Advance(time.Hour)
+		w.advance(time.Hour)
 		if r, _ := newRetention(l, w.clock.Now()); r != nil {
 			t.Error("it looks at a log of which no record is old enough")
 		}
-		w.clock.Advance(time.Minute + time.Millisecond)
+		w.advance(time.Minute + time.Millisecond)
 		retainAt(t, e, l, 2)
 		if r, _ := newRetention(l, w.clock.Now()); r == nil {
 			t.Error("it does not look at a log that starts elsewhere")

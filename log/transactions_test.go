@@ -40,7 +40,7 @@ func TestEmptiedAbortMarkerIsNotListed(t *testing.T) {
 		for pass := range 3 { // removes the records, sets the delete horizon, empties the marker
 			Repair(l)
 			wantAborted(t, 1)("while the marker exists", l)
-			w.clock.Advance(time.Duration(pass) * time.Hour)
+			w.advance(time.Duration(pass) * time.Hour)
 			write(t, l, w.clock.Now(), "key", "value")
 			must(t, e.sealActive())
 			mustClean(t, e)

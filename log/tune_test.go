@@ -20,7 +20,7 @@ func TestIdleProducersAreForgottenByTheExpirationSetLast(t *testing.T) {
 			}
 			return len(l.Producers()) == 1
 		}
-		w.clock.Advance(2 * time.Hour)
+		w.advance(2 * time.Hour)
 		if !known() {
 			t.Fatal("forgotten before the expiration of the start")
 		}
@@ -42,12 +42,7 @@ func TestFlushIntervalSetLastCounts(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		e.SetFlushInterval(time.Second)
 		end := mustAppend(t, l, spec{}).Last + 1
-		testwait.Until(t, "flushed", func() bool {
-			w.clock.Advance(time.Second)
-			return l.Ends().Flushed >= end
-		})
-		if passed := w.clock.Now().Sub(testTime); passed >= time.Hour {
-			t.Errorf("flushed after %v", passed)
-		}
+		w.advance(time.Second)
+		testwait.Idle(t, "flushed", func() bool { return l.Ends().Flushed >= end })
 	})
 }

@@ -101,7 +101,7 @@ func TestWhatWasWrittenBeforeTheDiskWasFullIsFlushed(t *testing.T) {
 		if err := <-failed; !errors.Is(err, ErrFull) {
 			t.Fatal(err)
 		}
-		testwait.Until(t, "flush", func() bool { return fits.Ends().Flushed == 1 })
+		testwait.Idle(t, "flush", func() bool { return fits.Ends().Flushed == 1 })
 	})
 }
 
@@ -146,13 +146,14 @@ func TestMuchThatNobodySyncsIsWrittenBack(t *testing.T) {
 		for range writeBackBytes>>20 - 2 {
 			mustAppend(t, l, spec{size: 1 << 20})
 		}
+		synctest.Wait()
 		if n := begun.Load(); n != 0 {
 			t.Fatalf("little was written, and begun to be written back %d times", n)
 		}
 		for range 4 {
 			mustAppend(t, l, spec{size: 1 << 20})
 		}
-		testwait.Until(t, "what was written is written back", func() bool { return begun.Load() == 1 })
+		testwait.Idle(t, "what was written is written back", func() bool { return begun.Load() == 1 })
 		if ends := l.Ends(); ends.Flushed != 0 {
 			t.Fatalf("nobody asked for a sync, and it is flushed to %d", ends.Flushed)
 		}
@@ -229,8 +230,8 @@ func TestATruncationThatCouldNotBeWrittenLeavesTheLogAsItWas(t *testing.T) {
 			t.Fatal(err)
 		}
 		full.Store(false)
-		testwait.Until(t, "room again", func() bool { w.clock.Advance(time.Second); return !e.Full() })
-		testwait.Until(t, "the writer has reopened its queue", func() bool { return e.waitWritten(item{}) == nil })
+		w.advance(time.Second)
+		testwait.Idle(t, "room again", func() bool { return !e.Full() })
 		if r := mustAppend(t, l, spec{}); r.First != 6 {
 			t.Fatalf("appended at %d", r.First)
 		}
@@ -266,7 +267,7 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 		e := w.open(func(o *Options) { o.ReserveBytes, o.FlushPolicy, o.UnsealedMaxBytes = 1<<20, FlushNever, 1 })
 		l := mustLog(t, e, topic(1, 0))
 		full.Store(true)
-		stuck := make(chan error)
+		stuck := make(chan error, 1)
 		go func() {
 			for {
 				if _, err := append1(t, l, spec{size: 4 << 10}); err != nil {
@@ -275,8 +276,9 @@ func TestAppendsThatWaitForASealFailWhenTheDiskIsFull(t *testing.T) {
 				}
 			}
 		}()
-		testwait.Until(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
-		testwait.Until(t, "full", func() bool { w.clock.Advance(time.Second); return e.Full() })
+		testwait.Idle(t, "back-pressure", func() bool { return e.flow.waiters.Load() > 0 })
+		w.advance(time.Second)
+		testwait.Idle(t, "full", e.Full)
 		within(t, "append to a full disk", func() {
 			if err := <-stuck; !errors.Is(err, ErrFull) {
 				t.Error(err)
@@ -309,14 +311,13 @@ func TestTheStartMovesWhileAppendsKeepComing(t *testing.T) {
 		<-g.at
 		moved := make(chan error, 1)
 		go func() { moved <- l.AdvanceStart(5) }()
-		for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); {
+		for range 2 { // the write in flight, then the one with the new start
+			synctest.Wait()
 			push1(t, l, spec{}) // so that something is always in flight
 			g.pass <- struct{}{}
 			<-g.at
-			if l.Ends().Start == 5 {
-				break
-			}
 		}
+		synctest.Wait()
 		start := l.Ends().Start
 		close(g.pass)
 		if err := <-moved; err != nil || start != 5 {
@@ -461,14 +462,8 @@ func TestWhatAFullDiskLeftBehindTheEndOfAFileIsNoDamage(t *testing.T) {
 			}
 			return nil
 		}})
-		testwait.Until(t, "room again", func() bool { // until the next seal fails
-			w.clock.Advance(time.Second)
-			_, err := append1(t, l, spec{n: 3})
-			if err != nil && !errors.Is(err, ErrFull) {
-				t.Fatal(err)
-			}
-			return err == nil
-		})
+		w.advance(time.Second)
+		mustAppend(t, l, spec{n: 3})
 		flush(t, e)
 		report, err := Verify(w.mem.CrashClone(vfs.CrashCloneCfg{}), testDir)
 		if err != nil || len(report.Problems) > 0 || report.Batches != 2 {

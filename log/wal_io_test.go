@@ -79,7 +79,7 @@ func TestEnteringFlushAlwaysSyncsEarlierAppends(t *testing.T) {
 		l := mustLog(t, e, topic(1, 0))
 		mustAppend(t, l, spec{})
 		l.SetConfig(LogConfig{Policy: FlushAlways})
-		testwait.Until(t, "the record is flushed", func() bool { return l.Ends().Flushed == 1 })
+		testwait.Idle(t, "the record is flushed", func() bool { return l.Ends().Flushed == 1 })
 	})
 }
 
@@ -89,8 +89,8 @@ func TestSyncMarkerLeavesTheRing(t *testing.T) {
 		e := w.open(directIO)
 		mustAppend(t, mustLog(t, e, topic(1, 0)), spec{size: 100})
 		flush(t, e)
-		testwait.Until(t, "a frame after the last sync survives a kill", func() bool {
-			w.clock.Advance(writeBackDelay)
+		w.advance(writeBackDelay)
+		testwait.Idle(t, "a frame after the last sync survives a kill", func() bool {
 			return w.killed().open(nil).Recovery().CutPosition > e.sync.position().off()
 		})
 	})
@@ -104,7 +104,7 @@ func TestFailedDirectWriteIsNotAcknowledged(t *testing.T) {
 			l := mustLog(t, e, topic(1, 0))
 			w.fault.Set(env.FaultHooks{WriteVAt: func(string, int64, int) (int, error) { return 0, cause }})
 			_, _ = append1(t, l, spec{size: 100})
-			testwait.Until(t, "the engine fails", func() bool { return errors.Is(e.Failed(), cause) })
+			testwait.Idle(t, "the engine fails", func() bool { return errors.Is(e.Failed(), cause) })
 			if flushed := l.Ends().Flushed; flushed != 0 {
 				t.Errorf("flushed up to %d after %v", flushed, cause)
 			}
@@ -130,7 +130,7 @@ func TestDirectIsNeverSilentlyBuffered(t *testing.T) {
 func TestAutoSwitchesBetweenDirectAndBuffered(t *testing.T) {
 	const batchBytes = 256 << 10
 	for name, event := range map[string]func(*testing.T, *world, *Log){
-		"idle":        func(_ *testing.T, w *world, _ *Log) { w.clock.Advance(loadHold) },
+		"idle":        func(_ *testing.T, w *world, _ *Log) { w.advance(loadHold) },
 		"readers lag": func(t *testing.T, _ *world, l *Log) { readAll(t, l, 0, 1<<20) },
 		"many readers": func(t *testing.T, _ *world, l *Log) {
 			for range (maxFanOut + 1) * loadBytes / batchBytes {

@@ -64,7 +64,7 @@ func TestPacerSparesWaitingProducers(t *testing.T) {
 
 func TestWhatEndsThePacedWait(t *testing.T) {
 	for name, event := range map[string]func(*testing.T, *world, *Log){
-		"time":   func(_ *testing.T, w *world, _ *Log) { w.clock.Advance(paceInterval) },
+		"time":   func(_ *testing.T, w *world, _ *Log) { w.advance(paceInterval) },
 		"waiter": func(t *testing.T, _ *world, l *Log) { flush(t, l.e) },
 		"close":  func(t *testing.T, _ *world, l *Log) { must(t, l.e.Close()) },
 		"bytes":  func(t *testing.T, _ *world, l *Log) { mustAppend(t, l, spec{size: maxPacedBytes}) },
@@ -83,12 +83,12 @@ func TestWhatEndsThePacedWait(t *testing.T) {
 			e.sync.mu.Unlock()
 			timers := w.clock.Pending()
 			mustAppend(t, l, spec{})
-			testwait.Until(t, "the syncer waits", func() bool { return w.clock.Pending() > timers })
+			testwait.Idle(t, "the syncer waits", func() bool { return w.clock.Pending() > timers })
 			if l.Ends().Flushed > 0 {
 				t.Fatal("the sync was not paced")
 			}
 			event(t, w, l)
-			testwait.Until(t, "the append is flushed", func() bool { return l.Ends().Flushed > 0 })
+			testwait.Idle(t, "the append is flushed", func() bool { return l.Ends().Flushed > 0 })
 		})
 	}
 }

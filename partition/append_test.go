@@ -106,6 +106,7 @@ func TestAcksZeroIsNotAnsweredAndStillValidatedAndWritten(t *testing.T) {
 		p := n.one("t")
 		quiet := n.send(p, replication.AcksNone, batch("a"))
 		n.send(p, replication.AcksAll, batch("b")).waitOK()
+		synctest.Wait()
 		quiet.silent()
 		if quiet.released.Load() != 1 {
 			t.Fatal("the bytes were not released")
@@ -128,7 +129,7 @@ func TestLogAppendTimeIsTheBrokersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", "message.timestamp.type", "LogAppendTime")
-		n.clock.Advance(5 * time.Second)
+		n.advance(5 * time.Second)
 		want := testTime + 5000
 		res := n.send(p, -1, batch("a", "b")).waitOK()
 		if res.LogAppendTime != want {

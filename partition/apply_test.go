@@ -190,16 +190,11 @@ func TestWhatAFullDiskLeftUndoneIsDoneWhenThereIsRoom(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.faults.Set(env.FaultHooks{})
-		for deadline := time.Now().Add(20 * time.Second); ; {
-			n.clock.Advance(retryAfter)
-			_, err := n.manager.Partition(kafkaproto.TopicPartition{Topic: id, Partition: 2})
-			if _, there := n.engine.Log(old.id); err == nil && !there {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("new topic: %v, logs: %v", err, n.engine.Logs())
-			}
-			runtime.Gosched()
+		n.advance(time.Second) // the engine notices the free space
+		n.advance(retryAfter)
+		_, err := n.manager.Partition(kafkaproto.TopicPartition{Topic: id, Partition: 2})
+		if _, there := n.engine.Log(old.id); err != nil || there {
+			t.Fatalf("new topic: %v, logs: %v", err, n.engine.Logs())
 		}
 		n.untilRoom(n.partition(id, 0), batch("a"))
 	})
@@ -221,10 +216,9 @@ func TestAFullDiskPutsLogsThatNobodyKnowsAsideWhenThereIsRoom(t *testing.T) {
 			t.Fatal("it was put aside on a full disk")
 		}
 		n.faults.Set(env.FaultHooks{})
-		testwait.Until(t, "the log is put aside", func() bool {
-			n.clock.Advance(retryAfter)
-			return slices.Equal(n.engine.Logs(), []kafkaproto.TopicPartition{known.id})
-		})
+		n.advance(time.Second) // the engine notices the free space
+		n.advance(retryAfter)
+		testwait.Idle(t, "the log is put aside", func() bool { return slices.Equal(n.engine.Logs(), []kafkaproto.TopicPartition{known.id}) })
 	})
 }
 
@@ -237,7 +231,7 @@ func TestRetentionOfNothingKeepsNothingOld(t *testing.T) {
 			n.restart()
 			p = n.partition(p.id.Topic, 0)
 			n.send(p, -1, batch("b")).waitOK()
-			n.clock.Advance(time.Minute)
+			n.advance(time.Minute)
 			n.must(n.engine.Retain())
 			if start := p.log().Ends().Start; start < 1 {
 				t.Errorf("%s=0: starts at %d", key, start)
@@ -246,24 +240,23 @@ func TestRetentionOfNothingKeepsNothingOld(t *testing.T) {
 	})
 }
 
+// No synctest bubble: the test reports real time.
 func TestTenThousandPartitionsCostNoGoroutinesAndLittleMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("long")
-		}
-		n := startNode(t, "always")
-		const count = 10_000
-		before, goroutines := heapInUse(), runtime.NumGoroutine()
-		started := time.Now()
-		id := n.topic("many", count)
-		took := time.Since(started)
-		per := float64(heapInUse()-before) / count
-		t.Logf("%d partitions in %s, %.0f bytes each with image and log", count, took, per)
-		if more := runtime.NumGoroutine() - goroutines; more > 5 {
-			t.Errorf("%d more goroutines", more)
-		}
-		n.send(n.partition(id, count-1), -1, batch("a")).waitOK()
-	})
+	if testing.Short() {
+		t.Skip("long")
+	}
+	n := startNode(t, "always")
+	const count = 10_000
+	before, goroutines := heapInUse(), runtime.NumGoroutine()
+	started := time.Now()
+	id := n.topic("many", count)
+	took := time.Since(started)
+	per := float64(heapInUse()-before) / count
+	t.Logf("%d partitions in %s, %.0f bytes each with image and log", count, took, per)
+	if more := runtime.NumGoroutine() - goroutines; more > 5 {
+		t.Errorf("%d more goroutines", more)
+	}
+	n.send(n.partition(id, count-1), -1, batch("a")).waitOK()
 }
 
 func heapInUse() uint64 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
+	"github.com/streambus/streambus/log"
 )
 
 const delayKey = "delivery.delay.ms"
@@ -42,7 +43,7 @@ func wantWake(t *testing.T, p *Partition, change func()) {
 	var fired atomic.Bool
 	p.Wait(NewOneTimeWaiter(func() { fired.Store(true) }))
 	change()
-	testwait.Until(t, "the waiter fires", fired.Load)
+	testwait.Idle(t, "the waiter fires", fired.Load)
 }
 
 func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
@@ -50,13 +51,13 @@ func TestDelayedRecordsBecomeDueInOrder(t *testing.T) {
 		n := startNode(t, "always")
 		p := n.one("t", delayKey, "1000")
 		n.send(p, -1, batch("a", "b")).waitOK()
-		n.clock.Advance(time.Second)
+		n.advance(time.Second)
 		n.send(p, -1, batch("c")).waitOK()
 		wantDue(t, p, "")
 		if w, _ := p.Gate.Waiting(); w != (kafkaproto.Waiting{Records: 3, NextDue: testTime + 1001}) {
 			t.Errorf("waiting: %+v", w)
 		}
-		wantWake(t, p, func() { n.clock.Advance(time.Millisecond) })
+		wantWake(t, p, func() { n.advance(time.Millisecond) })
 		wantDue(t, p, "ab")
 		if u, err := FindUnread(p, 0, 2); err != nil || u.Since != testTime+1000 {
 			t.Errorf("the lag does not count from the due time: %+v, %v", u, err)
@@ -91,7 +92,7 @@ func TestDelayOfExistingCreateTimeBatches(t *testing.T) {
 		}
 		n.happen(setConfigs("t", delayKey, "1000")...)
 		wantDue(t, p, "ab") // a future timestamp does not block; an older batch does not overtake
-		n.clock.Advance(1001 * time.Millisecond)
+		n.advance(1001 * time.Millisecond)
 		wantDue(t, p, "abcd")
 	})
 }
@@ -103,12 +104,12 @@ func TestRetentionSparesDelayedRecords(t *testing.T) {
 			p := n.one("t", delayKey, "1000", limit, "0")
 			n.send(p, -1, batch("a")).waitOK()
 			for _, want := range []string{"", "a"} {
-				n.clock.Advance(900 * time.Millisecond)
+				n.advance(900 * time.Millisecond)
 				n.must(n.engine.Retain())
 				wantDue(t, p, want)
 			}
-			n.clock.Advance(900 * time.Millisecond)
-			testwait.Until(t, limit+" applies after the grace period", func() bool {
+			n.advance(900 * time.Millisecond)
+			testwait.Idle(t, limit+" applies after the grace period", func() bool {
 				n.must(n.engine.Retain())
 				return p.Status().Start == 1
 			})
@@ -122,22 +123,17 @@ func TestCompactionSparesDelayedRecords(t *testing.T) {
 		p := n.one("t", delayKey, "86400000", "cleanup.policy", "compact", "segment.ms", "1", "min.cleanable.dirty.ratio", "0")
 		for _, value := range []string{"a", "b", "c", "d", "e"} { // all with the same key
 			n.send(p, -1, batch(value)).waitOK()
-			n.clock.Advance(time.Second)
+			n.advance(time.Second)
 		}
 		all := fetch(0)
 		all.Undelayed = true
-		n.clock.Advance(25 * time.Hour)
+		n.advance(25 * time.Hour)
 		for _, value := range []string{"f", "g", "h"} {
 			n.send(p, -1, batch(value)).waitOK()
-			n.clock.Advance(time.Second)
+			n.advance(time.Second)
 		}
-		var got string
-		testwait.Until(t, "the due records are compacted", func() bool {
-			n.clock.Advance(5 * time.Second)
-			got = strings.Join(values(t, p.Read(all)), "")
-			return !strings.Contains(got, "d")
-		})
-		if got != "efgh" {
+		n.advance(log.DefaultCleanInterval)
+		if got := strings.Join(values(t, p.Read(all)), ""); got != "efgh" {
 			t.Errorf("the log has %q, want the last due value and all waiting ones", got)
 		}
 	})

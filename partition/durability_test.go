@@ -3,7 +3,6 @@ package partition
 import (
 	"errors"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -70,6 +69,7 @@ func TestAlwaysShowsNothingBeforeItIsFlushed(t *testing.T) {
 		all := n.send(p, replication.AcksAll, batch("b"))
 		untilWritten(t, p, 2)
 
+		synctest.Wait()
 		one.silent()
 		all.silent()
 		sees(t, p, 0)
@@ -110,6 +110,7 @@ func TestFlushMessagesOneMeansAlwaysForTheTopic(t *testing.T) {
 		release := n.holdSyncs()
 		r := n.send(p, replication.AcksLeader, batch("a"))
 		untilWritten(t, p, 1)
+		synctest.Wait()
 		r.silent()
 		sees(t, p, 0)
 		release()
@@ -127,6 +128,7 @@ func TestRetryOfWhatIsNotYetDurableWaits(t *testing.T) {
 		first := n.send(p, replication.AcksAll, slices.Clone(records))
 		untilWritten(t, p, 1)
 		retry := n.send(p, replication.AcksAll, slices.Clone(records))
+		synctest.Wait()
 		retry.silent()
 		if retry.released.Load() != 1 {
 			t.Fatal("the bytes of a duplicate are not needed")
@@ -147,9 +149,9 @@ func TestTimedOutAppendStaysAndItsRetryFindsIt(t *testing.T) {
 		records := build(producer(7, 0, 0, false), "a")
 		first := n.send(p, replication.AcksAll, slices.Clone(records))
 		untilWritten(t, p, 1)
-		n.clock.Advance(30*time.Second - 1)
+		n.advance(30*time.Second - 1)
 		first.silent()
-		n.clock.Advance(1)
+		n.advance(1)
 		first.waitErr(kafkaproto.ErrRequestTimedOut)
 		sees(t, p, 0)
 		release()
@@ -176,6 +178,7 @@ func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
 		first := n.send(p, replication.AcksAll, slices.Clone(records))
 		<-entered
 		retry := n.send(p, replication.AcksLeader, slices.Clone(records))
+		synctest.Wait()
 		retry.silent()
 		close(gate)
 		first.waitErr(kafkaproto.ErrKafkaStorageError)
@@ -192,17 +195,14 @@ func TestRetryFailsWithTheAppendThatCouldNotBeWritten(t *testing.T) {
 // untilRoom appends as soon as the engine has seen that the disk has room again.
 func (n *testNode) untilRoom(p *Partition, records []byte) {
 	n.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; {
+	testwait.Until(n.t, "the disk has room", func() bool {
 		n.clock.Advance(2 * time.Second)
 		res := n.send(p, replication.AcksAll, slices.Clone(records)).wait()
-		if res.Err == nil {
-			return
+		if !errors.Is(res.Err, kafkaproto.ErrKafkaStorageError) {
+			n.must(res.Err)
 		}
-		if !errors.Is(res.Err, kafkaproto.ErrKafkaStorageError) || time.Now().After(deadline) {
-			n.t.Fatal(res.Err)
-		}
-		runtime.Gosched()
-	}
+		return res.Err == nil
+	})
 }
 
 func TestWhatWasAcknowledgedSurvivesACrash(t *testing.T) {

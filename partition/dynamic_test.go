@@ -31,7 +31,7 @@ func TestBrokersDefaultsReachTheLogsOfTopicsWithoutTheirOwn(t *testing.T) {
 			n.send(p, -1, batch("b")).waitOK()
 		}
 		epoch := plain.Status().LeaderEpoch
-		n.clock.Advance(time.Hour)
+		n.advance(time.Hour)
 		n.must(n.engine.Retain())
 		if start := plain.Status().Start; start != 0 {
 			t.Fatalf("it starts at %d before anything was set", start)
@@ -58,7 +58,7 @@ func TestAlteredTopicConfigsReachTheLogAndTheRules(t *testing.T) {
 		n.restart()
 		p = n.partition(p.id.Topic, 0)
 		n.send(p, -1, batch("b")).waitOK()
-		n.clock.Advance(time.Hour)
+		n.advance(time.Hour)
 		n.happen(setConfigs("t", "retention.ms", "1", "cleanup.policy", "compact", "min.insync.replicas", "2")...)
 		n.must(n.engine.Retain())
 		if start := p.Status().Start; start != 0 {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -103,6 +104,13 @@ func (n *testNode) close() {
 		_ = d.Directory.Close()
 	}
 	n.engine = nil
+}
+
+// advance lets the node become idle, moves the clock by d, and waits until all work that became due is done. It needs a synctest bubble.
+func (n *testNode) advance(d time.Duration) {
+	synctest.Wait()
+	n.clock.Advance(d)
+	synctest.Wait()
 }
 
 // restart stops the node cleanly and starts it under new leader epochs.

@@ -133,16 +133,14 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		}
 		n.manager.moving.set(1, n.clock.Now()) // room for one piece
 		n.move(p, "other")
-		testwait.Until(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
+		testwait.Idle(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 		p.role.RLock()
 		n.must(p.truncate(log.Rollback{To: 11})) // inside a batch
 		p.role.RUnlock()
 		n.send(p, 1, batch("b", "b")).waitOK()
 		n.manager.moving.set(math.MaxInt64, n.clock.Now())
-		testwait.Until(t, "the copy to go on", func() bool {
-			n.clock.Advance(2 * time.Second) // it may only now begin to wait
-			return p.moving() == nil
-		})
+		n.advance(2 * time.Second)
+		testwait.Idle(t, "the copy to go on", func() bool { return p.moving() == nil })
 		n.inOne(p, "other")
 		got := n.all(p)
 		if len(got) != 12 || got[9] != "9=a" || got[10] != "10=b" || got[11] != "11=b" {
@@ -249,7 +247,7 @@ func TestWhereItIsNotKnownWhichLogCountsNothingIsTaken(t *testing.T) {
 			}
 		})
 		n.move(p, "other")
-		testwait.Until(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
+		testwait.Idle(t, "the directory to fail", func() bool { return n.dirs[1].Engine.Failed() != nil && p.Dir().Path == "other" })
 		n.send(p, -1, batch("c")).waitErr(kafkaproto.ErrKafkaStorageError)
 		for unsynced, want := range map[int]string{0: "data", 100: "other"} {
 			left := crashed{n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsynced, RNG: rand.New(rand.NewPCG(1, 1))}), 2}

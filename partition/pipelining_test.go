@@ -22,13 +22,13 @@ func TestFollowerFetchesDuringSyncButCommitsAfterIt(t *testing.T) {
 		release := holdSyncs(t, c.nodes[3].faults)
 		for range 5 {
 			c.produceTo(1, id, replication.AcksLeader, batch("b"))
-			testwait.Until(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
+			testwait.Idle(t, "replication during the sync", func() bool { return follower.log().Ends().Written == leader.log().Ends().Next })
 		}
 		if got := high(); got != committed {
 			t.Fatalf("high watermark %d before the follower's sync, want %d", got, committed)
 		}
 		release()
-		testwait.Until(t, "the commit after the sync", func() bool { return high() == committed+5 })
+		testwait.Idle(t, "the commit after the sync", func() bool { return high() == committed+5 })
 	})
 }
 
@@ -67,17 +67,17 @@ func TestReportOfSyncDoesNotWaitForAResponse(t *testing.T) {
 		leader, follower := c.on(1, id), c.on(3, id)
 		awaitHigh := func(want kafkaproto.Offset) {
 			t.Helper()
-			testwait.Until(t, "the commit", func() bool { return leader.snapshot(kafkaproto.NoLeaderEpoch).high == want })
+			testwait.Idle(t, "the commit", func() bool { return leader.snapshot(kafkaproto.NoLeaderEpoch).high == want })
 		}
 		awaitWritten := func(want kafkaproto.Offset) {
 			t.Helper()
-			testwait.Until(t, "replication", func() bool { return follower.log().Ends().Written == want })
+			testwait.Idle(t, "replication", func() bool { return follower.log().Ends().Written == want })
 		}
 
 		release := holdSyncs(t, c.nodes[3].faults)
 		c.produceTo(1, id, replication.AcksLeader, batch("b"))
 		awaitWritten(committed + 1)
-		testwait.Until(t, "the next fetch has reached the leader", func() bool { return c.nodes[1].fetches.offset.Load() == int64(committed+1) })
+		testwait.Idle(t, "the next fetch has reached the leader", func() bool { return c.nodes[1].fetches.offset.Load() == int64(committed+1) })
 		responses := make(chan struct{}) // each value lets one through
 		defer close(responses)
 		c.net.mu.Lock()

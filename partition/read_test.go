@@ -145,6 +145,7 @@ func TestFollowersReadToTheWrittenEndAndRaiseTheHighWatermark(t *testing.T) {
 		}})
 		all, one := n.send(p, -1, batch("a")), n.send(p, 1, batch("b"))
 		one.waitOK()
+		synctest.Wait()
 		all.silent()
 		sees(t, p, 0)
 		r := fetch(0)

@@ -286,10 +286,9 @@ func TestADeletedTopicStaysInTheStoreForTheBackup(t *testing.T) {
 			return objstore.Fault{}
 		})
 		c.do(controller.DeleteTopics{Topics: []controller.DeleteTopic{{Name: "t"}}})
-		select {
-		case name := <-deleted:
-			t.Errorf("%s is deleted", name)
-		case <-time.After(100 * time.Millisecond):
+		time.Sleep(10 * time.Second)
+		if len(deleted) > 0 {
+			t.Errorf("%s is deleted", <-deleted)
 		}
 	})
 }

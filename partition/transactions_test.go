@@ -34,6 +34,7 @@ func TestFirstBatchOfATransactionIsParkedUntilItIsVerified(t *testing.T) {
 		}
 		n.send(p, -1, batch("others pass")).waitOK()
 		for _, r := range []*reply{first, second, third} {
+			synctest.Wait()
 			r.silent()
 		}
 		q.done(nil)
@@ -121,6 +122,7 @@ func TestMarkersOfOlderEpochsLeaveNewerBatchesAlone(t *testing.T) {
 		newer := n.send(p, -1, build(producer(1, 5, 0, true), "new"))
 		q := <-v.asked
 		n.marker(p, 1, 4, false)
+		synctest.Wait()
 		newer.silent()
 		q.done(nil)
 		newer.waitOK()
@@ -189,6 +191,7 @@ func TestTheNextTransactionsFirstBatchMayComeBeforeTheMarker(t *testing.T) {
 		next := n.send(p, -1, build(producer(1, 1, 0, true), "next"))
 		q := <-v.asked
 		n.endV2(p, 1, 1).waitOK()
+		synctest.Wait()
 		next.silent()
 		q.done(nil)
 		next.waitOK()

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
-	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -69,7 +68,7 @@ func TestOneTimerServesAllDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startNode(t, "always")
 		p, q := n.one("p"), n.one("q")
-		testwait.Until(t, "the engine's maintenance and compaction timers", func() bool { return n.clock.Pending() >= 2 })
+		synctest.Wait() // the engine starts its own timers
 		others := n.clock.Pending()
 		release := n.holdSyncs()
 		send := func(p *Partition, acks int16, d time.Duration) *reply {
@@ -89,9 +88,9 @@ func TestOneTimerServesAllDeadlines(t *testing.T) {
 			after time.Duration
 			r     *reply
 		}{{10 * time.Second, short}, {10 * time.Second, quick}, {10 * time.Second, long}} {
-			n.clock.Advance(c.after - 1)
+			n.advance(c.after - 1)
 			c.r.silent()
-			n.clock.Advance(1)
+			n.advance(1)
 			c.r.waitErr(kafkaproto.ErrRequestTimedOut)
 		}
 		release()
@@ -152,6 +151,7 @@ func TestAReplicasWaiterFiresForBytesAndTheStartAndNotForTheHighWatermark(t *tes
 		release := n.holdSyncs()
 		r := n.send(p, -1, batch("b"))
 		<-fired // written, not flushed
+		synctest.Wait()
 		r.silent()
 		w.Arm()
 		release()

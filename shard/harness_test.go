@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/streambus/streambus/config"
@@ -135,6 +136,13 @@ func (n *node) close() {
 	n.engine, n.faults = nil, nil
 }
 
+// advance lets the node become idle, moves the clock by d, and waits until all work that became due is done. It needs a synctest bubble.
+func (n *node) advance(d time.Duration) {
+	synctest.Wait()
+	n.clock.Advance(d)
+	synctest.Wait()
+}
+
 // restart starts the node anew over what fs holds, under new leader epochs.
 func (n *node) restart(fs *env.MemFS) {
 	n.t.Helper()
@@ -241,11 +249,11 @@ func (n *node) submit(p int32, input any) *reply {
 	return r
 }
 
-// parked waits until so many answers of a shard wait for the high watermark, and the shard is at rest.
+// parked checks that so many answers of the idle shard wait for the high watermark.
 func (n *node) parked(p int32, answers int) {
 	n.t.Helper()
 	s := n.host.view.Load().shards[p]
-	testwait.Until(n.t, fmt.Sprintf("%d answers are parked", answers), func() bool {
+	testwait.Idle(n.t, fmt.Sprintf("%d answers are parked", answers), func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return !s.running && len(s.waitingAnswers) == answers
@@ -291,8 +299,10 @@ func (r *reply) fails(want *kafkaproto.Error) {
 	}
 }
 
+// silent checks that there is no answer once the node is idle.
 func (r *reply) silent() {
 	r.t.Helper()
+	synctest.Wait()
 	select {
 	case a := <-r.ch:
 		r.t.Fatalf("answered %v, %v before its time", a.value, a.err)

@@ -33,17 +33,13 @@ func (post) Precedes(*partition.Partition, machine.Place) bool { return false }
 
 func (p post) next(t *testing.T) delivery {
 	t.Helper()
-	select {
-	case d := <-p:
-		return d
-	case <-time.After(20 * time.Second):
-		t.Fatal("nothing was sent")
-		return delivery{}
-	}
+	testwait.Idle(t, "a message is sent", func() bool { return len(p) > 0 })
+	return <-p
 }
 
 func (p post) nothing(t *testing.T) {
 	t.Helper()
+	synctest.Wait()
 	select {
 	case d := <-p:
 		t.Fatalf("%v was sent before its time", d.send)
@@ -65,7 +61,7 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 		release := n.holdSyncs()
 		posted := n.submit(0, letter("a"))
 		n.parked(0, 1)
-		n.clock.Advance(time.Minute)
+		n.advance(time.Minute)
 		posted.fails(kafkaproto.ErrCoordinatorNotAvailable) // an answer does not wait that long
 		mail.nothing(t)
 		release()
@@ -74,7 +70,7 @@ func TestAMessageLeavesWhenItsRecordsAreCommittedHoweverLongThatTakes(t *testing
 			t.Errorf("sent %v, want %v", d.send, want)
 		}
 		d.done("thanks", nil)
-		testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+		testwait.Idle(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
 	})
 }
 
@@ -115,7 +111,7 @@ func TestTheOutcomeOfAMessageHasAPlaceInAFullQueue(t *testing.T) {
 		n.submit(0, wait("bell"))
 		n.submit(0, get("a")).fails(kafkaproto.ErrCoordinatorNotAvailable) // the place is taken
 		d.done("thanks", nil)
-		testwait.Until(t, "the machine knows", func() bool {
+		testwait.Idle(t, "the machine knows", func() bool {
 			a := n.submit(0, get("letter a")).wait()
 			return a.err == nil && a.value == "thanks"
 		})
@@ -139,8 +135,8 @@ func TestAnOutcomeIsOnlyForTheMachineThatSent(t *testing.T) {
 			t.Errorf("the letter is %q", got)
 		}
 		third.done("thanks", nil)
-		testwait.Until(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
-		testwait.Until(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
+		testwait.Idle(t, "the machine knows", func() bool { return n.ask(0, get("letter a")) == "thanks" })
+		testwait.Idle(t, "no place is kept", func() bool { return n.host.view.Load().shards[0].unanswered.Load() == 0 })
 	})
 }
 

@@ -31,7 +31,7 @@ func TestAnAnswerWaitsUntilItsRecordsAreCommitted(t *testing.T) {
 		write := n.submit(0, set{"a", "2"})
 		read := n.submit(0, get("a")) // has seen what is not committed
 		p := n.part(0)
-		testwait.Until(t, "the record is written", func() bool { return p.Status().Written == 2 })
+		testwait.Idle(t, "the record is written", func() bool { return p.Status().Written == 2 })
 		write.silent()
 		read.silent()
 		release()
@@ -298,16 +298,11 @@ func TestTimersFireOnTheClock(t *testing.T) {
 			d    time.Duration
 			want string
 		}{{999 * time.Millisecond, ""}, {time.Millisecond, "early "}, {4 * time.Second, "early moved "}, {5 * time.Second, "early moved late "}} {
-			n.parked(0, 0) // the alarm is set when the shard is at rest
-			n.clock.Advance(step.d)
-			if step.want == "" {
-				n.submit(0, get("fired")).ok("")
-				continue
-			}
-			testwait.Until(t, "the machine has seen "+step.want, func() bool { return n.ask(0, get("fired")) == step.want })
+			n.advance(step.d)
+			n.submit(0, get("fired")).ok(step.want)
 		}
 		s := n.host.view.Load().shards[0]
-		testwait.Until(t, "no timer is left", func() bool {
+		testwait.Idle(t, "no timer is left", func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return !s.running && s.alarm.at.IsZero() && len(s.timers.heap) == 0 && len(s.timers.byKey) == 0
@@ -321,15 +316,15 @@ func TestAnAnswerThatIsNotCommittedInTimeIsGivenUp(t *testing.T) {
 		n.topic(1)
 		release := n.holdSyncs()
 		first := n.submit(0, set{"a", "1"})
-		n.parked(0, 1) // someone else may be at work on the shard, and take it from the queue later
-		n.clock.Advance(2 * time.Second)
+		n.parked(0, 1)
+		n.advance(2 * time.Second)
 		second := n.submit(0, set{"a", "2"})
 		n.parked(0, 2)
-		n.clock.Advance(time.Second)
+		n.advance(time.Second)
 		first.fails(kafkaproto.ErrCoordinatorNotAvailable)
 		second.silent()
-		n.parked(0, 1) // the shard re-arms its timer after it has responded
-		n.clock.Advance(2 * time.Second)
+		n.parked(0, 1)
+		n.advance(2 * time.Second)
 		second.fails(kafkaproto.ErrCoordinatorNotAvailable)
 		release()
 		n.submit(0, set{"a", "3"}).ok(int64(2))
@@ -387,17 +382,16 @@ func TestALoadThatFailsIsTriedAgainLater(t *testing.T) {
 		}
 		n.faults.Change(func(h *env.FaultHooks) { h.ReadAt = func(string, int64) error { return errNoSpace } })
 		n.lead(1)
-		testwait.Until(t, "the load has failed twice", func() bool {
-			n.clock.Advance(time.Second)
-			return len(n.failed()) >= 3
-		})
+		testwait.Idle(t, "the load has failed, and so has an immediate retry", func() bool { return len(n.failed()) == 3 })
+		n.advance(time.Second)
+		testwait.Idle(t, "the next retry has failed", func() bool { return len(n.failed()) == 4 })
 		a := n.submit(0, get("1")).wait()
 		if c := kafkaproto.Code(a.err); c != kafkaproto.ErrNotCoordinator.Num && c != kafkaproto.ErrCoordinatorLoadInProgress.Num {
 			t.Errorf("answered %v, %v while the load fails", a.value, a.err)
 		}
 		n.faults.Change(func(h *env.FaultHooks) { h.ReadAt = nil })
-		testwait.Until(t, "the shard is loaded", func() bool {
-			n.clock.Advance(time.Second)
+		n.advance(time.Second)
+		testwait.Idle(t, "the shard is loaded", func() bool {
 			a := n.submit(0, get("1")).wait()
 			return a.err == nil && a.value == "x"
 		})
@@ -616,7 +610,7 @@ func TestAPanicOfWhoAskedStaysHis(t *testing.T) {
 		n := startNode(t, nil)
 		n.topic(1)
 		n.host.Submit(0, set{"a", "1"}, func(any, error) { panic("a bug of a handler") }) // answered by the engine's goroutine
-		testwait.Until(t, "the record is committed", func() bool { return n.part(0).Status().HighWatermark == 1 })
+		testwait.Idle(t, "the record is committed", func() bool { return n.part(0).Status().HighWatermark == 1 })
 		n.host.Submit(0, get("a"), func(any, error) { panic("another") })
 		n.submit(0, get("a")).ok("1")
 		if len(n.failed()) > 0 {
@@ -684,10 +678,8 @@ func TestAnswersThatWaitOutliveTheirMachine(t *testing.T) {
 		release := n.holdSyncs()
 		parked := n.submit(0, set{"a", "1"})
 		n.submit(0, crash{}).fails(kafkaproto.ErrUnknownServerError)
-		testwait.Until(t, "the machine is loaded anew", func() bool {
-			n.clock.Advance(unwrittenPause) // the load may have to wait for the log's writer
-			return n.loaded() == "0:0 0:2"
-		})
+		n.advance(unwrittenPause)
+		testwait.Idle(t, "the machine is loaded anew", func() bool { return n.loaded() == "0:0 0:2" })
 		parked.silent()
 		read := n.submit(0, get("a"))
 		release()
@@ -705,7 +697,8 @@ func TestAFullDiskRefusesWritesAndKeepsTheMachine(t *testing.T) {
 		n.topic(1)
 		n.submit(0, set{"a", "1"}).ok(int64(0))
 		n.mem.SetUsage(0, 1<<30)
-		testwait.Until(t, "the disk is full", func() bool { n.clock.Advance(time.Second); return n.engine.Full() })
+		n.advance(time.Second)
+		testwait.Idle(t, "the disk is full", n.engine.Full)
 		for range 3 {
 			n.submit(0, set{"a", "2"}).fails(kafkaproto.ErrNotCoordinator)
 			n.submit(0, get("a")).ok("1")
@@ -714,7 +707,8 @@ func TestAFullDiskRefusesWritesAndKeepsTheMachine(t *testing.T) {
 			t.Errorf("the machine was dropped: %v", failed)
 		}
 		n.mem.SetUsage(1<<30, 1<<30)
-		testwait.Until(t, "there is room", func() bool { n.clock.Advance(time.Second); return !n.engine.Full() })
+		n.advance(time.Second)
+		testwait.Idle(t, "there is room", func() bool { return !n.engine.Full() })
 		n.submit(0, set{"a", "3"}).ok(int64(1))
 	})
 }

@@ -56,8 +56,8 @@ func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
 		s.running = true // whoever runs the loop hangs in an append
 		s.mu.Unlock()
 		beat := n.submit(0, timed{"session", n.clock.Now().Add(3 * time.Second)})
-		n.clock.Advance(2 * time.Second)
-		testwait.Until(t, "the alarm rings", func() bool {
+		n.advance(2 * time.Second)
+		testwait.Idle(t, "the alarm rings", func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.alarmFired
@@ -65,7 +65,7 @@ func TestWhatCameDuringAStallIsSeenBeforeTimersFire(t *testing.T) {
 		s.run(handedOver)
 		beat.ok("set")
 		n.submit(0, get("fired")).ok("")
-		n.clock.Advance(2 * time.Second)
-		testwait.Until(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.ask(0, get("fired"))) == "session " })
+		n.advance(2 * time.Second)
+		testwait.Idle(t, "the timer fires in the end", func() bool { return fmt.Sprint(n.ask(0, get("fired"))) == "session " })
 	})
 }

@@ -18,6 +18,6 @@ func Idle(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	synctest.Wait()
 	if !condition() {
-		t.Fatalf("all goroutines are idle, but this is not true: %s", what)
+		t.Fatalf("condition not met although all goroutines are idle: %s", what)
 	}
 }
