@@ -65,7 +65,7 @@ func appendStart(dst []byte, id tp, to offset, cut *segment) []byte {
 	return appendControl(dst, ctlStart, id, body)
 }
 
-// appendTruncate appends a record with the log's new end, and the transactions that a Rollback reopens. Older releases read only the offset.
+// appendTruncate appends a record with the log's new end, and the transactions to reopen. Releases before 0.4.0 read only the offset.
 func appendTruncate(dst []byte, id tp, to offset, reopen []AbortedTxn) []byte {
 	body := binary.BigEndian.AppendUint64(nil, uint64(to))
 	for _, txn := range reopen {

@@ -1,5 +1,7 @@
 package log
 
+import "github.com/streambus/streambus/kafkaproto"
+
 // Deprecated: Use [MaxInline].
 const MaxHeld = MaxInline
 
@@ -8,3 +10,28 @@ func (l *Log) WriteHeld(p Publisher) { l.WriteInline(p) }
 
 // Deprecated: Use [Log.LeaveForSync].
 func (l *Log) LeaveHeld(p Publisher) { l.LeaveForSync(p) }
+
+// Rollback is a truncation that reopens transactions.
+//
+// Deprecated: Every truncation does. Use [Log.Truncate] or [Log.PlanTruncation].
+type Rollback struct {
+	Log *Log
+	To  kafkaproto.Offset
+}
+
+// Prepare returns the lowest offset whose visibility may change.
+//
+// Deprecated: Use [Log.PlanTruncation] and [Truncation.Lowest].
+func (r *Rollback) Prepare() (kafkaproto.Offset, error) {
+	t, err := r.Log.PlanTruncation(r.To, nil)
+	if err != nil {
+		return r.To, err
+	}
+	return t.Lowest(), nil
+}
+
+// Deprecated: Use [Log.Truncate].
+func (r *Rollback) Truncate() error { return r.Log.Truncate(r.To) }
+
+// Deprecated: Use [Log.PauseCompaction].
+func (r *Rollback) PauseCompaction() (resume func(), err error) { return r.Log.PauseCompaction() }

@@ -32,8 +32,8 @@
 //
 //	API             engine, log, admin, types, errors, tune, deprecated
 //	Directory       directory*, moves, disk (free space and the reserve)
-//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), truncate
-//	Reading         read*, recent (from memory), find (by timestamp), walk (the batches of an index entry)
+//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), truncate*
+//	Reading         read*, batches (verified), recent (from memory), find (by timestamp), walk (the batches of an index entry)
 //	Log state       state, epochs, producers*, transactions, repair
 //	Files           frame, control, position (formats), scan, span (the table of open files), file_list, recycle
 //	Index           memory_index (unsealed files), index* (Pebble), seal* (from the first to the second), catalog (file statistics)

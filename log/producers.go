@@ -195,6 +195,8 @@ type producerTable struct {
 	open   []openTxn                           // written, sorted by first offset
 	// closing has transactions whose marker may still be above the high watermark. Until it is below, they limit the last stable offset.
 	closing []AbortedTxn
+	// closingFrom is the offset from which closing has every marker. It is not stored; 0: no batch was added since the table was loaded.
+	closingFrom offset
 	// aborted has the aborted transactions whose marker is in an unsealed file, in the order of their markers.
 	aborted []AbortedTxn
 	// changed has the producers that differ from the base in the index. nil: the next snapshot is a new base (index_producers.go).
@@ -225,6 +227,9 @@ func (t *producerTable) get(id kafkaproto.ProducerID) *producer {
 
 // publish adds a written batch.
 func (t *producerTable) publish(b *batchInfo) {
+	if t.closingFrom == 0 {
+		t.closingFrom = max(b.first, 1) // a marker at offset 0 ends no transaction
+	}
 	p := t.get(b.producer)
 	if t.changed != nil {
 		t.changed[b.producer] = p
@@ -314,6 +319,7 @@ func (t *producerTable) truncate(to offset, reopened []AbortedTxn) {
 	}
 	truncated := func(a AbortedTxn) bool { return a.Last >= to }
 	t.closing = slices.DeleteFunc(slices.Clone(t.closing), truncated)
+	t.closingFrom = min(t.closingFrom, to)
 	t.aborted = slices.DeleteFunc(slices.Clone(t.aborted), truncated)
 }
 
@@ -325,6 +331,7 @@ func (t *producerTable) reopen(c AbortedTxn) {
 	}
 	p.written.txnStart = c.First
 	p.assigned = p.written
+	t.open = slices.DeleteFunc(t.open, func(o openTxn) bool { return o.producer == c.Producer })
 	t.open = append(t.open, openTxn{c.Producer, c.First})
 	slices.SortFunc(t.open, func(a, b openTxn) int { return int(a.first - b.first) })
 }
@@ -362,10 +369,19 @@ func (t *producerTable) forgetAborted(below offset) {
 // forgetClosed forgets the closing transactions whose marker is below the high watermark.
 func (t *producerTable) forgetClosed(hw offset) {
 	for t != nil && len(t.closing) > 0 && t.closing[0].Last < hw {
+		t.closingFrom = t.closing[0].Last + 1
 		if t.closing = t.closing[1:]; len(t.closing) == 0 {
 			t.closing = nil // frees the array, which is large after a recovery
 		}
 	}
+}
+
+// closedFrom returns the transactions whose marker is at or above an offset, and false if the table may have forgotten some.
+func (t *producerTable) closedFrom(from offset) (closed []AbortedTxn, complete bool) {
+	if t.closingFrom == 0 || from < t.closingFrom {
+		return nil, false
+	}
+	return slices.DeleteFunc(slices.Clone(t.closing), func(a AbortedTxn) bool { return a.Last < from }), true
 }
 
 // lastStable returns the last stable offset: the first offset of the oldest transaction that is open or whose marker is not below hw. Without

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
@@ -107,31 +106,13 @@ func uncheckedTxns(l *Log, cleanedEnd offset) (found map[kafkaproto.ProducerID]*
 
 // readLastBatches adds the data batches of the producers' open transactions to their states, from an offset to the end of the log.
 func readLastBatches(l *Log, from offset, producers map[kafkaproto.ProducerID]*producerData) error {
-	var data []byte
-	for end := l.Ends().Written; from < end; {
-		read, err := l.Read(ReadRequest{From: from, UpTo: end, MaxBytes: 1 << 20, MinOneBatch: true})
-		if start := l.Ends().Local; errors.Is(err, kafkaproto.ErrOffsetOutOfRange) && start > from {
-			from = start // retention has moved it
-			continue
-		}
+	for b, err := range l.Batches(from, l.Ends().Written) {
 		if err != nil {
 			return err
 		}
-		data, err = read.Append(data[:0])
-		from = read.Next
-		read.Release()
-		if err != nil || len(data) == 0 {
-			return err
-		}
-		for rest := data; len(rest) > 0; {
-			var b kafkaproto.Batch
-			if b, rest, err = kafkaproto.NextBatch(rest); err != nil {
-				return err
-			}
-			if d := producers[b.ProducerID()]; d != nil && !b.IsControl() && b.LastOffset() >= d.txnStart {
-				info := infoOf(b, b.BaseOffset(), b.LastOffset())
-				d.update(&info)
-			}
+		if d := producers[b.ProducerID()]; d != nil && !b.IsControl() && b.LastOffset() >= d.txnStart {
+			info := infoOf(b, b.BaseOffset(), b.LastOffset())
+			d.update(&info)
 		}
 	}
 	return nil

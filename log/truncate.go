@@ -17,12 +17,19 @@ import (
 // Truncating at the end of the log removes an epoch that begins there, as Kafka does. A leader that wrote nothing in its epoch must not
 // claim, when it is a follower later, that it has this epoch. If to is behind the end, nothing changes. If it is below the start, that
 // is an error.
-func (l *Log) Truncate(to kafkaproto.Offset) error { return (&Rollback{Log: l, To: to}).Truncate() }
+//
+// Transactions whose markers are removed are open again; see truncate_plan.go.
+func (l *Log) Truncate(to kafkaproto.Offset) error {
+	t, err := l.PlanTruncation(to, nil)
+	if err != nil {
+		return err
+	}
+	return t.write()
+}
 
-// Truncate is Log.Truncate, and reopens the transactions that Prepare has found. One control record does both, so a crash cannot
-// separate them.
-func (r *Rollback) Truncate() error {
-	l, to := r.Log, r.To
+// write writes the control record of a truncation.
+func (t *Truncation) write() error {
+	l, to := t.log, t.to
 	removed := false
 	err := l.control(func() bool { return true }, func() ([]byte, error) {
 		if to > l.next {
@@ -45,7 +52,7 @@ func (r *Rollback) Truncate() error {
 		end = max(end, l.start)
 		l.next = end
 		removed = true
-		return appendTruncate(nil, l.id, end, r.reopened()), nil
+		return appendTruncate(nil, l.id, end, t.reopenedBelow(end)), nil
 	})
 	if err == nil && removed {
 		if err := repairOpen(l); err != nil { // the truncation has succeeded, and the next start repeats the repair
@@ -53,6 +60,25 @@ func (r *Rollback) Truncate() error {
 		}
 	}
 	return err
+}
+
+var errInstallPending = errors.New("the index does not have the result of a compaction yet")
+
+// PauseCompaction keeps compaction by key from changing the log until resume is called, so that a check of its content still holds when
+// the log is truncated. A pass that began before the truncation is discarded.
+func (l *Log) PauseCompaction() (resume func(), err error) {
+	pause := func(delta int) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.ownRare().cleanPauses += delta
+	}
+	l.e.compact.installing.lock()
+	defer l.e.compact.installing.unlock()
+	if l.e.seal.hasPending.Load() {
+		return nil, errInstallPending
+	}
+	pause(1)
+	return func() { pause(-1) }, nil
 }
 
 // AdvanceStart moves the log start offset up. The records below it can't be read any more, and their disk space is freed later. If to
@@ -295,9 +321,8 @@ func (l *Log) applyTruncate(to offset, reopen ...AbortedTxn) error {
 	return nil
 }
 
-// reopened returns the aborted transactions whose marker is removed by a truncation: they are open again. Committed transactions are
-// not remembered, so they can't be reopened. This affects only the last stable offset, until their marker is written again.
-// If another marker may take its place, see Rollback.
+// reopened returns the aborted transactions whose marker is removed by a truncation: they are open again. The committed ones are in
+// the truncation's control record.
 func (l *Log) reopened(to offset) ([]AbortedTxn, error) {
 	var out []AbortedTxn
 	bound := l.unsealed.indexedUpTo(l.sealed)

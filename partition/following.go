@@ -112,16 +112,16 @@ func (f *following) start() bool {
 			p.manager.suspects.add(p, hole) // the controller will begin a new leader epoch
 			return false
 		}
-		hole, err := f.repairStart(hole)
+		truncation, err := f.planTruncation(hole)
 		if err != nil {
 			f.report(err)
-			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, further corruption has become a hole
+			p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved) // by then, a read error has gone away or become a hole
 			return false
 		}
 		p.mu.Lock()
 		p.remembered = min(p.remembered, hole)
 		p.mu.Unlock()
-		if err := f.change(func() error { return p.truncate(log.Rollback{To: hole}) }); err != nil {
+		if err := f.change(func() error { return p.truncate(truncation) }); err != nil {
 			f.report(err)
 			if errors.Is(err, log.ErrFull) { // otherwise the directory has failed, or a new leader epoch has begun
 				p.manager.env.Clock.AfterFunc(retryAfter, p.logMoved)
@@ -262,39 +262,6 @@ func (f *following) change(do func() error) error {
 		return errOver
 	}
 	return do()
-}
-
-// truncate truncates the log, within change. Nobody is told of a high watermark that is above its end.
-func (f *following) truncate(to kafkaproto.Offset) error {
-	f.update(func(r *replication.Follower) { r.Cutting(to) })
-	return f.p.truncate(log.Rollback{To: to})
-}
-
-// cut executes DoTruncate and DoReset.
-func (f *following) cut(now time.Time, a replication.Action) {
-	p := f.p
-	if ends := p.log().Ends(); a.To < ends.Local && (a.Do == replication.DoReset || a.To >= ends.Start) {
-		p.manager.replaceLog(f, a.To) // or from there on what the object store has
-		return
-	}
-	err := f.change(func() error {
-		if a.Do == replication.DoTruncate {
-			if f.mayHaveOtherHistory() {
-				return f.rollBack(a.To)
-			}
-			return f.truncate(a.To)
-		}
-		if err := f.truncate(p.log().Ends().Local); err != nil {
-			return err
-		}
-		return p.log().AdvanceStart(a.To)
-	})
-	if err != nil {
-		f.failed(now, err)
-		return
-	}
-	local := p.localLog()
-	f.update(func(r *replication.Follower) { r.Truncated(local) })
 }
 
 // replaceLog replaces the log by an empty one that starts at a lower offset, because the start of a log can't move down. It also replaces

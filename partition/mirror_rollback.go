@@ -6,16 +6,12 @@ package partition
 import (
 	"errors"
 
-	"github.com/streambus/streambus/controller"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
-	"github.com/streambus/streambus/replication"
 )
 
 // ErrCutTiered rejects a Cut that would change records in tiered storage.
 var ErrCutTiered = errors.New("tiered storage has records of the abandoned history")
-
-var errCompactedTail = errors.New("the replica was compacted with records that the leader has truncated; fetching it again")
 
 // Compaction reports whether records of the log may have been compacted, and up to which offset this replica has done that.
 func (m Mirror) Compaction() (compacted bool, end kafkaproto.Offset, err error) {
@@ -26,7 +22,7 @@ func (m Mirror) Compaction() (compacted bool, end kafkaproto.Offset, err error) 
 
 // PauseCompaction keeps the records as they are between a check and a Cut.
 func (m Mirror) PauseCompaction() (resume func(), err error) {
-	return (&log.Rollback{Log: m.P.log()}).PauseCompaction()
+	return m.P.log().PauseCompaction()
 }
 
 // TieredEnd returns the offset after the last record in tiered storage, or -1.
@@ -36,15 +32,12 @@ func (m Mirror) TieredEnd() kafkaproto.Offset { return tieredEnd(m.P.log()) }
 // next leader epoch: a fetch that is under way may still report an earlier log end offset.
 func (m Mirror) Cut(to kafkaproto.Offset) error {
 	p, manager := m.P, m.P.manager
-	rollback := log.Rollback{Log: p.log(), To: to}
-	if to > p.log().Ends().Local {
-		lowest, err := rollback.Prepare()
-		if err != nil {
-			return err
-		}
-		if lowest < m.TieredEnd() {
-			return ErrCutTiered
-		}
+	truncation, err := p.log().PlanTruncation(to, manager.ctx.Err)
+	if err != nil {
+		return err
+	}
+	if to > p.log().Ends().Local && truncation.Lowest() < m.TieredEnd() {
+		return ErrCutTiered
 	}
 	manager.applying.Lock()
 	defer manager.applying.Unlock()
@@ -54,47 +47,9 @@ func (m Mirror) Cut(to kafkaproto.Offset) error {
 	}
 	p.retire(notLeader, leaderHint{manager.nodeID, m.Epoch})
 	p.role.RLock()
-	err := p.truncate(rollback)
+	err = p.truncate(truncation)
 	p.role.RUnlock()
 	p.compactable.Store(0)
 	p.lead(decidedOf(part))
 	return err
-}
-
-// mayHaveOtherHistory reports whether a link or a restore has raised the leader epoch since the replica's last record. A replica that
-// was offline can return after the topic has ceased to be a mirror.
-func (f *following) mayHaveOtherHistory() bool {
-	return f.p.topic.Load().mirror || f.metadataLeader.epoch-f.p.log().LastRecordEpoch() >= controller.MirrorEpochGap/2
-}
-
-// rollBack is Cut on a follower, within change. Each replica compacts by itself, so the leader's check does not cover this one.
-func (f *following) rollBack(to kafkaproto.Offset) error {
-	p := f.p
-	rollback := log.Rollback{Log: p.log(), To: to}
-	resume, err := rollback.PauseCompaction()
-	if err != nil {
-		return err
-	}
-	defer resume()
-	p.compactable.Store(0)
-	ends := p.log().Ends()
-	cleaned, err := log.CleanedEnd(p.log(), ends.Local, ends.Written)
-	switch {
-	case err != nil:
-		return err
-	case to <= ends.Local:
-		return f.truncate(to)
-	case cleaned <= to:
-	case f.inISR.Load():
-		p.manager.suspects.refetches.LoadOrStore(p, &refetch{ends.Local, make(chan struct{})})
-		p.manager.suspects.add(p, ends.Local)
-		return errCompactedTail
-	default:
-		return f.truncate(ends.Local)
-	}
-	if _, err := rollback.Prepare(); err != nil {
-		return err
-	}
-	f.update(func(r *replication.Follower) { r.Cutting(to) })
-	return p.truncate(rollback)
 }

@@ -284,14 +284,13 @@ func (p *Partition) Moving() (to *Dir, size, lag int64, ok bool) {
 }
 
 // truncate truncates the partition's log, and the copy if it is being moved.
-func (p *Partition) truncate(rollback log.Rollback) error {
+func (p *Partition) truncate(t *log.Truncation) error {
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.Gate.reset()
 	}()
-	rollback.Log = p.log() // it may have moved to another directory
-	if err := rollback.Truncate(); err != nil {
+	if err := t.Apply(p.log()); err != nil {
 		return err
 	}
 	if v := p.moving(); v != nil {

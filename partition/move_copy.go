@@ -73,16 +73,8 @@ func (v *move) follow() error {
 	return v.truncate(to)
 }
 
-// truncate rolls the copy back, because a mirror may continue with other transaction markers.
 func (v *move) truncate(to kafkaproto.Offset) error {
-	start := v.log.Ends().Start
-	rollback := log.Rollback{Log: v.log, To: max(to, start)}
-	if to > start {
-		if _, err := rollback.Prepare(); err != nil {
-			return err
-		}
-	}
-	return rollback.Truncate()
+	return v.log.Truncate(max(to, v.log.Ends().Start))
 }
 
 // copy copies up to copyBytes. near is set if little or nothing is left to copy.

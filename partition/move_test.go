@@ -20,7 +20,6 @@ import (
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
-	"github.com/streambus/streambus/log"
 )
 
 // startTwoDirs starts a node with the data directories data and other.
@@ -135,7 +134,9 @@ func TestACopyFollowsTruncations(t *testing.T) {
 		n.move(p, "other")
 		testwait.Idle(t, "a piece to be copied", func() bool { _, _, lag, _ := p.Moving(); return lag < 80 && lag > 0 })
 		p.role.RLock()
-		n.must(p.truncate(log.Rollback{To: 11})) // inside a batch
+		truncation, err := p.log().PlanTruncation(11, nil) // inside a batch
+		n.must(err)
+		n.must(p.truncate(truncation))
 		p.role.RUnlock()
 		n.send(p, 1, batch("b", "b")).waitOK()
 		n.manager.moving.set(math.MaxInt64, n.clock.Now())

@@ -4,8 +4,6 @@ package partition
 
 import (
 	"context"
-	"errors"
-	"slices"
 
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/log"
@@ -86,67 +84,4 @@ func (s *suspects) firstDamaged(p *Partition) (from kafkaproto.Offset, truncated
 			close(r.truncated)
 		}
 	}, true
-}
-
-// repairStart returns where to truncate a log that is damaged from an offset on: before the transactions that are open at that offset.
-//
-// If the damage took an abort marker, the log has closed that transaction with the producer's next commit marker. A truncation does not
-// reopen committed transactions, so the abort marker, fetched again, would abort nothing, and read_committed consumers would get the records.
-// Only the batches show which transactions were open. The caller of Refetch makes this decision itself.
-func (f *following) repairStart(damaged kafkaproto.Offset) (kafkaproto.Offset, error) {
-	l := f.p.log()
-	_, corrupt := l.FirstHole()
-	if !corrupt || !slices.ContainsFunc(l.Producers(), func(p log.ProducerState) bool { return p.CoordinatorEpoch >= 0 }) {
-		return damaged, nil
-	}
-	open := transactionStarts{}
-	var batches []byte
-	for from := l.Ends().Local; from < damaged; from = max(from, l.Ends().Local) {
-		if !f.current() || f.p.manager.ctx.Err() != nil {
-			return 0, errOver
-		}
-		read, err := l.Read(log.ReadRequest{From: from, UpTo: damaged, MaxBytes: 1 << 20, MinOneBatch: true})
-		if hole, ok := errors.AsType[*log.CorruptionError](err); ok && hole.First >= damaged {
-			break // the offsets before the hole have no records
-		}
-		if err != nil {
-			return 0, err
-		}
-		batches, err = read.AppendVerified(batches[:0])
-		from = read.Next
-		read.Release()
-		if err == nil {
-			err = open.add(batches)
-		}
-		if err != nil {
-			return 0, err
-		}
-		if len(batches) == 0 {
-			break
-		}
-	}
-	start := damaged
-	for _, first := range open {
-		start = min(start, first)
-	}
-	return max(start, l.Ends().Local), nil
-}
-
-// transactionStarts has the first offset of each producer's open transaction.
-type transactionStarts map[kafkaproto.ProducerID]kafkaproto.Offset
-
-func (o transactionStarts) add(batches []byte) error {
-	for len(batches) > 0 {
-		b, rest, err := kafkaproto.NextBatch(batches)
-		if err != nil {
-			return err
-		}
-		if _, open := o[b.ProducerID()]; b.IsControl() {
-			delete(o, b.ProducerID())
-		} else if !open && b.IsTransactional() && b.NumRecords() > 0 { // an emptied batch can outlive its marker
-			o[b.ProducerID()] = b.BaseOffset()
-		}
-		batches = rest
-	}
-	return nil
 }

@@ -275,7 +275,7 @@ func (r *round) adopt(now time.Time, f *following) {
 	if err == nil {
 		err = f.change(func() error {
 			if ends := f.p.log().Ends(); ends.Next > ends.Local {
-				if err := f.truncate(ends.Local); err != nil { // it is older than what the store has, and the same
+				if err := f.truncateAll(); err != nil { // it is older than what the store has, and the same
 					return err
 				}
 			}

@@ -3,7 +3,6 @@ package compare
 import (
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/streambus/streambus/internal/consistency"
 	"github.com/streambus/streambus/kafkaproto"
@@ -44,8 +43,6 @@ type Outcome struct {
 	Start, End  kafkaproto.Offset
 	Compacted   bool
 	Differences []consistency.Difference // by first offset
-
-	markersDiffer bool
 }
 
 type comparison struct {
@@ -57,8 +54,6 @@ type comparison struct {
 	cursors  []cursor
 	suspects map[uint64]suspect // by key hash
 	found    differences
-
-	markersDiffer bool
 }
 
 // suspect is the latest record of a key, on which the replicas disagree.
@@ -89,7 +84,7 @@ func compareAs(logical bool, replicas Replicas, o Options) (Outcome, error) {
 	} else {
 		err = c.compareAll(end)
 	}
-	return Outcome{Start: min(c.start, end), End: end, Compacted: logical, Differences: c.found.list(o.Brokers), markersDiffer: c.markersDiffer}, err
+	return Outcome{Start: min(c.start, end), End: end, Compacted: logical, Differences: c.found.list(o.Brokers)}, err
 }
 
 func (c *comparison) agree(r *row) bool { return r.versions[0].holders == c.all }
@@ -101,7 +96,6 @@ func (c *comparison) compareAll(end kafkaproto.Offset) error {
 			err = c.merge(from, next, func(r *row) bool {
 				if !c.agree(r) {
 					c.found.add(r)
-					c.markersDiffer = c.markersDiffer || slices.ContainsFunc(r.versions, version.isMarker)
 				}
 				return true
 			})

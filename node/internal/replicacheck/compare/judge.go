@@ -99,9 +99,6 @@ func Judge(o Outcome, a Assignment, discardExtra bool) (Repair, error) {
 		return Repair{}, extra
 	case len(wrong) > 1 && slices.Contains(wrong, a.Leader):
 		return Repair{}, fmt.Errorf("%s are wrong and could copy from each other: move the leadership to another replica first", consistency.Brokers(wrong))
-	case o.markersDiffer:
-		// The replica may have committed an aborted transaction that began earlier, and a truncation would not reopen it.
-		return Repair{Broker: wrong[0]}, nil
 	case o.Compacted:
 		// Older records cannot stay, because the tombstones and markers that belong to them may have expired on the leader.
 		return Repair{Broker: wrong[0]}, nil

@@ -51,7 +51,6 @@ type fingerprint struct {
 const fingerprintBytes = 24
 
 func (f fingerprint) isTombstone() bool { return f.content&1 != 0 }
-func (f fingerprint) isMarker() bool    { return f.content&2 != 0 }
 
 func (f fingerprint) appendTo(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(f.offset))

@@ -1,0 +1,81 @@
+package log
+
+import (
+	"errors"
+	"iter"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// batchReadBytes is the size of the reads of Log.Batches.
+const batchReadBytes = 1 << 20
+
+var errBatchOffsets = errors.New("the batch's offsets contradict the index")
+
+// Batches iterates over the batches whose last offset is in [from, upTo). Use it to derive state from stored batches: it yields only
+// batches with a valid checksum. Each is valid until the next one. No lock or file is held while the loop body runs.
+//
+// Offsets that retention deletes before they are reached are skipped. Any other failure ends the iteration with one error, as from
+// Log.Read. Corruption is reported to the engine.
+func (l *Log) Batches(from, upTo kafkaproto.Offset) iter.Seq2[kafkaproto.Batch, error] {
+	return func(yield func(kafkaproto.Batch, error) bool) {
+		var data []byte
+		var cursor Cursor
+		for next := from; next < upTo; {
+			read, err := l.Read(ReadRequest{From: next, UpTo: upTo, MaxBytes: batchReadBytes, MinOneBatch: true, Cursor: &cursor})
+			if errors.Is(err, kafkaproto.ErrOffsetOutOfRange) {
+				if start := l.Ends().Start; start > next {
+					next = start
+					continue
+				}
+			}
+			if hole, ok := errors.AsType[*CorruptionError](err); ok && hole.First >= upTo {
+				return // the offsets before the hole have no records
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			data, err = read.verifiedPrefix(data[:0], next)
+			next = read.Next
+			read.Release()
+			for rest := data; len(rest) > 0; {
+				b := kafkaproto.Batch(rest[:batchSize(rest)])
+				if !yield(b, nil) {
+					return
+				}
+				rest = rest[len(b):]
+			}
+			if err != nil {
+				yield(nil, err)
+			}
+			if err != nil || len(data) == 0 {
+				return
+			}
+		}
+	}
+}
+
+// verifiedPrefix reads the batches of a read that began at from into the empty slice buf. With an error, it returns those before the
+// first corrupt one. The checksum of a batch does not cover its base offset, so that is compared with its neighbours and the index.
+func (r *Read) verifiedPrefix(buf []byte, from offset) ([]byte, error) {
+	data, err := r.Append(buf)
+	if err != nil {
+		return buf, err
+	}
+	for size := 0; size < len(data); {
+		b, _, err := kafkaproto.NextBatch(data[size:])
+		if err == nil {
+			err = b.CheckCRC()
+		}
+		if err == nil && (b.BaseOffset() < 0 || size > 0 && b.BaseOffset() < from || b.LastOffset() < from || b.LastOffset() >= r.Next) {
+			err = errBatchOffsets
+		}
+		if err != nil {
+			return data[:size], r.corruptAt(size, err)
+		}
+		size += len(b)
+		from = b.NextOffset()
+	}
+	return data, nil
+}

@@ -1,0 +1,340 @@
+package log
+
+import (
+	"errors"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// A truncation reopens every transaction whose marker it removes and whose first batch it keeps. The log then has the state of a replica
+// that never received the removed batches. This matters because another marker may take the place of the removed one: after an unclean
+// election or a failover between clusters, the new leader may abort what this replica saw committed. If the transaction stayed closed,
+// the abort marker would abort nothing, and read_committed consumers would get different records from different replicas.
+//
+// Aborted transactions are stored with their first offsets, so Log.reopened finds them whenever a truncation is applied. Committed ones
+// are not stored. They are found beforehand, without a lock, and go into the truncation's control record, so that neither a crash nor
+// a replay can separate the two:
+//
+//  1. The producer table remembers transactions until the high watermark passes their markers. That covers the truncation after a
+//     clean election, also after a crash, and nothing is read.
+//  2. Otherwise the removed batches are read. The producer table cannot replace this step, because producers expire. If they contain no
+//     commit marker, the search is over.
+//  3. For each producer whose first removed marker is a commit, the log is read backwards to the producer's previous marker.
+//
+// A new producer has no previous marker, and step 3 would read the whole log. Sequence number 0 nearly always marks the beginning of a
+// transaction, but not if the sequence has wrapped, or if an earlier unclean election lost the previous marker and so joined two
+// transactions. The search therefore continues for some bytes beyond it (lookBehind).
+//
+// Corruption does not fail the search. If removed batches are unreadable, any producer may have had a marker there, and step 3 looks
+// for all of them. Below the truncation, the search ends at corruption and makes it a hole: the replica is then truncated again, at the
+// hole, which completes the search. An I/O error does fail it, but either goes away or becomes a hole (read_errors.go).
+
+const (
+	// uncommittedLookBehind applies at or above the high watermark. The coordinator writes the same marker again, so an error would only
+	// affect the last stable offset until then.
+	uncommittedLookBehind = 1 << 20
+	// committedLookBehind applies below the high watermark, where the outcome of a transaction can change.
+	committedLookBehind = 256 << 20
+	// minSearchWindow is the number of offsets in the first step of a backward search.
+	minSearchWindow = 16
+)
+
+// Truncation is a planned Log.Truncate. Planning may read much of the log, so a caller that must truncate under a lock plans first.
+type Truncation struct {
+	log         *Log
+	to          offset
+	end         offset // of the log when it was planned
+	truncations uint32 // likewise
+
+	committed   map[kafkaproto.ProducerID]offset // the first offsets of the committed transactions to reopen
+	lowest      offset
+	needsTiered bool
+}
+
+// PlanTruncation finds the transactions that a truncation at to reopens. It changes no record. If interrupt is not nil, it is called
+// between reads, and its error ends the search.
+func (l *Log) PlanTruncation(to kafkaproto.Offset, interrupt func() error) (*Truncation, error) {
+	t := &Truncation{log: l, to: to, lowest: to, committed: map[kafkaproto.ProducerID]offset{}}
+	s, err := t.planFromState()
+	if err != nil {
+		return nil, err
+	}
+	if s != nil {
+		s.interrupt = interrupt
+		if err := t.planFromBatches(s); err != nil {
+			return nil, err
+		}
+	}
+	for _, first := range t.committed {
+		t.lowest = min(t.lowest, first)
+	}
+	return t, nil
+}
+
+// planFromState returns the search that remains to be done, or nil.
+func (t *Truncation) planFromState() (*txnSearch, error) {
+	l := t.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.drain(func() bool { return true }); err != nil {
+		return nil, err
+	}
+	if err := l.load(); err != nil {
+		return nil, err
+	}
+	t.end = l.written
+	t.truncations = l.truncations
+	if t.to >= l.written || t.to <= l.start {
+		return nil, nil
+	}
+	aborted, err := l.reopened(t.to)
+	if err != nil {
+		return nil, err
+	}
+	for _, txn := range aborted {
+		t.lowest = min(t.lowest, txn.First)
+	}
+	if closed, complete := l.state.producers().closedFrom(t.to); complete {
+		for _, txn := range closed {
+			if txn.First < t.to {
+				t.committed[txn.Producer] = txn.First // an aborted one does no harm here
+			}
+		}
+		return nil, nil
+	}
+	s := &txnSearch{log: l, lookBehind: uncommittedLookBehind, producers: map[kafkaproto.ProducerID]*txnStart{}}
+	switch {
+	case l.cfg.Internal: // coordinators do not number their batches, and their logs are small
+		s.lookBehind = math.MaxInt64 / 2
+	case t.to < l.high:
+		s.lookBehind = committedLookBehind
+	}
+	return s, nil
+}
+
+func (t *Truncation) planFromBatches(s *txnSearch) error {
+	if err := s.scanRemoved(t.to, t.end); err != nil {
+		return err
+	}
+	reachedStart, err := s.scanBackwards(t.to)
+	if err != nil {
+		return err
+	}
+	ends := t.log.Ends()
+	for id, txn := range s.producers {
+		if txn.first >= 0 {
+			t.committed[id] = txn.first
+		}
+		if !txn.exact && txn.searchUntil == math.MaxInt64 {
+			t.lowest = min(t.lowest, ends.Start)
+			t.needsTiered = reachedStart && ends.Start < ends.Local && t.to < t.log.HighWatermark()
+		}
+	}
+	return nil
+}
+
+// Lowest returns the lowest offset whose visibility to read_committed consumers the truncation may change.
+func (t *Truncation) Lowest() kafkaproto.Offset { return t.lowest }
+
+// NeedsTieredRecords reports whether a committed transaction may have begun in records that only tiered storage has. The truncation
+// reopens it at its first local batch, if it has one, so the replica may disagree with one that has more of the log.
+func (t *Truncation) NeedsTieredRecords() bool { return t.needsTiered }
+
+// RemovesCompacted reports whether compaction by key has used records that the truncation removes. It may have dropped earlier records
+// in their favour, which the truncation does not bring back. See Log.PauseCompaction.
+func (t *Truncation) RemovesCompacted() (bool, error) {
+	l := t.log
+	l.mu.Lock()
+	start, sealed := l.start, l.sealed // above sealed, the index may still have the runs that an earlier truncation removed
+	l.mu.Unlock()
+	end, err := CleanedEnd(l, start, sealed)
+	return t.to > start && end > t.to, l.e.indexDamage(err)
+}
+
+// Apply truncates l. It plans again if l is not the planned log, as after a move between directories, or has changed since.
+func (t *Truncation) Apply(l *Log) error {
+	l.mu.Lock()
+	current := l == t.log && l.next == t.end && l.truncations == t.truncations
+	l.mu.Unlock()
+	if !current {
+		return l.Truncate(t.to)
+	}
+	return t.write()
+}
+
+// reopenedBelow returns the transactions to reopen if the log ends at end. That is below t.to if t.to lies inside a batch.
+func (t *Truncation) reopenedBelow(end offset) (reopen []AbortedTxn) {
+	for _, id := range slices.Sorted(maps.Keys(t.committed)) {
+		if first := t.committed[id]; first < end {
+			reopen = append(reopen, AbortedTxn{Producer: id, First: first})
+		}
+	}
+	return reopen
+}
+
+// txnSearch finds the first offsets of transactions in the batches of a log.
+type txnSearch struct {
+	log        *Log
+	interrupt  func() error
+	lookBehind int64
+	producers  map[kafkaproto.ProducerID]*txnStart
+	bytes      int64 // read by the backward search
+
+	anyProducer   bool // removed batches are unreadable, so the search adds every producer that it meets
+	transactional bool // the log is known to have had a transaction
+}
+
+// txnStart is what a search knows of the beginning of a producer's transaction.
+type txnStart struct {
+	first       offset // of the earliest batch so far; -1: none
+	exact       bool   // the producer's previous marker was found
+	searchUntil int64  // the value of txnSearch.bytes at which the search for this producer ends
+}
+
+func unknownTxnStart() *txnStart { return &txnStart{first: -1, searchUntil: math.MaxInt64} }
+
+// limitAfter returns txnStart.searchUntil for a transaction whose earliest known batch is b.
+func (s *txnSearch) limitAfter(b kafkaproto.Batch) int64 {
+	if b.BaseSequence() == 0 {
+		return s.bytes + s.lookBehind
+	}
+	return math.MaxInt64
+}
+
+// each visits the batches from one offset up to another. With an error it returns the offset after the last visited batch.
+func (s *txnSearch) each(from, upTo offset, visit func(kafkaproto.Batch)) (next offset, err error) {
+	sinceCheck := batchReadBytes
+	for b, err := range s.log.Batches(from, upTo) {
+		if err == nil && s.interrupt != nil && sinceCheck >= batchReadBytes {
+			sinceCheck = 0
+			err = s.interrupt()
+		}
+		if err != nil {
+			return from, err
+		}
+		sinceCheck += len(b)
+		s.transactional = s.transactional || b.IsTransactional()
+		visit(b)
+		from = b.NextOffset()
+	}
+	return upTo, nil
+}
+
+// scanRemoved selects the producers whose first marker between two offsets is a commit.
+func (s *txnSearch) scanRemoved(from, upTo offset) error {
+	seen := map[kafkaproto.ProducerID]*txnStart{} // nil after the producer's first marker
+	_, err := s.each(from, upTo, func(b kafkaproto.Batch) {
+		id := b.ProducerID()
+		txn, known := seen[id]
+		if !b.IsTransactional() || known && txn == nil {
+			return
+		}
+		if !known {
+			txn = unknownTxnStart()
+			seen[id] = txn
+		}
+		switch {
+		case b.IsControl():
+			seen[id] = nil
+			if infoOf(b, 0, 0).commit {
+				s.producers[id] = txn
+			}
+		case !known:
+			txn.searchUntil = s.limitAfter(b)
+		}
+	})
+	if !isDataLoss(err) {
+		return err
+	}
+	s.anyProducer = true
+	s.transactional = s.transactional || slices.ContainsFunc(s.log.Producers(), func(p ProducerState) bool { return p.CoordinatorEpoch >= 0 })
+	return nil
+}
+
+// finished reports whether the backward search can end. Without any sign of a transaction, corruption does not cost a read of the
+// whole log.
+func (s *txnSearch) finished() bool {
+	if s.anyProducer {
+		return !s.transactional && s.bytes >= s.lookBehind
+	}
+	for _, txn := range s.producers {
+		if !txn.exact && s.bytes < txn.searchUntil {
+			return false
+		}
+	}
+	return true
+}
+
+// scanBackwards reads the log below an offset in windows of about batchReadBytes. It reports whether it ran out of local records.
+func (s *txnSearch) scanBackwards(upTo offset) (reachedStart bool, err error) {
+	for window := offset(minSearchWindow); !s.finished(); {
+		start := s.log.Ends().Local
+		if upTo <= start {
+			return true, nil
+		}
+		from, before := max(start, upTo-window), s.bytes
+		if corrupt, err := s.scanWindow(from, upTo); corrupt || err != nil {
+			return false, err
+		}
+		if s.bytes-before < batchReadBytes/2 {
+			window *= 2
+		} else if s.bytes-before > 2*batchReadBytes {
+			window = max(window/2, 1)
+		}
+		upTo = from
+	}
+	return false, nil
+}
+
+// scanWindow adds the batches between two offsets to the result. If some are corrupt, only those after them count: the previous marker
+// may be among the lost ones, and an abort must not extend to a transaction that was committed.
+func (s *txnSearch) scanWindow(from, upTo offset) (corrupt bool, err error) {
+	found := map[kafkaproto.ProducerID]*txnStart{}
+	visit := func(b kafkaproto.Batch) {
+		s.bytes += int64(len(b))
+		id := b.ProducerID()
+		if !b.IsTransactional() || s.producers[id] == nil && !s.anyProducer {
+			return
+		}
+		switch txn := found[id]; {
+		case b.IsControl():
+			found[id] = &txnStart{first: -1, exact: true}
+		case b.NumRecords() == 0: // an emptied batch can outlive its marker
+		case txn == nil:
+			found[id] = &txnStart{first: b.BaseOffset(), searchUntil: s.limitAfter(b)}
+		case txn.first < 0:
+			txn.first = b.BaseOffset()
+		}
+	}
+	for failedAt := offset(-1); from < upTo; {
+		from, err = s.each(from, upTo, visit)
+		lost, ok := errors.AsType[*CorruptionError](err)
+		switch {
+		case err == nil:
+		case !ok:
+			return false, err
+		case from != failedAt: // the second attempt reads up to the hole that CheckAt makes, or succeeds
+			failedAt = from
+			_ = s.log.CheckAt(from, batchReadBytes)
+		default:
+			corrupt = true
+			from = max(from, lost.Last) + 1
+			clear(found)
+		}
+	}
+	for id, earlier := range found {
+		if later := s.producers[id]; later != nil {
+			if later.exact {
+				continue
+			}
+			if earlier.first < 0 {
+				earlier.first = later.first
+			}
+		}
+		s.producers[id] = earlier
+	}
+	return corrupt, nil
+}
