@@ -247,44 +247,44 @@ func TestInterruptedOrOutdatedPlanDoesNoHarm(t *testing.T) {
 	wantStable(t, 6)("after an append", l)
 }
 
-// readMeter counts the bytes that are read from data files.
-type readMeter struct {
+// byteMeter counts the bytes that are read from data files.
+type byteMeter struct {
 	env.FS
 	bytes atomic.Int64
 }
 
-type meteredFile struct {
+type byteMeterFile struct {
 	env.File
-	meter *readMeter
+	meter *byteMeter
 }
 
-func (m *readMeter) wrap(f env.File, err error) (env.File, error) {
+func (m *byteMeter) wrap(f env.File, err error) (env.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return meteredFile{f, m}, nil
+	return byteMeterFile{f, m}, nil
 }
 
-func (m *readMeter) Create(name string) (env.File, error) { return m.wrap(m.FS.Create(name)) }
-func (m *readMeter) Open(name string) (env.File, error)   { return m.wrap(m.FS.Open(name)) }
-func (m *readMeter) OpenReadWrite(name string) (env.File, error) {
+func (m *byteMeter) Create(name string) (env.File, error) { return m.wrap(m.FS.Create(name)) }
+func (m *byteMeter) Open(name string) (env.File, error)   { return m.wrap(m.FS.Open(name)) }
+func (m *byteMeter) OpenReadWrite(name string) (env.File, error) {
 	return m.wrap(m.FS.OpenReadWrite(name))
 }
 
-func (f meteredFile) ReadAt(p []byte, pos int64) (int, error) {
+func (f byteMeterFile) ReadAt(p []byte, pos int64) (int, error) {
 	f.meter.bytes.Add(int64(len(p)))
 	return f.File.ReadAt(p, pos)
 }
 
-func (m *readMeter) during(do func()) int64 {
+func (m *byteMeter) during(do func()) int64 {
 	before := m.bytes.Load()
 	do()
 	return m.bytes.Load() - before
 }
 
-func meteredWorld(t *testing.T) (*world, *readMeter) {
+func worldWithByteMeter(t *testing.T) (*world, *byteMeter) {
 	w := newWorld(t)
-	meter := &readMeter{FS: w.mem}
+	meter := &byteMeter{FS: w.mem}
 	w.fault = env.NewFaultFS(meter)
 	return w, meter
 }
@@ -294,7 +294,7 @@ func TestOrdinaryTruncationReadsLittle(t *testing.T) {
 	t.Parallel()
 	const batchBytes, batches = 32 << 10, 400
 	for restart, maxBytes := range map[bool]int64{false: batchBytes, true: 4 << 20} {
-		w, meter := meteredWorld(t)
+		w, meter := worldWithByteMeter(t)
 		l := mustLog(t, w.open(compacting), topic(1, 0))
 		for range batches {
 			mustAppend(t, l, spec{size: batchBytes})
