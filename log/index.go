@@ -74,6 +74,9 @@ const (
 	indexCache    = 4 << 20
 	indexMemTable = 64 << 10
 	indexFiles    = 48
+	// indexBaseLevel is the target size of the first level below L0. Every ingested table has keys from the whole key range, so every
+	// compaction of L0 rewrites that level. With Pebble's 64 MiB, a few small seals would rewrite the whole index of most directories.
+	indexBaseLevel = 64 << 10
 	// indexFormat is the format version in which Pebble writes the index. Don't use FormatNewest: Pebble can't go back to an older
 	// format, so after an update of Pebble the previous release could not open the directory.
 	indexFormat = pebble.FormatValueSeparation
@@ -84,10 +87,14 @@ func indexOptions(f env.FS, readOnly bool, fatal func(error)) *pebble.Options {
 		FS: f.VFS(), Logger: indexLogger{fatal, &atomic.Bool{}}, ReadOnly: readOnly,
 		DisableWAL: true, CacheSize: indexCache, MemTableSize: indexMemTable, MaxOpenFiles: indexFiles,
 		FormatMajorVersion:         indexFormat,
+		LBaseMaxBytes:              indexBaseLevel,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 1 },
 	}
 	o.FS = &indexFS{o.FS, func(err error) { o.Logger.Fatalf("%v", err) }}
 	o.Levels[0].BlockSize = 8 << 10
+	// With statistics, Pebble counts each range deletion as at least a block of the level below, and hurries to compact it. Every new log
+	// start offset would then rewrite the tables of unrelated logs. Without them, only the bytes that were ingested cause compactions.
+	o.DisableTableStats = true
 	// By default Pebble calls Fatalf when a read finds damage. With this listener the read only returns an error.
 	o.EventListener = &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
 	o.EnsureDefaults()

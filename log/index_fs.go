@@ -1,6 +1,11 @@
 package log
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"errors"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
 
 // indexFS makes a failed sync of a directory a fatal error (indexLogger). Pebble would panic if it has just moved a marker file, which
 // ends the whole process.
@@ -10,6 +15,23 @@ type indexFS struct {
 }
 
 func (f *indexFS) Unwrap() vfs.FS { return f.FS }
+
+// Create makes the entry of a new MANIFEST durable. Pebble syncs the directory only after it has created the marker that names the MANIFEST,
+// and a crash that keeps the marker alone would cost a rebuild of the index.
+func (f *indexFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	file, err := f.FS.Create(name, category)
+	if err != nil || !strings.HasPrefix(f.PathBase(name), "MANIFEST-") {
+		return file, err
+	}
+	dir, err := f.FS.OpenDir(f.PathDir(name))
+	if err == nil {
+		err = errors.Join(dir.Sync(), dir.Close())
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
 
 func (f *indexFS) OpenDir(name string) (vfs.File, error) {
 	dir, err := f.FS.OpenDir(name)

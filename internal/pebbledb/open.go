@@ -10,11 +10,17 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Open is pebble.Open, except that a failure leaves no compaction running. The database runs one compaction at a time.
+// maxManifestBytes is the size at which a MANIFEST is replaced by a summary; Pebble's default is 128 MiB. A large database is not summarized
+// too often, because Pebble also waits until the edits name as many tables as the summary. It keeps one earlier MANIFEST.
+const maxManifestBytes = 64 << 10
+
+// Open is pebble.Open, except that a failure leaves no compaction running. The database runs one compaction at a time, and keeps its
+// MANIFEST small.
 func Open(dir string, opts *pebble.Options) (*pebble.DB, error) {
 	s := &scheduler{busy: true}
 	opts = opts.Clone()
 	opts.Experimental.CompactionScheduler = s
+	opts.MaxManifestFileSize = maxManifestBytes
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, err
