@@ -19,9 +19,10 @@ type Log struct {
 	created    bool        // the record of its creation is written
 	deleting   bool        // the record of its deletion is queued
 	checkpoint uint32      // file with the last checkpoint; without one, with the record of the creation
-	cutIn      uint32      // file with the last truncation; until it is sealed, the index is wrong above Log.sealed
-	cfg        *LogConfig  // shared by logs with equal ones, so it never changes
-	listener   func()      // see SetListener
+	since      sinceCheckpoint
+	cutIn      uint32     // file with the last truncation; until it is sealed, the index is wrong above Log.sealed
+	cfg        *LogConfig // shared by logs with equal ones, so it never changes
+	listener   func()     // see SetListener
 
 	offsets
 

@@ -30,6 +30,7 @@ func (l *Log) touch(id uint32) {
 		l.e.seal.capture(l)
 	}
 	l.touched = id
+	l.since.lastChange = max(l.since.lastChange, id)
 	l.e.seal.touch(l, id)
 }
 
@@ -128,6 +129,9 @@ func (e *Engine) applyControl(h *frameHeader, c *control, replay *replay) error 
 	}
 	switch c.kind {
 	case ctlEnd, ctlUnlink, ctlRoster:
+		if c.kind == ctlRoster { // it stands for the deletions in files that are unlinked
+			e.seal.noteDeletion(h.at.file())
+		}
 		if replay != nil {
 			return replay.applyEngine(c)
 		}
@@ -328,10 +332,11 @@ func (l *Log) applyCheckpoint(h *frameHeader, c *control, replaying bool) error 
 		return err
 	}
 	l.checkpoint = h.at.file()
-	l.changes.state = true
+	l.since.bytes = uint32(controlHeaderLen + len(c.body))
 	if !replaying {
 		return nil
 	}
+	l.changes.state = true
 	return l.restore(&cp)
 }
 

@@ -165,6 +165,7 @@ func (e *Engine) loadIndex(ids, sorted []uint32) (engineState, error) {
 			return false, err
 		}
 		e.logs[id] = e.logOf(id, &m)
+		e.logs[id].since.lastChange = state.sealed
 		e.sorted.outdate()
 		return true, nil
 	})

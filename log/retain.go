@@ -226,7 +226,11 @@ func newRetention(l *Log, now time.Time) (r *retention, quarantineOver bool) {
 		return nil, now.UnixMilli()-l.quarantined >= l.e.opts.QuarantineTime.Milliseconds()
 	}
 	if l.state != nil {
+		before := l.state.producers().size()
 		l.state.table.expire(now.Add(-l.e.producerExpiration()).UnixMilli())
+		if l.state.producers().size() < before {
+			l.changes.state = true // the index learns of it with the log's next change or checkpoint
+		}
 	}
 	c, ms := l.cfg, now.UnixMilli()
 	if !c.Delete || c.SuspendRetention || c.RetentionBytes < 0 && (c.RetentionTime < 0 || ms <= l.retentionSkip.until) {

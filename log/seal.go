@@ -37,7 +37,7 @@ type sealer struct {
 	full        []*file               // files to seal, in order
 	touched     map[uint32][]*Log     // by file, the logs that it changed
 	captures    map[uint32][]*capture // by file, the captures that were made early
-	deletes     map[uint32]bool       // files in which a log was deleted
+	deletes     map[uint32]bool       // files with the deletion of a log, or a roster
 	holes       map[uint32][]logHole
 	sealed      uint32
 	newestNamed uint32 // the newest WAL file when the engine started, as the index has it (engineState.newest)
@@ -86,16 +86,6 @@ func (s *sealer) touch(l *Log, id uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.touched[id] = append(s.touched[id], l)
-}
-
-// newestPlace returns the newest WAL file among those files and among the files that their sorted records were copied from.
-func (s *sealer) newestPlace(ids []uint32) (newest uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, id := range ids {
-		newest = max(newest, s.catalog.infos[id].place)
-	}
-	return newest
 }
 
 func (s *sealer) noteDeletion(id uint32) {

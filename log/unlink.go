@@ -39,6 +39,8 @@ type unlinker struct {
 
 	swept          time.Time
 	nextCheckpoint time.Time
+	rosterFrom     uint32   // the last roster is in this WAL file or a newer one; 0: unknown
+	deferred       []uint32 // dead files of which none was worth unlinking; they are considered again after a change
 }
 
 // deletion says that a control record in a WAL file has deleted offsets of a log.
@@ -78,6 +80,7 @@ func (u *unlinker) noteDeletion(l *Log, first, end offset) {
 func (u *unlinker) run() error {
 	u.running.lock()
 	defer u.running.unlock()
+	u.deferred = nil
 	return errors.Join(u.retryRemovals(), u.sealDeletions(), u.unlinkDead()) // a seal that fails for lack of space must not prevent unlinking
 }
 
@@ -113,6 +116,7 @@ func (u *unlinker) sweep(now time.Time) error {
 	}
 	if err == nil {
 		u.swept = now
+		u.deferred = nil // logs that needed those files may be deleted by now
 	}
 	return err
 }
@@ -182,27 +186,45 @@ func (e *Engine) sealActive() error {
 	return e.seal.wait(before)
 }
 
-// unlinkDead unlinks sealed files without live records.
+// unlinkDead unlinks those sealed files without live records that are worth it (unlink_cost.go).
+func (u *unlinker) unlinkDead() error {
+	e := u.e
+	dead, _ := e.seal.dead()
+	dead = e.seal.removable(dead)
+	if len(dead) == 0 || slices.Equal(dead, u.deferred) && !u.describe(dead).anyDue() {
+		return nil
+	}
+	referenced := u.referenced(dead)
+	files := u.describe(slices.DeleteFunc(slices.Clone(dead), func(id uint32) bool { return referenced[id] }))
+	dependencies := u.dependencies(files)
+	chosen := e.seal.removable(files.worthUnlinking(dependencies).ids())
+	if len(chosen) == 0 {
+		if len(referenced) == 0 {
+			u.deferred = dead
+		}
+		return nil
+	}
+	files = u.describe(chosen)
+	_, roster := u.rosterDependency(files)
+	if e.disk.low.Load() || !movesIdleState(files, dependencies) {
+		return u.unlink(chosen, roster)
+	}
+	// The checkpoints get a file of their own, apart from records that are appended meanwhile. A failed seal must not prevent unlinking.
+	return errors.Join(e.sealActive(), u.unlink(chosen, roster), e.sealActive())
+}
+
+// unlink unlinks dead files.
 //
 // Such a file may still have control records that a rebuild of the index needs: the creation or deletion of logs, epochs, producers. So
 // checkpoint first writes this state to the active file, with a record for each file that is about to be unlinked. Only when this is
 // durable, the files are unlinked. If the process ends in between, a rebuild skips the files that are still there
 // (replay.excludeUnlinking).
-func (u *unlinker) unlinkDead() error {
+func (u *unlinker) unlink(dead []uint32, roster bool) error {
 	e := u.e
-	dead, deletions := e.seal.dead()
-	dead = e.seal.removable(dead)
-	referenced := u.referenced(dead)
-	dead = slices.DeleteFunc(dead, func(id uint32) bool { return referenced[id] })
-	dead = e.seal.removable(dead)
-	if len(dead) == 0 {
-		return nil
-	}
 	if err := e.linked.markDead(dead); err != nil {
 		return err
 	}
-	// The table of an import names its logs for ever, so there must always be a roster that says which are gone.
-	if err := u.checkpoint(dead, deletions || e.opts.Directory.Imported()); err != nil {
+	if err := u.checkpoint(dead, roster); err != nil {
 		return err
 	}
 	for _, id := range dead {
@@ -220,17 +242,9 @@ func (u *unlinker) unlinkDead() error {
 }
 
 // checkpoint writes the state that dead files may be the last to have, and waits until it is durable.
-func (u *unlinker) checkpoint(dead []uint32, deletions bool) error {
+func (u *unlinker) checkpoint(dead []uint32, roster bool) error {
 	e := u.e
-	newest := e.seal.newestPlace(dead)
-	var logs []*Log
-	for _, l := range e.all() {
-		l.mu.Lock()
-		if l.dead == nil && l.created && l.checkpoint <= newest {
-			logs = append(logs, l)
-		}
-		l.mu.Unlock()
-	}
+	logs := u.dependents(u.describe(dead))
 	size := 0
 	for len(logs) > 0 {
 		n := 0
@@ -247,9 +261,13 @@ func (u *unlinker) checkpoint(dead []uint32, deletions bool) error {
 		logs = logs[n:]
 	}
 	u.nextCheckpoint = e.env.Clock.Now().Add(min(time.Duration(size/checkpointBytesPerSecond)*time.Second, u.sweepInterval()))
+	rosterFrom := u.rosterFrom
+	if roster {
+		rosterFrom = position(e.write.at.Load()).file()
+	}
 	err := e.waitWritten(item{build: func() []byte {
 		var body []byte
-		if deletions {
+		if roster {
 			body = appendControl(body, ctlRoster, tp{}, e.roster())
 		}
 		for _, id := range e.files.withRemoved(dead) {
@@ -260,10 +278,13 @@ func (u *unlinker) checkpoint(dead []uint32, deletions bool) error {
 		e.files.unlist(dead)
 		return body
 	}})
-	if err != nil {
-		return err
+	if err == nil {
+		err = e.sync.wait(position(e.write.at.Load()))
 	}
-	return e.sync.wait(position(e.write.at.Load()))
+	if err == nil {
+		u.rosterFrom = rosterFrom
+	}
+	return err
 }
 
 func (e *Engine) roster() []byte {
@@ -327,7 +348,7 @@ func (l *Log) checkpointNow() (checkpoint, bool) {
 	return cp, true
 }
 
-// dead returns the files without live records, and whether any of them has a record of a log's deletion.
+// dead returns the files without live records, and whether any of them has a roster or the record of a log's deletion.
 func (s *sealer) dead() (ids []uint32, deletions bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

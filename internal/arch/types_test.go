@@ -56,7 +56,7 @@ var (
 	effectiveFields = map[string]int{
 		"broker.Server":     48,
 		"broker.conn":       53,
-		"log.Log":           35,
+		"log.Log":           36,
 		"partition.Manager": 34,
 		"sim.Sim":           35,
 		"sim.process":       43,

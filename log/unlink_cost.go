@@ -1,0 +1,196 @@
+package log
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// Which dead files are worth unlinking.
+//
+// A rebuild of the index gets the state of a log from its last checkpoint (or its creation), and from the frames that have changed the log
+// since. So the log depends on the WAL files from that of the checkpoint up to that of the last change, and on no others: older files are
+// covered by the checkpoint, and newer ones do not mention the log. Before one of these files is unlinked, the log needs a new checkpoint.
+// The list of existing logs (the roster) depends in the same way on the files from that of the last roster up to that of the last deletion.
+//
+// Unlinking every dead file at once would rewrite idle state for ever: the file with the new checkpoints has no live records either, so it
+// is the next to go. Therefore a dead file stays until the space that it frees, together with other files that need the same checkpoints,
+// is checkpointPayback times their size. A file that holds little but current checkpoints never gets there. It is not garbage, but the
+// place where that state is stored.
+//
+// Keeping a file is always safe for a rebuild. It is wrong only if the file holds deleted records at the deletion deadline, or if space is
+// low. Then the file is due, and goes at any price. Idle state that is moved for that reason gets a WAL file of its own (unlinkDead), so that
+// no later deadline moves it again.
+
+const (
+	// checkpointPayback is the minimum ratio of freed bytes to the checkpoints that are written for them.
+	checkpointPayback = 16
+	// minFileGain is what unlinking a small file counts for. It limits the number of files that wait.
+	minFileGain = 128 << 10
+	// cheapCheckpointBytes is the size up to which checkpoints delay no file.
+	cheapCheckpointBytes = minFileGain / checkpointPayback
+)
+
+// sinceCheckpoint relates a log to its last checkpoint. It is not stored, so after a start both fields have conservative values.
+type sinceCheckpoint struct {
+	lastChange uint32 // no newer WAL file has changed the log
+	bytes      uint32 // size of the checkpoint, which predicts that of the next one; 0: unknown
+}
+
+// dependency says that unlinking a file with a place from first to last requires a checkpoint.
+type dependency struct {
+	first, last uint32
+	bytes       int64
+}
+
+// deadFile is a file without live records.
+type deadFile struct {
+	id, place uint32
+	gain      int64
+	due       bool
+	deleted   bool // it has deleted records
+	deletions bool // it has a roster or the deletion of a log
+}
+
+// deadFiles are ordered by place.
+type deadFiles []deadFile
+
+// within returns the range of the files with a place from first to last.
+func (d deadFiles) within(first, last uint32) (from, to int) {
+	from = sort.Search(len(d), func(i int) bool { return d[i].place >= first })
+	to = sort.Search(len(d), func(i int) bool { return d[i].place > last })
+	return from, max(from, to)
+}
+
+func (d deadFiles) anyWithin(first, last uint32) bool {
+	from, to := d.within(first, last)
+	return from < to
+}
+
+func (d deadFiles) anyDue() bool {
+	return slices.ContainsFunc(d, func(f deadFile) bool { return f.due })
+}
+
+func (d deadFiles) ids() []uint32 {
+	ids := make([]uint32, len(d))
+	for i := range d {
+		ids[i] = d[i].id
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// worthUnlinking returns the files that are due or pay for their checkpoints. Each checkpoint is charged to the files that need it, in
+// proportion to their gain, unless a due file needs it anyway. Files that cannot pay are dropped, and the others are charged again.
+func (d deadFiles) worthUnlinking(dependencies []dependency) deadFiles {
+	for {
+		gains, due := make([]int64, len(d)+1), make([]int, len(d)+1) // sums over the files before each index
+		for i, f := range d {
+			gains[i+1] = gains[i] + f.gain
+			due[i+1] = due[i]
+			if f.due {
+				due[i+1]++
+			}
+		}
+		steps := make([]float64, len(d)+1) // by how much the charge per freed byte changes at each index
+		for _, dep := range dependencies {
+			if from, to := d.within(dep.first, dep.last); from < to && due[from] == due[to] {
+				charge := float64(dep.bytes) / float64(gains[to]-gains[from])
+				steps[from] += charge
+				steps[to] -= charge
+			}
+		}
+		var paying deadFiles
+		charge := 0.0
+		for i, f := range d {
+			if charge += steps[i]; f.due || charge*checkpointPayback <= 1 {
+				paying = append(paying, f)
+			}
+		}
+		if len(paying) == len(d) {
+			return paying
+		}
+		d = paying
+	}
+}
+
+// describe returns what the catalog knows of dead files.
+func (u *unlinker) describe(ids []uint32) deadFiles {
+	e := u.e
+	purgeBefore := e.env.Clock.Now().Add(-e.opts.DeletionDeadline / 2).Unix()
+	low := e.disk.low.Load()
+	e.seal.mu.Lock()
+	defer e.seal.mu.Unlock()
+	files := make(deadFiles, len(ids))
+	for i, id := range ids {
+		f := e.seal.catalog.infos[id]
+		hadRecords := f.deletedAt != 0 || f.payload > 0 || f.total > 0
+		overdue := f.deletedAt != 0 && int64(f.deletedAt) <= purgeBefore
+		unknown := e.recovery.Rebuilt && id <= e.recovery.CutFile // a rebuild skips the records of deleted logs without noting them
+		files[i] = deadFile{
+			id: id, place: f.place, gain: max(f.end, minFileGain), deleted: f.deletedAt != 0, deletions: f.deletions,
+			due: overdue || unknown || low && (hadRecords || e.Full()) || f.kind == fileLinked,
+		}
+	}
+	slices.SortFunc(files, func(a, b deadFile) int { return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.id, b.id)) })
+	return files
+}
+
+// dependents returns the logs that need a checkpoint before the files are unlinked.
+func (u *unlinker) dependents(files deadFiles) (logs []*Log) {
+	for _, l := range u.e.all() {
+		l.mu.Lock()
+		if l.dead == nil && l.created && files.anyWithin(l.checkpoint, l.since.lastChange) {
+			logs = append(logs, l)
+		}
+		l.mu.Unlock()
+	}
+	return logs
+}
+
+// dependencies returns the checkpoints that unlinking all the files would take, including the roster.
+func (u *unlinker) dependencies(files deadFiles) (all []dependency) {
+	for _, l := range u.dependents(files) {
+		l.mu.Lock()
+		d := dependency{l.checkpoint, l.since.lastChange, int64(l.since.bytes)}
+		l.mu.Unlock()
+		if d.bytes == 0 {
+			d.bytes = int64(len(appendCheckpoint(nil, l)))
+			l.mu.Lock()
+			l.since.bytes = uint32(d.bytes)
+			l.mu.Unlock()
+		}
+		all = append(all, d)
+	}
+	if roster, needed := u.rosterDependency(files); needed {
+		all = append(all, roster)
+	}
+	return all
+}
+
+// rosterDependency reports whether a new roster must be written before the files are unlinked.
+//
+// The table of an import names its logs for ever, so there must always be a roster that says which are gone. Releases up to 0.4.0 did not
+// note which file has it, so an imported directory writes one before the first file goes.
+func (u *unlinker) rosterDependency(files deadFiles) (d dependency, needed bool) {
+	d = dependency{first: u.rosterFrom, bytes: int64(len(u.e.all())) * rosterEntryLen}
+	unknown := u.rosterFrom == 0 && u.e.opts.Directory.Imported()
+	for _, f := range files {
+		if unknown || f.deletions && f.place >= u.rosterFrom {
+			d.last = f.place
+			needed = true
+		}
+	}
+	return d, needed
+}
+
+// movesIdleState reports whether files with deleted records take more than a little unchanged state with them.
+func movesIdleState(files deadFiles, dependencies []dependency) bool {
+	idle := int64(0)
+	for _, d := range dependencies {
+		if d.last <= d.first && files.anyWithin(d.first, d.last) {
+			idle += d.bytes
+		}
+	}
+	return idle > cheapCheckpointBytes && slices.ContainsFunc(files, func(f deadFile) bool { return f.deleted })
+}
