@@ -186,7 +186,7 @@ func (f *fetchSession) update(req *kmsg.FetchRequest) {
 			if req.Version >= 12 {
 				p.lastEpoch = kafkaproto.LeaderEpoch(from.LastFetchedEpoch)
 			}
-			p.flushedEnd = kafkaproto.FlushedEnd(from, allFlushed)
+			p.report = kafkaproto.ReadFollowerReport(from, allFlushed)
 			p.gotCorrupt = kafkaproto.TaggedOffset(&from.UnknownTags, kafkaproto.TagCorruptAt) == p.offset && p.offset >= 0
 		}
 	}

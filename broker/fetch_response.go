@@ -176,6 +176,7 @@ func (b *fetchBuilder) add(p *sessionPartition) {
 	out.Partition = p.key.partition
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = result.HighWatermark, result.LastStable, result.LogStart
 	out.TieredEnd = result.TieredEnd
+	out.SyncRequired = result.SyncRequired
 	if result.Redirected {
 		out.PreferredReadReplica = result.Preferred
 	}
@@ -233,7 +234,8 @@ func (f *fetch) lend(read *log.Read) {
 
 // mustInclude says whether the response names the partition, and notes what the client knows of it after that.
 func (b *fetchBuilder) mustInclude(p *sessionPartition, result *partition.ReadResult, out *kafkaproto.FetchResponsePartition, n int, err error) bool {
-	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.toldAll(result)
+	include := b.f.full || n > 0 || err != nil || out.DivergingEpoch.Epoch >= 0 || out.PreferredReadReplica >= 0 || !p.toldAll(result) ||
+		result.SyncIsDue(p.report)
 	p.sentHighWatermark, p.sentLogStart, p.sentTieredEnd = out.HighWatermark, out.LogStartOffset, out.TieredEnd
 	p.due = false
 	if err != nil {

@@ -161,11 +161,12 @@ func (f *fetch) fetchMode() fetchMode {
 }
 
 // urgent says whether the client must learn the partition's result at once: an error, a diverging epoch, a high watermark that a follower
-// waits for, or a follower to read from. The way back to the leader is not urgent. The leader may still name this follower for a moment, and
+// waits for, a sync that it must begin, or a follower to read from. The way back to the leader is not urgent. The leader may still name this follower for a moment, and
 // the client would go to and fro without a pause.
 func (p *sessionPartition) urgent() bool {
 	r := &p.result
-	return r.Err != nil && !p.unknownAtFirst || r.Diverging != nil || r.HighWatermark > p.knownHigh || r.Redirected && r.Preferred != r.LeaderID
+	return r.Err != nil && !p.unknownAtFirst || r.Diverging != nil || r.HighWatermark > p.knownHigh || r.SyncIsDue(p.report) ||
+		r.Redirected && r.Preferred != r.LeaderID
 }
 
 // isUnknown says whether an error means that a partition is not in the metadata.
@@ -212,7 +213,7 @@ func (f *fetch) read(p *sessionPartition, room *fetchRoom) {
 	p.result = p.part.Read(partition.ReadRequest{
 		Offset: p.offset, MaxBytes: maxBytes, MinOneBatch: room.bytes == 0 && !f.reportOnly, ReadCommitted: f.readCommitted,
 		CurrentLeaderEpoch: currentEpoch, LastFetchedEpoch: lastEpoch,
-		ReplicaID: f.replica, Session: f.session.contact, BrokerEpoch: f.brokerEpoch, FlushedEnd: p.flushedEnd, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
+		ReplicaID: f.replica, Session: f.session.contact, BrokerEpoch: f.brokerEpoch, Report: p.report, FollowerStart: p.followerStart, Suspect: p.gotCorrupt, Cursor: &p.cursor,
 		Polling: true, Undelayed: undelayed, Offer: p.offer, AnyReplica: f.anyReplica, Near: f.near, MaxSpans: room.partitionSpans(), Deferrable: f.replica < 0,
 	})
 	p.gotCorrupt = false

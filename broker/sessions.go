@@ -34,7 +34,7 @@ type sessionPartition struct {
 	maxBytes      int
 	currentEpoch  kafkaproto.LeaderEpoch
 	lastEpoch     kafkaproto.LeaderEpoch
-	flushedEnd    kafkaproto.Offset
+	report        kafkaproto.FollowerReport
 	gotCorrupt    bool              // what a follower received at offset had a wrong CRC; cleared when it was reported
 	followerStart kafkaproto.Offset // a follower's log start offset
 	offer         replication.Offer

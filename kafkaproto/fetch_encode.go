@@ -38,6 +38,7 @@ type FetchResponsePartition struct {
 	AbortedTransactions  []AbortedTransaction // nil: null, which a read_uncommitted fetch gets
 	PreferredReadReplica int32
 	TieredEnd            Offset // TagTieredEnd, left out if it is -1
+	SyncRequired         bool   // TagSyncRequired
 
 	// The record batches: Records if there are any, else RecordBytes. If both are nil the field is empty, as Kafka sends
 	// it, not null. Whoever releases what the spans stand on does so after the chunks were sent.
@@ -255,7 +256,7 @@ func (e *FetchEncoder) partitionTags(p *FetchResponsePartition) {
 	snapshot := p.SnapshotID != EpochEndOffset{NoLeaderEpoch, NoOffset}
 	tiered := p.TieredEnd != NoOffset
 	count := byte(0)
-	for _, set := range [...]bool{diverging, leader, snapshot, tiered} {
+	for _, set := range [...]bool{diverging, leader, snapshot, tiered, p.SyncRequired} {
 		if set {
 			count++
 		}
@@ -279,5 +280,8 @@ func (e *FetchEncoder) partitionTags(p *FetchResponsePartition) {
 	if tiered {
 		e.buf = append(binary.AppendUvarint(e.buf, TagTieredEnd), 8)
 		e.int64(int64(p.TieredEnd))
+	}
+	if p.SyncRequired {
+		e.buf = append(binary.AppendUvarint(e.buf, TagSyncRequired), 0)
 	}
 }

@@ -77,6 +77,9 @@ func kmsgPartition(p *FetchResponsePartition) kmsg.FetchResponseTopicPartition {
 	if p.TieredEnd != NoOffset {
 		kp.UnknownTags.Set(TagTieredEnd, AppendInt64s(nil, int64(p.TieredEnd)))
 	}
+	if p.SyncRequired {
+		kp.UnknownTags.Set(TagSyncRequired, nil)
+	}
 	if p.AbortedTransactions != nil {
 		kp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
@@ -131,6 +134,7 @@ func randomFetchPartition(r *rand.Rand) FetchResponsePartition {
 	if r.IntN(3) == 0 {
 		p.TieredEnd = Offset(r.Int64())
 	}
+	p.SyncRequired = r.IntN(3) == 0
 	if r.IntN(2) == 0 {
 		p.AbortedTransactions = make([]AbortedTransaction, r.IntN(4), 4)
 	}

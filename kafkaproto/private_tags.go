@@ -34,13 +34,20 @@ const TagAllFlushed = 10004
 // at once without records. A follower sends it only if the response that opened the session had it, too.
 const TagPipelined = 10005
 
+// TagInFileEnd is a field of partitions in a follower's Fetch request: its InFileOffset, if that is below the fetch offset. Followers of
+// releases up to 0.4.0 never send it.
+const TagInFileEnd = 10006
+
+// TagRelaxed is a field of partitions in a follower's Fetch request, without a value: see FollowerReport.Relaxed.
+const TagRelaxed = 10007
+
+// TagSyncRequired is a field of partitions in the response to a follower that has sent TagRelaxed, without a value: the leader counts only
+// durable records.
+const TagSyncRequired = 10008
+
 // FlushedEnd returns how far a follower has flushed a partition, -1 if it does not say. allFlushed is whether its request has TagAllFlushed.
 func FlushedEnd(p *kmsg.FetchRequestTopicPartition, allFlushed bool) Offset {
-	end := TaggedOffset(&p.UnknownTags, TagFlushedEnd)
-	if end == NoOffset && allFlushed {
-		return Offset(p.FetchOffset)
-	}
-	return end
+	return Offset(ReadFollowerReport(p, allFlushed).Durable)
 }
 
 // DescribeLogDirs responses, in each partition: how far the replica is written and flushed.
@@ -99,11 +106,19 @@ func TaggedOffset(tags *kmsg.Tags, wanted uint32) Offset {
 		return o
 	}
 	tags.Each(func(tag uint32, value []byte) {
-		if tag == wanted && len(value) == 8 {
-			o = Offset(binary.BigEndian.Uint64(value))
+		if tag == wanted {
+			o = offsetIn(value)
 		}
 	})
 	return o
+}
+
+// offsetIn decodes the value of a tagged field, and returns -1 if it is not an offset.
+func offsetIn(value []byte) Offset {
+	if len(value) != 8 {
+		return NoOffset
+	}
+	return Offset(binary.BigEndian.Uint64(value))
 }
 
 // HasTag says whether a tagged field is there.

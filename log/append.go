@@ -199,7 +199,7 @@ func (l *Log) enqueue(a *Append) (Appended, error) {
 	items[len(items)-1].done = a.Done
 	for i := range items {
 		items[i].unawaited = a.Unawaited
-		items[i].relaxed = l.policy != FlushAlways
+		items[i].writeThrough = l.policy != FlushAlways
 	}
 	if err := l.e.queue.pushAll(items, a.Inline || a.Hold); err != nil {
 		return Appended{}, err

@@ -22,6 +22,7 @@
 //	copy*        is the rewrite that both use: read runs, write a sorted file, check the copy.
 //	carry        is a log's interface for tiered storage and backup. It rewrites nothing.
 //	moves        marks a replica that moves between log directories. The type move in compact_plan.go is a run to copy.
+//	positions    says how far a log is queued, in the file and durable. The type position in position.go is a place in the WAL.
 //	recover      is the startup as a whole; replay* is its part that applies unsealed files.
 //	repair       corrects transaction state that older releases stored.
 //	check        checks a range of a running log; scrub checks all its files in the background; verify* checks a stopped directory.
@@ -32,7 +33,7 @@
 //
 //	API             engine, log, admin, types, errors, tune, deprecated
 //	Directory       directory*, moves, disk (free space and the reserve)
-//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), truncate*
+//	Writing         append, flow (back-pressure), wal_*, publish (applies written frames), positions, truncate*
 //	Reading         read*, batches (verified), recent (from memory), find (by timestamp), walk (the batches of an index entry)
 //	Log state       state, epochs, producers*, transactions, repair
 //	Files           frame, control, position (formats), scan, span (the table of open files), file_list, recycle

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
 
@@ -53,6 +54,7 @@ type Log struct {
 // offsets are the ends of what is on this disk. start <= flushed <= written <= next, except right after start was moved beyond the others.
 type offsets struct {
 	start, next, written, flushed offset
+	ringStart                     offset // records from here on may be only in the ring, unless they are flushed; see positions.go
 	high                          offset // high watermark, see NoteHighWatermark
 	highLogged                    offset // high watermark in the WAL
 }
@@ -87,23 +89,29 @@ func (l *Log) ownRare() *rareState {
 }
 
 func (e *Engine) newLog(id tp) *Log {
-	return &Log{e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pending: epochEntry{epoch: -1}, changes: noChanges}
+	return &Log{
+		e: e, id: id, cfg: &noConfig, policy: e.opts.FlushPolicy, pending: epochEntry{epoch: -1}, changes: noChanges,
+		offsets: offsets{ringStart: nothingInRing},
+	}
 }
 
 // ID returns the topic and partition.
 func (l *Log) ID() kafkaproto.TopicPartition { return l.id }
 
-// SetConfig changes the log's configuration. A change of the flush policy waits for the writer, so the caller must not hold a lock that
-// callbacks or listeners take.
+// SetConfig changes the log's configuration. It does not wait.
 func (l *Log) SetConfig(c LogConfig) {
 	l.mu.Lock()
 	old := l.policy
 	l.setConfig(l.e.config(c))
-	pending := l.policy != old && l.flushed < l.next
+	changed := l.policy != old
 	l.mu.Unlock()
-	if pending {
-		l.e.sync.policyChanged()
+	if !changed {
+		return
 	}
+	if planted.Is(planted.LeaderCountsQueued) {
+		_ = l.e.waitWritten(item{})
+	}
+	l.RequestSync() // records that are published from now on get the sync of the new policy
 }
 
 // noConfig is the configuration of a log until it is opened.
@@ -125,7 +133,7 @@ func (l *Log) setConfig(c *LogConfig) {
 	}
 }
 
-// SetListener sets a function that is called after the written end, the flushed end or the start of the log has moved, and when the engine has
+// SetListener sets a function that is called after a position or the start of the log has moved, and when the engine has
 // failed. It is called without locks, by the engine's goroutines or by a goroutine that calls the log. It must not block. Several calls may run
 // at the same time, and there may be calls though nothing has moved.
 func (l *Log) SetListener(f func()) {

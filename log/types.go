@@ -173,7 +173,7 @@ type Ends struct {
 	Start   kafkaproto.Offset // log start offset: the first one that may be read
 	Local   kafkaproto.Offset // the first one on this disk: above Start if only an object store has the oldest ones
 	Next    kafkaproto.Offset // next to be assigned
-	Written kafkaproto.Offset // below it everything can be read
+	Written kafkaproto.Offset // below it everything can be read, but may be only in memory; see Log.Positions
 	Flushed kafkaproto.Offset // below it everything survives a power cut
 }
 
@@ -213,7 +213,8 @@ type Append struct {
 	// Unawaited says that nobody waits until the data is flushed. Under FlushAlways it is flushed with the next data that somebody waits for,
 	// or a moment later (unawaitedFlush).
 	Unawaited bool
-	// Done is called once, when the engine no longer needs Data: with nil when it is written, else with an error. It runs without locks
+	// Done is called once, when the engine no longer needs Data: with nil when it can be read, else with an error. That is the queued
+	// position (Log.Positions), so nil is no acknowledgement. Done runs without locks
 	// of the log, on the goroutine that writes: the writer's, the syncer's, or one that calls WriteInline. It must not block, so it must
 	// not wait for a sync either. It is not called when Append returns an error or a duplicate. May be nil.
 	Done func(error)

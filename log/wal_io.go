@@ -7,8 +7,8 @@ package log
 //
 // Direct files cost memory and give up three things, so WALAuto uses them only where they pay:
 //
-//   - Written data does not survive kill -9 by itself. FlushAlways never relies on that. For other policies the writer flushes the ring
-//     before it publishes, which is correct but slow. A change of the policy flushes it too (syncer.policyChanged).
+//   - Published data does not survive kill -9 by itself (positions.go). FlushAlways waits for the sync anyway. For other policies the
+//     writer flushes the ring before it publishes, which is slow.
 //   - The page cache does not get the data, so readers that lag behind the ring use the disk.
 //   - Sockets get copies of the ring. For large spans that costs more than sendfile from the page cache.
 //
@@ -59,6 +59,7 @@ type ioSelector struct {
 	e      *Engine
 	mode   WALIO
 	direct atomic.Bool // the active file is
+	inRing bool        // the last write has stayed in the ring; if not, all earlier ones are in the file too
 
 	windowStart   time.Time
 	windowBytes   int64

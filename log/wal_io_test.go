@@ -11,6 +11,7 @@ import (
 
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
+	"github.com/streambus/streambus/kafkaproto"
 )
 
 // directIO selects direct writes with a ring so small that most reads and many appends have to go to the disk.
@@ -66,6 +67,8 @@ func TestLeavingFlushAlwaysFlushesTheRing(t *testing.T) {
 			l.WriteInline(nil)
 			must(t, <-written)
 			l.SetConfig(LogConfig{Policy: FlushInterval})
+			synctest.Wait()
+			wantPositions(t, l, kafkaproto.Positions{Queued: 1, InFile: 1, Durable: 1})
 			if recovered, _ := w.killed().open(nil).Log(l.id); recovered.Ends().Written != 1 {
 				t.Errorf("queued %t: a written record does not survive a kill", queued)
 			}

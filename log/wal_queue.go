@@ -8,18 +8,18 @@ import (
 
 // item is an entry of the queue: batches of one log, or control records.
 type item struct {
-	log         *Log // nil for control records
-	owner       *Log // with control records: the log whose next offset they move
-	data        []byte
-	first, last offset
-	maxTime     int64
-	epoch       kafkaproto.LeaderEpoch
-	batches     uint32
-	gap         uint32 // offsets without a record before first
-	lazy        bool   // control records that need no sync, whatever the policy
-	unawaited   bool   // see Append.Unawaited
-	relaxed     bool   // its log does not have FlushAlways, so it may be acknowledged when it is written
-	next        int32  // index of the frame's next item, or noItem
+	log          *Log // nil for control records
+	owner        *Log // with control records: the log whose next offset they move
+	data         []byte
+	first, last  offset
+	maxTime      int64
+	epoch        kafkaproto.LeaderEpoch
+	batches      uint32
+	gap          uint32 // offsets without a record before first
+	lazy         bool   // control records that need no sync, whatever the policy
+	unawaited    bool   // see Append.Unawaited
+	writeThrough bool   // no sync follows soon, so it must not stay in the ring
+	next         int32  // index of the frame's next item, or noItem
 	// build returns data. It is called when everything before the item is published, so that data describes that place of the WAL.
 	build func() []byte
 	done  func(error) // called when the item is written, or has failed

@@ -23,6 +23,7 @@ type syncer struct {
 
 	want           position      // sync at least up to here
 	synced         atomic.Uint64 // position up to which everything is durable
+	publishing     atomic.Uint64 // position of the end of the last write; it moves before any log does, and writer.at after all
 	files          []*file       // that may have unsynced bytes, in order; the syncer has a reference to each
 	logs           []dirtyLog    // written since the last sync began
 	busy           bool          // the goroutine has work to do
@@ -191,18 +192,6 @@ func (s *syncer) wait(p position) error {
 		s.done.Wait()
 	}
 	return nil
-}
-
-// policyChanged makes earlier appends meet a new flush policy, under which they will be acknowledged. Those made under FlushAlways may be
-// only in the ring, so it returns when they survive kill -9, or the engine has failed. The others may need a sync, so it requests one.
-func (s *syncer) policyChanged() {
-	err := s.e.waitWritten(item{}) // a control frame flushes the ring
-	end := position(s.e.write.at.Load())
-	if err != nil {
-		_ = s.wait(end) // works on a full disk too; fails only if the engine has failed or is closed
-		return
-	}
-	s.request(end, 0)
 }
 
 func (s *syncer) wakeWaiters() {

@@ -15,7 +15,7 @@ package log
 //     by copying them to the ring of a direct one (wal_io.go).
 //  6. publish makes the frames readable, and tells the syncer which logs have changed. Then it calls Append.Done, which gives the
 //     buffers back, and the logs' listeners.
-//  7. afterRound requests a sync if a log of the round has FlushAlways.
+//  7. afterRound requests a sync if a log of the round has FlushAlways, or if its frame has stayed in the ring (positions.go).
 //  8. The syncer (wal_syncer.go) flushes the ring, syncs the files, moves the flushed ends of the logs, and calls the listeners again.
 //
 // Three kinds of goroutine do the steps 2 to 7:
@@ -373,7 +373,7 @@ func (w *writer) writeFrames(items []item, plans []plan) error {
 		binary.BigEndian.PutUint32(raw[crcOffset:], h.crc)
 		w.vectors = append(w.vectors, headers[from:])
 		for j := p.head; j != noItem; j = items[j].next {
-			writeThrough = writeThrough || items[j].relaxed || p.log == nil && !items[j].lazy
+			writeThrough = writeThrough || items[j].writeThrough || p.log == nil && !items[j].lazy
 			if len(items[j].data) > 0 {
 				w.vectors = append(w.vectors, items[j].data)
 			}
@@ -399,6 +399,8 @@ func (w *writer) writeFrames(items []item, plans []plan) error {
 	w.sinceSync += pos - w.pos
 	w.io.observe(pos - w.pos)
 	w.pos, w.zeroed = pos, max(w.zeroed, zeroed)
+	w.io.inRing = w.active.direct != nil && !writeThrough
+	w.e.sync.publishing.Store(uint64(at(w.active.id, pos)))
 	return nil
 }
 
@@ -525,7 +527,12 @@ func (w *writer) publish(items []item, plans []plan) {
 func (w *writer) publishData(p *plan) {
 	l := p.log
 	l.mu.Lock()
+	ringStart := nothingInRing
+	if w.io.inRing {
+		ringStart = min(l.inFile(), p.header.first) // the frame may begin below an empty log's start; see rewindEmpty
+	}
 	err := l.publish(&p.header, w.pieces)
+	l.ringStart = ringStart
 	policy, end, gen := l.policy, l.written, l.truncations
 	listener := l.listener
 	interval := l.cfg.FlushInterval
@@ -547,7 +554,10 @@ func (w *writer) publishData(p *plan) {
 	case FlushInterval:
 		w.wantWithin(interval)
 	}
-	w.otherPolicy = w.otherPolicy || policy != FlushAlways
+	if policy != FlushAlways {
+		w.otherPolicy = true
+		w.wantSync = w.wantSync || w.io.inRing // it was appended under FlushAlways, and only a sync reports that it has left the ring
+	}
 	if listener != nil && l.notifyRound != w.round {
 		l.notifyRound = w.round
 		w.notify = append(w.notify, listener)
@@ -571,6 +581,9 @@ func (w *writer) wantWithin(d time.Duration) {
 // publishControl tells the syncer and the log's listener that a control record has changed the log.
 func (w *writer) publishControl(l *Log) {
 	l.mu.Lock()
+	if !w.io.inRing {
+		l.ringStart = nothingInRing // after a truncation, the pending sync no longer moves the log's positions
+	}
 	end, gen, dead := l.written, l.truncations, l.dead != nil
 	w.wantSync = w.wantSync || l.policy == FlushAlways
 	listener := l.listener

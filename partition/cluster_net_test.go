@@ -221,11 +221,11 @@ type served struct {
 }
 
 type servedPart struct {
-	asked   kmsg.FetchRequestTopicPartition
-	flushed kafkaproto.Offset // as asked says
-	high    kafkaproto.Offset
-	tiered  kafkaproto.Offset
-	start   int64
+	asked  kmsg.FetchRequestTopicPartition
+	report kafkaproto.FollowerReport // as asked says
+	high   kafkaproto.Offset
+	tiered kafkaproto.Offset
+	start  int64
 }
 
 func newFetchServer(n *clusterNode) *fetchServer {
@@ -282,7 +282,7 @@ func (s *fetchServer) serve(ctx context.Context, from *clusterNode, req *kmsg.Fe
 		for _, p := range t.Partitions {
 			key := kafkaproto.TopicPartition{Topic: t.TopicID, Partition: kafkaproto.PartitionID(p.Partition)}
 			s.offset.Store(p.FetchOffset)
-			session.parts[key] = &servedPart{asked: p, flushed: kafkaproto.FlushedEnd(&p, allFlushed), high: -1}
+			session.parts[key] = &servedPart{asked: p, report: kafkaproto.ReadFollowerReport(&p, allFlushed), high: -1}
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -373,7 +373,7 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 	r := ReadRequest{
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
-		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, FlushedEnd: part.flushed,
+		ReplicaID: req.ReplicaState.ID, BrokerEpoch: req.ReplicaState.Epoch, Report: part.report,
 		FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset), Offer: OfferIn(&part.asked.UnknownTags), Session: contact,
 	}
 	res := p.Read(r)
@@ -389,7 +389,10 @@ func (s *fetchServer) read(key kafkaproto.TopicPartition, part *servedPart, req 
 		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = int32(res.Diverging.Epoch), int64(res.Diverging.End)
 		return out, true
 	}
-	told = res.Read.Bytes > 0
+	if res.SyncRequired {
+		out.UnknownTags.Set(kafkaproto.TagSyncRequired, nil)
+	}
+	told = res.Read.Bytes > 0 || res.SyncIsDue(part.report)
 	out.RecordBatches = bytesOf(s.n.c.t, res)
 	return out, told
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -56,6 +57,9 @@ type clusterNode struct {
 	manager *Manager
 	retried sync.Map // operations that Events.Retrying has reported
 	missed  bool     // images, while it was cut off
+
+	set   []string  // overrides the cluster's properties at the next start
+	walIO log.WALIO // likewise
 
 	frozen       bool // it gets no metadata, but reaches the other brokers
 	leaseExpired atomic.Bool
@@ -185,7 +189,7 @@ func (n *clusterNode) start() {
 	r.Directories = [][16]byte{{byte(n.id)}}
 	r.Listeners = []controller.Listener{{Name: "CLIENT", Protocol: "PLAINTEXT", Host: "host", Port: 9092}}
 	n.epoch = n.c.do(r).(controller.RegisterBrokerAnswer).Epoch
-	cfg, _, err := config.Load(config.Sources{Set: n.c.set})
+	cfg, _, err := config.Load(config.Sources{Set: slices.Concat(n.c.set, n.set)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +198,7 @@ func (n *clusterNode) start() {
 	if n.dir, err = log.OpenDirectory(e, "data", n.id); err != nil {
 		t.Fatal(err)
 	}
-	if n.engine, err = log.Open(log.Options{Directory: n.dir, Env: e, FlushPolicy: FlushPolicy(cfg), FileBytes: 1 << 20}); err != nil {
+	if n.engine, err = log.Open(log.Options{Directory: n.dir, Env: e, FlushPolicy: FlushPolicy(cfg), FileBytes: 1 << 20, WALIO: n.walIO}); err != nil {
 		t.Fatal(err)
 	}
 	n.openCarrier(e)

@@ -25,7 +25,8 @@ type CoordinatorAppend struct {
 	// Unawaited says that nobody waits until the records are committed.
 	Unawaited bool
 	// Written is called once if there was no error, when the bytes are no longer needed: nil, or why they were not
-	// written (a full disk, a failed directory). It may come before AppendRecords returns, from the engine's writer,
+	// written (a full disk, a failed directory). Nil means only queued: see Committed.
+	// It may come before AppendRecords returns, from the engine's writer,
 	// so it must not block.
 	Written func(error)
 }

@@ -100,6 +100,7 @@ func (r *round) partition(f *following, p *kmsg.FetchResponseTopicPartition, inl
 	if p.UnknownTags.Len() > 0 {
 		f.tieredTo(kafkaproto.TaggedOffset(&p.UnknownTags, kafkaproto.TagTieredEnd))
 	}
+	f.noteSyncRequired(&p.UnknownTags)
 	if errors.Is(answer.Err, kafkaproto.ErrCorruptMessage) && p.ErrorCode == 0 {
 		f.suspect = f.sent.Offset
 	}
@@ -165,8 +166,8 @@ func (r *round) followStart(f *following, now time.Time) bool {
 // nothingToFetch returns whether the partition can't be fetched now, or would be fetched with the same values as last time. The next request
 // then need not name it.
 func (r *round) nothingToFetch(f *following) bool {
-	next, ok := f.nextFetch(r.m.now())
-	return !ok || next == f.sent
+	next, report, ok := f.nextFetch(r.m.now())
+	return !ok || next == f.sent && report == f.reported
 }
 
 // answer decodes a leader's answer for a partition.

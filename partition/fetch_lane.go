@@ -2,8 +2,8 @@ package partition
 
 // Pipelined replication
 //
-// A follower fetches again as soon as it has written a response, so one sync covers all records that arrived during the previous one. Each
-// request carries the flushed ends, and only those count for the high watermark of a durable topic.
+// A follower fetches again as soon as it has queued a response, so one sync covers all records that arrived during the previous one. Each
+// request reports the positions of its logs (follower_report.go), and the queued one never counts for the high watermark.
 //
 // When a sync ends, a request is usually waiting at the leader. The lane sends a second one with the new flushed ends, which replaces it.
 // If the second request crosses a response with records, the follower still uses that response (following.sentIn), and the leader does not
@@ -397,7 +397,7 @@ func (r *round) request(now time.Time) *kmsg.FetchRequest {
 
 // addToRequest adds a partition to a request, if it may be fetched now.
 func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
-	next, ok := f.nextFetch(now)
+	next, report, ok := f.nextFetch(now)
 	if !ok {
 		return
 	}
@@ -406,8 +406,8 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 		r.delay(f, now)
 		return
 	}
+	f.noteReported(report)
 	f.p.mu.Lock()
-	f.reportedFlushed = next.FlushedEnd
 	high := f.knownHighWatermark()
 	f.p.mu.Unlock()
 	f.sent.FlushedEnd = next.FlushedEnd
@@ -418,7 +418,8 @@ func (r *round) addToRequest(topics *fetchTopics, f *following, now time.Time) {
 		f.inSession = true
 		r.partitionsInSession++
 	}
-	topics.add(f, next, high, r.m.replica.partitionSize)
+	p := topics.add(f, next, high, r.m.replica.partitionSize)
+	setReportTags(&p.UnknownTags, report)
 }
 
 // fetchTopics groups the partitions of a request by topic.
@@ -428,7 +429,8 @@ type fetchTopics struct {
 	allFlushed bool // the request has kafkaproto.TagAllFlushed
 }
 
-func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) {
+// add adds a partition, and returns it. The pointer is valid until the next call.
+func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.Offset, maxBytes int32) *kmsg.FetchRequestTopicPartition {
 	id := f.key()
 	i, ok := t.at[id.Topic]
 	if !ok {
@@ -454,7 +456,9 @@ func (t *fetchTopics) add(f *following, next replication.Fetch, high kafkaproto.
 		p.UnknownTags.Set(kafkaproto.TagCorruptAt, be64(int64(f.suspect)))
 		f.suspect = kafkaproto.NoOffset
 	}
-	t.list[i].Partitions = append(t.list[i].Partitions, p)
+	partitions := append(t.list[i].Partitions, p)
+	t.list[i].Partitions = partitions
+	return &partitions[len(partitions)-1]
 }
 
 func forgotten(ids []kafkaproto.TopicPartition) []kmsg.FetchRequestForgottenTopic {

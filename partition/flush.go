@@ -5,14 +5,17 @@ import (
 	"github.com/streambus/streambus/log"
 )
 
-// What the flush policies mean. "Written" is in the operating system's page cache, which survives the end of the process;
-// "flushed" is on the disk, which survives a power cut.
+// What the flush policies mean, in the terms of kafkaproto.Positions. A record that is in the file survives kill -9, and a durable one
+// survives a power failure.
 //
-//	policy     acks=1 is answered   acks=all is answered, and consumers see records,
-//	           when the leader has  when all in-sync replicas have
-//	always     flushed              flushed
-//	interval   written              written; each log is flushed after an interval
-//	never      written              written; the operating system decides when to flush, as with Kafka
+//	policy     acks=1 is answered when     acks=all is answered, and consumers see the record,
+//	           the leader has the record   when all in-sync replicas have it
+//	always     durable                     durable
+//	interval   in the file                 in the file; each log is synced after an interval
+//	never      in the file                 in the file; the operating system decides when to sync, as with Kafka
+//
+// The policy is the leader's at the moment of the answer. For followers with another one, see follower_report.go. Transaction markers and
+// the records of coordinators are acknowledged like acks=all.
 //
 // acks=0 gets no response. The code checks only replication.Rules.Durable, which is set for the policy "always". A topic uses "always" with
 // flush.messages=1, "interval" with flush.ms, and otherwise the broker's log.flush.policy.

@@ -25,8 +25,10 @@ type following struct {
 	started bool // f is valid; before, the log may still be writing appends from when this node led
 	// consumedAt is Manager.elapsed when a consumer last read here; 0: there is none (nearest.go).
 	consumedAt time.Duration
-	// reportedFlushed is the flushed end in the last request.
-	reportedFlushed kafkaproto.Offset
+	// reported is the report of the last request, and syncRequired is set while the leader's responses say so (follower_report.go). The
+	// goroutine that holds round.mu changes them, so it may read them without Partition.mu.
+	reported     kafkaproto.FollowerReport
+	syncRequired bool
 
 	queued          bool         // in lane.todo; lane.mu guards it
 	noting          atomic.Bool  // see tieredTo
@@ -71,29 +73,30 @@ func (f *following) stop() {
 	}
 }
 
-// moved is called when the ends of the log have moved. ends may be outdated, so they only wake the lane; see nextFetch. p.mu is held.
-func (f *following) moved(ends log.Ends) {
+// moved is called when the positions of the log have moved. They may be outdated, so they only wake the lane; see nextFetch. p.mu is held.
+func (f *following) moved(positions kafkaproto.Positions) {
 	if f.lane == nil {
 		return // fetchers.add is not finished, and will queue it
 	}
 	signalOne(f.lane.moved)
-	if !f.started || ends.Flushed > f.reportedFlushed && f.p.topic.Load().rules.Durable {
+	if !f.started || f.reportIsDue(positions.Durable) {
 		f.lane.push(f)
 	}
 }
 
-// nextFetch returns the values of the next fetch, with the log's current flushed end. The caller holds round.mu, so this lane does not
-// truncate meanwhile.
-func (f *following) nextFetch(now time.Time) (replication.Fetch, bool) {
-	flushed := f.p.log().Ends().Flushed
+// nextFetch returns the values of the next fetch, and its report of the log's current positions. The caller holds round.mu, so this lane
+// does not truncate meanwhile.
+func (f *following) nextFetch(now time.Time) (next replication.Fetch, report kafkaproto.FollowerReport, ok bool) {
+	positions := f.p.log().Positions()
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
 	if f.p.follows != f {
-		return replication.Fetch{}, false // the flushed end may cover the next leader's records
+		return next, report, false // the positions may cover the next leader's records
 	}
-	f.reportedFlushed = min(f.reportedFlushed, flushed) // after a truncation
-	f.f.Flushed(flushed)
-	return f.f.Next(now)
+	f.reported.Durable = min(f.reported.Durable, positions.Durable) // after a truncation
+	f.f.Flushed(kafkaproto.Offset(positions.Durable))
+	next, ok = f.f.Next(now)
+	return next, f.reportFor(next, positions.InFile), ok
 }
 
 // start initializes f.f from the log, and returns false if that is not possible yet: the log must have written all its appends.

@@ -91,12 +91,12 @@ func (s *inSync) canChange() bool {
 // reportFollower records from a follower's fetch how far its log reaches, and returns whether it is in the ISR. epoch is the leader epoch in which
 // the fetch was checked.
 func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch, res *ReadResult) (member bool) {
-	ends := replication.Ends{Written: r.Offset, Flushed: r.FlushedEnd}
+	positions := r.positions()
 	p.mu.Lock()
 	moved := false
 	if p.unavailable == nil && p.leader.Epoch() == epoch {
-		if moved, res.Err = p.fetched(r.ReplicaID, r.BrokerEpoch, ends); res.Err == nil {
-			moved = p.leader.Report(r.ReplicaID, ends) || moved
+		if moved, res.Err = p.fetched(r.ReplicaID, r.BrokerEpoch, positions); res.Err == nil {
+			moved = p.leader.ReportPositions(r.ReplicaID, positions) || moved
 			moved = p.leader.ReportStart(r.ReplicaID, r.FollowerStart) || moved
 			p.leader.ReportOffer(r.ReplicaID, r.Offer)
 			moved = p.propose() || moved
@@ -107,12 +107,13 @@ func (p *Partition) reportFollower(r *ReadRequest, epoch kafkaproto.LeaderEpoch,
 		}
 	}
 	res.HighWatermark = p.leader.HighWatermark()
+	res.SyncRequired = r.Report.Relaxed && p.leader.Durable()
 	p.unlockAndNotify(moved)
 	return member
 }
 
 // fetched reports a fetch to the ISR. After an error the fetch must not count for anything. p.mu is held.
-func (p *Partition) fetched(id int32, brokerEpoch int64, e replication.Ends) (moved bool, err error) {
+func (p *Partition) fetched(id int32, brokerEpoch int64, positions kafkaproto.Positions) (moved bool, err error) {
 	s := p.insync
 	if s == nil {
 		return false, nil
@@ -121,7 +122,7 @@ func (p *Partition) fetched(id int32, brokerEpoch int64, e replication.Ends) (mo
 	if brokerEpoch <= 0 {
 		brokerEpoch = replication.AnyBrokerEpoch
 	}
-	newRegistration, err := s.isr.Fetched(now, id, brokerEpoch, e, p.written)
+	newRegistration, err := s.isr.RecordFetch(now, id, brokerEpoch, positions, p.written)
 	if err != nil {
 		return false, err
 	}

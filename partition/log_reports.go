@@ -139,7 +139,8 @@ func (r *logReporter) collect() (logs []controller.LogReport, waiting bool) {
 	return logs, waiting
 }
 
-// describe returns false while the log is still writing appends from the last leader epoch.
+// describe returns false until the appends of the last leader epoch are in the file. An election must not prefer a log for
+// records that kill -9 would remove.
 func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkaproto.LeaderEpoch) (controller.LogReport, bool) {
 	report := controller.LogReport{ID: id, LeaderEpoch: leaderEpoch, Unusable: true}
 	p, err := r.m.Partition(id)
@@ -151,14 +152,15 @@ func (r *logReporter) describe(id kafkaproto.TopicPartition, leaderEpoch kafkapr
 	}
 	l := p.log()
 	ends := l.Ends()
+	inFile := kafkaproto.Offset(l.Positions().InFile)
 	report.Unusable = false
 	report.Start = ends.Start
-	report.End = max(ends.Start, ends.Written)
+	report.End = max(ends.Start, inFile)
 	report.HighWatermark = min(l.HighWatermark(), report.End)
 	epoch, end := l.LastRecordEpoch(), report.End
 	for epoch >= 0 && end > ends.Start && len(report.Epochs) < controller.MaxReportedEpochs {
 		report.Epochs = append(report.Epochs, controller.EpochEnd{Epoch: epoch, End: end})
 		epoch, end = l.EndOfEpoch(epoch - 1)
 	}
-	return report, ends.Next == ends.Written
+	return report, ends.Next == inFile
 }

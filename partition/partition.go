@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 	"github.com/streambus/streambus/replication"
 )
@@ -44,7 +45,7 @@ type Partition struct {
 	move           *move      // nil unless the log is being moved to another directory
 	// remembered is the last known high watermark. It counts while this node neither leads nor follows.
 	remembered kafkaproto.Offset
-	written    kafkaproto.Offset // end of the log as last seen
+	written    kafkaproto.Offset // queued position of the log as last seen
 	start      kafkaproto.Offset // log start offset as last seen
 	acks       [2]ackQueue       // waiting appends: acks=1, acks=all
 	waiters    []*Waiter
@@ -85,6 +86,7 @@ func (p *Partition) lead(a replication.Decided) {
 	self := p.manager.nodeID
 	p.role.Lock()
 	ends := beginEpoch(p, a.Epoch)
+	positions := p.log().Positions()
 	failed := p.Dir().Failed()
 	p.mu.Lock()
 	known := p.high()
@@ -92,7 +94,7 @@ func (p *Partition) lead(a replication.Decided) {
 	p.startISR(a)
 	p.leader, p.leading, p.written = replication.Lead(replication.Start{
 		Self: self, Assignment: a.Assignment, Rules: p.topic.Load().rules,
-		Own: replication.Ends{Written: ends.Written, Flushed: ends.Flushed}, Next: ends.Next,
+		Positions: positions, Next: ends.Next,
 		LogStart: ends.Start, KnownHighWatermark: known,
 	}), true, ends.Written
 	p.unavailable = failed
@@ -160,48 +162,58 @@ func (p *Partition) become(why error, leader leaderHint, f *following) {
 	carry(p, 0, 0)
 }
 
-// configure applies new settings of the topic.
+// configure applies new settings of the topic. It may come before or after the log's, and those of other replicas.
 func (p *Partition) configure(t *topic) {
 	old := p.topic.Swap(t)
-	if old.rules.Durable != t.rules.Durable {
-		// A leader must notice a failed engine before written records count. A follower must report a flushed end that did not count so far.
-		p.logMoved()
+	policyChanged := old.rules.Durable != t.rules.Durable
+	if policyChanged {
+		p.logMoved() // a leader must notice a failed engine before unsynced records count
 	}
 	p.mu.Lock()
+	if f := p.follows; policyChanged && f != nil && f.lane != nil {
+		f.lane.push(f) // its report depends on the policy
+	}
 	moved := p.unavailable == nil && p.leader.Configure(t.rules)
 	if old.delay != t.delay {
 		p.Gate.reset()
 		moved = true
 	}
-	p.unlockAndNotify(moved)
+	n := p.collect(moved, policyChanged) // relaxed followers must learn that syncs are required
+	p.mu.Unlock()
+	n.notify()
 	carry(p, 0, 0)
 }
 
-// logMoved is the engine's callback: the log was written, flushed, cut at its start, or has failed.
+// logMoved is the engine's callback: a position or the start of the log has moved, or the engine has failed.
 func (p *Partition) logMoved() {
-	ends, failed := p.log().Ends(), p.Dir().Failed()
+	l := p.log()
+	positions, start, failed := l.Positions(), l.Ends().Start, p.Dir().Failed()
+	queued := kafkaproto.Offset(positions.Queued)
+	if planted.Is(planted.LeaderCountsQueued) {
+		positions.InFile = kafkaproto.InFileOffset(queued)
+	}
 	p.mu.Lock()
-	moved, grown := false, ends.Written > p.written
-	p.written = ends.Written
+	moved, grown := false, queued > p.written
+	p.written = queued
 	if p.move != nil {
 		signalOne(p.move.moved)
 	}
 	if p.follows != nil {
-		p.follows.moved(ends)
+		p.follows.moved(positions)
 	}
 	if p.flushing != nil {
-		p.flushing.flushedTo(ends.Flushed, p.manager.now(), &p.flushing)
+		p.flushing.flushedTo(kafkaproto.Offset(positions.Durable), p.manager.now(), &p.flushing)
 	}
 	if p.unavailable == nil {
 		if failed != nil {
 			p.unavailable, moved = failed, true
 		} else {
-			moved = p.leader.Report(p.manager.nodeID, replication.Ends{Written: ends.Written, Flushed: ends.Flushed})
+			moved = p.leader.ReportPositions(p.manager.nodeID, positions)
 		}
 	}
-	cut := ends.Start > p.start
+	cut := start > p.start
 	if cut {
-		p.start = ends.Start
+		p.start = start
 	}
 	n := p.collect(moved || cut, grown || cut || failed != nil)
 	p.mu.Unlock()

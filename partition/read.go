@@ -24,9 +24,11 @@ type ReadRequest struct {
 	// -1 for none.
 	CurrentLeaderEpoch kafkaproto.LeaderEpoch
 	LastFetchedEpoch   kafkaproto.LeaderEpoch
-	// ReplicaID is the reading broker's id, negative for consumers. FlushedEnd is how far that replica is flushed, -1
-	// if unknown; its written end is Offset.
-	ReplicaID  int32
+	// ReplicaID is the reading broker's id, negative for consumers.
+	ReplicaID int32
+	// Report has that replica's positions. The queued one is Offset.
+	Report kafkaproto.FollowerReport
+	// FlushedEnd is for callers that leave Report zero: the replica is durable up to here, -1 if unknown, and in the file up to Offset.
 	FlushedEnd kafkaproto.Offset
 	// FollowerStart is that replica's log start offset.
 	FollowerStart kafkaproto.Offset
@@ -49,6 +51,16 @@ type ReadRequest struct {
 	Deferrable bool
 }
 
+// positions returns those of the reading replica.
+func (r *ReadRequest) positions() kafkaproto.Positions {
+	if r.Report != (kafkaproto.FollowerReport{}) {
+		return r.Report.Positions
+	}
+	return kafkaproto.Positions{
+		Queued: kafkaproto.QueuedOffset(r.Offset), InFile: kafkaproto.InFileOffset(r.Offset), Durable: kafkaproto.DurableOffset(r.FlushedEnd),
+	}
+}
+
 // ReadResult is the answer. Read is nil if Err, Diverging or Redirected is set. Else it may be empty, and the caller must release it after sending its
 // spans.
 type ReadResult struct {
@@ -67,12 +79,20 @@ type ReadResult struct {
 	// AtEnd says that the leader has nothing more for the reader, and that a follower is in the ISR. Until a Waiter fires, the same read
 	// will only tell the leader that the follower is still there.
 	AtEnd bool
+	// SyncRequired tells a relaxed follower that only durable records count here.
+	SyncRequired bool
 	// More reports that the reader may read further records, which did not fit.
 	More bool
 }
 
+// SyncIsDue reports whether a follower must get the result at once, because it has unsynced records and does not know that syncs are
+// required. A follower that knows reports no more as in the file than is durable. report is that of the request.
+func (r *ReadResult) SyncIsDue(report kafkaproto.FollowerReport) bool {
+	return r.SyncRequired && report.InFile > kafkaproto.InFileOffset(report.Durable)
+}
+
 // Read reads batches from an offset on: for consumers up to the high watermark, with ReadCommitted up to the last
-// stable offset, for followers up to what is written. An offset at or past that bound but within the log gives an empty
+// stable offset, for followers up to the queued position. An offset at or past that bound but within the log gives an empty
 // answer; one outside the log OFFSET_OUT_OF_RANGE. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
 // UNKNOWN_TOPIC_OR_PARTITION and KAFKA_STORAGE_ERROR as in Kafka. In a delayed topic, consumers read up to the due offset (delay.go).
 func (p *Partition) Read(r ReadRequest) ReadResult {
@@ -116,7 +136,7 @@ func (p *Partition) Read(r ReadRequest) ReadResult {
 		if res.Err != nil {
 			return res
 		}
-		res.AtEnd = member && r.Offset >= bound
+		res.AtEnd = member && r.Offset >= bound && !res.SyncIsDue(r.Report)
 		return p.readForFollower(&r, bound, res)
 	case r.Near != nil && sendToFollower(p, &r, &res):
 		return res

@@ -11,9 +11,9 @@ type Status struct {
 	LastStable    kafkaproto.Offset
 	Start         kafkaproto.Offset // log start offset
 	End           kafkaproto.Offset // next offset to be assigned
-	Written       kafkaproto.Offset
-	Flushed       kafkaproto.Offset
-	Leader        int32 // -1: none
+	Written       kafkaproto.Offset // the position in the file
+	Flushed       kafkaproto.Offset // the durable position
+	Leader        int32             // -1: none
 	LeaderEpoch   kafkaproto.LeaderEpoch
 	Leading       bool  // by this node
 	Err           error // why this replica serves no requests; nil if it does
@@ -22,10 +22,12 @@ type Status struct {
 // Status returns the state of the partition.
 func (p *Partition) Status() Status {
 	v := p.snapshot(kafkaproto.NoLeaderEpoch)
+	positions := p.log().Positions()
 	ends := p.log().Ends()
 	return Status{
 		HighWatermark: v.high, LastStable: p.lastStable(v.high), Start: ends.Start, End: ends.Next,
-		Written: ends.Written, Flushed: ends.Flushed, Leader: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
+		Written: kafkaproto.Offset(positions.InFile), Flushed: kafkaproto.Offset(positions.Durable),
+		Leader: v.metadataLeader.id, LeaderEpoch: v.metadataLeader.epoch,
 		Leading: v.err == nil, Err: v.err,
 	}
 }

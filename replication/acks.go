@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/streambus/streambus/internal/planted"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -29,7 +31,7 @@ func (l *Leader) Admit(acks int16) error {
 }
 
 // Target returns the offset up to which appends with these acks may be answered now: those whose next offset is at or below it. For acks=1
-// it is the leader's own end (flushed under `always`). For acks=all it is the high watermark, or the lowest end in the ISR if that is
+// it is the leader's own end (Leader.End). For acks=all it is the high watermark, or the lowest end in the ISR if that is
 // lower. The two differ when a topic has just become durable: a retry of a record that was visible before is then answered only when the
 // record is flushed. The caller answers acks=0 without asking.
 func (l *Leader) Target(acks int16) kafkaproto.Offset {
@@ -53,8 +55,10 @@ func (l *Leader) Outcome(acks int16) error {
 
 // lowestWritten serves planted.AcksBeforeFlush only.
 func (l *Leader) lowestWritten() kafkaproto.Offset {
-	durable := l.rules.Durable
-	l.rules.Durable = false
-	defer func() { l.rules.Durable = durable }()
-	return l.lowestEnd(true)
+	queued := Leader{replicas: slices.Clone(l.replicas)}
+	for i := range queued.replicas {
+		p := &queued.replicas[i].positions
+		p.InFile = kafkaproto.InFileOffset(p.Queued)
+	}
+	return queued.lowestEnd(true)
 }

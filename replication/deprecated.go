@@ -1,5 +1,31 @@
 package replication
 
+import (
+	"time"
+
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// UnknownEnds are the ends of a replica that has not fetched in the leader's epoch.
+//
+// Deprecated: A leader takes [kafkaproto.Positions].
+var UnknownEnds = Ends{Written: kafkaproto.NoOffset, Flushed: kafkaproto.NoOffset}
+
+// buffered returns the positions of a log that has all queued records in the file.
+func (e Ends) buffered() kafkaproto.Positions {
+	return kafkaproto.Positions{
+		Queued: kafkaproto.QueuedOffset(e.Written), InFile: kafkaproto.InFileOffset(e.Written), Durable: kafkaproto.DurableOffset(e.Flushed),
+	}
+}
+
+// Deprecated: Use [Leader.ReportPositions]. Report takes e.Written for the position in the file.
+func (l *Leader) Report(id int32, e Ends) bool { return l.ReportPositions(id, e.buffered()) }
+
+// Deprecated: Use [ISR.RecordFetch]. Fetched takes e.Written for the position in the file.
+func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leaderEnd kafkaproto.Offset) (newRegistration bool, err error) {
+	return s.RecordFetch(now, id, brokerEpoch, e.buffered(), leaderEnd)
+}
+
 // Deprecated: Use [Leader.CountToo].
 func (l *Leader) Hold(ids []int32) bool { return l.CountToo(ids) }
 

@@ -21,7 +21,7 @@ type LocalLog struct {
 type Fetch struct {
 	Leader       int32
 	CurrentEpoch kafkaproto.LeaderEpoch // the leader epoch that the follower knows (KIP-320)
-	Offset       kafkaproto.Offset      // its written end
+	Offset       kafkaproto.Offset      // its queued position
 	LastEpoch    kafkaproto.LeaderEpoch // of its last record (KIP-595)
 	FlushedEnd   kafkaproto.Offset
 	LogStart     kafkaproto.Offset

@@ -57,35 +57,47 @@ type View struct {
 type tracked struct {
 	id          int32
 	brokerEpoch int64
-	ends        Ends              // of its last fetch
-	caughtUp    time.Time         // the last time at which its log is known to have had all records of the leader's
-	fetched     time.Time         // its last fetch, not counting repetitions while it was behind
-	leaderEnd   kafkaproto.Offset // the leader's end at that fetch
-	flush       flushTimer
+	positions   kafkaproto.Positions // of its last fetch
+	caughtUp    time.Time            // the last time at which its log is known to have had all records of the leader's
+	fetched     time.Time            // its last fetch, not counting repetitions while it was behind
+	leaderEnd   kafkaproto.Offset    // the leader's end at that fetch
+	toFile      flushTimer
+	toDurable   flushTimer
 	// removed is set from its removal from the ISR until its next fetch. applying is set by a fetch, until Propose has considered it.
 	removed, applying bool
 }
 
-// flushTimer measures how long a follower takes to flush what it has written.
+// queued returns the offset from which the follower last fetched.
+func (t *tracked) queued() kafkaproto.Offset { return kafkaproto.Offset(t.positions.Queued) }
+
+// flushTimer measures how long a follower's queued records take to reach a later position.
 type flushTimer struct {
 	target kafkaproto.Offset
-	since  time.Time     // when it reported target as written; zero if everything is flushed
+	since  time.Time     // when it reported target as queued; zero if everything has reached the position
 	took   time.Duration // to reach the previous target
 }
 
-func (f *flushTimer) observe(now time.Time, e Ends) {
+func (f *flushTimer) observe(now time.Time, queued, reached kafkaproto.Offset) {
 	switch pending := !f.since.IsZero(); {
-	case pending && e.Flushed < min(f.target, e.Written):
+	case pending && reached < min(f.target, queued):
 		return
 	case pending:
 		f.took = now.Sub(f.since)
-	case e.Flushed > f.target: // written and flushed between two fetches
+	case reached > f.target: // queued and flushed between two fetches
 		f.took = 0
 	}
-	f.target, f.since = e.Written, time.Time{}
-	if e.Flushed < e.Written {
+	f.target, f.since = queued, time.Time{}
+	if reached < queued {
 		f.since = now
 	}
+}
+
+// flush returns the timer of the position that counts.
+func (t *tracked) flush(v View) *flushTimer {
+	if v.Durable {
+		return &t.toDurable
+	}
+	return &t.toFile
 }
 
 // ISR decides for the leader which replicas should leave the ISR and which may join, in one leader epoch. One proposal is in flight at a
@@ -123,7 +135,7 @@ func (s *ISR) applyDecision(d Decided, now time.Time) {
 		if id == s.self {
 			continue
 		}
-		t := tracked{id: id, brokerEpoch: AnyBrokerEpoch, ends: UnknownEnds, leaderEnd: kafkaproto.NoOffset}
+		t := tracked{id: id, brokerEpoch: AnyBrokerEpoch, positions: unknownPositions, leaderEnd: kafkaproto.NoOffset}
 		if known := s.find(id); known != nil {
 			t = *known
 		}
@@ -148,11 +160,11 @@ func (s *ISR) find(id int32) *tracked {
 	return nil
 }
 
-// Fetched records a follower's fetch: the epoch of its broker's registration (AnyBrokerEpoch if unknown), the ends of its log, and the
-// leader's end. newRegistration is set if the broker has registered again since its last fetch. The caller must then call Leader.Forget,
+// RecordFetch records a follower's fetch: the epoch of its broker's registration (AnyBrokerEpoch if unknown), the positions of its log, and the
+// leader's queued position. newRegistration is set if the broker has registered again since its last fetch. The caller must then call Leader.Forget,
 // because the ends that the leader knows may be too high. A fetch of an older registration is refused with NOT_LEADER_OR_FOLLOWER, and the
 // caller must ignore its ends.
-func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leaderEnd kafkaproto.Offset) (newRegistration bool, err error) {
+func (s *ISR) RecordFetch(now time.Time, id int32, brokerEpoch int64, p kafkaproto.Positions, leaderEnd kafkaproto.Offset) (newRegistration bool, err error) {
 	t := s.find(id)
 	if t == nil {
 		return false, nil
@@ -161,41 +173,45 @@ func (s *ISR) Fetched(now time.Time, id int32, brokerEpoch int64, e Ends, leader
 		return false, kafkaproto.ErrNotLeaderOrFollower.With("broker %d fetched with broker epoch %d, expected %d", id, brokerEpoch, t.brokerEpoch)
 	}
 	if newRegistration = t.brokerEpoch != AnyBrokerEpoch && brokerEpoch > t.brokerEpoch; newRegistration {
-		*t = tracked{id: id, ends: UnknownEnds, leaderEnd: kafkaproto.NoOffset}
+		*t = tracked{id: id, positions: unknownPositions, leaderEnd: kafkaproto.NoOffset}
 	}
+	p = p.Ordered()
+	queued := kafkaproto.Offset(p.Queued)
 	switch {
-	case e.Written >= leaderEnd:
+	case queued >= leaderEnd:
 		t.caughtUp = now
-	case t.leaderEnd >= 0 && e.Written >= t.leaderEnd && t.fetched.After(t.caughtUp):
+	case t.leaderEnd >= 0 && queued >= t.leaderEnd && t.fetched.After(t.caughtUp):
 		t.caughtUp = t.fetched
 	}
 	t.removed = false
 	t.applying = true
-	t.flush.observe(now, e)
+	t.toFile.observe(now, queued, kafkaproto.Offset(p.InFile))
+	t.toDurable.observe(now, queued, kafkaproto.Offset(p.Durable))
 	t.brokerEpoch = max(t.brokerEpoch, brokerEpoch)
 	// A pipelined fetch repeats the offset while the records up to t.leaderEnd are in transit. If it raised t.leaderEnd, a follower of a
 	// busy partition would never reach it.
-	if repeated := e.Written == t.ends.Written && e.Written < t.leaderEnd; !repeated {
+	if repeated := queued == t.queued() && queued < t.leaderEnd; !repeated {
 		t.fetched, t.leaderEnd = now, max(t.leaderEnd, leaderEnd)
 	}
-	t.ends = Ends{Written: e.Written, Flushed: min(e.Flushed, e.Written)}
+	t.positions = p
 	return newRegistration, nil
 }
 
 // keepsUp returns whether a replica has all records of the leader, or had them less than View.Lag ago.
 func (t *tracked) keepsUp(v View) bool {
-	return t.ends.Written == v.LeaderEnd || !t.caughtUp.IsZero() && v.Now.Sub(t.caughtUp) <= v.Lag
+	return t.queued() == v.LeaderEnd || !t.caughtUp.IsZero() && v.Now.Sub(t.caughtUp) <= v.Lag
 }
 
-// flushStalled returns whether a replica of a durable topic has left records unflushed for View.Lag. A follower with a hung disk still
-// fetches into its page cache, and so keeps up, but the high watermark waits for its flush.
+// flushStalled returns whether a replica has kept records short of the position that counts for View.Lag. A follower with a hung disk
+// still fetches into its page cache or its ring, and so keeps up, but the high watermark waits for it.
 func (t *tracked) flushStalled(v View) bool {
-	return v.Durable && !t.flush.since.IsZero() && v.Now.Sub(t.flush.since) > v.Lag
+	since := t.flush(v).since
+	return !since.IsZero() && v.Now.Sub(since) > v.Lag
 }
 
 // fellBehind returns whether a member has to leave the ISR.
 func (t *tracked) fellBehind(v View) bool {
-	return !t.keepsUp(v) || t.flushStalled(v) && v.High < t.ends.Written
+	return !t.keepsUp(v) || t.flushStalled(v) && v.High < t.queued()
 }
 
 // eligible returns whether a replica's broker may be in an ISR, and whether the replica flushes and has fetched since it was removed
@@ -209,17 +225,13 @@ func (t *tracked) eligible(v View) bool {
 }
 
 // hasCommitted returns whether a replica has all committed records: up to the high watermark, and up to the start of the leader epoch,
-// because earlier leaders may have committed those. If the topic is durable, the replica must have flushed the records up to the high
-// watermark. Else the high watermark would be above its flushed end when it joins.
+// because earlier leaders may have committed those. They must have reached the position that counts, or a crash would
+// leave a member of the ISR without them.
 func (t *tracked) hasCommitted(v View) bool {
 	if planted.Is(planted.JoinsBehind) {
 		return !t.fetched.IsZero()
 	}
-	end := t.ends.Written
-	if v.Durable {
-		end = t.ends.Flushed
-	}
-	return end >= v.High && t.ends.Written >= v.EpochStart && !t.fetched.IsZero()
+	return counted(t.positions, v.Durable) >= max(v.High, v.EpochStart) && !t.fetched.IsZero()
 }
 
 // Propose returns a proposal if the ISR should change, and false if it should not or if a proposal is in flight already. The returned
@@ -305,7 +317,7 @@ func (s *ISR) CountedToo(v View) []int32 {
 			continue
 		}
 		joins := s.pending != nil && slices.Contains(s.pending.Joins, t.id)
-		slowDisk := v.Durable && t.flush.took > v.Lag // waiting for it would stall writes again after each of its syncs
+		slowDisk := t.flush(v).took > v.Lag // waiting for it would stall writes again after each of its syncs
 		if joins || t.keepsUp(v) && t.eligible(v) && !slowDisk && !slices.Contains(spared, t.id) {
 			out = append(out, t.id)
 		}

@@ -7,20 +7,29 @@ import (
 	"github.com/streambus/streambus/kafkaproto"
 )
 
-// Ends are the written end and the flushed end of a replica's log. Both are next offsets: one more than the last record's. Flushed never
-// exceeds Written.
+// Ends are the queued position and the durable position of a follower's own log. Flushed never exceeds Written. A leader needs the
+// position between them too, so it takes kafkaproto.Positions.
 type Ends struct {
 	Written kafkaproto.Offset
 	Flushed kafkaproto.Offset
 }
 
-// UnknownEnds are the ends of a replica that has not fetched in the leader's epoch.
-var UnknownEnds = Ends{Written: kafkaproto.NoOffset, Flushed: kafkaproto.NoOffset}
+// unknownPositions are those of a replica that has not fetched in the leader's epoch.
+var unknownPositions = kafkaproto.Positions{Queued: -1, InFile: -1, Durable: -1}
+
+// counted returns the offset up to which a replica's records count for acknowledgements and the high watermark. This is the only place
+// that chooses between the positions. The queued one never counts, because it may not survive kill -9.
+func counted(p kafkaproto.Positions, durable bool) kafkaproto.Offset {
+	if durable {
+		return kafkaproto.Offset(p.Durable)
+	}
+	return kafkaproto.Offset(p.InFile)
+}
 
 // Rules are the settings of a topic that decide when a record is committed.
 type Rules struct {
-	// Durable is set under the flush policy `always`: a record counts for a replica when the replica has flushed it. Under `interval` and
-	// `never`, and in Kafka, it counts when it is written.
+	// Durable is set under the flush policy `always`: a record counts for a replica when it is durable there. Under `interval` and
+	// `never`, and in Kafka, it counts when it is in the file.
 	Durable bool
 	// MinInSync is min.insync.replicas. As in Kafka, a number above that of the replicas means all replicas.
 	MinInSync int
@@ -38,12 +47,15 @@ type Start struct {
 	Self int32
 	Assignment
 	Rules
-	// Own are the ends of its own log, Next is the offset that the epoch's first record will get.
-	Own  Ends
-	Next kafkaproto.Offset
+	// Positions are those of its own log, Next is the offset that the epoch's first record will get.
+	Positions kafkaproto.Positions
+	Next      kafkaproto.Offset
 	// LogStart is the log start offset, KnownHighWatermark the last high watermark that it knew, or -1.
 	LogStart           kafkaproto.Offset
 	KnownHighWatermark kafkaproto.Offset
+
+	// Deprecated: Use Positions.
+	Own Ends
 }
 
 // replica is what the leader knows about one of the partition's replicas, including its own.
@@ -51,7 +63,7 @@ type replica struct {
 	id        int32
 	inSync    bool
 	countsToo bool // the high watermark waits for it, though it is not in the ISR; see CountToo
-	ends      Ends
+	positions kafkaproto.Positions
 	start     kafkaproto.Offset // its log start offset; -1: not reported in this epoch
 	maxStart  kafkaproto.Offset // the highest that it has reported
 	offer     Offer
@@ -74,13 +86,16 @@ type Leader struct {
 func Lead(s Start) Leader {
 	l := Leader{self: s.Self, epoch: s.Epoch, epochStart: s.Next, rules: s.Rules}
 	l.setReplicas(s.Assignment)
+	if s.Own != (Ends{}) {
+		s.Positions = s.Own.buffered()
+	}
 	if own := l.find(s.Self); own != nil {
-		own.ends = s.Own
+		own.positions = s.Positions
 	}
 	// The known high watermark may be above the log's end, after a crash that lost records that were not flushed. It may be below the log
 	// start offset, because it is saved only from time to time. Between the two it is used even if the records are not flushed, because
 	// consumers have seen them.
-	l.high = max(min(s.KnownHighWatermark, s.Own.Written), s.LogStart)
+	l.high = max(min(s.KnownHighWatermark, kafkaproto.Offset(s.Positions.Queued)), s.LogStart)
 	l.advance()
 	return l
 }
@@ -110,24 +125,26 @@ func (l *Leader) CountToo(ids []int32) bool {
 	return l.advance()
 }
 
-// Forget resets the ends of a replica to unknown. It is called when the replica's broker has registered again, because its log may have
+// Forget resets the positions of a replica to unknown. It is called when the replica's broker has registered again, because its log may have
 // become shorter.
 func (l *Leader) Forget(id int32) {
 	if r := l.find(id); r != nil && id != l.self {
-		r.ends, r.start, r.offer = UnknownEnds, kafkaproto.NoOffset, Offer{}
+		r.positions, r.start, r.offer = unknownPositions, kafkaproto.NoOffset, Offer{}
 		l.isrEnd = l.lowestEnd(false)
 	}
 }
 
-// Report records the ends of a replica, which may be the leader's own, and returns whether the high watermark rose. Reports may arrive out
-// of order, so lower ends than the known ones are ignored. So are brokers that have no replica of the partition.
-func (l *Leader) Report(id int32, e Ends) bool {
+// ReportPositions records the positions of a replica, which may be the leader's own, and returns whether the high watermark rose. Reports
+// may arrive out of order, so lower positions than the known ones are ignored. So are brokers that have no replica of the partition.
+func (l *Leader) ReportPositions(id int32, p kafkaproto.Positions) bool {
 	r := l.find(id)
 	if r == nil {
 		return false
 	}
-	r.ends.Written = max(r.ends.Written, e.Written)
-	r.ends.Flushed = max(r.ends.Flushed, min(e.Flushed, r.ends.Written))
+	known := r.positions
+	r.positions = kafkaproto.Positions{
+		Queued: max(known.Queued, p.Queued), InFile: max(known.InFile, p.InFile), Durable: max(known.Durable, p.Durable),
+	}.Ordered()
 	return (r.inSync || r.countsToo) && l.advance()
 }
 
@@ -174,10 +191,10 @@ func (l *Leader) CaughtUp() bool { return l.high >= l.epochStart || planted.Is(p
 // Follows returns whether the broker has a replica of the partition and is not the leader.
 func (l *Leader) Follows(id int32) bool { return id != l.self && l.find(id) != nil }
 
-// End returns the leader's own end: the flushed one if the topic is durable, else the written one.
+// End returns the leader's own end: the durable position if the topic is durable, else the one in the file.
 func (l *Leader) End() kafkaproto.Offset {
 	if own := l.find(l.self); own != nil {
-		return l.endThatCounts(own.ends)
+		return l.endThatCounts(own.positions)
 	}
 	return kafkaproto.NoOffset
 }
@@ -185,12 +202,12 @@ func (l *Leader) End() kafkaproto.Offset {
 // Durable returns whether only flushed records count, on the leader and on the followers.
 func (l *Leader) Durable() bool { return l.rules.Durable }
 
-// endThatCounts returns the flushed end if the topic is durable, else the written end.
-func (l *Leader) endThatCounts(e Ends) kafkaproto.Offset {
-	if l.rules.Durable && !planted.Is(planted.HighFromWritten) {
-		return e.Flushed
+// endThatCounts applies the leader's rules to the positions of any replica.
+func (l *Leader) endThatCounts(p kafkaproto.Positions) kafkaproto.Offset {
+	if planted.Is(planted.HighFromWritten) {
+		return kafkaproto.Offset(p.Queued)
 	}
-	return e.Written
+	return counted(p, l.rules.Durable)
 }
 
 func (l *Leader) find(id int32) *replica {
@@ -207,9 +224,9 @@ func (l *Leader) setReplicas(a Assignment) {
 	next := make([]replica, 0, len(a.Replicas))
 	l.inSync = 0
 	for _, id := range a.Replicas {
-		r := replica{id: id, inSync: slices.Contains(a.ISR, id), ends: UnknownEnds, start: kafkaproto.NoOffset}
+		r := replica{id: id, inSync: slices.Contains(a.ISR, id), positions: unknownPositions, start: kafkaproto.NoOffset}
 		if known := l.find(id); known != nil {
-			r.ends, r.countsToo, r.start, r.offer = known.ends, known.countsToo, known.start, known.offer
+			r.positions, r.countsToo, r.start, r.offer = known.positions, known.countsToo, known.start, known.offer
 		}
 		if r.inSync {
 			l.inSync++
@@ -240,7 +257,7 @@ func (l *Leader) lowestEnd(more bool) kafkaproto.Offset {
 		if !r.inSync && !(more && r.countsToo) {
 			continue
 		}
-		if end := l.endThatCounts(r.ends); !found || end < lowest {
+		if end := l.endThatCounts(r.positions); !found || end < lowest {
 			lowest, found = end, true
 		}
 	}

@@ -25,8 +25,8 @@ func (l *Leader) Nearest(offset kafkaproto.Offset, near func(id int32) bool) (in
 	var best *replica
 	for i := range l.replicas {
 		r := &l.replicas[i]
-		has := r.offer.Serves && r.offer.From <= offset && offset <= r.ends.Written
-		if r.inSync && has && (best == nil || r.ends.Written > best.ends.Written) && near(r.id) {
+		has := r.offer.Serves && r.offer.From <= offset && offset <= kafkaproto.Offset(r.positions.Queued)
+		if r.inSync && has && (best == nil || r.positions.Queued > best.positions.Queued) && near(r.id) {
 			best = r
 		}
 	}

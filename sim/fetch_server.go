@@ -30,12 +30,12 @@ type session struct {
 }
 
 type sessionPart struct {
-	asked   kmsg.FetchRequestTopicPartition
-	flushed kafkaproto.Offset // as asked says
-	high    int64
-	start   int64
-	cursor  log.Cursor
-	tiered  kafkaproto.Offset
+	asked  kmsg.FetchRequestTopicPartition
+	report kafkaproto.FollowerReport // as asked says
+	high   int64
+	start  int64
+	cursor log.Cursor
+	tiered kafkaproto.Offset
 }
 
 // pendingFetch is a fetch that waits for records.
@@ -122,7 +122,7 @@ func (s *session) update(req *kmsg.FetchRequest, m *partition.Manager) {
 				s.parts[id] = &sessionPart{high: -1}
 			}
 			s.parts[id].asked, s.parts[id].high = p, -1 // as the broker's sessions do for followers
-			s.parts[id].flushed = kafkaproto.FlushedEnd(&p, kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed))
+			s.parts[id].report = kafkaproto.ReadFollowerReport(&p, kafkaproto.HasTag(&req.UnknownTags, kafkaproto.TagAllFlushed))
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -219,7 +219,7 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 	r := partition.ReadRequest{
 		Offset: kafkaproto.Offset(part.asked.FetchOffset), MaxBytes: int(part.asked.PartitionMaxBytes), MinOneBatch: true,
 		CurrentLeaderEpoch: kafkaproto.LeaderEpoch(part.asked.CurrentLeaderEpoch), LastFetchedEpoch: kafkaproto.LeaderEpoch(part.asked.LastFetchedEpoch),
-		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, FlushedEnd: part.flushed, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
+		ReplicaID: p.req.ReplicaState.ID, BrokerEpoch: p.req.ReplicaState.Epoch, Report: part.report, FollowerStart: kafkaproto.Offset(part.asked.LogStartOffset),
 		Cursor: &part.cursor, Session: &p.session.contact,
 	}
 	if p.reportOnly {
@@ -239,11 +239,14 @@ func (p *pendingFetch) read(id kafkaproto.TopicPartition, part *sessionPart) (ou
 	if res.TieredEnd >= 0 {
 		out.UnknownTags.Set(kafkaproto.TagTieredEnd, kafkaproto.AppendInt64s(nil, int64(res.TieredEnd)))
 	}
+	if res.SyncRequired {
+		out.UnknownTags.Set(kafkaproto.TagSyncRequired, nil)
+	}
 	if out.RecordBatches, err = readSpans(res.Read); err != nil {
 		out.ErrorCode = kafkaproto.ErrKafkaStorageError.Num
 		return out, true
 	}
-	return out, len(out.RecordBatches) > 0 || out.HighWatermark > max(part.asked.HighWatermark, part.high)
+	return out, len(out.RecordBatches) > 0 || out.HighWatermark > max(part.asked.HighWatermark, part.high) || res.SyncIsDue(part.report)
 }
 
 func tieredEnd(p *kmsg.FetchResponseTopicPartition) kafkaproto.Offset {

@@ -23,6 +23,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		if b == planted.NoCounter {
 			continue // it takes elections at the worst moments, which package tier's own model has more of
 		}
+		if b == planted.FollowerReportsQueued || b == planted.LeaderCountsQueued {
+			continue // they need nodes with different settings, which the model-based test has
+		}
 		t.Run(b.String(), func(t *testing.T) {
 			planted.Choose(b)
 			defer planted.Choose(planted.None)

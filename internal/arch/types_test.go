@@ -18,7 +18,7 @@ const (
 var (
 	typesWithMoreMethods = map[string]int{
 		"log.Engine":          63,
-		"log.Log":             83,
+		"log.Log":             85,
 		"partition.Partition": 82,
 	}
 	structsWithMoreFields = map[string]int{
@@ -85,7 +85,7 @@ var (
 		"link.Service":             97,
 		"link.source":              89,
 		"log.Engine":               71,
-		"log.Log":                  98,
+		"log.Log":                  101,
 		"node.Node":                102,
 		"partition.Partition":      106,
 	}

@@ -70,6 +70,11 @@ const (
 	SurvivorsIgnored
 	// JoinsWithoutFetch: a follower rejoins the ISR on the strength of a fetch from before it was removed.
 	JoinsWithoutFetch
+	// FollowerReportsQueued: a follower reports records as in the file that are only in the ring.
+	FollowerReportsQueued
+	// LeaderCountsQueued: a leader counts its own records that are only in the ring, and relies on a change of the flush policy to wait for
+	// them.
+	LeaderCountsQueued
 	bugs
 )
 
@@ -89,6 +94,7 @@ var names = [bugs]string{
 	"outcome of a marker lost", "markers of deleted partitions awaited",
 	"partitions free too early", "owner by epoch", "acknowledgements answered early", "former leaders store deliveries", "objects named too early", "manifests without a counter",
 	"lease required for all writes", "unclean election by assignment order", "complete survivors ignored", "joins the ISR without a fetch",
+	"follower reports its ring", "leader counts its ring",
 }
 
 func (b Bug) String() string { return names[b] }

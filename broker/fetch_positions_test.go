@@ -1,0 +1,76 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/kafkaproto"
+)
+
+// setFlushInterval sets the topic's flush.ms, or removes it if value is nil.
+func (f *restingFollower) setFlushInterval(t *testing.T, value *string) {
+	change := controller.ChangeConfig{Kind: controller.TopicConfig, Name: "t", Set: map[string]*string{"flush.ms": value}}
+	_, err := f.b.quorum.Submit(t.Context(), controller.ChangeConfigs{Resources: []controller.ChangeConfig{change}})
+	must(t, err)
+}
+
+// reporting is a fetch from offset 1 of partition 7, of which nothing is durable.
+func (f *restingFollower) reporting(inFile int64, relaxed bool, waitMillis int32) *kmsg.FetchRequest {
+	req := f.having(7, 1, waitMillis)
+	tags := &req.Topics[0].Partitions[0].UnknownTags
+	tags.Set(kafkaproto.TagFlushedEnd, kafkaproto.AppendInt64s(nil, 0))
+	if inFile < 1 {
+		tags.Set(kafkaproto.TagInFileEnd, kafkaproto.AppendInt64s(nil, inFile))
+	}
+	if relaxed {
+		tags.Set(kafkaproto.TagRelaxed, nil)
+	}
+	return req
+}
+
+func TestRelaxedLeaderCountsTheFollowersPositionInTheFile(t *testing.T) {
+	f := openRestingFollower(t)
+	f.setFlushInterval(t, kmsg.StringPtr("3600000"))
+	f.copyOne(7)
+	for inFile := range int64(2) {
+		p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.reporting(inFile, true, 1)))
+		if p.HighWatermark != inFile || kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
+			t.Errorf("in the file up to %d: got %+v", inFile, p)
+		}
+	}
+}
+
+func TestDurableLeaderRequiresSyncsOnlyOfRelaxedFollowers(t *testing.T) {
+	f := openRestingFollower(t)
+	f.copyOne(7)
+	required := func(req *kmsg.FetchRequest) bool {
+		p := fetched(t, ask[*kmsg.FetchResponse](f.c, req))
+		if p.HighWatermark != 0 {
+			t.Errorf("the high watermark is %d", p.HighWatermark)
+		}
+		return kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired)
+	}
+	if required(f.reporting(1, false, 1)) {
+		t.Error("a follower of an earlier release is told to sync")
+	}
+	if !required(f.reporting(1, true, 600_000)) { // at once
+		t.Error("a relaxed follower is not told to sync")
+	}
+	if !required(f.reporting(0, true, 1)) {
+		t.Error("the requirement ends when the follower complies")
+	}
+}
+
+func TestParkedPartitionTellsTheFollowerWhenSyncsBecomeRequired(t *testing.T) {
+	f := openRestingFollower(t)
+	f.setFlushInterval(t, kmsg.StringPtr("3600000"))
+	f.copyOne(7)
+	ask[*kmsg.FetchResponse](f.c, f.reporting(1, true, 1))
+	ask[*kmsg.FetchResponse](f.c, f.fetch(1))
+	f.setFlushInterval(t, nil)
+	if p := fetched(t, ask[*kmsg.FetchResponse](f.c, f.fetch(600_000))); p.Partition != 7 || !kafkaproto.HasTag(&p.UnknownTags, kafkaproto.TagSyncRequired) {
+		t.Errorf("got %+v", p)
+	}
+}
