@@ -331,6 +331,9 @@ func TestCrashDuringCompactionByKeyLosesNothing(t *testing.T) {
 		}
 		clones := cloned(w, func() { mustClean(t, e) })
 		for i, c := range clones {
+			if skipsCrashPoint(i) {
+				continue
+			}
 			for _, lost := range []bool{false, true} {
 				l, ok := w.on(c).crashed(lost).open(compacting).Log(l.id)
 				if !ok {

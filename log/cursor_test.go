@@ -75,7 +75,8 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 	var cursor Cursor
 	from := offset(0)
 	failed, lookedAhead := 0, 0
-	for range 5000 {
+	rounds := scaled(5000)
+	for range rounds {
 		r := ReadRequest{From: from, UpTo: end, MaxBytes: 1 + rnd.IntN(1200), MinOneBatch: rnd.IntN(4) > 0}
 		if rnd.IntN(3) == 0 {
 			r.UpTo = min(end, from+offset(rnd.IntN(40)))
@@ -118,7 +119,7 @@ func compareWithCursor(t *testing.T, options func(*Options), frames, batches int
 	if failed == 0 {
 		t.Error("no read has failed")
 	}
-	if options != nil && lookedAhead < 1000 {
+	if options != nil && lookedAhead < rounds/5 {
 		t.Errorf("the cursor had entries of the index after %d reads only", lookedAhead)
 	}
 }

@@ -266,7 +266,10 @@ func batchesOf(t testing.TB, r *Read) []kafkaproto.Batch {
 	return out
 }
 
-// scaled returns the number of seeds or crash points to try: a sixth under -short.
+// skipsCrashPoint reports whether to leave out crash point i. Under -short a test tries every fourth.
+func skipsCrashPoint(i int) bool { return testing.Short() && i%4 != 0 }
+
+// scaled returns the number of seeds, rounds or crash points to try: a sixth under -short.
 func scaled(n int) int {
 	if testing.Short() {
 		return max(n/6, 1)

@@ -74,10 +74,15 @@ func testIOErrors(t *testing.T, mode WALIO) {
 	}
 }
 
-// ioSelection tells which cases to run. The sample has one in 200, and a momentary lack of space at each file that a rewrite creates.
+// ioSelection tells which cases to run. The sample has one in 200 (800 under -short), and a momentary lack of space at each file that a
+// rewrite creates.
 func ioSelection(t *testing.T) func(*ioInjector) bool {
+	sample := "1/200"
+	if testing.Short() {
+		sample = "1/800"
+	}
 	var part, parts uint32
-	if _, err := fmt.Sscanf(cmp.Or(*flagIOErrors, "1/200"), "%d/%d", &part, &parts); err != nil || part < 1 || part > parts {
+	if _, err := fmt.Sscanf(cmp.Or(*flagIOErrors, sample), "%d/%d", &part, &parts); err != nil || part < 1 || part > parts {
 		t.Fatalf("-log.io-errors=%s is not K/N with K from 1 to N", *flagIOErrors)
 	}
 	return func(in *ioInjector) bool {

@@ -11,7 +11,7 @@ import (
 func TestRetentionDoesNotDependOnTheLayout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		for seed := range uint64(8) {
+		for seed := range uint64(scaled(8)) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			cfg := LogConfig{
 				Delete: true, RetentionTime: time.Duration(2+r.IntN(8)) * time.Minute, RetentionBytes: []int64{-1, 6000}[r.IntN(2)],

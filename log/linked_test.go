@@ -219,6 +219,9 @@ func TestCrashDuringCompactionOfLinkedFilesKeepsEachKey(t *testing.T) {
 			must(t, e.sealActive())
 			want, _, _ := lastValues(t, l)
 			for i, clone := range crashesDuring(w, seed, func() { mustClean(t, e) }) {
+				if skipsCrashPoint(i) {
+					continue
+				}
 				if rng.IntN(2) == 0 {
 					must(t, clone.RemoveAll(filepath.Join(testDir, indexDir)))
 				}

@@ -143,6 +143,9 @@ func TestAutoSwitchesBetweenDirectAndBuffered(t *testing.T) {
 		"another flush policy":   func(_ *testing.T, _ *world, l *Log) { l.SetConfig(LogConfig{Policy: FlushNever}) },
 		"open for direct writes": nil,
 	} {
+		if testing.Short() && name != "readers lag" && name != "another flush policy" {
+			continue // each case writes 28 MiB
+		}
 		testwait.Run(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			var reason atomic.Value

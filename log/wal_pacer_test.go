@@ -9,18 +9,19 @@ import (
 	"github.com/streambus/streambus/internal/testwait"
 )
 
-// simulateSyncs runs a pacer for a minute against a disk that syncs in 400 µs. Appends arrive at random at a rate per second, and from
-// producers that each wait for the acknowledgement of their last one.
+// simulateSyncs runs a pacer for a minute (less under -short) against a disk that syncs in 400 µs. Appends arrive at random at a rate
+// per second, and from producers that each wait for the acknowledgement of their last one.
 func simulateSyncs(pacing bool, rate float64, producers int) (appends, syncs int, waited time.Duration) {
 	const took, roundTrip = 400 * time.Microsecond, 300 * time.Microsecond
+	duration := time.Duration(scaled(60)) * time.Second
 	var p pacer
 	rng := rand.New(rand.NewPCG(1, 2))
 	arrivals := make([]time.Duration, producers)
-	for at := time.Duration(0); rate > 0 && at < time.Minute+time.Second; arrivals = append(arrivals, at) {
+	for at := time.Duration(0); rate > 0 && at < duration+time.Second; arrivals = append(arrivals, at) {
 		at += time.Duration(rng.ExpFloat64() / rate * float64(time.Second))
 	}
 	arrivedBy := func(at time.Duration) int { n, _ := slices.BinarySearch(arrivals, at+1); return n }
-	for now := time.Duration(0); now < time.Minute; syncs++ {
+	for now := time.Duration(0); now < duration; syncs++ {
 		now = max(now, arrivals[0])
 		delay := p.delay(testTime.Add(now))
 		if len(arrivals) >= maxPacedAppends {

@@ -188,6 +188,9 @@ func TestWhereAReplicaCantMoveKafkasErrorSaysWhy(t *testing.T) {
 func TestACrashLeavesOneOfTheTwoLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for seed := range uint64(6) {
+			if testing.Short() && seed%3 != 0 {
+				continue
+			}
 			n := startTwoDirs(t, "always")
 			p := n.one("t")
 			var mu sync.Mutex
