@@ -162,6 +162,12 @@ setup-gate:
 .PHONY: test-gate
 test-gate: build setup-gate bin/gotestsum ## Run the listed system tests, which cover each feature once
 	@cd compat-tests && $(call gotest,gate) . -args -tier=gate
+	@cd compat-tests/helm && $(call gotest,helm) ./...
+
+# Compiles the last release and the Go client driver for `make test-gate`. .ci/run does that while other tests wait.
+.PHONY: gate-compile
+gate-compile:
+	GOGC=$(TOOL_GOGC) go -C compat-tests test -vet=off -count=1 -timeout=60m . -args -tier=gate -prebuild
 
 .PHONY: test-rest
 test-rest: build setup bin/gotestsum ## Run the part of test-all that test does not cover
