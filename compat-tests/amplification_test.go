@@ -143,7 +143,7 @@ func startAmplifiedNode(t *testing.T) *amplifiedNode {
 		return n.bystander.must(t, n.request(key, version, values).plain())
 	}
 	n.topicID = ask(kmsg.Metadata, 12, nil).(*kmsg.MetadataResponse).Topics[0].TopicID
-	eventually(t, time.Minute, "the coordinators have loaded", func() bool {
+	eventually(t, "the coordinators have loaded", func() bool {
 		ask(kmsg.FindCoordinator, 3, nil)
 		ask(kmsg.FindCoordinator, 3, fieldValues{"CoordinatorType": 1})
 		commit := ask(kmsg.OffsetCommit, 8, fieldValues{"Metadata": kmsg.StringPtr(strings.Repeat("m", 4096))})

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -291,7 +290,7 @@ func prepareAuthorization(t *testing.T, b *broker, users []string) map[string][1
 	for _, id := range []string{"mine-tx", "other-tx"} {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID, req.TransactionTimeoutMillis = &id, 60_000
-		eventually(t, 30*time.Second, "a transactional id", func() bool {
+		eventually(t, "a transactional id", func() bool {
 			resp, err := client.Request(t.Context(), req)
 			return err == nil && resp.(*kmsg.InitProducerIDResponse).ErrorCode == 0
 		})
@@ -300,8 +299,8 @@ func prepareAuthorization(t *testing.T, b *broker, users []string) map[string][1
 	for id, name := range topicIDs(t, b, "mine-orders", "other-orders") {
 		ids[name] = id
 	}
-	if againstKafka {
-		time.Sleep(time.Second) // until the broker knows the ACLs
+	if againstKafka { // it applies ACLs after the response
+		awaitACLs(t, openWire(t, b.addr), len(create.Creations))
 	}
 	return ids
 }

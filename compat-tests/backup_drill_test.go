@@ -33,7 +33,7 @@ func TestManualRestoreDrill(t *testing.T) {
 	expand := strings.NewReplacer("URL", url, "backup.key", key, "drill.properties", drill.properties).Replace
 	write := func(b *broker, value string) {
 		r.run(value+"\n", "streambus produce orders -b "+b.addr)
-		eventually(t, time.Minute, "the record has left the disk", func() bool { return offsetAt(t, b, "orders", 0, -4) == offsetAt(t, b, "orders", 0, -1) })
+		eventually(t, "the record has left the disk", func() bool { return offsetAt(t, b, "orders", 0, -4) == offsetAt(t, b, "orders", 0, -1) })
 	}
 	expect := func(b *broker, topic string, want ...string) (first time.Time) {
 		t.Helper()
@@ -52,7 +52,7 @@ func TestManualRestoreDrill(t *testing.T) {
 	createTopic(t, live, "orders", 1, "remote.storage.enable", "true", "local.retention.ms", "1", "message.timestamp.type", "LogAppendTime")
 	write(live, "old")
 	written := float64(time.Now().Unix())
-	eventually(t, time.Minute, "a restore point", func() bool { return metric(t, live, "streambus_backup_last_timestamp_seconds") > written })
+	eventually(t, "a restore point", func() bool { return metric(t, live, "streambus_backup_last_timestamp_seconds") > written })
 	before := time.Now().Format(time.RFC3339Nano)
 
 	for _, line := range steps[0] {
@@ -67,7 +67,7 @@ func TestManualRestoreDrill(t *testing.T) {
 	expect(drill, "orders", "old", "drill")
 	r.run("", "streambus topic delete orders -b "+drill.addr)
 	var found []string
-	eventually(t, time.Minute, "the drill's timeline is listed", func() bool {
+	eventually(t, "the drill's timeline is listed", func() bool {
 		found = regexp.MustCompile(`(?m)^([0-9a-f]{16}) +initial`).FindStringSubmatch(r.run("", expand(steps[2][0])))
 		return found != nil
 	})

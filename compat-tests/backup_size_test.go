@@ -48,7 +48,7 @@ func TestALargeClusterIsSoonBack(t *testing.T) {
 		}
 	}
 	written := time.Now()
-	eventually(t, 5*time.Minute, "all is in the backup", func() bool {
+	eventuallyWithin(t, 5*time.Minute, "all is in the backup", func() bool {
 		out, err := exec.Command(c.nodes[0].program, "backup", "list", store, "-o", "json").Output()
 		var found struct{ Newest time.Time }
 		return err == nil && json.Unmarshal(out, &found) == nil && found.Newest.After(written)
@@ -128,7 +128,7 @@ func answerAll(t *testing.T, c *cluster, topics []string) {
 		}
 	}
 	for node, req := range requests {
-		eventually(t, time.Minute, fmt.Sprint("node ", node, " answers for each partition"), func() bool {
+		eventually(t, fmt.Sprint("node ", node, " answers for each partition"), func() bool {
 			resp, err := client.Broker(int(node)).RetriableRequest(t.Context(), req)
 			if err != nil {
 				return false

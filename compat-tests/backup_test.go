@@ -43,11 +43,12 @@ func TestABackupBringsAClusterBack(t *testing.T) {
 	for i := range 3 {
 		working.Go(func() { copyOrders(over, t, c, i) })
 	}
+	eventually(t, "each partition has an acknowledged order", func() bool { return acked.partitions() == backupInputs })
 	runs := 17 * time.Second
 	if full {
 		runs = 5 * time.Minute
 	}
-	time.Sleep(runs)
+	time.Sleep(runs) // the first orders must be older than the 15 s that a restore may lose
 	lost := time.Now()
 	var killing sync.WaitGroup
 	for _, b := range c.nodes {
@@ -79,7 +80,7 @@ func TestABackupBringsAClusterBack(t *testing.T) {
 	acked.judge(t, c, lost.Add(-15*time.Second))
 	judgePairs(t, c)
 	finishPairs(t, c)
-	eventually(t, time.Minute, "no transaction hangs", func() bool {
+	eventually(t, "no transaction hangs", func() bool {
 		out, err := exec.Command(c.nodes[0].program, "txn", "find-hanging", "--max-transaction-timeout", "0s", "-b", c.nodes[0].addr).Output()
 		return err == nil && bytes.Count(out, []byte("\n")) <= 1 // the titles
 	})
@@ -101,6 +102,12 @@ func (a *acked) add(r *kgo.Record) {
 	}
 	now := time.Now().Unix()
 	a.ends[r.Partition][now] = max(a.ends[r.Partition][now], r.Offset+1)
+}
+
+func (a *acked) partitions() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.ends)
 }
 
 // judge checks that all is there that was acknowledged before a time.
@@ -183,7 +190,7 @@ func finishPairs(t *testing.T, c *cluster) {
 	}
 	admin := kadm.NewClient(openClient(t, c, backSoon...))
 	ends := endOffsets(t, c, backupOrders, backupInputs)
-	eventually(t, time.Minute, "the group has read all orders", func() bool {
+	eventually(t, "the group has read all orders", func() bool {
 		offsets, err := admin.FetchOffsets(t.Context(), backupGroup)
 		for p, end := range ends {
 			o, ok := offsets.Lookup(backupOrders, int32(p))

@@ -55,7 +55,7 @@ func TestABackupRestoresOneTopic(t *testing.T) {
 	awaitBackup := func() {
 		t.Helper()
 		written := float64(time.Now().UnixMilli()) / 1000
-		eventually(t, time.Minute, "a restore point has all records", func() bool { return metric(t, b, "streambus_backup_last_timestamp_seconds") > written })
+		eventually(t, "a restore point has all records", func() bool { return metric(t, b, "streambus_backup_last_timestamp_seconds") > written })
 	}
 	send("wanted")
 	awaitBackup()
@@ -99,7 +99,7 @@ func TestABackupRestoresOneTopic(t *testing.T) {
 func damageBackup(t *testing.T, b *broker, dir, key string) {
 	t.Helper()
 	var chunks []string
-	eventually(t, time.Minute, "there are three rounds", func() bool {
+	eventually(t, "there are three rounds", func() bool {
 		chunks = nil
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if strings.Contains(path, "/backup/data/") {

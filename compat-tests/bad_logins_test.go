@@ -33,9 +33,7 @@ func TestBadLoginsGetWhatKafkaGives(t *testing.T) {
 	if done, err := kadm.NewClient(openClient(t, s)).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "b"}}); err != nil || done.Error() != nil {
 		t.Fatal(done, err)
 	}
-	if againstKafka {
-		time.Sleep(time.Second)
-	}
+	pauseForKafka(time.Second)
 	for _, c := range []struct {
 		name string
 		run  func(*loginProbe)
@@ -343,7 +341,7 @@ func (p *loginProbe) again() {
 	p.begin(p.sasl, "not at all")
 	p.shake(1, "PLAIN")
 	p.say("\x00alice\x00" + alicePassword)
-	time.Sleep(2200 * time.Millisecond)
+	time.Sleep(2200 * time.Millisecond) // the session expires
 	p.told(p.w.ask(metadata))
 }
 

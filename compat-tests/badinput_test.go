@@ -39,7 +39,7 @@ func TestMutatedFramesHarmNobody(t *testing.T) {
 	t.Logf("seed %d, %d seed frames, %v", seed, len(frames), long)
 
 	end := time.Now().Add(long)
-	ctx, cancel := context.WithTimeout(t.Context(), long+clusterWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), long+waitTimeout)
 	defer cancel()
 	var sent, answered atomic.Int64
 	var running sync.WaitGroup
@@ -154,17 +154,11 @@ func oneLogLine(t *testing.T, b *broker, peer string) {
 		return
 	}
 	var lines []string
-	for range 100 {
-		lines = lines[:0]
-		for line := range strings.Lines(b.logText()) {
-			if strings.Contains(line, peer+" ") {
-				lines = append(lines, line)
-			}
+	b.awaitLog(peer + " ")
+	for line := range strings.Lines(b.logText()) {
+		if strings.Contains(line, peer+" ") {
+			lines = append(lines, line)
 		}
-		if len(lines) > 0 {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
 	}
 	if len(lines) != 1 || !strings.Contains(lines[0], "reason=") {
 		t.Errorf("the log says of the closed connection:\n%s", strings.Join(lines, ""))

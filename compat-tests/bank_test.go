@@ -91,7 +91,7 @@ func (b *bank) run(kills int) {
 	}
 	stop := b.takeOrders()
 	for _, m := range b.movers {
-		eventually(b.t, clusterWithin, m.name+" carries out its first order", func() bool { return m.count(b.t, "committed") > 0 })
+		eventually(b.t, m.name+" carries out its first order", func() bool { return m.count(b.t, "committed") > 0 })
 	}
 	b.disturb(kills)
 	stop()
@@ -279,11 +279,11 @@ func (b *bank) succeed(next *mover) {
 		b.t.Fatal(err)
 	}
 	b.begin(next)
-	eventually(b.t, clusterWithin, next.name+" has taken the place of "+old.name, func() bool { return next.count(b.t, "committed") > 0 })
+	eventually(b.t, next.name+" has taken the place of "+old.name, func() bool { return next.count(b.t, "committed") > 0 })
 	if err := syscall.Kill(old.d.cmd.Process.Pid, syscall.SIGCONT); err != nil {
 		b.t.Fatal(err)
 	}
-	eventually(b.t, clusterWithin, old.name+" is fenced", func() bool { return old.count(b.t, "fenced") > 0 })
+	eventually(b.t, old.name+" is fenced", func() bool { return old.count(b.t, "fenced") > 0 })
 	old.d.kill() // it may wait long for its group before it ends by itself
 	b.fenced++
 }
@@ -306,18 +306,18 @@ func (b *bank) replace() {
 // settle waits until every order is carried out and seen, and looks for transactions that nobody will end.
 func (b *bank) settle() {
 	b.t.Helper()
-	time.Sleep(time.Until(b.killed.Add(bankSettled)))
+	time.Sleep(time.Until(b.killed.Add(bankSettled))) // by then no transaction may hang
 	if hanging := b.commands.rows(b.t, "txn find-hanging --max-transaction-timeout 0s"); len(hanging) > 0 {
 		b.t.Errorf("%v after the last kill no coordinator knows %v", time.Since(b.killed).Round(time.Second), hanging)
 	}
-	for deadline := time.Now().Add(clusterWithin); !b.allSeen() && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); !b.allSeen() && time.Now().Before(deadline); {
 		b.replace()
 		time.Sleep(100 * time.Millisecond)
 	}
 	for _, m := range b.movers {
 		m.d.must("move_stop", nil, nil)
 	}
-	eventually(b.t, bankSettled, "nothing is open", func() bool {
+	eventuallyWithin(b.t, bankSettled, "nothing is open", func() bool {
 		stable, err1 := b.admin.ListCommittedOffsets(b.t.Context(), bankMovements)
 		ends, err2 := b.admin.ListEndOffsets(b.t.Context(), bankMovements)
 		if err1 != nil || err2 != nil || stable.Error() != nil || ends.Error() != nil {

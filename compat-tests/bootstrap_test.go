@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,25 +42,18 @@ func TestNewNodesFoundAClusterFromTheirAddresses(t *testing.T) {
 // awaitBrokers waits until a node names all brokers.
 func (c *cluster) awaitBrokers(id int32) {
 	c.t.Helper()
-	for end := time.Now().Add(readyWithin); ; time.Sleep(10 * time.Millisecond) {
-		s := c.look(id, "")
-		if s.err == nil && len(s.brokers) == clusterNodes {
-			return
+	eventuallySucceeds(c.t, func() error {
+		if s := c.look(id, ""); s.err != nil || len(s.brokers) != clusterNodes {
+			return fmt.Errorf("node %d sees %v, %v", id, s.brokers, s.err)
 		}
-		if time.Now().After(end) {
-			c.t.Fatalf("node %d sees %v, %v", id, s.brokers, s.err)
-		}
-	}
+		return nil
+	})
 }
 
 // awaitLog waits until a broker has logged a text.
 func (b *broker) awaitLog(text string) {
 	b.t.Helper()
-	for end := time.Now().Add(readyWithin); !strings.Contains(b.logText(), text); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("node %d never logged %q", b.id, text)
-		}
-	}
+	eventually(b.t, fmt.Sprintf("node %d logs %q", b.id, text), func() bool { return strings.Contains(b.logText(), text) })
 }
 
 func TestADirectoryOfKafkaIsRefusedUnchanged(t *testing.T) {

@@ -64,7 +64,7 @@ func TestTheBundleHasNoSecrets(t *testing.T) {
 	}, "\n"))
 	b.env = append(os.Environ(), "KAFKA_MY_PLUGIN_TOKEN="+secret("environment"), "OTHER_PASSWORD="+secret("other-variable"))
 	b.exec()
-	eventually(t, readyWithin, "the broker serves", func() bool {
+	eventually(t, "the broker serves", func() bool {
 		b.alive()
 		return b.saysReady() == nil
 	})

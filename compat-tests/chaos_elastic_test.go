@@ -58,7 +58,7 @@ func (r *chaos) disturbed(command string) {
 		defer close(ended)
 		_, _ = newCommands(r.t, r.c).run(command)
 	}()
-	time.Sleep(r.between(0, 600))
+	time.Sleep(r.between(0, 600)) // anywhere in the change
 	b := r.c.node(r.some(1)[0])
 	b.kill9()
 	b.start()

@@ -176,7 +176,7 @@ func (r *chaos) chosen() []fault {
 	return chosen
 }
 
-// between is a random time in milliseconds.
+// between is a random time in milliseconds. Faults sleep for it, because their duration and moment are what varies.
 func (r *chaos) between(least, most int) time.Duration {
 	return time.Duration(least+r.rand.IntN(most-least)) * time.Millisecond
 }

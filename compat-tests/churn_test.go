@@ -95,7 +95,7 @@ func TestAGroupWhoseMembersComeAndGo(t *testing.T) {
 func (ch *churn) run() {
 	ch.t.Helper()
 	ch.join(ch.size.members)
-	eventually(ch.t, 3*clusterWithin, "every partition has an owner", func() bool { return ch.owned() == ch.size.partitions })
+	eventually(ch.t, "every partition has an owner", func() bool { return ch.owned() == ch.size.partitions })
 	pulse := startPulse(ch.t)
 	began := time.Now()
 	var quiet [][2]time.Time // rounds in which nobody died, nor did a session end
@@ -120,7 +120,7 @@ func (ch *churn) run() {
 			quiet = append(quiet, [2]time.Time{from, time.Now()})
 		}
 	}
-	eventually(ch.t, clusterWithin, "every partition has an owner again", func() bool { return ch.owned() == ch.size.partitions })
+	eventually(ch.t, "every partition has an owner again", func() bool { return ch.owned() == ch.size.partitions })
 	ch.closing.Wait()
 	ch.judge(quiet, pulse.held(began, time.Now()))
 }

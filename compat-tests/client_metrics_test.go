@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 )
 
 // pushingClients has the name that each of them gives its software.
@@ -48,8 +47,8 @@ func TestClientsPushTheirMetrics(t *testing.T) {
 				d := startDriver(t, b, clientNamed(t, name))
 				d.must("load", fields{"name": name, "topic": "measured", "partitions": 1, "rate": 20, "path": filepath.Join(t.TempDir(), "load")}, nil)
 				created := regexp.MustCompile(`(?m)^org_apache_kafka_producer_connection_creation_total\{client_id="[^"]*",client_instance_id="[^"]{22}",client_software_name="` + software + `"[^}]*\} [1-9]`)
-				eventually(t, time.Minute, "the client's metrics are on the page", func() bool { return created.MatchString(b.metricsPage()) })
-				eventually(t, time.Minute, "they are passed on", func() bool { _, ok := passedOn.Load(software); return ok })
+				eventually(t, "the client's metrics are on the page", func() bool { return created.MatchString(b.metricsPage()) })
+				eventually(t, "they are passed on", func() bool { _, ok := passedOn.Load(software); return ok })
 				d.must("load_stop", nil, nil)
 				d.quit()
 			})

@@ -222,13 +222,13 @@ func settle(t testing.TB, sys system, topic string) {
 		return
 	}
 	for _, addr := range addrs {
-		eventually(t, 30*time.Second, addr+" knows "+topic, func() bool {
+		eventually(t, addr+" knows "+topic, func() bool {
 			m, err := metadataOf(addr, topic)
 			return err == nil && m.Topics[0].ErrorCode == 0
 		})
 	}
 	admin := kadm.NewClient(openClient(t, sys))
-	eventually(t, 30*time.Second, topic+" has its leaders", func() bool {
+	eventually(t, topic+" has its leaders", func() bool {
 		listed, err := admin.ListEndOffsets(t.Context(), topic)
 		return err == nil && listed.Error() == nil
 	})
@@ -264,18 +264,18 @@ func endOffsets(t testing.TB, sys system, topic string, partitions int) []int64 
 	t.Helper()
 	admin := kadm.NewClient(openClient(t, sys))
 	var listed kadm.ListedOffsets
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		var err error
+	eventuallySucceeds(t, func() (err error) {
 		if listed, err = admin.ListEndOffsets(t.Context(), topic); err == nil {
 			err = listed.Error()
 		}
 		if err == nil {
-			break
+			return nil
 		}
-		if !kerr.IsRetriable(err) || time.Now().After(deadline) { // a new leader may not know the high watermark yet
+		if !kerr.IsRetriable(err) { // a new leader may not know the high watermark yet
 			t.Fatalf("end offsets of %s: %v", topic, err)
 		}
-	}
+		return fmt.Errorf("end offsets of %s: %w", topic, err)
+	})
 	ends := make([]int64, partitions)
 	for p := range ends {
 		o, ok := listed.Lookup(topic, int32(p))

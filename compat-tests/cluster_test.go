@@ -185,9 +185,6 @@ func askOnce(addr string, req kmsg.Request, within time.Duration) (kmsg.Response
 	return w.ask(req)
 }
 
-// clusterWithin bounds what a cluster takes to get over anything.
-const clusterWithin = 60 * time.Second
-
 // await waits until every node says so.
 func (c *cluster) await(what string, ok func(sight) bool) {
 	c.t.Helper()
@@ -196,7 +193,7 @@ func (c *cluster) await(what string, ok func(sight) bool) {
 
 func (c *cluster) awaitTopic(what, topic string, ok func(sight) bool) {
 	c.t.Helper()
-	deadline := time.Now().Add(clusterWithin)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		var seen []sight
 		all := true
@@ -209,7 +206,7 @@ func (c *cluster) awaitTopic(what, topic string, ok func(sight) bool) {
 			return
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("not within %v: %s; the nodes say %+v", clusterWithin, what, seen)
+			c.t.Fatalf("not within %v: %s; the nodes say %+v", waitTimeout, what, seen)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -238,7 +235,7 @@ func (c *cluster) healthy(topic string) (leaders map[int32]int32, controller int
 // awaitLeadersOtherThan waits until every partition of the topic has a leader, and none has the given node.
 func (c *cluster) awaitLeadersOtherThan(node int32, topic string) {
 	c.t.Helper()
-	eventually(c.t, clusterWithin, "other nodes take over the leaderships", func() bool {
+	eventually(c.t, "other nodes take over the leaderships", func() bool {
 		s := c.look(node%clusterNodes+1, topic)
 		leaders := slices.Collect(maps.Values(s.leader))
 		return s.err == nil && len(leaders) > 0 && !slices.Contains(leaders, node) && !slices.Contains(leaders, -1)
@@ -253,7 +250,7 @@ func (c *cluster) elect(topic string, leaders ...int32) {
 	for p := range leaders {
 		set.Add(topic, int32(p))
 	}
-	ctx, cancel := context.WithTimeout(c.t.Context(), clusterWithin)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	if _, err := c.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil {
 		c.t.Fatalf("electing the preferred leaders of %s: %v", topic, err)

@@ -89,8 +89,8 @@ func compacted(t *testing.T, sys system, records int) whatIsLeft {
 	check(readAllBack(t, sys))
 	var got whatIsLeft
 	// A record now and then ends the segment before, which is compacted then; the second time the tombstones' time is over.
-	eventually(t, 90*time.Second, "one record for each key, no tombstones", func() bool {
-		time.Sleep(1200 * time.Millisecond)
+	eventually(t, "one record for each key, no tombstones", func() bool {
+		time.Sleep(1200 * time.Millisecond) // longer than segment.ms
 		client.Produce(t.Context(), &kgo.Record{Key: []byte("end"), Value: []byte("of a segment")}, nil)
 		if err := client.Flush(t.Context()); err != nil {
 			t.Fatal(err)

@@ -189,7 +189,7 @@ func (c *company) testBrowser(t *testing.T) {
 	profiles := c.logInByDevice(t, browser)
 	c.write(t, "accounts", `{"alice":["legal"]}`)
 	c.testRefreshAndLogout(t, profiles)
-	eventually(t, readyWithin, "a refresh brings the new group", func() bool { return visible() == "contracts" })
+	eventually(t, "a refresh brings the new group", func() bool { return visible() == "contracts" })
 	browse(t, browser, activate(`[action="/logout"] button`), shows("session has ended"), activate(".notice a"), activate("#confirm"),
 		shows("Provider session ended"), chromedp.Navigate(c.console+"/topics"), shows("Log in with SSO"))
 
@@ -270,7 +270,7 @@ func (c *company) testDirectoryChanges(t *testing.T) {
 	// A cached login may expire between two connections of a client, whose producer would then retry until its timeout.
 	await := func(user, topic string, want error) {
 		t.Helper()
-		eventually(t, readyWithin, user+" gets "+want.Error(), func() bool {
+		eventually(t, user+" gets "+want.Error(), func() bool {
 			return errors.Is(produceWithPassword(t, c.sasl[2], user, "user-secret", topic), want)
 		})
 	}

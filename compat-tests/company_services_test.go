@@ -36,7 +36,7 @@ func startService(t *testing.T, addr string, cmd *exec.Cmd) *os.Process {
 			t.Logf("%s: %s", cmd.Path, &output)
 		}
 	})
-	eventually(t, readyWithin, cmd.Path+" listens", func() bool {
+	eventually(t, cmd.Path+" listens", func() bool {
 		c, err := net.DialTimeout("tcp", addr, time.Second)
 		return err == nil && c.Close() == nil
 	})

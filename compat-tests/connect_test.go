@@ -98,7 +98,7 @@ func createConnector(t testing.TB, rest string, config map[string]string) {
 			t.Logf("the worker has answered: %s", said)
 		}
 	}()
-	eventually(t, jvmWithin, "the worker takes the connector", func() bool {
+	eventually(t, "the worker takes the connector", func() bool {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+rest+"/connectors/"+config["name"]+"/config", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)

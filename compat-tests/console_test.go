@@ -60,7 +60,7 @@ func startBrowser(t *testing.T) context.Context {
 		if browser != nil && browser.Process != nil {
 			_ = syscall.Kill(-browser.Process.Pid, syscall.SIGKILL)
 		}
-		eventually(t, time.Minute, "the browser's profile is removed", func() bool { return os.RemoveAll(profile) == nil })
+		eventually(t, "the browser's profile is removed", func() bool { return os.RemoveAll(profile) == nil })
 	})
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(profile), inOwnGroup,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900))

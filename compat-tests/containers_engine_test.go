@@ -103,7 +103,7 @@ func startEngine(t *testing.T) *engine {
 			t.Logf("the engine says at last:\n%s", tail(log.Name(), 30))
 		}
 	})
-	eventually(t, clusterWithin, "the engine answers", func() bool { return exec.Command("docker", "version").Run() == nil })
+	eventually(t, "the engine answers", func() bool { return exec.Command("docker", "version").Run() == nil })
 	e := &engine{t}
 	began := time.Now()
 	e.docker("build", "--quiet", "--tag", imageName, filepath.Join(dir, "image"))
@@ -133,7 +133,7 @@ func (e *engine) startedAfter(id, script string) time.Duration {
 		e.t.Fatal(err)
 	}
 	var started time.Time
-	eventually(e.t, clusterWithin, "the broker says that it has started", func() bool { // some wait only for its port
+	eventually(e.t, "the broker says that it has started", func() bool { // some wait only for its port
 		for line := range strings.Lines(e.docker("logs", "--timestamps", id)) {
 			if at, text, _ := strings.Cut(line, " "); strings.Contains(text, "Kafka Server started") {
 				started, err = time.Parse(time.RFC3339Nano, at)

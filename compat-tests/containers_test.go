@@ -188,19 +188,19 @@ func composeFilesStartTheImage(t *testing.T, e *engine) {
 				t.Logf("stopped in %v", time.Since(began).Round(time.Millisecond))
 			}()
 			sys := published{c.addresses, strings.Count(c.addresses, ",") + 1}
-			eventually(t, clusterWithin, "all brokers are there", func() bool {
+			eventually(t, "all brokers are there", func() bool {
 				m, err := metadataOf(seeds(sys)[0])
 				return err == nil && len(m.Brokers) == sys.nodes
 			})
 			t.Logf("all brokers are there after %v", time.Since(began).Round(time.Millisecond))
-			eventually(t, clusterWithin, "the topics are there", func() bool {
+			eventually(t, "the topics are there", func() bool {
 				m, err := metadataOf(seeds(sys)[0])
 				return err == nil && !slices.ContainsFunc(c.topics, func(name string) bool {
 					return !slices.ContainsFunc(m.Topics, func(there kmsg.MetadataResponseTopic) bool { return *there.Topic == name })
 				})
 			})
 			if strings.HasSuffix(c.file, ".registry.yml") {
-				eventually(t, clusterWithin, "the schema registry accepts a schema", func() bool { return registersSchema(t, "http://localhost:8081") })
+				eventually(t, "the schema registry accepts a schema", func() bool { return registersSchema(t, "http://localhost:8081") })
 			}
 			createTopic(t, sys, "hello", 1)
 			client := openClient(t, sys, kgo.DefaultProduceTopic("hello"))

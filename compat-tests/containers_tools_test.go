@@ -70,9 +70,7 @@ func commandsPrintWhatKafkasPrint(t *testing.T, e *engine) {
 			said.out, _, _ = strings.Cut(said.out, "\n") // docs/compatibility.md has the versions
 		}
 		fmt.Fprintf(&out, "> %s\n%s\n", command, strings.TrimSpace(leftOutOfCommands.ReplaceAllString(plainOutput(said), "")))
-		if againstKafka {
-			time.Sleep(150 * time.Millisecond) // until the broker knows
-		}
+		pauseForKafka(150 * time.Millisecond)
 	}
 	compareRecorded(t, "testdata/image_commands.txt", out.String(), compareAnswers)
 }

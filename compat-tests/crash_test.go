@@ -45,7 +45,7 @@ func crashUnderLoad(t *testing.T, kills int) {
 	for range kills {
 		idempotent.waitProgress(300)
 		plain.waitProgress(100)
-		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond)
+		time.Sleep(time.Duration(rand.IntN(300)) * time.Millisecond) // anywhere in a write
 		b.kill9()
 		began := time.Now()
 		b.start()
@@ -122,7 +122,7 @@ func (l *crashLoad) run(ctx context.Context) {
 				}
 			})
 	}
-	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(l.t.Context(), waitTimeout)
 	defer cancel()
 	if err := l.client.Flush(ctx); err != nil {
 		l.t.Errorf("%s: flush: %v", l.topic, err)
@@ -138,12 +138,12 @@ func (l *crashLoad) waitProgress(n int) {
 		return len(l.acked)
 	}
 	goal := count() + n
-	timeout := time.After(time.Minute)
+	timeout := time.After(waitTimeout)
 	for count() < goal {
 		select {
 		case <-l.moved:
 		case <-timeout:
-			l.t.Fatalf("%s: nothing acknowledged for a minute", l.topic)
+			l.t.Fatalf("%s: nothing acknowledged for %v", l.topic, waitTimeout)
 		}
 	}
 }

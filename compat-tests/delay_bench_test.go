@@ -72,7 +72,7 @@ func BenchmarkDelayIdlePartitions(t *testing.B) {
 	time.Sleep(period / 2) // warm-up
 	percent := func(b *broker) float64 { return 100 * cpuTime(t, b.pid()).Seconds() / period.Seconds() }
 	delayed, ordinary := -percent(brokers[0]), -percent(brokers[1])
-	time.Sleep(period)
+	time.Sleep(period) // the measured interval
 	delayed += percent(brokers[0])
 	ordinary += percent(brokers[1])
 	reportSpeed(t, delayed-ordinary < 1, "%d idle partitions: %.2f%% of a core delayed, %.2f%% ordinary", partitions, delayed, ordinary)

@@ -47,7 +47,7 @@ func (j *delayedJobs) receive(consumer, value string, count int) {
 
 func (j *delayedJobs) await(consumers []string, prefix string) {
 	for _, consumer := range consumers {
-		eventually(j.t, 2*time.Minute, consumer+" receives "+prefix, func() bool {
+		eventually(j.t, consumer+" receives "+prefix, func() bool {
 			j.mu.Lock()
 			defer j.mu.Unlock()
 			return slices.ContainsFunc(j.arrived[consumer], func(got string) bool { return strings.HasPrefix(got, prefix) })
@@ -153,7 +153,7 @@ func TestDelaysWithUnchangedClients(t *testing.T) {
 	leaders, _ := c.healthy("jobs")
 	j.transact(producer, kgo.TryCommit, "a", "b")
 	j.transact(producer, kgo.TryAbort, "aborted")
-	eventually(t, time.Minute, "a and b are only in the store", func() bool {
+	eventually(t, "a and b are only in the store", func() bool {
 		listed, _ := kadm.NewClient(producer).ListLocalLogStartOffsets(ctx, "jobs")
 		return listed["jobs"][0].Offset > 3
 	})
@@ -165,7 +165,7 @@ func TestDelaysWithUnchangedClients(t *testing.T) {
 		j.await(all, value)
 	}
 	j.await(groups, "release/3")
-	eventually(t, time.Minute, "both groups write a dead letter", func() bool { return endOffsets(t, c, "dlq.jobs", 1)[0] >= 2 })
+	eventually(t, "both groups write a dead letter", func() bool { return endOffsets(t, c, "dlq.jobs", 1)[0] >= 2 })
 	cancel()
 	running.Wait()
 	for _, name := range readers {
@@ -189,7 +189,7 @@ func TestWaitingRecordsInToolsAndLinks(t *testing.T) {
 	}
 	shows := func(sys system, command, want string) {
 		t.Helper()
-		eventually(t, time.Minute, command+" shows "+want, func() bool {
+		eventually(t, command+" shows "+want, func() bool {
 			out, _ := streambus(t, sys, strings.Fields(command)...)
 			return strings.Contains(strings.Join(strings.Fields(out), " "), want)
 		})

@@ -112,7 +112,7 @@ func (d *failingDisk) moves(when string, dirs ...int) {
 		for _, dir := range dirs {
 			if d.in[p] == dir {
 				goal := pump.count() + 20
-				eventually(d.t, 30*time.Second, fmt.Sprintf("%s partition %d goes on", when, p), func() bool { return pump.count() >= goal })
+				eventually(d.t, fmt.Sprintf("%s partition %d goes on", when, p), func() bool { return pump.count() >= goal })
 			}
 		}
 	}
@@ -123,7 +123,7 @@ func (d *failingDisk) fail(calls string) {
 	d.t.Helper()
 	release := injectErrors(d.t, d.b, d.dirs[1], calls)
 	defer release()
-	eventually(d.t, 30*time.Second, "the directory is offline", func() bool { return d.described()[1].Err != nil })
+	eventually(d.t, "the directory is offline", func() bool { return d.described()[1].Err != nil })
 }
 
 // injectErrors has system calls of a broker on the WAL of a data directory fail with EIO, until release is called.
@@ -158,7 +158,7 @@ func (d *failingDisk) look() {
 	}
 	for p, pump := range d.pumps {
 		if d.in[p] == 1 {
-			eventually(d.t, 30*time.Second, fmt.Sprintf("partition %d is refused", p), func() bool { return pump.refusals() > 3 })
+			eventually(d.t, fmt.Sprintf("partition %d is refused", p), func() bool { return pump.refusals() > 3 })
 		}
 	}
 	d.moves("with the other directory failed", 0)
@@ -332,11 +332,14 @@ func TestADiskInAClusterFails(t *testing.T) {
 	release()
 	before := endOffsets(t, c, "replicated", partitions)
 	load.waitProgress(1000)
-	for p, end := range endOffsets(t, c, "replicated", partitions) {
-		if end == before[p] {
-			t.Errorf("partition %d, in the failed directory: %v, takes nothing", p, hit[int32(p)])
+	eventuallySucceeds(t, func() error {
+		for p, end := range endOffsets(t, c, "replicated", partitions) {
+			if end == before[p] {
+				return fmt.Errorf("partition %d, in the failed directory: %v, takes nothing", p, hit[int32(p)])
+			}
 		}
-	}
+		return nil
+	})
 	victim.alive()
 	victim.stop()
 	victim.start()

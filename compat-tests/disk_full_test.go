@@ -221,7 +221,7 @@ func (d *fullDisk) startReaders() {
 			for n := 0; ctx.Err() == nil || n < 10; n++ { // the disk stays full until all have ended
 				began := time.Now()
 				err := ask(w)
-				for errors.Is(err, errCoordinator) && time.Since(began) < clusterWithin {
+				for errors.Is(err, errCoordinator) && time.Since(began) < waitTimeout {
 					time.Sleep(10 * time.Millisecond)
 					err = ask(w)
 				}
@@ -353,6 +353,6 @@ func (d *fullDisk) finish() {
 	d.b.start()
 	d.load.check(true)
 	readAll(d.t, openWire(d.t, d.b.addr), "filler", d.taken)
-	eventually(d.t, 10*time.Second, "the group has committed what it had", func() bool { return askCommitted(openWire(d.t, d.b.addr)) == nil })
+	eventually(d.t, "the group has committed what it had", func() bool { return askCommitted(openWire(d.t, d.b.addr)) == nil })
 	d.b.verify()
 }

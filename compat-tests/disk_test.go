@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -102,17 +101,14 @@ func readAll(t *testing.T, w *wire, topic string, n int) {
 // waitResumed produces until the broker takes a batch again.
 func waitResumed(t *testing.T, w *wire, topic string, batch []byte) {
 	t.Helper()
-	deadline := time.Now().Add(60 * time.Second)
-	for {
+	eventuallySucceeds(t, func() error {
 		_, code, err := w.produce(topic, 0, batch)
-		if err == nil && code == 0 {
-			return
+		noError(t, err)
+		if code != 0 {
+			return fmt.Errorf("there is room, but produce gives code %d", code)
 		}
-		if err != nil || time.Now().After(deadline) {
-			t.Fatalf("there is room, but produce gives code %d, %v", code, err)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // smallDisk mounts a file system of its own, unmounted with the test: ext4 on a file, or tmpfs in memory. Only root can.

@@ -57,7 +57,7 @@ func TestANodeIsDrainedUnderLoad(t *testing.T) {
 		}
 		return out
 	}
-	eventually(t, clusterWithin, "the fourth node is there", func() bool {
+	eventually(t, "the fourth node is there", func() bool {
 		seen, err := metadataOf(c.nodes[0].addr)
 		return err == nil && len(seen.Brokers) == 4
 	})

@@ -85,7 +85,7 @@ func (f *fourUnderLoad) flow(seconds int) {
 		goals = append(goals, l.acked()+seconds*f.rate)
 	}
 	for i, l := range f.loads {
-		eventually(f.t, movesWithin, l.name+" gets acknowledgements", func() bool { return l.acked() >= goals[i] })
+		eventuallyWithin(f.t, movesWithin, l.name+" gets acknowledgements", func() bool { return l.acked() >= goals[i] })
 	}
 }
 
@@ -141,7 +141,7 @@ func TestANodeIsReplacedUnderLoad(t *testing.T) {
 		t.Errorf("the drained node has %d replicas", n)
 	}
 	commandAs[any](t, f.bootstrap(), "cluster undrain 3")
-	eventually(t, clusterWithin, "a plan for the new node", func() bool { return len(commandAs[[]any](t, f.bootstrap(), "cluster balance")) > 0 })
+	eventually(t, "a plan for the new node", func() bool { return len(commandAs[[]any](t, f.bootstrap(), "cluster balance")) > 0 })
 	awaitState(t, old, "the new node has its share", func(s clusterState) bool { return float64(s.Nodes[2].Replicas) >= 0.9*float64(s.Totals.Replicas)/4 })
 	ended := time.Now()
 	f.end()

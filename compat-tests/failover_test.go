@@ -85,7 +85,7 @@ func (f *failover) flowing() {
 	f.t.Helper()
 	for _, l := range f.loads {
 		goal := l.acked() + failoverRate
-		eventually(f.t, clusterWithin, l.name+" gets acknowledgements", func() bool { return l.acked() >= goal })
+		eventually(f.t, l.name+" gets acknowledgements", func() bool { return l.acked() >= goal })
 	}
 }
 
@@ -285,7 +285,7 @@ func (f *failover) eachRole(median, most time.Duration, fault func(id int32)) {
 	for range failoverRounds(1) {
 		for _, role := range chosen {
 			id := f.victim(role)
-			time.Sleep(f.rest)
+			time.Sleep(f.rest) // undisturbed load before the measured fault
 			f.round(role, most, func() { fault(id) })
 		}
 	}
@@ -315,7 +315,7 @@ func failoverOfPausedNodes(t *testing.T) {
 		f.round("pause", silentMost, func() {
 			victim := int32(i%clusterNodes + 1)
 			f.c.signal(victim, syscall.SIGSTOP)
-			time.Sleep(failoverSession + 2*time.Second)
+			time.Sleep(failoverSession + 2*time.Second) // the fault outlasts the session timeout
 			f.c.awaitLeadersOtherThan(victim, f.topic)
 			f.c.signal(victim, syscall.SIGCONT)
 		})
@@ -336,7 +336,7 @@ func failoverOfNodesCutOff(t *testing.T) {
 					f.c.net.cut(victim, place)
 				}
 			}
-			time.Sleep(failoverSession + 2*time.Second)
+			time.Sleep(failoverSession + 2*time.Second) // the fault outlasts the session timeout
 			f.c.awaitLeadersOtherThan(int32(victim), f.topic)
 			f.c.net.heal()
 		})

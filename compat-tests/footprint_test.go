@@ -72,7 +72,7 @@ func TestIdleMemory(t *testing.T) {
 	}
 	b.program = installed
 	b.start()
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // the idle time to measure after
 	rss := memory(t, b.pid(), "VmRSS")
 	t.Logf("%.1f MB resident", float64(rss)/(1<<20))
 	if rss > 40<<20 {
@@ -104,12 +104,10 @@ func TestManyPartitionsAreOneEngine(t *testing.T) {
 		t.Errorf("%d open files, want fewer than 100", files)
 	}
 	var now float64
-	for range 50 { // connections that were just closed take a moment
-		if now = metric(t, b, "go_goroutines"); now < idle+30 {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	pollUntil(waitTimeout, func() bool { // connections that were just closed take a moment
+		now = metric(t, b, "go_goroutines")
+		return now < idle+30
+	})
 	t.Logf("%d open files, %v goroutines (%v idle), %d MB resident", openFiles(t, b.pid()), now, idle, memory(t, b.pid(), "VmRSS")>>20)
 	if now >= idle+30 {
 		t.Errorf("%v goroutines, %v while idle", now, idle)

@@ -94,10 +94,8 @@ func TestAKafkaClientOnTheClusterListenerIsNamed(t *testing.T) {
 	defer c.Close()
 	c.Write(bytes.Repeat([]byte{0xff}, 1<<20)) // is hung up on somewhere in between
 	const line = "looks like a Kafka client"
-	for end := time.Now().Add(readyWithin); !strings.Contains(b.logText(), line) && time.Now().Before(end); {
-		time.Sleep(10 * time.Millisecond)
-	}
-	if n := strings.Count(b.logText(), line); n == 0 || n > 1+int(readyWithin/(10*time.Second)) {
+	b.awaitLog(line)
+	if n := strings.Count(b.logText(), line); n > 1+int(readyWithin/(10*time.Second)) {
 		t.Errorf("%q was logged %d times", line, n)
 	}
 	b.alive()

@@ -111,7 +111,7 @@ func TestProducersBehindAGatewayOutliveEachFault(t *testing.T) {
 		f.settled()
 		f.round("pause", time.Minute, func() {
 			f.c.signal(id, syscall.SIGSTOP)
-			time.Sleep(failoverSession + 2*time.Second)
+			time.Sleep(failoverSession + 2*time.Second) // the fault outlasts the session timeout
 			f.c.signal(id, syscall.SIGCONT)
 		})
 	}

@@ -46,7 +46,7 @@ func TestKillNineUnderAGroup(t *testing.T) {
 	}
 	stopProducing()
 	producer.Wait()
-	eventually(t, groupWithin, "everything is read and committed", g.caughtUp)
+	eventually(t, "everything is read and committed", g.caughtUp)
 	cancel()
 	running.Wait()
 	g.finish()
@@ -234,7 +234,7 @@ func (g *groupCrash) waitCommits(n int) {
 func (g *groupCrash) notLost(acked [crashPartitions]int64) {
 	g.t.Helper()
 	var fetched kadm.OffsetResponses
-	eventually(g.t, groupWithin, "the restarted broker tells what is committed", func() bool { // it may still be loading
+	eventually(g.t, "the restarted broker tells what is committed", func() bool { // it may still be loading
 		var err error
 		fetched, err = g.admin.FetchOffsets(g.t.Context(), g.topic)
 		return err == nil && fetched.Error() == nil

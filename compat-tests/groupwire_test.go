@@ -2,7 +2,6 @@ package compat
 
 import (
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -31,18 +30,13 @@ func TestGroupsAnswerAsKafkaDoes(t *testing.T) {
 func settleGroups(t *testing.T, b *broker) {
 	t.Helper()
 	w := openWire(t, b.addr)
-	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	eventually(t, "the group coordinators have loaded", func() bool {
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.Version, find.CoordinatorKeys = 4, []string{"g"}
 		list := kmsg.NewPtrListGroupsRequest()
 		fetch := kmsg.NewPtrOffsetFetchRequest()
 		fetch.Version, fetch.Group = 5, "g"
 		found := w.must(t, find).(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode == 0
-		if found && w.must(t, list).(*kmsg.ListGroupsResponse).ErrorCode == 0 && w.must(t, fetch).(*kmsg.OffsetFetchResponse).ErrorCode == 0 {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("no coordinator for groups")
-		}
-	}
+		return found && w.must(t, list).(*kmsg.ListGroupsResponse).ErrorCode == 0 && w.must(t, fetch).(*kmsg.OffsetFetchResponse).ErrorCode == 0
+	})
 }

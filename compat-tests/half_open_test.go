@@ -28,7 +28,11 @@ func TestHalfOpenConnectionsAreCheapAndEnd(t *testing.T) {
 	b := g.nodes[0]
 	hello := g.record()[1][0]
 	machine, welcomed := startPulse(t), g.welcome("alice")
-	time.Sleep(time.Second) // some logins, so that their memory is there before
+	for range 10 { // so that the baseline includes the memory of logins
+		w, err := g.logIn(g.encrypted[0], "alice")
+		noError(t, err)
+		w.close()
+	}
 	before, began := memory(t, b.pid(), "VmRSS"), time.Now()
 	ways := []func() (net.Conn, error){
 		func() (net.Conn, error) { return dialAndSay(g.encrypted[0], nil) },

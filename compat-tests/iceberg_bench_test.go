@@ -69,7 +69,7 @@ func BenchmarkIcebergBacklog(t *testing.B) {
 			_, err = kadm.NewClient(openClient(t, b)).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "iceberg.mode", Value: &row.mode}}, "t")
 			noError(t, err)
 			const translated = `streambus_iceberg_records_total{topic="t"}`
-			eventually(t, 10*time.Minute, "the table has all records", func() bool {
+			eventuallyWithin(t, 10*time.Minute, "the table has all records", func() bool {
 				time.Sleep(250 * time.Millisecond) // scrapes count as the broker's CPU time
 				return strings.Contains(b.metricsPage(), translated) && metric(t, b, translated) == float64(records)
 			})

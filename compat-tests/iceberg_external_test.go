@@ -37,7 +37,7 @@ func (s *icebergSite) testRecreatedTopic(t *testing.T) {
 	if s.external {
 		renamed = x
 	}
-	eventually(t, icebergWithin, "the topic has a second table", func() bool {
+	eventually(t, "the topic has a second table", func() bool {
 		for _, table := range icebergTables(t, s.readers[0]) {
 			if strings.HasPrefix(table, x.name) && table != x.name {
 				renamed.table = table
@@ -66,7 +66,7 @@ func (s *icebergSite) testOtherWriter(t *testing.T, python, java *driver) {
 	}
 	x.awaitMerge(add)
 	x.configure("iceberg.snapshot.retention.ms", "0")
-	eventually(t, icebergWithin, "snapshots expire", func() bool { return x.scan(python, x.table, icebergFilter{}).Snapshots == 1 })
+	eventually(t, "snapshots expire", func() bool { return x.scan(python, x.table, icebergFilter{}).Snapshots == 1 })
 	x.check()
 	x.checkFilter(icebergFilter{"offset", "=", int64(1)})
 }

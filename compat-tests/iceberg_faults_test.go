@@ -35,7 +35,7 @@ func TestIcebergIsExactlyOnceUnderFaults(t *testing.T) {
 			break
 		}
 	}
-	eventually(t, icebergWithin, "merged data files are deleted", f.store.deletedData.Load)
+	eventually(t, "merged data files are deleted", f.store.deletedData.Load)
 	f.topic.configure("iceberg.snapshot.retention.ms", "3600000") // the final scan may outlast the delete delay
 	load.finish()
 	f.topic.site.connect(t, python)
@@ -101,7 +101,7 @@ func isDeadLetterCommit(r *http.Request) bool {
 // intercept applies the fault to the store's requests until done.
 func (f *icebergFaults) intercept(what string, done func() bool, fault s3Fault) {
 	f.store.fault.Store(&fault)
-	eventually(f.t, icebergWithin, what, done)
+	eventually(f.t, what, done)
 	f.store.fault.Store(nil)
 }
 
@@ -191,7 +191,7 @@ func (f *icebergFaults) pauseCommitter() {
 
 // otherLeader returns a partition leader that is not the committer.
 func (f *icebergFaults) otherLeader() (id int32) {
-	eventually(f.t, icebergWithin, "the partitions have different leaders", func() bool {
+	eventually(f.t, "the partitions have different leaders", func() bool {
 		_, err := f.cluster.admin.ElectLeaders(f.t.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{f.topic.name: {0: {}, 1: {}, 2: {}}})
 		leaders, _ := f.cluster.healthy(f.topic.name)
 		id = leaders[1]
@@ -222,7 +222,7 @@ func (f *icebergFaults) awaitFailover(id int32) {
 func (f *icebergFaults) awaitProgress(b *broker) {
 	site := icebergSite{catalog: builtInCatalog(b)}
 	first := 0
-	eventually(f.t, icebergWithin, "the table grows", func() bool {
+	eventually(f.t, "the table grows", func() bool {
 		records := site.totals(f.t, f.topic.name).Records
 		first = cmp.Or(first, records)
 		return records > first

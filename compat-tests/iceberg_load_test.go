@@ -28,7 +28,7 @@ func startIcebergLoad(x *icebergTopic, random *rand.Rand) *icebergLoad {
 	registry, err := sr.NewClient(sr.URLs(x.site.registry))
 	noError(x.t, err)
 	l := &icebergLoad{topic: x}
-	eventually(x.t, icebergWithin, "the schema is registered", func() bool {
+	eventually(x.t, "the schema is registered", func() bool {
 		schema, err := registry.CreateSchema(x.t.Context(), x.name+"-value", sr.Schema{Schema: avroRecord(`{"name": "n", "type": "long"}`)})
 		l.schemaID = uint32(schema.ID)
 		return err == nil

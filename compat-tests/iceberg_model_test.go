@@ -15,13 +15,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-const icebergWithin = 2 * time.Minute
 
 func startIcebergDriver(t *testing.T, name string) *driver {
 	t.Helper()
@@ -62,7 +59,7 @@ func (s *icebergSite) totals(t *testing.T, table string) icebergTotals {
 	if s.user != "" {
 		req.SetBasicAuth(s.user, "p")
 	}
-	resp, err := (&http.Client{Timeout: icebergWithin}).Do(req)
+	resp, err := (&http.Client{Timeout: waitTimeout}).Do(req)
 	noError(t, err)
 	defer resp.Body.Close()
 	var loaded struct {
@@ -257,7 +254,7 @@ func (x *icebergTopic) scan(d *driver, table string, where icebergFilter) (got i
 // await waits until the tables have at least the expected numbers of rows.
 func (x *icebergTopic) await() {
 	x.t.Helper()
-	eventually(x.t, icebergWithin, fmt.Sprintf("%s has %d rows and %d dead letters", x.name, len(x.rows), len(x.deadLetters)), func() bool {
+	eventually(x.t, fmt.Sprintf("%s has %d rows and %d dead letters", x.name, len(x.rows), len(x.deadLetters)), func() bool {
 		return x.site.totals(x.t, x.table).Records+x.site.totals(x.t, x.deadLetterTable()).Records >= len(x.rows)+len(x.deadLetters)
 	})
 }
@@ -273,7 +270,7 @@ func (x *icebergTopic) deadLetterTable() string {
 func (x *icebergTopic) awaitMerge(add func()) {
 	x.t.Helper()
 	files := 0
-	eventually(x.t, icebergWithin, "small files are merged", func() bool {
+	eventually(x.t, "small files are merged", func() bool {
 		before := files
 		add()
 		x.await()

@@ -96,7 +96,7 @@ func (s *icebergSite) testPartitioning(t *testing.T) {
 		for _, at := range times {
 			x.add(&kgo.Record{Timestamp: at, Value: []byte(unit)})
 		}
-		eventually(t, icebergWithin, "the table is partitioned by "+unit, func() bool {
+		eventually(t, "the table is partitioned by "+unit, func() bool {
 			x.await()
 			return x.scan(s.readers[1], x.table, icebergFilter{"offset", "<", int64(0)}).Transform == x.transform
 		})

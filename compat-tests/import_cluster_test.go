@@ -7,7 +7,6 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -42,7 +41,7 @@ func TestThreeNodesAreImportedAndGoBack(t *testing.T) {
 		}
 		for _, l := range loads {
 			before := l.acked()
-			eventually(t, 2*time.Minute, l.name+" produces "+when, func() bool { return l.acked() > before+50 })
+			eventually(t, l.name+" produces "+when, func() bool { return l.acked() > before+50 })
 		}
 	}
 	goOn("on Kafka")

@@ -77,7 +77,7 @@ func killUnderLoad(s *site, after time.Duration) {
 	for _, codec := range allCodecs {
 		write(openWriter(s.t, s.bus, kgo.ProducerBatchCompression(codec)), "codecs", len(powerCutDamage))
 	}
-	time.Sleep(after)
+	time.Sleep(after) // anywhere in the load
 	s.kafka.kill9()
 }
 

@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,7 +49,7 @@ func (s *site) doctorSays(words string) {
 
 func (s *site) awaitFirstCheck() {
 	s.t.Helper()
-	eventually(s.t, 3*time.Minute, "all imported segments pass their check", func() bool { return metric(s.t, s.bus, "streambus_log_unchecked_bytes") == 0 })
+	eventually(s.t, "all imported segments pass their check", func() bool { return metric(s.t, s.bus, "streambus_log_unchecked_bytes") == 0 })
 }
 
 func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
@@ -74,7 +73,7 @@ func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
 	before := mustFree(t, disk)
 	_, err := kadm.NewClient(openClient(t, s.bus)).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("1")}}, "old")
 	noError(t, err)
-	eventually(t, time.Minute, "retention removes the links", func() bool {
+	eventually(t, "retention removes the links", func() bool {
 		links, _ := filepath.Glob(filepath.Join(s.bus.dir, "linked", "*.linked"))
 		return len(links) == 1
 	})
@@ -88,7 +87,7 @@ func TestImportedRecordsKeepTheirRoomUntilTheImportIsFinished(t *testing.T) {
 	s.doctorSays("retention frees their space after `streambus import finish`")
 	noError(t, takeRoom(filepath.Join(disk, "theirs"), 64<<10))
 	named := regexp.MustCompile("disk is full.*streambus import finish")
-	eventually(t, time.Minute, "the log names the command", func() bool { return named.MatchString(s.bus.logText()) })
+	eventually(t, "the log names the command", func() bool { return named.MatchString(s.bus.logText()) })
 	s.must("import finish server.properties --yes")
 	finished := mustFree(t, disk)
 	t.Logf("of %d bytes, retention freed %d and the finish %d", batches*size, retained, finished)
@@ -125,7 +124,7 @@ func TestDamageInImportedSegmentsIsNamedAndReplaced(t *testing.T) {
 	moved, err := admin.AlterPartitionAssignments(t.Context(), moves)
 	noError(t, errors.Join(err, moved.Error()))
 	for topic := range flips {
-		eventually(t, 2*time.Minute, "the second broker is in sync", func() bool {
+		eventually(t, "the second broker is in sync", func() bool {
 			m, err := metadataOf(s.bus.addr, topic)
 			return err == nil && len(m.Topics[0].Partitions) == 1 && len(m.Topics[0].Partitions[0].ISR) == 2
 		})
@@ -151,7 +150,7 @@ func TestDamageInImportedSegmentsIsNamedAndReplaced(t *testing.T) {
 		if t.Log(line); line == "" {
 			t.Errorf("the log does not name the damage in %s", topic)
 		}
-		eventually(t, 2*time.Minute, "the first broker leads again, and serves the replica's copy", func() bool {
+		eventually(t, "the first broker leads again, and serves the replica's copy", func() bool {
 			_, _ = admin.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}})
 			p, err := w.fetch(topic, 0, damaged)
 			return err == nil && bytes.HasPrefix(p.RecordBatches, intact[topic])

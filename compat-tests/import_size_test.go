@@ -83,7 +83,7 @@ func TestImportOfManySegments(t *testing.T) {
 		w.mustProduce(t, "many", int32(written%partitions), one)
 		time.Sleep(20 * time.Millisecond)
 	}
-	eventually(t, time.Minute, "retention takes half of the segments", func() bool {
+	eventually(t, "retention takes half of the segments", func() bool {
 		return metric(t, s.bus, "streambus_log_unlinked_files_total") >= partitions*segments/2
 	})
 	t.Logf("%d batches were written in %v", written, length)

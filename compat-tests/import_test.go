@@ -73,7 +73,7 @@ func importAndGoBack(t *testing.T, version string) {
 	s.refuses("serve --config server.properties", s.dirs[0]+"/.lock is locked")
 	sameLines(t, "back in Kafka", before, view())
 	repeatInKafka(t, x, commands)
-	eventually(t, time.Minute, "Kafka has the same settings", func() bool { return slices.Equal(settings, settingsView(t, x)) })
+	eventually(t, "Kafka has the same settings", func() bool { return slices.Equal(settings, settingsView(t, x)) })
 	finishPairs(t, c)
 	groupsGoOn(s, x, "back")
 	s.kafka.stop()
@@ -166,7 +166,7 @@ func fillKafka(s *site, x *toolbox) *kgo.Client {
 // compactOnce has Kafka compact a topic, and then nobody any more.
 func compactOnce(s *site, x *toolbox, topic string) {
 	x.run(s.t, tool(configCommand+"--alter --add-config cleanup.policy=compact --topic", topic))
-	eventually(s.t, 2*time.Minute, "Kafka has compacted "+topic, func() bool {
+	eventually(s.t, "Kafka has compacted "+topic, func() bool {
 		return slices.ContainsFunc(s.glob("cleaner-offset-checkpoint"), func(path string) bool {
 			text, _ := os.ReadFile(path)
 			return strings.Contains(string(text), "\n"+topic+" ") && !strings.Contains(string(text), "\n"+topic+" 0 0\n")
@@ -252,7 +252,7 @@ func workAfterImport(s *site, c *cluster, x *toolbox) {
 	length := runTime(t, time.Second)
 	working.Go(func() { sendOrders(over, t, c, newAcked(), max(2*time.Millisecond, length/200_000)) }) // all records are compared in memory
 	working.Go(func() { copyOrders(over, t, c, 0) })
-	eventually(t, 2*time.Minute, "orders are copied, and compaction has removed a tombstone", func() bool {
+	eventually(t, "orders are copied, and compaction has removed a tombstone", func() bool {
 		for r := range records(t, c, "latest", endOffsets(t, c, "latest", 1)) {
 			if string(r.Key) == "150" {
 				return false
@@ -261,7 +261,7 @@ func workAfterImport(s *site, c *cluster, x *toolbox) {
 		return endOffsets(t, c, backupPairs, backupOutputs)[0] > 100
 	})
 	x.run(t, tool(configCommand+"--alter --topic latest --add-config segment.ms=60000")) // ten compactions a second take half of a core
-	time.Sleep(length)
+	time.Sleep(length)                                                                   // the duration of the load
 	writeTransactions(t, s.bus, "after").Close()
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -60,7 +59,7 @@ func batchesView(t *testing.T, b *broker, withEpochs bool, topics ...string) (li
 	t.Helper()
 	admin, w := kadm.NewClient(openClient(t, b, backSoon...)), openWire(t, b.addr)
 	var starts kadm.ListedOffsets
-	eventually(t, time.Minute, "all partitions have leaders", func() bool {
+	eventually(t, "all partitions have leaders", func() bool {
 		var err error
 		starts, err = admin.ListStartOffsets(t.Context(), topics...)
 		return err == nil && starts.Error() == nil

@@ -126,7 +126,7 @@ func killInTurn(j *jvm, b *broker, kills int, out string, feed func(round int)) 
 	for round := range 2 * kills {
 		before := written()
 		feed(round)
-		eventually(j.t, jvmWithin, fmt.Sprintf("%s writes in round %d", j.name, round), func() bool {
+		eventually(j.t, fmt.Sprintf("%s writes in round %d", j.name, round), func() bool {
 			if j.cmd == nil || !j.running() && j.ends {
 				j.start()
 			}

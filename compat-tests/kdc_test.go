@@ -66,7 +66,7 @@ localhost = %[1]s
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	eventually(t, readyWithin, "the KDC listens", func() bool {
+	eventually(t, "the KDC listens", func() bool {
 		c, err := net.DialTimeout("tcp", addr, time.Second)
 		return err == nil && c.Close() == nil
 	})

@@ -57,7 +57,7 @@ func startKerberized(t *testing.T, k *kdc, settings ...string) *kerberized {
 
 func (b *kerberized) awaitAudit(t *testing.T, text string) {
 	t.Helper()
-	eventually(t, readyWithin, "the audit log has "+text, func() bool { return strings.Contains(tail(b.audit, 10_000), text) })
+	eventually(t, "the audit log has "+text, func() bool { return strings.Contains(tail(b.audit, 10_000), text) })
 }
 
 // mechanism returns franz-go's GSSAPI. It keeps its service ticket.

@@ -53,11 +53,11 @@ func TestAnIdleMemberOfLibrdkafkaFollowsASwitch(t *testing.T) {
 	a, b := startBroker(t, switchFlags...), startBroker(t, switchFlags...)
 	createTopic(t, a, "quiet", 1)
 	startMemberOf(t, a, "confluent-kafka", "quiet")
-	eventually(t, linkWithin, "the member sends a heartbeat", func() bool { return requestsAt(a, "Heartbeat") > 0 })
+	eventually(t, "the member sends a heartbeat", func() bool { return requestsAt(a, "Heartbeat") > 0 })
 	pairWith(t, a, b, "")
 	awaitCopied(t, b)
 	mustAt(t, b, "link switch pair --hold 20s")
-	eventually(t, linkWithin, "the member sends a heartbeat to the other cluster", func() bool { return requestsAt(b, "Heartbeat") > 0 })
+	eventually(t, "the member sends a heartbeat to the other cluster", func() bool { return requestsAt(b, "Heartbeat") > 0 })
 }
 
 // librdkafka goes to a coordinator with another id as soon as it hears of it.
@@ -93,7 +93,7 @@ func TestCoordinatorsHaveOtherIDsAfterASwitch(t *testing.T) {
 		return n
 	}
 	standby := kadm.NewClient(eyes[b])
-	eventually(t, linkWithin, "each coordinator has the same id in both clusters", func() bool {
+	eventually(t, "each coordinator has the same id in both clusters", func() bool {
 		_, moving := standby.AlterPartitionAssignments(t.Context(), order)
 		_, electing := standby.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil)
 		return moving == nil && electing == nil && same() == len(before)
@@ -103,7 +103,7 @@ func TestCoordinatorsHaveOtherIDsAfterASwitch(t *testing.T) {
 		t.Errorf("a dry run has moved %d coordinators", len(before)-n)
 	}
 	mustAt(t, b, "link switch pair --hold 20s")
-	eventually(t, linkWithin/3, "no coordinator has the id that it had", func() bool { return same() == 0 })
+	eventually(t, "no coordinator has the id that it had", func() bool { return same() == 0 })
 	awaitCommit(t, openClient(t, b), "billing", "orders", 0)
 }
 
@@ -114,7 +114,7 @@ func TestAnIdleMemberOfKafkajsFollowsASwitch(t *testing.T) {
 	a, b := startBroker(t, switchFlags...), startBroker(t, switchFlags...)
 	createTopic(t, a, "quiet", 1)
 	members := []*driver{startMemberOf(t, a, "kafkajs", "quiet"), startMemberOf(t, a, "kafkajs", "quiet")}
-	eventually(t, linkWithin, "the group has both members", func() bool {
+	eventually(t, "the group has both members", func() bool {
 		g := openWire(t, a.addr).must(t, &kmsg.DescribeGroupsRequest{Groups: []string{"quiet"}}).(*kmsg.DescribeGroupsResponse).Groups[0]
 		return g.State == "Stable" && len(g.Members) == 2
 	})
@@ -122,7 +122,7 @@ func TestAnIdleMemberOfKafkajsFollowsASwitch(t *testing.T) {
 	awaitCopied(t, b)
 	before := []int{newsOf(t, members[0]).Rebalances, newsOf(t, members[1]).Rebalances}
 	mustAt(t, b, "link switch pair --hold 20s")
-	eventually(t, linkWithin, "both have joined again", func() bool {
+	eventually(t, "both have joined again", func() bool {
 		return newsOf(t, members[0]).Rebalances > before[0] && newsOf(t, members[1]).Rebalances > before[1]
 	})
 }
@@ -139,7 +139,7 @@ func TestAStreamOfPlatformaticGoesOnThroughASwitch(t *testing.T) {
 		t.Helper()
 		writeWords(t, to, "orders", partitions, word, partitions)
 		read := 0
-		eventually(t, linkWithin, "the member reads "+word, func() bool {
+		eventually(t, "the member reads "+word, func() bool {
 			read += len(newsOf(t, member).Records)
 			return read >= partitions
 		})
@@ -151,7 +151,7 @@ func TestAStreamOfPlatformaticGoesOnThroughASwitch(t *testing.T) {
 	pairWith(t, a, b, "")
 	awaitCopied(t, b)
 	mustAt(t, b, "link switch pair --hold 20s")
-	eventually(t, linkWithin, "the member fetches from the old side no more", func() bool {
+	eventually(t, "the member fetches from the old side no more", func() bool {
 		fetches := requestsAt(a, "Fetch")
 		pass(b, "meanwhile")
 		pass(b, "again")

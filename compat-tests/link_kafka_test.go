@@ -36,7 +36,6 @@ func startSourceKafka(t *testing.T) *broker {
 func fillSource(t *testing.T, kafka *broker, groups int) (partitions map[string]int32) {
 	createTopic(t, kafka, "orders", 3)
 	createTopic(t, kafka, "payments", 1)
-	createTopic(t, kafka, "latest", 1, "cleanup.policy", "compact", "segment.ms", "100", "min.cleanable.dirty.ratio", "0")
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
 		writeWords(t, kafka, "orders", 3, "old", 3000, kgo.ProducerBatchCompression(codec))
 	}
@@ -45,22 +44,23 @@ func fillSource(t *testing.T, kafka *broker, groups int) (partitions map[string]
 	endWord(t, beginWord(t, kafka, "payments", "aborted"), kgo.TryAbort)
 	beginWord(t, kafka, "payments", "open")
 	eyes := ownEyes(t, kafka)
-	eventually(t, linkWithin, "compaction has left a gap", func() bool {
-		writeWords(t, kafka, "latest", 1, "old", 20, kgo.DisableIdempotentWrite())
-		l, err := readRawLog(t, eyes, "latest", 0)
-		return err == nil && l.batches[0][0] > l.start
-	})
+	createCompacted := func(topic string) {
+		createTopic(t, kafka, topic, 1, "cleanup.policy", "compact", "segment.ms", "100", "min.cleanable.dirty.ratio", "0")
+		eventually(t, "compaction has left a gap in "+topic, func() bool {
+			writeWords(t, kafka, topic, 1, "old", 20, kgo.DisableIdempotentWrite())
+			l, err := readRawLog(t, eyes, topic, 0)
+			return err == nil && l.batches[0][0] > l.start
+		})
+	}
+	createCompacted("latest")
 	mustAt(t, kafka, "topic alter latest --config min.compaction.lag.ms=86400000")
+	// Kafka has one cleaner thread. Once it has compacted a topic that is newer than that setting, it has finished with the first for good.
+	createCompacted("sentinel")
+	mustAt(t, kafka, "topic delete sentinel")
+	awaitSaid(t, kafka, "topic list", "sentinel", false)
 	for g := range groups {
 		commitAt(t, eyes, fmt.Sprint("group-", g), "orders", int64(10+g))
 	}
-	var last rawLog
-	eventually(t, linkWithin, "compaction has ended", func() bool {
-		time.Sleep(time.Second)
-		before := last
-		last, _ = readRawLog(t, eyes, "latest", 0)
-		return slices.Equal(before.batches, last.batches)
-	})
 	return map[string]int32{"orders": 3, "payments": 1, "latest": 1}
 }
 
@@ -91,7 +91,7 @@ func TestMovingFromApacheKafka(t *testing.T) {
 	refusedAt(t, kafka, "link describe", "does not support links")
 	t.Log(runBlock(0))
 	refusedAt(t, b, "link users ../docs/link.md", "link.md")
-	eventually(t, linkWithin, "a snapshot has the user", func() bool { return strings.Contains(runBlock(1), "alice can authenticate with SCRAM-SHA-512") })
+	eventually(t, "a snapshot has the user", func() bool { return strings.Contains(runBlock(1), "alice can authenticate with SCRAM-SHA-512") })
 	if w, err := secured.logIn(secured.encrypted[0], "alice"); err != nil {
 		t.Errorf("Kafka's user can't log in: %v", err)
 	} else {
@@ -169,7 +169,7 @@ func TestALinkKeepsUpWithApacheKafka(t *testing.T) {
 	createTopic(t, kafka, "bulk", 12)
 	topics["bulk"] = 12
 	stop := writeAtRate(t, kafka, "bulk", 1e6)
-	eventually(t, 20*time.Minute, "the source is filled", func() bool {
+	eventuallyWithin(t, 20*time.Minute, "the source is filled", func() bool {
 		time.Sleep(500 * time.Millisecond)
 		sum := int64(0)
 		for _, end := range endOffsets(t, kafka, "bulk", 12) {
@@ -185,7 +185,7 @@ func TestALinkKeepsUpWithApacheKafka(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		return metric(t, b, "streambus_link_"+name+`{link="kafka"}`)
 	}
-	eventually(t, 20*time.Minute, "the first copy", func() bool { return figure("bytes_total") >= float64(megabytes)*1e6 && figure("lag_records") < 1000 })
+	eventuallyWithin(t, 20*time.Minute, "the first copy", func() bool { return figure("bytes_total") >= float64(megabytes)*1e6 && figure("lag_records") < 1000 })
 	speed := figure("bytes_total") / 1e6 / time.Since(began).Seconds()
 	var lags, commits []float64
 	there, here := ownEyes(t, kafka), ownEyes(t, b)

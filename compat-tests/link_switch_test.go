@@ -25,7 +25,7 @@ func pairWith(t testing.TB, source, standby system, flags string) {
 // awaitInSync is cluster.whole for a standby.
 func awaitInSync(t testing.TB, c *cluster) {
 	t.Helper()
-	eventually(t, wholeWithin, "all replicas are in sync", func() bool {
+	eventually(t, "all replicas are in sync", func() bool {
 		out, _ := commandAt(c, "cluster describe")
 		return strings.Contains(squeeze(out), "under-replicated 0")
 	})
@@ -79,7 +79,7 @@ func TestClientsGoOnThroughSwitches(t *testing.T) {
 	awaitProgress(loads, "at first")
 	write := produceRequest("payments", 0, recordBatch([]byte("refused")))
 	write.Version = 12
-	eventually(t, linkWithin, "the standby's refusal names the leader", func() bool {
+	eventually(t, "the standby's refusal names the leader", func() bool {
 		refusal := openWire(t, b.node(1).addr).must(t, write).(*kmsg.ProduceResponse)
 		return slices.ContainsFunc(refusal.Brokers, func(at kmsg.ProduceResponseBroker) bool {
 			return at.NodeID == refusal.Topics[0].Partitions[0].CurrentLeader.LeaderID && fmt.Sprint(at.Host, ":", at.Port) == a.node(at.NodeID).addr
@@ -200,7 +200,7 @@ func TestASourceThatComesBackGivesWay(t *testing.T) {
 	killAll(b.nodes...)
 	writeWords(t, a, "orders", 3, "missing", 21)
 	endWord(t, beginWord(t, a, "orders", "aborted"), kgo.TryAbort)
-	eventually(t, linkWithin, "the marker is written", func() bool { return endOffsets(t, a, "orders", 3)[0] == 20 })
+	eventually(t, "the marker is written", func() bool { return endOffsets(t, a, "orders", 3)[0] == 20 })
 	createTopic(t, a, "late", 1)
 	killAll(a.nodes...)
 	startAll(t, b.nodes...)

@@ -20,9 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// linkWithin bounds what a link takes to follow anything on a busy machine.
-const linkWithin = 90 * time.Second
-
 // commandAt runs a command of the program on a cluster. Its words are divided by blanks.
 func commandAt(sys system, words string) (string, error) {
 	out, err := exec.Command(program, append(strings.Fields(words), "-b", sys.bootstrap())...).CombinedOutput()
@@ -48,7 +45,7 @@ func refusedAt(t testing.TB, sys system, words, why string) {
 // awaitSaid waits until what a command prints has a text, or has it no more.
 func awaitSaid(t testing.TB, sys system, words, text string, has bool) {
 	t.Helper()
-	for deadline := time.Now().Add(linkWithin); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
 		out, err := commandAt(sys, words)
 		if err == nil && strings.Contains(out, text) == has {
 			return
@@ -87,7 +84,7 @@ func awaitCopied(t testing.TB, sys system) {
 		if l.State == "following" && l.Stalled == 0 && l.RecordsBehind == 0 && l.SecondsBehind < since.Seconds() {
 			return
 		}
-		if since > linkWithin {
+		if since > waitTimeout {
 			t.Fatalf("the link does not catch up: %+v", l)
 		}
 	}
@@ -142,7 +139,7 @@ func awaitSame(t testing.TB, source, target system, prefix, topic string, partit
 	defer from.Close()
 	defer to.Close()
 	for p := range partitions {
-		for deadline := time.Now().Add(linkWithin); ; time.Sleep(200 * time.Millisecond) {
+		for deadline := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
 			a, errA := readRawLog(t, from, topic, p)
 			b, errB := readRawLog(t, to, prefix+topic, p)
 			if errA == nil && errB == nil && a.start == b.start && a.end == b.end && slices.Equal(a.batches, b.batches) {
@@ -159,7 +156,7 @@ func awaitSame(t testing.TB, source, target system, prefix, topic string, partit
 // writeWords has a new idempotent producer write "WORD 0", "WORD 1"... round the partitions.
 func writeWords(t testing.TB, sys system, topic string, partitions int, word string, count int, opts ...kgo.Opt) {
 	t.Helper()
-	c := openClient(t, sys, slices.Concat(backSoon, opts, []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(linkWithin)})...)
+	c := openClient(t, sys, slices.Concat(backSoon, opts, []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(waitTimeout)})...)
 	defer c.Close()
 	var all []*kgo.Record
 	for i := range count {
@@ -205,12 +202,12 @@ func commitAt(t testing.TB, c *kgo.Client, group, topic string, at int64) {
 	t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, at, -1)
-	eventually(t, linkWithin, group+" commits", func() bool { return kadm.NewClient(c).CommitAllOffsets(t.Context(), group, offsets) == nil })
+	eventually(t, group+" commits", func() bool { return kadm.NewClient(c).CommitAllOffsets(t.Context(), group, offsets) == nil })
 }
 
 func awaitCommit(t testing.TB, c *kgo.Client, group, topic string, at int64) {
 	t.Helper()
-	eventually(t, linkWithin, fmt.Sprint(group, " is at ", at, " of ", topic), func() bool {
+	eventually(t, fmt.Sprint(group, " is at ", at, " of ", topic), func() bool {
 		offsets, _ := kadm.NewClient(c).FetchOffsets(t.Context(), group)
 		o, ok := offsets.Lookup(topic, 0)
 		return ok && o.At == at
@@ -241,7 +238,7 @@ func startAll(t testing.TB, nodes ...*broker) {
 		b.exec()
 	}
 	for _, b := range nodes {
-		eventually(t, readyWithin, "the node serves", func() bool { return b.saysReady() == nil })
+		eventually(t, "the node serves", func() bool { return b.saysReady() == nil })
 	}
 }
 

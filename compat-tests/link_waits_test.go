@@ -22,7 +22,7 @@ func restAll(loads []*rollingLoad, d time.Duration) {
 		resting.Go(func() {
 			l.rest.Lock()
 			defer l.rest.Unlock()
-			time.Sleep(d)
+			time.Sleep(d) // the clients' backoff resets with time
 		})
 	}
 	resting.Wait()
@@ -91,7 +91,7 @@ func (s *steadyClient) read(ctx context.Context) {
 func (all steadyClients) note(began time.Time) {
 	since := time.Now()
 	for _, s := range all {
-		eventually(s.t, linkWithin, s.name+" writes, reads and commits", func() bool {
+		eventually(s.t, s.name+" writes, reads and commits", func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.last.After(since) && s.acked() > 0 && s.longestOfOne(since, time.Now(), steadyPartitions) < time.Since(since)/2

@@ -47,7 +47,7 @@ func TestLogDirs(t *testing.T) {
 	admin := startDriver(t, b, clientNamed(t, "kafka-clients-4.4.0"))
 	for _, to := range []string{other, b.dir, other} {
 		admin.must("move_replicas", fields{"topic": "moving", "partitions": partitions, "broker": 1, "to": to}, nil)
-		eventually(t, 30*time.Second, "all partitions are in "+to, func() bool { return inDir()[to] == partitions })
+		eventually(t, "all partitions are in "+to, func() bool { return inDir()[to] == partitions })
 	}
 	stop()
 	ends := <-sent

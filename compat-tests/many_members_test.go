@@ -68,7 +68,7 @@ func beaters(group, topic string, n int) []*beater {
 func awaitCoordinators(t testing.TB, b *broker) {
 	t.Helper()
 	admin := kadm.NewClient(openClient(t, b))
-	eventually(t, clusterWithin, "there are coordinators", func() bool { return admin.FindGroupCoordinators(t.Context(), "crowd").Error() == nil })
+	eventually(t, "there are coordinators", func() bool { return admin.FindGroupCoordinators(t.Context(), "crowd").Error() == nil })
 }
 
 // TestAThousandMembersJoinOneAfterTheOther: heartbeats of other groups with the same coordinator don't wait for the assignments that this makes.
@@ -113,7 +113,7 @@ func TestAThousandMembersJoinOneAfterTheOther(t *testing.T) {
 		}
 	}
 	joinedAfter := time.Since(began)
-	eventually(t, clusterWithin, "each has as many partitions as the others", func() bool {
+	eventually(t, "each has as many partitions as the others", func() bool {
 		even := true
 		for _, m := range all {
 			if err := m.beat(w); err != nil {

@@ -12,7 +12,7 @@ import (
 // commandSays runs a command of the program until it succeeds and prints these lines.
 func commandSays(t testing.TB, sys system, command string, lines ...string) {
 	t.Helper()
-	eventually(t, wholeWithin, fmt.Sprintf("streambus %s says %q", command, lines), func() bool {
+	eventually(t, fmt.Sprintf("streambus %s says %q", command, lines), func() bool {
 		out, err := streambus(t, sys, strings.Fields(command)...)
 		for _, line := range lines {
 			if !hasLine(out, line) {

@@ -57,7 +57,7 @@ func (r *runbook) args(line string) []string {
 }
 
 func (r *runbook) try(stdin, line string) (string, error) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), 2*clusterWithin)
+	ctx, cancel := context.WithTimeout(r.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, r.args(line)...)
 	cmd.Stdin = strings.NewReader(stdin)
@@ -82,13 +82,13 @@ func (r *runbook) serve(id int32, line string) {
 	r.t.Helper()
 	r.node(id).flags = r.args(line)[1:]
 	r.node(id).exec()
-	r.node(id).waitReady(clusterWithin)
+	r.node(id).waitReady(waitTimeout)
 }
 
 // awaitOutput repeats a command at node 1 until its output matches.
 func (r *runbook) awaitOutput(command, pattern string) {
 	r.t.Helper()
-	for deadline := time.Now().Add(clusterWithin); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
 		out, err := r.try("", "streambus "+command+" -b a.example.com:9092")
 		if err == nil && regexp.MustCompile(pattern).MatchString(out) {
 			return
@@ -114,7 +114,7 @@ func (r *runbook) awaitFailure(message string, ids ...int32) {
 	for _, id := range ids {
 		select {
 		case <-r.node(id).exited:
-		case <-time.After(clusterWithin):
+		case <-time.After(waitTimeout):
 			r.t.Fatalf("node %d keeps running", id)
 		}
 		if r.node(id).err == nil || !strings.Contains(r.node(id).logText(), message) {

@@ -2,9 +2,9 @@ package compat
 
 import (
 	"encoding/base64"
+	"fmt"
 	"math"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,17 +26,15 @@ func metadata(version int16, topics ...string) *kmsg.MetadataRequest {
 // describe is a topic's metadata once it is there without error.
 func describe(t testing.TB, w *wire, version int16, topic string) (*kmsg.MetadataResponse, kmsg.MetadataResponseTopic) {
 	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		resp := w.must(t, metadata(version, topic)).(*kmsg.MetadataResponse)
-		if len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0 {
-			return resp, resp.Topics[0]
+	var resp *kmsg.MetadataResponse
+	eventuallySucceeds(t, func() error {
+		resp = w.must(t, metadata(version, topic)).(*kmsg.MetadataResponse)
+		if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
+			return fmt.Errorf("metadata of %s: %+v", topic, resp.Topics)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("metadata of %s: %+v", topic, resp.Topics)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		return nil
+	})
+	return resp, resp.Topics[0]
 }
 
 // TestMetadataCreatesTopics: asked with allowAutoTopicCreation (always true before version 4) a topic appears, and what
@@ -79,19 +77,13 @@ func TestCreatedTopicIsUsableAtOnce(t *testing.T) {
 		topic := "fresh-" + string(rune('a'+i))
 		createTopic(t, b, topic, 3)
 		for p := range int32(3) {
-			for try := 0; ; try++ {
+			eventually(t, fmt.Sprintf("%s-%d accepts a record", topic, p), func() bool {
 				_, code, err := w.produce(topic, p, recordBatch([]byte("x")))
-				if err != nil || try > 100 {
-					t.Fatalf("%s-%d: code %d after %d tries, %v", topic, p, code, try, err)
+				if err != nil || code != 0 && !retriable[code] {
+					t.Fatalf("%s-%d: code %d is not retriable, %v", topic, p, code, err)
 				}
-				if code == 0 {
-					break
-				}
-				if e := retriable[code]; !e {
-					t.Fatalf("%s-%d: code %d is not retriable", topic, p, code)
-				}
-				time.Sleep(10 * time.Millisecond)
-			}
+				return code == 0
+			})
 		}
 	}
 }

@@ -74,7 +74,7 @@ func TestAGroupChangesItsProtocolUnderLoad(t *testing.T) {
 	}
 	// The load goes on: a member whose commit was refused commits again only with its next records.
 	ends := endOffsets(t, m.b, migrationTopic, migrationPartitions)
-	eventually(t, clusterWithin, "all is committed", func() bool {
+	eventually(t, "all is committed", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for p, end := range ends {
@@ -154,8 +154,8 @@ func (m *migration) mustWork(g *migrant) {
 	m.t.Helper()
 	select {
 	case <-g.working:
-	case <-time.After(clusterWithin):
-		m.t.Fatalf("a new member has nothing to do after %v", clusterWithin)
+	case <-time.After(waitTimeout):
+		m.t.Fatalf("a new member has nothing to do after %v", waitTimeout)
 	}
 }
 

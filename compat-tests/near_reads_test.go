@@ -107,7 +107,7 @@ func arrivals(t *testing.T, c *cluster, topic, rack string) func() time.Time {
 		t.Helper()
 		select {
 		case at = <-times:
-		case <-time.After(clusterWithin):
+		case <-time.After(waitTimeout):
 			t.Fatalf("no record arrives in rack %s", rack)
 		}
 		return at
@@ -136,7 +136,7 @@ func TestRecordsArriveSoonAtAFollower(t *testing.T) {
 		_, after := sentByRack(t, c, topic)
 		return after > before
 	}
-	eventually(t, clusterWithin, "the consumer reads from its rack", fromFollower)
+	eventually(t, "the consumer reads from its rack", fromFollower)
 	count := 50
 	if full {
 		count = 1000
@@ -162,7 +162,7 @@ func TestRecordsArriveSoonAtAFollower(t *testing.T) {
 	delay()
 	c.node(1).start()
 	c.healthy(topic)
-	eventually(t, clusterWithin, "the consumer reads from its rack under a new leader", fromFollower)
+	eventually(t, "the consumer reads from its rack under a new leader", fromFollower)
 	c.node(3).kill9() // the only replica in the rack
 	delay()
 }

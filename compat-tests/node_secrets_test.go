@@ -34,7 +34,7 @@ func TestMakeClusterKeepsStrangersOut(t *testing.T) {
 			if said := refusedStart(t, flags...); !strings.Contains(said, stranger.says) {
 				t.Errorf("the stranger does not say %q but\n%s", stranger.says, said)
 			}
-			eventually(t, readyWithin, "the node that was called says why it refused", func() bool { return strings.Contains(m.log(t, 1), stranger.logs) })
+			eventually(t, "the node that was called says why it refused", func() bool { return strings.Contains(m.log(t, 1), stranger.logs) })
 		})
 	}
 	t.Run("with the secret", func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestMakeClusterKeepsStrangersOut(t *testing.T) {
 			}
 			return len(seen.Brokers)
 		}
-		eventually(t, clusterWithin, "the fourth node sees the other three", func() bool { return brokers() == 4 })
+		eventually(t, "the fourth node sees the other three", func() bool { return brokers() == 4 })
 		b.stop()
 	})
 }
@@ -77,7 +77,7 @@ func startMakeCluster(t *testing.T) *madeCluster {
 			t.Errorf("make cluster ends with %v:\n%s", err, said.String())
 		}
 	})
-	eventually(t, 2*readyWithin, "make cluster has its three nodes", func() bool { return strings.Contains(said.String(), "three nodes are up") })
+	eventually(t, "make cluster has its three nodes", func() bool { return strings.Contains(said.String(), "three nodes are up") })
 	return m
 }
 
@@ -138,7 +138,7 @@ func TestTheSecretIsExchangedUnderLoad(t *testing.T) {
 	flowing := func() {
 		for _, l := range loads {
 			goal := l.acked() + rate
-			eventually(t, clusterWithin, l.name+" gets acknowledgements", func() bool { return l.acked() >= goal })
+			eventually(t, l.name+" gets acknowledgements", func() bool { return l.acked() >= goal })
 		}
 	}
 	flowing()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // objectStore is a server that others wrote, which speaks the protocol of one of the clouds.
@@ -112,7 +111,7 @@ func (s *objectStore) installed(t *testing.T) string {
 // listens waits until a server takes connections.
 func listens(t *testing.T, addr string) {
 	t.Helper()
-	eventually(t, time.Minute, "a server at "+addr, func() bool {
+	eventually(t, "a server at "+addr, func() bool {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
 			_ = c.Close()

@@ -298,7 +298,7 @@ func saramaRoundTrip(t *testing.T, b *broker, topic string, config *sarama.Confi
 		t.Fatal(err)
 	}
 	defer partition.Close()
-	timeout := time.After(30 * time.Second)
+	timeout := time.After(waitTimeout)
 	for i := range n {
 		select {
 		case m := <-partition.Messages():

@@ -107,7 +107,7 @@ func servedAnonymously(t *testing.T, address string) (served []string) {
 			return false
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(clusterWithin))
+		c.SetDeadline(time.Now().Add(waitTimeout))
 		if transport != "plaintext" {
 			c = tls.Client(c, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{transport}})
 		}

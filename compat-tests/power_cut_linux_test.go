@@ -18,7 +18,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -155,7 +154,7 @@ func (s *powerCutSite) makeSpareFiles() {
 	createTopic(s.t, s.broker, scratch.topic, powerCutPartitions)
 	scratch.run(s.t, s.broker, 4*powerCutFileBytes, func() error { return nil })
 	s.deleteTopic(scratch.topic)
-	eventually(s.t, time.Minute, "WAL files are kept for reuse", func() bool { return metric(s.t, s.broker, "streambus_log_spare_files") >= 2 })
+	eventually(s.t, "WAL files are kept for reuse", func() bool { return metric(s.t, s.broker, "streambus_log_spare_files") >= 2 })
 }
 
 func (s *powerCutSite) deleteTopic(topic string) {
@@ -297,7 +296,7 @@ func (d *loopDisk) mount() error {
 // unmount retries, because a process that another test is starting holds copies of all descriptors until its exec.
 func (d *loopDisk) unmount(t *testing.T) {
 	var err error
-	eventually(t, time.Minute, "the file system is unused", func() bool {
+	eventually(t, "the file system is unused", func() bool {
 		err = unmount(d.dir)
 		return !errors.Is(err, syscall.EBUSY)
 	})

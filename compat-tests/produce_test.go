@@ -32,11 +32,11 @@ func initProducer(t testing.TB, w *wire) (int64, int16) {
 	t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version = 4
-	resp := w.must(t, req).(*kmsg.InitProducerIDResponse)
-	for try := 0; resp.ErrorCode == coordinatorLoading && try < 100; try++ {
-		time.Sleep(50 * time.Millisecond)
+	var resp *kmsg.InitProducerIDResponse
+	eventually(t, "the broker has producer ids", func() bool {
 		resp = w.must(t, req).(*kmsg.InitProducerIDResponse)
-	}
+		return resp.ErrorCode != coordinatorLoading
+	})
 	if resp.ErrorCode != 0 {
 		t.Fatalf("InitProducerId: code %d", resp.ErrorCode)
 	}
@@ -355,19 +355,15 @@ func TestRetentionGoesByTheLogsTime(t *testing.T) {
 	old := plainBatch([]byte("a"), []byte("b"))
 	old.first -= (100 * 24 * time.Hour).Milliseconds()
 	w.mustProduce(t, "appended", 0, old.bytes())
-	w.mustProduce(t, "created", 0, old.bytes())
 	const latest, earliest = -1, -2
-	deadline := time.Now().Add(30 * time.Second)
-	for listOffset(t, w, "created", earliest, 0).Offset != 2 {
-		if time.Now().After(deadline) {
-			t.Fatal("records of a hundred days ago are still there")
+	// Three expiries take three retention checks, so at least one whole check has seen the other topic.
+	for want := int64(2); want <= 6; want += 2 {
+		w.mustProduce(t, "created", 0, old.bytes())
+		eventually(t, "the old records expire", func() bool { return listOffset(t, w, "created", earliest, 0).Offset == want })
+		if end := listOffset(t, w, "created", latest, 0).Offset; end != want {
+			t.Errorf("the end moved to %d, want %d", end, want)
 		}
-		time.Sleep(50 * time.Millisecond)
 	}
-	if end := listOffset(t, w, "created", latest, 0).Offset; end != 2 {
-		t.Errorf("the end moved to %d", end)
-	}
-	time.Sleep(300 * time.Millisecond) // some more rounds
 	if first := listOffset(t, w, "appended", earliest, 0).Offset; first != 0 {
 		t.Errorf("records appended just now are gone up to %d", first)
 	}

@@ -107,7 +107,7 @@ func (c throttleTimes) await(t *testing.T) time.Duration {
 	select {
 	case throttle := <-c:
 		return throttle
-	case <-time.After(clusterWithin):
+	case <-time.After(waitTimeout):
 		t.Fatal("the client was not throttled")
 		return 0
 	}
@@ -150,9 +150,7 @@ func setQuotas(t testing.TB, b *broker, quotas []string) {
 			t.Fatalf("%+v", e)
 		}
 	}
-	if againstKafka {
-		time.Sleep(time.Second) // until the broker knows
-	}
+	pauseForKafka(time.Second)
 }
 
 // runTogether runs programs at the same time in one JVM, and returns what the nth has printed, from 1 on.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -122,7 +121,7 @@ func awaitACLs(t *testing.T, w *wire, n int) {
 	t.Helper()
 	list := kmsg.NewPtrDescribeACLsRequest()
 	list.Version, list.ResourceType, list.ResourcePatternType, list.Operation, list.PermissionType = 3, kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny, kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	eventually(t, time.Minute, fmt.Sprintf("the broker knows %d ACLs", n), func() bool {
+	eventually(t, fmt.Sprintf("the broker knows %d ACLs", n), func() bool {
 		known := 0
 		for _, resource := range w.must(t, list).(*kmsg.DescribeACLsResponse).Resources {
 			known += len(resource.ACLs)

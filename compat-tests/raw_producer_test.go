@@ -87,7 +87,7 @@ func (p *rawProducer) end(commit bool) error {
 
 // repeat asks until there is an answer without an error that passes.
 func (p *rawProducer) repeat(w **wire, find func(*wire) (addr string, err error), req kmsg.Request, code func(kmsg.Response) int16) (kmsg.Response, error) {
-	for deadline := time.Now().Add(clusterWithin); ; time.Sleep(rawProducerPause) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(rawProducerPause) {
 		resp, err := p.try(w, find, req)
 		if err == nil {
 			err = kerr.ErrorForCode(code(resp))
@@ -104,7 +104,7 @@ func (p *rawProducer) repeat(w **wire, find func(*wire) (addr string, err error)
 			*w = nil
 		}
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("not within %v: %w", clusterWithin, err)
+			return nil, fmt.Errorf("not within %v: %w", waitTimeout, err)
 		}
 	}
 }

@@ -121,15 +121,14 @@ func (r *rehearsal) awaitMore() {
 		return len(r.acked)
 	}
 	before := count()
-	eventually(r.t, linkWithin, "records are acknowledged", func() bool { return count() > before+300 })
+	eventually(r.t, "records are acknowledged", func() bool { return count() > before+300 })
 }
 
 // awaitBackup waits until the backup has all that is acknowledged now. A restore may go back a little from its last round.
 func (r *rehearsal) awaitBackup() {
 	r.promised = time.Now()
 	for _, b := range r.c.nodes {
-		eventually(r.t, linkWithin, "a round of the backup", func() bool {
-			time.Sleep(200 * time.Millisecond)
+		eventually(r.t, "a round of the backup", func() bool {
 			return metric(r.t, b, "streambus_backup_last_timestamp_seconds") > float64(r.promised.Unix()+3)
 		})
 	}
@@ -214,7 +213,7 @@ func loseRegion(r *rehearsal) {
 	r.start(true)
 	standby := startThree(r.t)
 	pairWith(r.t, r.c, standby, "--timeout 1m")
-	eventually(r.t, linkWithin, "all is being copied", func() bool { return describeLink(r.t, standby).Stalled == 0 })
+	eventually(r.t, "all is being copied", func() bool { return describeLink(r.t, standby).Stalled == 0 })
 	r.strike(".", r.c.nodes...)
 	r.c = standby
 	r.promised = r.began.Add(-time.Duration(describeLink(r.t, standby).SecondsBehind * float64(time.Second)))

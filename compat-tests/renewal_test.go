@@ -138,7 +138,7 @@ func (c *renewedClient) take() {
 // readTo waits until all is read.
 func (c *renewedClient) readTo(ends []int64) {
 	c.t.Helper()
-	eventually(c.t, clusterWithin, fmt.Sprintf("%s reads to %v", c.name, ends), func() bool {
+	eventually(c.t, fmt.Sprintf("%s reads to %v", c.name, ends), func() bool {
 		if !c.broken {
 			c.take()
 		}
@@ -156,7 +156,7 @@ func (s *securedNodes) renewCertificates(round int) {
 		replaced[addr] = time.Now()
 	}
 	var slowest time.Duration
-	eventually(s.t, clusterWithin, "all nodes have new certificates", func() bool {
+	eventually(s.t, "all nodes have new certificates", func() bool {
 		for addr, serial := range old {
 			if s.serial(addr) != serial {
 				slowest = max(slowest, time.Since(replaced[addr]))
@@ -219,7 +219,7 @@ func (s *securedNodes) writeUntilRefused(addr, user, topic string, partition int
 	}
 	defer func() { w.close() }()
 	written, until := 0, time.Now().Add(time.Second)
-	for end := time.Now().Add(clusterWithin); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(until) { // its login ends soon
 			next, err := s.logIn(addr, user)
 			if err != nil {

@@ -172,7 +172,8 @@ func (l *rollingLoad) joined() bool {
 		join["commit_revoked"] = true
 	}
 	l.d.must("join", join, nil)
-	for deadline := time.Now().Add(groupWithin); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+	const rejoinAfter = 45 * time.Second
+	for deadline := time.Now().Add(rejoinAfter); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if l.takeRecords(); l.assigned {
 			return true
 		}
@@ -221,7 +222,7 @@ func (l *rollingLoad) waitSeen() {
 	l.mu.Lock()
 	unread := slices.DeleteFunc(slices.Collect(maps.Keys(l.at)), func(n int) bool { return l.seen[n] > 0 })
 	l.mu.Unlock()
-	eventually(l.t, 3*time.Minute, l.client.Name+" reads what it has written", func() bool {
+	eventually(l.t, l.client.Name+" reads what it has written", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.faults > 0 || !slices.ContainsFunc(unread, func(n int) bool { return l.seen[n] == 0 })
@@ -383,7 +384,7 @@ func (l *rollingLoad) waitProgress(when string, rounds int) {
 		return l.rounds, len(l.seen), l.faults > 0
 	}
 	r, s, _ := state()
-	eventually(l.t, 3*time.Minute, l.client.Name+" goes on "+when, func() bool {
+	eventually(l.t, l.client.Name+" goes on "+when, func() bool {
 		rr, ss, failed := state()
 		return failed || rr >= r+rounds && ss > s
 	})
@@ -413,7 +414,7 @@ func (l *rollingLoad) notLost() {
 	l.t.Helper()
 	acked := l.acknowledged()
 	var fetched kadm.OffsetResponses
-	eventually(l.t, groupWithin, "the coordinator tells what is committed", func() bool {
+	eventually(l.t, "the coordinator tells what is committed", func() bool {
 		var err error
 		fetched, err = l.admin.FetchOffsets(l.t.Context(), l.topic)
 		return err == nil && fetched.Error() == nil

@@ -92,7 +92,7 @@ func TestEveryPartitionIsReadySoonAfterKillNine(t *testing.T) {
 	}
 	load(size)
 	if full {
-		time.Sleep(30 * time.Second)
+		time.Sleep(30 * time.Second) // the idle time to measure after
 	}
 	anonymous, files := memory(t, b.pid(), "RssAnon"), openFiles(t, b.pid())
 	t.Logf("%d partitions: %d MB of anonymous memory, %d open files", partitions, anonymous>>20, files)

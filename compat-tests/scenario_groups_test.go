@@ -18,7 +18,6 @@ import (
 const (
 	groupPartitions = 6
 	sessionTimeout  = 5 * time.Second
-	groupWithin     = 45 * time.Second // for one change of a group on a busy machine
 )
 
 // groups takes a client through the life of consumer groups.
@@ -264,7 +263,7 @@ func (g *groupTest) commit(m *driver) bool {
 // until goes round until f holds.
 func (g *groupTest) until(what string, f func() bool) {
 	g.t.Helper()
-	eventually(g.t, groupWithin, what, func() bool {
+	eventually(g.t, what, func() bool {
 		g.round()
 		return f()
 	})
@@ -326,7 +325,7 @@ func (g *groupTest) oneDies() {
 func (g *groupTest) resume() {
 	g.t.Helper()
 	last, next := g.members[0], g.members[1]
-	eventually(g.t, groupWithin, "the last commit is taken", func() bool { return g.commit(last) })
+	eventually(g.t, "the last commit is taken", func() bool { return g.commit(last) })
 	last.must("leave", nil, nil)
 	delete(g.live, last)
 	ends := endOffsets(g.t, g.sys, g.topic, groupPartitions)

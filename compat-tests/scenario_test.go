@@ -47,6 +47,9 @@ func everydayWork(t *testing.T, sys system, clients []client, run func(client) *
 	})
 }
 
+// readTimeout is how long a driver waits for records that must arrive. It has to stay below driverAnswerWithin.
+const readTimeout = time.Minute
+
 // scenario is one client's way through everything.
 type scenario struct {
 	t      *testing.T // of the client
@@ -146,7 +149,7 @@ func (s *scenario) createTopic(t *testing.T, topic string) {
 		t.Error("a topic can be created twice")
 	}
 	s.d.must("delete_topic", fields{"topic": doomed}, nil)
-	eventually(t, 10*time.Second, "the deleted topic goes", func() bool {
+	eventually(t, "the deleted topic goes", func() bool {
 		listed, err := s.admin.ListTopics(t.Context())
 		return err == nil && !listed.Has(doomed)
 	})
@@ -185,7 +188,7 @@ func (s *scenario) configs(topic string) {
 	s.step("alter configs", func(t *testing.T) {
 		s.d.must("alter_config", fields{"topic": topic, "set": fields{"max.message.bytes": "2000000"}, "delete": []string{"retention.ms"}}, nil)
 		for name, want := range map[string]string{"max.message.bytes": "2000000", "retention.ms": "604800000"} {
-			eventually(t, 10*time.Second, name+" is altered", func() bool { return s.config(t, topic, name) == want })
+			eventually(t, name+" is altered", func() bool { return s.config(t, topic, name) == want })
 		}
 		if err := s.d.ask("alter_config", fields{"topic": topic, "set": fields{"retention.ms": "soon"}, "delete": []string{}}, nil); err == nil {
 			t.Error("retention.ms can be set to soon")
@@ -271,7 +274,7 @@ func (s *scenario) records(topic string) {
 			if position > 0 {
 				t.Errorf("the start of partition %d is %d", p, position)
 			}
-			s.sameRecords(t, p, s.read(r, len(records), 20*time.Second), records)
+			s.sameRecords(t, p, s.read(r, len(records), readTimeout), records)
 			s.closeReader(r)
 		}
 	}, "open_reader")
@@ -280,7 +283,7 @@ func (s *scenario) records(topic string) {
 		if position != 2 && position != -1 {
 			t.Errorf("position %d, want 2", position)
 		}
-		s.sameRecords(t, 0, s.read(r, len(sent[0])-2, 20*time.Second), sent[0][2:])
+		s.sameRecords(t, 0, s.read(r, len(sent[0])-2, readTimeout), sent[0][2:])
 		s.closeReader(r)
 	}, "open_reader:offset")
 	s.step("consume from end", func(t *testing.T) { s.readEnd(t, topic, sent[0]) }, "open_reader:end")
@@ -295,7 +298,7 @@ func (s *scenario) readEnd(t *testing.T, topic string, before []sentRecord) {
 		t.Errorf("at the end there is offset %d", got[0].Offset)
 	}
 	s.ownProduce(t, &kgo.Record{Topic: topic, Partition: 0, Value: []byte("after the end")})
-	got := s.read(r, 1, 20*time.Second)
+	got := s.read(r, 1, readTimeout)
 	if len(got) != 1 || string(got[0].Value) != "after the end" {
 		t.Errorf("behind the end: %d records", len(got))
 	}
@@ -426,7 +429,7 @@ func (s *scenario) times() {
 		if position != 38 && position != -1 {
 			t.Errorf("position %d, want 38", position)
 		}
-		if got := s.read(r, 5, 20*time.Second); len(got) == 0 || got[0].Offset != 38 {
+		if got := s.read(r, 5, readTimeout); len(got) == 0 || got[0].Offset != 38 {
 			t.Errorf("it reads %d records, want the first to be 38: %+v", len(got), got)
 		}
 		s.closeReader(r)
@@ -461,18 +464,6 @@ func (s *scenario) times() {
 		}
 	}, "delete_records")
 	s.probe("delete_records", fields{"topic": topic, "offsets": fields{"0": 10}})
-}
-
-// eventually waits until f says yes.
-func eventually(t testing.TB, within time.Duration, what string, f func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(within)
-	for !f() {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %v not yet: %s", within, what)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
 }
 
 // headerFields is [key, value] in JSON.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// txnTimeout is what producers of the scenario ask for: nothing may wait for it.
-const txnTimeout = time.Minute
+// txnTimeout is the transaction timeout of the scenario's producers. No wait may succeed because a transaction has expired.
+const txnTimeout = 3 * waitTimeout
 
 // transactions takes a client through the life of transactions, as a reader and, where it can, as a producer.
 func (s *scenario) transactions() {
@@ -60,7 +60,7 @@ func (s *scenario) reads(t *testing.T, topic, isolation string, want ...string) 
 	for p := range 2 {
 		var opened struct{ Reader int }
 		s.d.must("open_reader", fields{"topic": topic, "partition": p, "from": "start", "isolation": isolation}, &opened)
-		got := append(s.read(opened.Reader, len(want), 20*time.Second), s.read(opened.Reader, 1, 300*time.Millisecond)...)
+		got := append(s.read(opened.Reader, len(want), readTimeout), s.read(opened.Reader, 1, 300*time.Millisecond)...)
 		var names []string
 		for _, r := range got {
 			names = append(names, strings.TrimSuffix(string(r.Value), fmt.Sprintf(" %d", p)))
@@ -85,7 +85,7 @@ func (s *scenario) ownReads(t *testing.T, topic string, want ...string) {
 			own.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 		}
 	}
-	poll(20*time.Second, len(want))
+	poll(readTimeout, len(want))
 	poll(300*time.Millisecond, len(want)+1) // nothing may follow
 	slices.Sort(got)
 	slices.Sort(want)
@@ -97,7 +97,7 @@ func (s *scenario) ownReads(t *testing.T, topic string, want ...string) {
 // stableAt waits until the last stable offsets are where the given number of records and markers ends.
 func (s *scenario) stableAt(t *testing.T, topic string, want int64) {
 	t.Helper()
-	eventually(t, 10*time.Second, fmt.Sprintf("%s is stable up to %d", topic, want), func() bool {
+	eventually(t, fmt.Sprintf("%s is stable up to %d", topic, want), func() bool {
 		listed, err := s.admin.ListCommittedOffsets(t.Context(), topic)
 		if err != nil || listed.Error() != nil {
 			return false
@@ -150,7 +150,7 @@ func (s *scenario) wantOffset(t *testing.T, topic string, want int64) {
 		return
 	}
 	var at int64
-	eventually(t, 10*time.Second, "the offsets of "+topic+" are stable", func() bool {
+	eventually(t, "the offsets of "+topic+" are stable", func() bool {
 		fetched, err := s.admin.FetchOffsets(t.Context(), topic)
 		if err != nil || fetched.Error() != nil {
 			return false
@@ -187,7 +187,7 @@ func (s *scenario) txnFenced(t *testing.T, first int, topic string) {
 	t.Helper()
 	s.write(t, first, topic, "fenced")
 	var second struct{ Producer int }
-	eventually(t, 20*time.Second, "a successor begins", func() bool { // Sarama 1.45 gives up while the open transaction is aborted
+	eventually(t, "a successor begins", func() bool { // Sarama 1.45 gives up while the open transaction is aborted
 		return s.d.ask("txn_open", fields{"transactional_id": topic, "timeout_ms": txnTimeout.Milliseconds()}, &second) == nil
 	})
 	if err := s.d.ask("txn_commit", fields{"producer": first}, nil); err == nil {

@@ -51,9 +51,8 @@ func TestSecretsAreFoundNowhere(t *testing.T) {
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS;User:alice")...)
 	b.start()
 	showSecrets(t, s, i, b, sasl, hidden, write)
-	time.Sleep(300 * time.Millisecond) // the audit log is written behind
 	hidden.lookInAnswers(t, b)
-	b.stop()
+	b.stop() // flushes the audit log
 	if text, err := os.ReadFile(b.properties); err != nil || len(hidden.found(text)) < 3 {
 		t.Errorf("%v: secrets are not even found where they are meant to be", err)
 	}

@@ -94,7 +94,7 @@ func (s *securedNodes) addUser(name string) {
 		}
 	}
 	for _, addr := range s.encrypted {
-		eventually(s.t, clusterWithin, addr+" knows "+name, func() bool {
+		eventually(s.t, addr+" knows "+name, func() bool {
 			w, err := s.logIn(addr, name)
 			if err == nil {
 				w.close()

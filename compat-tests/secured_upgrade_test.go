@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 // nodeSecurity is one way to secure the traffic between nodes.
@@ -75,7 +74,7 @@ func startRoles(t *testing.T, nodes []*broker) {
 		b.exec()
 	}
 	for _, b := range nodes {
-		eventually(t, 2*readyWithin, fmt.Sprintf("node %d is ready", b.id), func() bool { return b.saysReady() == nil })
+		eventually(t, fmt.Sprintf("node %d is ready", b.id), func() bool { return b.saysReady() == nil })
 	}
 }
 
@@ -159,7 +158,7 @@ func rollUnderLoad(t *testing.T, c *cluster, nodes []*broker, rolls [][]string) 
 			startRoles(t, []*broker{b})
 			c.whole()
 			ends := endOffsetsOf(t, c, "history", partitions)
-			eventually(t, 2*time.Minute, "more records", func() bool { return !slices.Equal(ends, endOffsetsOf(t, c, "history", partitions)) })
+			eventually(t, "more records", func() bool { return !slices.Equal(ends, endOffsetsOf(t, c, "history", partitions)) })
 		}
 	}
 	producer.stop()

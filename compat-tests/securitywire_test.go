@@ -21,9 +21,7 @@ func TestSecurityIsAdministeredAsInKafka(t *testing.T) {
 func administer(g *transcript, version int16, req kmsg.Request) {
 	g.t.Helper()
 	g.ask("a", version, req)
-	if againstKafka {
-		time.Sleep(200 * time.Millisecond)
-	}
+	pauseForKafka(200 * time.Millisecond)
 }
 
 // aclOf reads "TYPE:NAME PRINCIPAL HOST OPERATION PERMISSION", with ~ behind the name of a prefix.

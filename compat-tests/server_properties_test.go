@@ -102,7 +102,7 @@ func startFromFiles(t *testing.T, s stores, folder string, count int) (nodes []*
 // awaitListener is waitReady for a listener at which nobody gets in just so.
 func (b *broker) awaitListener() {
 	b.t.Helper()
-	eventually(b.t, readyWithin, fmt.Sprintf("node %d listens", b.id), func() bool {
+	eventually(b.t, fmt.Sprintf("node %d listens", b.id), func() bool {
 		b.alive()
 		c, err := net.DialTimeout("tcp", b.addr, time.Second)
 		if err == nil {

@@ -107,7 +107,7 @@ func (m *queueMember) work(over context.Context) {
 			continue
 		}
 		if m.sleeps.Swap(false) {
-			time.Sleep(queueLock * 3 / 2)
+			time.Sleep(queueLock * 3 / 2) // the member's locks expire
 		}
 		m.mu.Lock()
 		clear(m.answers)
@@ -214,7 +214,7 @@ func (q *queue) fill() {
 			killing.Go(func() {
 				node := q.c.nodes[i/every]
 				node.kill9()
-				time.Sleep(time.Second)
+				time.Sleep(time.Second) // the duration of the outage
 				node.start()
 				q.c.whole()
 			})
@@ -229,7 +229,6 @@ func (q *queue) fill() {
 // drain waits for as long as the group gets on.
 func (q *queue) drain() {
 	q.t.Helper()
-	const waitTimeout = time.Minute
 	for least, since := q.left(), time.Now(); least > 0; time.Sleep(50 * time.Millisecond) {
 		if n := q.left(); n < least {
 			least, since = n, time.Now()

@@ -3,7 +3,6 @@ package compat
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,16 +29,13 @@ func joinShare(g *transcript, group, member string) {
 	beginEarliest(g.t, g.broker, group)
 	w := openWire(g.t, g.broker.addr)
 	beat := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: group, MemberID: member, SubscribedTopicNames: []string{"s"}}
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+	eventually(g.t, member+" has partitions", func() bool {
 		resp := w.must(g.t, beat).(*kmsg.ShareGroupHeartbeatResponse)
 		if resp.ErrorCode == 0 {
 			beat.MemberEpoch = resp.MemberEpoch
 		}
-		if resp.Assignment != nil && len(resp.Assignment.TopicPartitions) > 0 {
-			return
-		}
-	}
-	g.t.Fatalf("%s gets no partitions", member)
+		return resp.Assignment != nil && len(resp.Assignment.TopicPartitions) > 0
+	})
 }
 
 // shareFetch fetches from partitions of topics, "s:0". With "s:0:1-3:14" it says of the records 1 to 3 what the digits mean.

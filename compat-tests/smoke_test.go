@@ -109,7 +109,7 @@ func saramaRead(t *testing.T, b *broker, topic string, ends []int64, add func(in
 			select {
 			case m := <-partition.Messages():
 				add(p, m.Value)
-			case <-time.After(clusterWithin):
+			case <-time.After(waitTimeout):
 				t.Fatalf("sarama: no record at offset %d of %s-%d", offset, topic, p)
 			}
 		}

@@ -123,7 +123,7 @@ func (s *diskSoak) cycle(n int) {
 	}
 	s.retry("delete the data of "+bulk, func(ctx context.Context) error { return s.deleteData(ctx, bulk, n) })
 	if kill == 1 {
-		time.Sleep(time.Duration(s.rng.IntN(1500)) * time.Millisecond)
+		time.Sleep(time.Duration(s.rng.IntN(1500)) * time.Millisecond) // anywhere in the deletion
 		s.restart()
 	}
 	s.retry("reclaim disk space", func(context.Context) error {

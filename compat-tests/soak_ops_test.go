@@ -185,7 +185,7 @@ func (s *soak) again(i int, rng *rand.Rand) {
 	old.end()
 	s.count("topics deleted and made again")
 	if rng.IntN(2) == 0 {
-		time.Sleep(time.Duration(rng.IntN(1000)) * time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(1000)) * time.Millisecond) // anywhere in the deletion
 	}
 	fresh := s.startTopic(old.soakSpec)
 	s.mu.Lock()

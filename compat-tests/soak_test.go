@@ -162,7 +162,7 @@ func (s *soak) run(length time.Duration) {
 	working.Go(func() { s.operate(&over) })
 	working.Go(func() { s.lookAround(&over) })
 	for end := time.Now().Add(length); time.Now().Before(end) && s.found.none() && !s.t.Failed(); {
-		time.Sleep(least + time.Duration(rng.Int64N(int64(most-least))))
+		time.Sleep(least + time.Duration(rng.Int64N(int64(most-least)))) // the uptime between two crashes
 		s.sample()
 		s.down(rng)
 		s.verify()
@@ -201,8 +201,8 @@ func (s *soak) down(rng *rand.Rand) {
 		if err := syscall.Kill(s.b.pid(), syscall.SIGTERM); err != nil {
 			s.t.Fatal(err)
 		}
-		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
-		s.b.cmd.Process.Kill() // if it is not gone already
+		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond) // anywhere in the shutdown
+		s.b.cmd.Process.Kill()                                     // if it is not gone already
 		<-s.b.exited
 	default:
 		s.b.kill9()

@@ -45,18 +45,15 @@ func (c *cluster) replicas() int { return min(3, len(c.nodes)) }
 func (c *cluster) whole() {
 	c.t.Helper()
 	for _, b := range c.nodes {
-		deadline := time.Now().Add(wholeWithin)
+		deadline := time.Now().Add(waitTimeout)
 		for missing := c.missing(b); missing != ""; missing = c.missing(b) {
 			if time.Now().After(deadline) {
-				c.t.Fatalf("the cluster is not whole after %v: %s, says node %d", wholeWithin, missing, b.id)
+				c.t.Fatalf("the cluster is not whole after %v: %s, says node %d", waitTimeout, missing, b.id)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
 }
-
-// wholeWithin bounds how long replicas may take to be in sync again on a busy machine.
-const wholeWithin = 2 * time.Minute
 
 // missing says what a node does not see of a whole cluster.
 func (c *cluster) missing(b *broker) string {

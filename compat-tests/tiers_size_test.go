@@ -64,7 +64,7 @@ func TestALargeTopicLeavesTheDisk(t *testing.T) {
 	}
 	noError(t, client.Flush(t.Context()))
 	written := time.Now()
-	eventually(t, 5*time.Minute, "the data directory has at most 3.5 GB", func() bool {
+	eventuallyWithin(t, 5*time.Minute, "the data directory has at most 3.5 GB", func() bool {
 		time.Sleep(time.Second)
 		return apparentSize(t, b.dir) <= 3.5e9
 	})

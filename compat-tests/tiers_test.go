@@ -30,7 +30,7 @@ func TestConsumersCannotTellWhatOnlyTheStoreHas(t *testing.T) {
 		records = 1_000_000
 	}
 	want := writeLines(t, sys, topic, partitions, records, size)
-	eventually(t, time.Minute, "the disks have but the end of the topic", func() bool {
+	eventually(t, "the disks have but the end of the topic", func() bool {
 		for p := range int32(partitions) {
 			if offsetAt(t, sys, topic, p, -4) < int64(len(want[p])*3/4) {
 				return false
@@ -90,7 +90,7 @@ func TestAbortedRecordsStayHiddenInTheStore(t *testing.T) {
 		}
 	}
 	end := offsetAt(t, b, topic, 0, -1)
-	eventually(t, time.Minute, "the disk has but the end of the topic", func() bool { return offsetAt(t, b, topic, 0, -4) > end*3/4 })
+	eventually(t, "the disk has but the end of the topic", func() bool { return offsetAt(t, b, topic, 0, -4) > end*3/4 })
 	reader := openClient(t, b, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -209,7 +209,7 @@ func TestTiersSurviveKillsAndAStoreThatIsAway(t *testing.T) {
 	}
 	for range kills {
 		write(3000)
-		time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)
+		time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond) // anywhere in an upload
 		b.kill9()
 		b.start()
 	}
@@ -224,7 +224,7 @@ func TestTiersSurviveKillsAndAStoreThatIsAway(t *testing.T) {
 	ends := make([]int64, partitions)
 	for p := range ends {
 		ends[p] = int64(len(written[p]))
-		eventually(t, time.Minute, "the store has caught up", func() bool { return offsetAt(t, b, topic, int32(p), -5) > ends[p]-2500 })
+		eventually(t, "the store has caught up", func() bool { return offsetAt(t, b, topic, int32(p), -5) > ends[p]-2500 })
 	}
 	next := make([]int, partitions)
 	for r := range records(t, b, topic, ends) {

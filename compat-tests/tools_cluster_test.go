@@ -159,6 +159,7 @@ func toolsWithoutANode(t *testing.T, x *toolbox, c *cluster) {
 		placedRow("placed", 1, 2, "2,3,1", "2,1"), placedRow("placed", 2, 1, "3,1,2", "1,2"), placedRow("placed", 3, 2, "2,1,3", "2,1"))
 	x.soon(t, tool("TopicCommand --describe --under-replicated-partitions"), placedRow("placed", 0, 1, "1,2,3", "1,2"),
 		placedRow("strict", 0, 1, "1,2,3", "1,2"), "Topic: single Partition: 0 Leader: none ...")
+	awaitMetadata(c) // each tool may ask another node
 	x.run(t, tool("TopicCommand --describe --unavailable-partitions"), "Topic: single Partition: 0 Leader: none Replicas: 3 Isr: Elr: 3 LastKnownElr: 3")
 	x.run(t, tool("TopicCommand --describe --under-min-isr-partitions"), placedRow("strict", 0, 1, "1,2,3", "1,2"))
 	out := x.run(t, tool("TopicCommand --describe --at-min-isr-partitions"), placedRow("placed", 2, 1, "3,1,2", ""))
@@ -203,6 +204,7 @@ func toolsThatElect(t *testing.T, x *toolbox, c *cluster) {
 	x.run(t, tool("TopicCommand --describe --topic placed"), placedRow("placed", 2, 1, "3,1,2", ""))
 	x.run(t, tool(elect+"--topic placed --partition 2"), "Successfully completed leader election (PREFERRED) for partitions placed-2")
 	x.soon(t, tool("TopicCommand --describe --topic placed"), placedRow("placed", 2, 3, "3,1,2", ""))
+	awaitMetadata(c)
 	x.run(t, tool(elect+"--topic placed --partition 2"), "Valid replica already elected for partitions placed-2")
 	for _, how := range [][]string{tool(elect+"--path-to-json-file", file(0, 2)), tool(elect + "--all-topic-partitions")} {
 		c.node(3).stop()

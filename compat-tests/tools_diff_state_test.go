@@ -41,7 +41,7 @@ func request[R kmsg.Response](t testing.TB, w *wire, version int16, req kmsg.Req
 // state reads the cluster's state once no reassignment is active, all replicas are in sync and all nodes agree.
 func (s *toolSite) state() toolState {
 	s.t.Helper()
-	for deadline := time.Now().Add(wholeWithin); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		r := &stateReader{toolSite: s}
 		r.read()
 		if r.pending == "" {

@@ -125,7 +125,7 @@ func awaitMetadata(c *cluster) {
 	req.Version, req.ValidateOnly = 5, true
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "never", NumPartitions: 1, ReplicationFactor: 1}}
 	for _, b := range c.nodes {
-		_, _ = askOnce(b.addr, req, clusterWithin)
+		_, _ = askOnce(b.addr, req, waitTimeout)
 	}
 }
 
@@ -133,9 +133,9 @@ func answerOf(t *testing.T, x *toolbox, c *cluster, line, want string) string {
 	command, repeat := strings.CutPrefix(line, "? ")
 	args := elasticArguments(t, c, command)
 	if *recordTranscripts && repeat {
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // a recording has no expected output to wait for
 	}
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
 		said := x.callExactly(t, "", args[0], args[1:]...)
 		said.out, said.err = withoutChance(said.out), withoutChance(said.err)
 		got := "> " + command + plainOutput(said, c.node(1).dir, c.node(2).dir, c.node(3).dir) + ".\n"
@@ -240,8 +240,8 @@ func TestToolsLogInToAController(t *testing.T) {
 			"listener.name.controller.plain.sasl.jaas.config="+module+`user_admin="a" user_guest="g";`,
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
 		b.exec()
-		eventually(t, readyWithin, "the controller is ready", func() bool { return b.saysReady() == nil })
-		if _, err := askOnce(b.cluster, kmsg.NewPtrDescribeQuorumRequest(), clusterWithin); err == nil {
+		eventually(t, "the controller is ready", func() bool { return b.saysReady() == nil })
+		if _, err := askOnce(b.cluster, kmsg.NewPtrDescribeQuorumRequest(), waitTimeout); err == nil {
 			t.Errorf("%s: a client is answered that has proved nothing", protocol)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestKafkaToolsChangeTheQuorum has kafka-metadata-quorum, kafka-cluster and kafka-features change three nodes that found their quorum by
@@ -234,14 +233,25 @@ func TestOurCommandsForNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err, out)
 	}
+	awaitMetadata(c)
 	c.node(3).stop()
-	time.Sleep(4 * time.Second) // that long a node counts as alive
+	eventuallySucceeds(t, func() error { // a stopped node counts as alive for a few seconds
+		out, err := commands.run("cluster remove 3")
+		if err == nil {
+			t.Fatalf("a node with replicas was removed:\n%s", out)
+		}
+		if strings.Contains(err.Error(), "node 3 still has replicas (1): move them to other nodes first") {
+			return nil
+		}
+		return err
+	})
 	step("remove-voter 2", "", "the others would have no majority, because only 1 of 2 are reachable. Unreachable: [ReplicaKey(id=3, ")
-	step("remove 3", "", "node 3 still has replicas (1): move them to other nodes first")
 	if out, err := commands.run("topic delete kept"); err != nil {
 		t.Fatal(err, out)
 	}
+	awaitMetadata(c)
 	step("remove 3", "3 removed "+c.node(3).directoryID(), "")
+	awaitMetadata(c)
 	if out, err := commands.run("cluster describe"); err != nil || strings.Contains(out, c.node(3).directoryID()) || strings.Contains(out, "fenced") {
 		t.Errorf("node 3 is still there: %v\n%s", err, out)
 	}

@@ -151,7 +151,7 @@ func (x *toolbox) run(t testing.TB, args []string, lines ...string) string {
 func (x *toolbox) soon(t testing.TB, args []string, lines ...string) {
 	t.Helper()
 	var said toolSaid
-	for deadline := time.Now().Add(15 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); {
 		said = x.call(t, "", args[0], args[1:]...)
 		if said.code == 0 && !slices.ContainsFunc(lines, func(line string) bool { return !hasLine(said.out, line) }) {
 			return

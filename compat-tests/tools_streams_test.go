@@ -3,7 +3,6 @@ package compat
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -48,7 +47,7 @@ func toolsOfStreamsGroups(t *testing.T, x *toolbox) {
 	x.send(t, "streamed", 2, "a", "b", "c", "d", "e")
 	x.commitAs(t, "application", "streamed", 1, 2)
 	member := streamsMember{t: t, client: openClient(t, x.sys), group: "application"}
-	eventually(t, 30*time.Second, "the member has its tasks", func() bool {
+	eventually(t, "the member has its tasks", func() bool {
 		tasks := member.beat("streamed").ActiveTasks
 		return len(tasks) == 1 && len(tasks[0].Partitions) == 2
 	})

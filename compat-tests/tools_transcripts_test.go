@@ -186,8 +186,8 @@ func TestSecurityToolsPrintWhatTheyPrintWithKafka(t *testing.T) {
 					hmac = found
 				}
 				fmt.Fprintf(&out, "> %s%s", line, plainOutput(said, s.dir, files))
-				if againstKafka && !strings.HasPrefix(line, "--list") && !strings.HasPrefix(line, "--describe") {
-					time.Sleep(150 * time.Millisecond) // until the broker knows
+				if !strings.HasPrefix(line, "--list") && !strings.HasPrefix(line, "--describe") {
+					pauseForKafka(150 * time.Millisecond)
 				}
 			}
 			file := filepath.Join("testdata/securitytools", command.name+".txt")

@@ -53,13 +53,13 @@ func TestTransactionsNeedTheReplicasOfTheirTopic(t *testing.T) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version, find.CoordinatorType, find.CoordinatorKeys = 4, 1, []string{"a"}
 	openWire(t, c.node(1).addr).must(t, find) // which makes the topic
-	eventually(t, 60*time.Second, "a coordinator with three replicas", func() bool { return initProducerAs(t, c, "a") == 0 })
+	eventually(t, "a coordinator with three replicas", func() bool { return initProducerAs(t, c, "a") == 0 })
 	c.node(3).kill9()
-	eventually(t, 60*time.Second, "a refusal with two replicas", func() bool {
+	eventually(t, "a refusal with two replicas", func() bool {
 		return initProducerAs(t, c, "a") == kerr.CoordinatorNotAvailable.Code
 	})
 	c.node(3).start()
-	eventually(t, 60*time.Second, "three replicas again", func() bool { return initProducerAs(t, c, "a") == 0 })
+	eventually(t, "three replicas again", func() bool { return initProducerAs(t, c, "a") == 0 })
 }
 
 // initProducerAs asks a coordinator on any node for a producer, and returns the code.
@@ -101,7 +101,7 @@ func TestVerificationOfPartitionsCanBeTurnedOff(t *testing.T) {
 			want = kerr.TransactionAbortable.Code
 		}
 		attempts := 0
-		eventually(t, 30*time.Second, "a change of the property", func() bool {
+		eventually(t, "a change of the property", func() bool {
 			attempts++
 			p := g.initialize(fmt.Sprintf("round-%d-%d", round, attempts)) // a transaction that was let in stays
 			g.ask("a", 11, produceOf(g, 11, p, row, 0, "a"))

@@ -217,7 +217,7 @@ func TestCoordinatorsThatComeBackNeverSayUnknownServerError(t *testing.T) {
 		b.kill9()
 		b.exec()
 		g.wires = map[string]*wire{}
-		eventually(t, readyWithin, "a connection", func() bool {
+		eventually(t, "a connection", func() bool {
 			w, err := dialWire(b.addr)
 			if err == nil {
 				w.close()

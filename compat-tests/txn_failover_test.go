@@ -135,7 +135,7 @@ func (f *txnFailover) round(round int) time.Duration {
 		wrote[i] = time.Since(began)
 		return err
 	})
-	eventually(f.t, txnFailoverAfterAll, "what was committed is read", func() bool { return f.read(round) })
+	eventuallyWithin(f.t, txnFailoverAfterAll, "what was committed is read", func() bool { return f.read(round) })
 	visible := time.Since(began)
 	f.t.Logf("node %d: all transactions ended after %v, all producers wrote after %v, all is read after %v", node.id,
 		slices.Max(ended).Round(time.Millisecond), slices.Max(wrote).Round(time.Millisecond), visible.Round(time.Millisecond))
@@ -159,7 +159,7 @@ func (f *txnFailover) read(round int) bool {
 func (f *txnFailover) finish(round int) {
 	f.t.Helper()
 	f.each(func(i int, p *rawProducer) error { return p.end(commits(i, round)) })
-	eventually(f.t, txnFailoverAfterAll, "what was committed last is read", func() bool { return f.read(round) })
+	eventuallyWithin(f.t, txnFailoverAfterAll, "what was committed last is read", func() bool { return f.read(round) })
 	f.readToEnd()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -183,7 +183,7 @@ func (f *txnFailover) readToEnd() {
 		record := &kgo.Record{Topic: txnFailoverTopic, Partition: partition, Value: []byte(txnFailoverSentinel)}
 		noError(f.t, producer.ProduceSync(f.t.Context(), record).FirstErr())
 	}
-	eventually(f.t, txnFailoverAfterAll, "the sentinel of every partition is read", func() bool {
+	eventuallyWithin(f.t, txnFailoverAfterAll, "the sentinel of every partition is read", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		return f.sentinels >= txnFailoverPartitions

@@ -417,7 +417,7 @@ func transactionOfADeletedTopic(g *transcript) {
 	if _, err := kadm.NewClient(openClient(g.t, g.broker)).DeleteTopics(g.t.Context(), gone); err != nil {
 		g.t.Fatal(err)
 	}
-	eventually(g.t, 30*time.Second, "the topic is gone", func() bool {
+	eventually(g.t, "the topic is gone", func() bool {
 		m, err := metadataOf(g.broker.addr, gone)
 		return err == nil && m.Topics[0].ErrorCode == unknownTopicOrPartition
 	})

@@ -44,7 +44,7 @@ func settleTransactions(t *testing.T, b *broker) {
 		find.CoordinatorKeys = append(find.CoordinatorKeys, fmt.Sprint(i))
 	}
 	describe.TransactionalIDs = find.CoordinatorKeys
-	eventually(t, 60*time.Second, "coordinators of transactions", func() bool {
+	eventually(t, "coordinators of transactions", func() bool {
 		for _, c := range w.must(t, find).(*kmsg.FindCoordinatorResponse).Coordinators {
 			if c.ErrorCode != 0 {
 				return false
@@ -84,13 +84,13 @@ func (g *transcript) try(version int16, req kmsg.Request) kmsg.Response {
 // until repeats a request until something holds, and writes down the last time.
 func (g *transcript) until(version int16, req kmsg.Request, holds func() bool) kmsg.Response {
 	g.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(5 * time.Millisecond) {
 		resp := g.ask("a", version, req)
 		if holds() {
 			return resp
 		}
 		if time.Now().After(deadline) {
-			g.t.Fatalf("for 30 s %s", g.lastLine())
+			g.t.Fatalf("still after %v: %s", waitTimeout, g.lastLine())
 		}
 		g.forget()
 	}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -36,7 +35,7 @@ func TestSchemasAndTimelinesOpenInBothReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		const earliestLocal = -4
-		eventually(t, time.Minute, "only the store has the record", func() bool { return offsetAt(t, b, "tiered", 0, earliestLocal) > int64(turn) })
+		eventually(t, "only the store has the record", func() bool { return offsetAt(t, b, "tiered", 0, earliestLocal) > int64(turn) })
 
 		values := ""
 		for r := range records(t, b, "tiered", []int64{int64(turn + 1)}) {

@@ -50,7 +50,7 @@ func upgradeStoreAndBackup(t *testing.T, before string) {
 		}
 		written++
 		for p := range int32(partitions) {
-			eventually(t, time.Minute, "only the store has the records", func() bool { return offsetAt(t, c, "tiered", p, earliestLocal) == written })
+			eventually(t, "only the store has the records", func() bool { return offsetAt(t, c, "tiered", p, earliestLocal) == written })
 		}
 	}
 	write()
@@ -95,7 +95,7 @@ func upgradeStoreAndBackup(t *testing.T, before string) {
 }
 
 func awaitRestorePointAfter(t *testing.T, store string, after time.Time) {
-	eventually(t, 2*time.Minute, "the backup has a new restore point", func() bool {
+	eventually(t, "the backup has a new restore point", func() bool {
 		out, err := exec.Command(program, "backup", "list", store, "-o", "json").Output()
 		var summary struct{ Newest time.Time }
 		return err == nil && json.Unmarshal(out, &summary) == nil && summary.Newest.After(after)

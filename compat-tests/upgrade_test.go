@@ -290,7 +290,7 @@ func TestNodesJoinAMixedQuorum(t *testing.T) {
 		run := func(b *broker, with string, voters int) {
 			b.program = with
 			b.start()
-			eventually(t, readyWithin, fmt.Sprintf("%d voters after the start of node %d", voters, b.id), func() bool { return countVoters(b) == voters })
+			eventually(t, fmt.Sprintf("%d voters after the start of node %d", voters, b.id), func() bool { return countVoters(b) == voters })
 		}
 		joiner := func(id int) *broker {
 			return prepareBroker(t, id, "--node-id", fmt.Sprint(id), "--join", first.cluster)
