@@ -92,7 +92,7 @@ func produceWithPassword(t *testing.T, addr, user, password, topic string) error
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), toolWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := client.Ping(ctx); err != nil || topic == "" {
 		return err

@@ -63,7 +63,8 @@ func startBrowser(t *testing.T) context.Context {
 		eventually(t, "the browser's profile is removed", func() bool { return os.RemoveAll(profile) == nil })
 	})
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.NoSandbox, chromedp.UserDataDir(profile), inOwnGroup,
-		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900))
+		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.WindowSize(1360, 900),
+		chromedp.WSURLReadTimeout(waitTimeout))
 	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)

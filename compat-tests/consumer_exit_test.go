@@ -68,7 +68,7 @@ func consumeUntil(t *testing.T, exit string, records int64, args []string) (writ
 		t.Fatal(err)
 	}
 	writer.Close()
-	defer time.AfterFunc(toolWithin, func() { cmd.Process.Kill() }).Stop()
+	defer time.AfterFunc(waitTimeout, func() { cmd.Process.Kill() }).Stop()
 	lines := bufio.NewReader(reader)
 	for written == 0 || exit == "hangup" && written < records {
 		if _, err := lines.ReadString('\n'); err != nil {

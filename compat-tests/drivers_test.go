@@ -88,10 +88,8 @@ func clientNamed(t testing.TB, name string) client {
 }
 
 const (
-	driverNotInstalled = 77 // a driver's exit code
-	driverReadyWithin  = 60 * time.Second
+	driverNotInstalled = 77               // a driver's exit code
 	driverAnswerWithin = 90 * time.Second // a driver itself gives up after 60 s
-	driverEndWithin    = 20 * time.Second
 )
 
 // errUnsupported is what a driver says that has no such call.
@@ -174,7 +172,7 @@ func (d *driver) waitReady() {
 		Version, Client string
 		Runtime         string
 	}
-	if err := d.answer(driverReadyWithin, &ready); err != nil {
+	if err := d.answer(waitTimeout, &ready); err != nil {
 		d.kill()
 		if d.cmd.ProcessState.ExitCode() == driverNotInstalled {
 			leaveOut(d.t, "%s is not installed (make setup does it): %s", d.client.Name, d.errs)
@@ -277,8 +275,8 @@ func (d *driver) quit() {
 	d.stdin.Close()
 	select {
 	case <-d.exited:
-	case <-time.After(driverEndWithin):
-		d.t.Errorf("%s does not end within %v of quit", d.client.Name, driverEndWithin)
+	case <-time.After(waitTimeout):
+		d.t.Errorf("%s does not end within %v of quit", d.client.Name, waitTimeout)
 		d.kill()
 	}
 	if code := d.cmd.ProcessState.ExitCode(); code != 0 {

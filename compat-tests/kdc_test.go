@@ -99,7 +99,7 @@ func (k *kdc) run(stdin string, args ...string) (string, error) {
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
-	defer time.AfterFunc(toolWithin, func() { cmd.Process.Kill() }).Stop()
+	defer time.AfterFunc(waitTimeout, func() { cmd.Process.Kill() }).Stop()
 	err := cmd.Wait()
 	return out.String(), err
 }

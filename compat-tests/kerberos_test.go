@@ -80,7 +80,7 @@ func (b *kerberized) produce(t *testing.T, m sasl.Mechanism, topic string) error
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), toolWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := c.Ping(ctx); err != nil {
 		return err
@@ -241,7 +241,7 @@ func (b *kerberized) testReplay(t *testing.T) {
 	c, err := net.Dial("tcp4", b.sasl)
 	check(c, err)
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(toolWithin))
+	c.SetDeadline(time.Now().Add(waitTimeout))
 	send := func(body []byte) {
 		check(c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)))
 	}

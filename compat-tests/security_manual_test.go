@@ -30,11 +30,13 @@ func TestTheCommandsOfTheSecurityPageWork(t *testing.T) {
 	script += "streambus consume orders --profile admin -n 1\n! streambus consume orders --profile alice -n 1\n"
 
 	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	bash := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	bash.Dir = dir
-	bash.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
+	bin := t.TempDir()
+	noError(t, os.Symlink(program, filepath.Join(bin, "streambus"))) // STREAMBUS_BIN may have another name
+	bash.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
 	bash.Cancel = func() error { return bash.Process.Signal(os.Interrupt) }
 	bash.WaitDelay = 10 * time.Second
 	out, err := bash.CombinedOutput()

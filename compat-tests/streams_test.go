@@ -23,9 +23,10 @@ func TestStreamsCountsEachWordOnceWithTasksOfTheBroker(t *testing.T) {
 	countWithStreams(t, "streams", soonGivenUp...)
 }
 
-// soonGivenUp lets members of streams groups be given up after 2 s.
+// soonGivenUp expires members of streams groups after 10 s. A starved JVM can miss the heartbeats of a shorter session, and Kafka Streams
+// 4.4.0 shuts down if its OffsetFetch then gets UNKNOWN_MEMBER_ID.
 var soonGivenUp = []string{
-	"--set", "group.streams.min.session.timeout.ms=1000", "--set", "group.streams.session.timeout.ms=2000",
+	"--set", "group.streams.min.session.timeout.ms=1000", "--set", "group.streams.session.timeout.ms=10000",
 	"--set", "group.streams.min.heartbeat.interval.ms=100", "--set", "group.streams.heartbeat.interval.ms=500",
 }
 

@@ -155,7 +155,7 @@ func (d *toolComparison) compare(name string, line toolLine) {
 }
 
 func (d *toolComparison) runBuiltIn(line toolLine) toolSaid {
-	ctx, cancel := context.WithTimeout(d.t.Context(), toolWithin)
+	ctx, cancel := context.WithTimeout(d.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, append([]string{line.tool.name}, d.args(line, d.ours)...)...)
 	cmd.SysProcAttr = dieWithParent()

@@ -13,8 +13,6 @@ import (
 	"time"
 )
 
-const toolWithin = 90 * time.Second
-
 // toolbox runs Kafka's command line tools one after the other in one JVM (drivers/java/tools/ToolRunner.java says why). It
 // ends with the test, by its process id.
 type toolbox struct {
@@ -103,8 +101,8 @@ func (x *toolbox) callExactly(t testing.TB, stdin, tool string, args ...string) 
 			t.Fatalf("the JVM of the tools has ended\n%s", x.errs)
 		}
 		return decodeSaid(t, answer)
-	case <-time.After(toolWithin):
-		t.Fatalf("%s %s: no end within %v", tool, strings.Join(args, " "), toolWithin)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s %s: no end within %v", tool, strings.Join(args, " "), waitTimeout)
 	}
 	return toolSaid{}
 }
