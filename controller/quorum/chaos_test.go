@@ -7,12 +7,14 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -76,33 +78,30 @@ func (g gate) Accept() (net.Conn, error) {
 	}
 }
 
-// member is a node of a chaos test, and whoever may use it holds the lock for reading.
+// member is a node of a chaos test.
 type member struct {
 	node *testNode
 	net  *cuttable
-	mu   sync.RWMutex
-	q    *Quorum
+	q    atomic.Pointer[Quorum] // closed while the node restarts
 }
 
 func (m *member) open(t *testing.T, l net.Listener) {
-	m.net = &cuttable{Net: env.System().Net, conns: map[net.Conn]bool{}}
+	m.net = &cuttable{Net: bubble.Net(t), conns: map[net.Conn]bool{}}
 	m.node.change = func(o *Options) { o.Env.Net = m.net }
 	q, err := Open(context.Background(), m.node.options(gate{l, m.net}))
 	if err != nil {
 		t.Error(err)
 		return
 	}
-	m.q = q
+	m.q.Store(q)
 }
 
 // crash is a power cut: the node is cut off, so that nothing it does afterwards counts, and goes on with what its disk held.
 func (m *member) crash(t *testing.T, rng *rand.Rand) {
 	m.net.set(true)
 	disk := m.node.fs.(*env.MemFS).CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	address := m.q.options.Advertise
-	_ = m.q.Close()
+	address := m.q.Load().options.Advertise
+	_ = m.q.Load().Close()
 	m.node.fs = disk
 	m.open(t, listenAt(t, address))
 }
@@ -112,6 +111,7 @@ type history struct {
 	mu    sync.Mutex
 	acked map[string]bool
 	asked int
+	grown chan struct{} // signals a change of acked
 }
 
 // ask creates one topic after the other through any member, until stop.
@@ -127,18 +127,22 @@ func (h *history) ask(t *testing.T, members []*member, rng *rand.Rand, stop chan
 		name := fmt.Sprintf("t%d", h.asked)
 		h.mu.Unlock()
 		m := members[rng.IntN(len(members))]
-		m.mu.RLock()
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		err := createTopic(m.q, ctx, name)
+		err := createTopic(m.q.Load(), ctx, name)
 		cancel()
-		m.mu.RUnlock()
 		switch {
 		case err == nil:
 			h.mu.Lock()
 			h.acked[name] = true
 			h.mu.Unlock()
+			select {
+			case h.grown <- struct{}{}:
+			default:
+			}
 		case errors.Is(err, kafkaproto.ErrTopicAlreadyExists):
 			t.Errorf("%s was created twice", name)
+		default:
+			time.Sleep(time.Millisecond)
 		}
 	}
 }
@@ -147,15 +151,15 @@ func (h *history) ask(t *testing.T, members []*member, rng *rand.Rand, stop chan
 // there in the end, on every member, and nothing was done twice.
 func TestNothingAcknowledgedIsLostWhileMembersComeAndGo(t *testing.T) {
 	for seed := range uint64(3) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { chaos(t, seed) })
+		bubble.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) { chaos(t, seed) })
 	}
 }
 
 func chaos(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 5))
 	members := openMembers(t)
-	registerAs(t, members[0].q, 9, 1) // a broker that is no member, so it is never found dead, nor silent
-	h := &history{acked: map[string]bool{}}
+	registerAs(t, members[0].q.Load(), 9, 1) // a broker that is no member, so it is never found dead, nor silent
+	h := &history{acked: map[string]bool{}, grown: make(chan struct{}, 1)}
 	stop := make(chan struct{})
 	var asking sync.WaitGroup
 	for i := range 4 {
@@ -175,18 +179,19 @@ func chaos(t *testing.T, seed uint64) {
 	}
 	close(stop)
 	asking.Wait()
-	mustCreate(t, members[0].q, "last")
+	mustCreate(t, members[0].q.Load(), "last")
 	for _, m := range members {
-		awaitTopic(t, m.q, "last")
+		awaitTopic(t, m.q.Load(), "last")
 		for name := range h.acked {
-			if _, ok := m.q.Image().Topic(name); !ok {
+			if _, ok := m.q.Load().Image().Topic(name); !ok {
 				t.Errorf("node %d has lost %s, one of %d that were acknowledged", m.node.id, name, len(h.acked))
 			}
 		}
 	}
 }
 
-// more waits until n more commands were acknowledged.
+// more waits until n more commands were acknowledged. It does not poll: the clock advances only while all members are idle, and the
+// next fault must meet commands in flight.
 func (h *history) more(t *testing.T, n int) {
 	t.Helper()
 	ctx := testContext(t)
@@ -200,10 +205,11 @@ func (h *history) more(t *testing.T, n int) {
 		if have >= target {
 			return
 		}
-		if ctx.Err() != nil {
+		select {
+		case <-h.grown:
+		case <-ctx.Done():
 			t.Fatalf("only %d of %d were acknowledged", have, target)
 		}
-		time.Sleep(2 * time.Millisecond) // how far it has come is all that matters
 	}
 }
 
@@ -212,7 +218,7 @@ func openMembers(t *testing.T) []*member {
 	var voters []Voter
 	var listeners []net.Listener
 	for i := range 3 {
-		l := listen(t)
+		l := bubble.Listen(t)
 		listeners = append(listeners, l)
 		voters = append(voters, Voter{NodeID: int32(i + 1), Address: l.Addr().String()})
 	}
@@ -227,8 +233,8 @@ func openMembers(t *testing.T) []*member {
 	opening.Wait()
 	t.Cleanup(func() {
 		for _, m := range members {
-			if m.q != nil {
-				_ = m.q.Close()
+			if m.q.Load() != nil {
+				_ = m.q.Load().Close()
 			}
 		}
 	})

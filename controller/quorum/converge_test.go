@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 	"github.com/streambus/streambus/kafkaproto"
@@ -134,12 +135,12 @@ type lossyCluster struct {
 // start opens a node with an empty disk. While cut is set, it can send requests but gets no log.
 func (c *lossyCluster) start(id int32, cut bool) *lossyNode {
 	n := &lossyNode{
-		out: &lossyNet{Net: env.System().Net, rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))},
+		out: &lossyNet{Net: bubble.Net(c.t), rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))},
 		in:  &cuttable{isCut: cut, conns: map[net.Conn]bool{}},
 	}
 	node := newTestNode(c.t, env.NewMem())
 	node.id = id
-	o := node.options(gate{listen(c.t), n.in})
+	o := node.options(gate{bubble.Listen(c.t), n.in})
 	c.disks++
 	o.DirectoryID[2] = c.disks
 	o.Env.Net = n.out
@@ -284,31 +285,33 @@ func TestMembershipConvergesDespiteLostAndDelayedResponses(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			c := &lossyCluster{t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: map[int32]*lossyNode{}, votes: map[int32]bool{}}
-			for id := int32(1); id <= 4; id++ {
-				c.votes[id] = true
-				c.join(id, id > 2 && c.rng.IntN(3) == 0)
-				c.converge()
-			}
-			for range 6 {
-				voters, observers := c.withVote(true), c.withVote(false)
-				switch step := c.rng.IntN(5); {
-				case step == 0 && len(observers) > 0:
-					c.setVote(c.pick(observers), true)
-				case step == 1 && len(observers) > 0:
-					c.replaceDisk(c.pick(observers))
-				case step == 2 && len(voters) > 2:
-					c.replaceDisk(c.pick(voters))
-				case len(voters) > 2:
-					c.setVote(c.pick(voters), false)
-				default:
-					c.deliverLateJoins()
+			bubble.Test(t, func(t *testing.T) {
+				c := &lossyCluster{t: t, rng: rand.New(rand.NewPCG(seed, 1)), nodes: map[int32]*lossyNode{}, votes: map[int32]bool{}}
+				for id := int32(1); id <= 4; id++ {
+					c.votes[id] = true
+					c.join(id, id > 2 && c.rng.IntN(3) == 0)
+					c.converge()
 				}
+				for range 6 {
+					voters, observers := c.withVote(true), c.withVote(false)
+					switch step := c.rng.IntN(5); {
+					case step == 0 && len(observers) > 0:
+						c.setVote(c.pick(observers), true)
+					case step == 1 && len(observers) > 0:
+						c.replaceDisk(c.pick(observers))
+					case step == 2 && len(voters) > 2:
+						c.replaceDisk(c.pick(voters))
+					case len(voters) > 2:
+						c.setVote(c.pick(voters), false)
+					default:
+						c.deliverLateJoins()
+					}
+					c.converge()
+				}
+				c.deliverLateJoins()
 				c.converge()
-			}
-			c.deliverLateJoins()
-			c.converge()
-			awaitRoles(t, c.leader(), c.votes)
+				awaitRoles(t, c.leader(), c.votes)
+			})
 		})
 	}
 }

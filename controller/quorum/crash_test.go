@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -20,38 +21,40 @@ import (
 // Topics are created one by one while the disk is cloned as a crash at that moment may leave it. What was acknowledged
 // before the clone must be there, and nothing that was never asked for.
 func TestCrashAtAnyMomentLosesNothingAcknowledged(t *testing.T) {
-	const topics, crashes = 60, 12
-	fs := env.NewMem()
-	n := newTestNode(t, fs)
-	q := ready(t, n.open())
-	register(t, q, 1)
-	var acked atomic.Int64
-	stop := make(chan struct{})
-	done := make(chan error, 1)
-	go func() { done <- createMany(q, topics, &acked, stop) }()
-	rng := rand.New(rand.NewPCG(1, 2))
-	type crash struct {
-		acked int64
-		fs    *env.MemFS
-	}
-	var clones []crash
-	for i := range crashes {
-		for acked.Load() < int64(i*topics/crashes) {
-			time.Sleep(50 * time.Microsecond) // how far it has come is all that matters
+	bubble.Test(t, func(t *testing.T) {
+		const topics, crashes = 60, 12
+		fs := env.NewMem()
+		n := newTestNode(t, fs)
+		q := ready(t, n.open())
+		register(t, q, 1)
+		var acked atomic.Int64
+		stop := make(chan struct{})
+		done := make(chan error, 1)
+		go func() { done <- createMany(q, topics, &acked, stop) }()
+		rng := rand.New(rand.NewPCG(1, 2))
+		type crash struct {
+			acked int64
+			fs    *env.MemFS
 		}
-		known := acked.Load()
-		clones = append(clones, crash{known, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})})
-		if i == crashes/2 {
-			q.raft.Load().Snapshot()
+		var clones []crash
+		for i := range crashes {
+			for acked.Load() < int64(i*topics/crashes) {
+				time.Sleep(50 * time.Microsecond) // how far it has come is all that matters
+			}
+			known := acked.Load()
+			clones = append(clones, crash{known, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})})
+			if i == crashes/2 {
+				q.raft.Load().Snapshot()
+			}
 		}
-	}
-	close(stop)
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	for i, c := range clones {
-		checkCrashed(t, i, c.fs, c.acked)
-	}
+		close(stop)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		for i, c := range clones {
+			checkCrashed(t, i, c.fs, c.acked)
+		}
+	})
 }
 
 func createMany(q *Quorum, topics int, acked *atomic.Int64, stop chan struct{}) error {
@@ -104,16 +107,17 @@ func TestCrashDuringTheFirstStart(t *testing.T) {
 		clones = append(clones, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng}))
 		return nil
 	}})
-	n := newTestNode(t, faults)
-	q := ready(t, n.open())
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		q := ready(t, newTestNode(t, faults).open())
+		if err := q.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
 	if len(clones) < 5 {
 		t.Fatalf("only %d syncs", len(clones))
 	}
 	for i, clone := range clones {
-		t.Run(fmt.Sprintf("sync %d", i), func(t *testing.T) {
+		bubble.Run(t, fmt.Sprintf("sync %d", i), func(t *testing.T) {
 			q := ready(t, newTestNode(t, clone).open())
 			register(t, q, 1)
 			mustCreate(t, q, "a")
@@ -122,76 +126,83 @@ func TestCrashDuringTheFirstStart(t *testing.T) {
 }
 
 func TestFullDiskFailsCommandsAndNothingElse(t *testing.T) {
-	fs := env.NewMem()
-	n := newTestNode(t, fs)
-	q := ready(t, n.open())
-	epoch := register(t, q, 1)
-	mustCreate(t, q, "before")
-	fs.SetUsage(minFree-1, 1<<30)
-	if err := createTopic(q, testContext(t), "during"); !errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-		t.Errorf("on a full disk: %v", err)
-	}
-	fs.SetUsage(minFree, 1<<30)
-	mustCreate(t, q, "after")
-	if _, ok := q.Image().Topic("during"); ok {
-		t.Error("a command that failed has happened")
-	}
-	submit[any](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		n := newTestNode(t, fs)
+		q := ready(t, n.open())
+		epoch := register(t, q, 1)
+		mustCreate(t, q, "before")
+		fs.SetUsage(minFree-1, 1<<30)
+		if err := createTopic(q, testContext(t), "during"); !errors.Is(err, kafkaproto.ErrKafkaStorageError) {
+			t.Errorf("on a full disk: %v", err)
+		}
+		fs.SetUsage(minFree, 1<<30)
+		mustCreate(t, q, "after")
+		if _, ok := q.Image().Topic("during"); ok {
+			t.Error("a command that failed has happened")
+		}
+		submit[any](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+	})
 }
 
 func TestBrokerIsHeardOnAFullDisk(t *testing.T) {
-	fs := env.NewMem()
-	q := ready(t, newTestNode(t, fs).open())
-	epoch := register(t, q, 1)
-	fs.SetUsage(minFree-1, 1<<30)
-	beat := controller.BrokerHeartbeat{ID: 1, Epoch: epoch}
-	if _, err := q.Submit(testContext(t), beat); err != nil {
-		t.Errorf("heartbeat: %v", err)
-	}
-	beat.WantShutdown = true
-	if _, err := q.Submit(testContext(t), beat); !errors.Is(err, kafkaproto.ErrKafkaStorageError) {
-		t.Errorf("a heartbeat that changes something: %v", err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		q := ready(t, newTestNode(t, fs).open())
+		epoch := register(t, q, 1)
+		fs.SetUsage(minFree-1, 1<<30)
+		beat := controller.BrokerHeartbeat{ID: 1, Epoch: epoch}
+		if _, err := q.Submit(testContext(t), beat); err != nil {
+			t.Errorf("heartbeat: %v", err)
+		}
+		beat.WantShutdown = true
+		if _, err := q.Submit(testContext(t), beat); !errors.Is(err, kafkaproto.ErrKafkaStorageError) {
+			t.Errorf("a heartbeat that changes something: %v", err)
+		}
+	})
 }
 
 // Room may run out between the check and the write. Then the write waits; nothing fails that can't be undone.
 func TestWriteThatMeetsAFullDiskWaitsForRoom(t *testing.T) {
-	fs := env.NewMem()
-	faults := env.NewFaultFS(fs)
-	n := newTestNode(t, faults)
-	full := make(chan bool, 10)
-	n.change = func(o *Options) { o.Events.DiskFull = func(f bool) { full <- f } }
-	q := ready(t, n.open())
-	register(t, q, 1)
-	faults.Set(env.FaultHooks{VFSWrite: func(string) error { return syscall.ENOSPC }})
-	result := make(chan error, 1)
-	go func() { result <- createTopic(q, testContext(t), "waits") }()
-	if !<-full {
-		t.Fatal("not full")
-	}
-	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := createTopic(q, short, "other"); kafkaproto.Code(err) == 0 {
-		t.Error("a command succeeded on a full disk")
-	}
-	faults.Set(env.FaultHooks{})
-	if err := <-result; err != nil {
-		t.Errorf("after there was room again: %v", err)
-	}
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
-	}
-	q = ready(t, n.open())
-	if _, ok := q.Image().Topic("waits"); !ok {
-		t.Error("lost")
-	}
-	select {
-	case err := <-n.fatal:
-		t.Errorf("fatal: %v", err)
-	default:
-	}
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		faults := env.NewFaultFS(fs)
+		n := newTestNode(t, faults)
+		full := make(chan bool, 10)
+		n.change = func(o *Options) { o.Events.DiskFull = func(f bool) { full <- f } }
+		q := ready(t, n.open())
+		register(t, q, 1)
+		faults.Set(env.FaultHooks{VFSWrite: func(string) error { return syscall.ENOSPC }})
+		result := make(chan error, 1)
+		go func() { result <- createTopic(q, testContext(t), "waits") }()
+		if !<-full {
+			t.Fatal("not full")
+		}
+		short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if err := createTopic(q, short, "other"); kafkaproto.Code(err) == 0 {
+			t.Error("a command succeeded on a full disk")
+		}
+		faults.Set(env.FaultHooks{})
+		if err := <-result; err != nil {
+			t.Errorf("after there was room again: %v", err)
+		}
+		if err := q.Close(); err != nil {
+			t.Fatal(err)
+		}
+		q = ready(t, n.open())
+		if _, ok := q.Image().Topic("waits"); !ok {
+			t.Error("lost")
+		}
+		select {
+		case err := <-n.fatal:
+			t.Errorf("fatal: %v", err)
+		default:
+		}
+	})
 }
 
+// Not in a bubble: after a fatal error, goroutines block until the process ends.
 func TestFailedSyncEndsTheProcessAndAcknowledgesNothing(t *testing.T) {
 	for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 		fs := env.NewMem()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -30,83 +31,91 @@ func quorumsExcept(quorums []*Quorum, except *Quorum) (rest []*Quorum) {
 // No node has a broker here, so no heartbeat connection can reveal the leader's death.
 func TestBootstrapFailoverAndRestartNeedNoTimeout(t *testing.T) {
 	t.Parallel()
-	nodes, quorums := openThreeWith(t, withoutTimeouts)
-	first := leaderOf(t, quorums)
-	rest := quorumsExcept(quorums, first)
-	for _, q := range rest {
-		ready(t, q)
-		testwait.Until(t, "a link to the leader", func() bool { return q.stream.standby.link(first.id) != nil })
-	}
-	crash(first)
-	register(t, leaderOf(t, rest), 1)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := openThreeWith(t, withoutTimeouts)
+		first := leaderOf(t, quorums)
+		rest := quorumsExcept(quorums, first)
+		for _, q := range rest {
+			ready(t, q)
+			testwait.Until(t, "a link to the leader", func() bool { return q.stream.standby.link(first.id) != nil })
+		}
+		crash(first)
+		register(t, leaderOf(t, rest), 1)
 
-	for _, q := range rest {
-		crash(q)
-	}
-	register(t, leaderOf(t, []*Quorum{nodes[1].reopen(quorums[1]), nodes[2].reopen(quorums[2])}), 2)
+		for _, q := range rest {
+			crash(q)
+		}
+		register(t, leaderOf(t, []*Quorum{nodes[1].reopen(quorums[1]), nodes[2].reopen(quorums[2])}), 2)
+	})
 }
 
 func TestSplitVoteIsRepeatedWithoutATimeout(t *testing.T) {
 	t.Parallel()
-	_, quorums := openThreeWith(t, withoutTimeouts)
-	first := leaderOf(t, quorums)
-	term := first.raft.Load().CurrentTerm()
-	for _, q := range quorums {
-		ready(t, q)
-	}
-	for _, q := range quorums {
-		go q.transport.campaign(q.id)
-	}
-	testwait.Until(t, "a leader in a later term", func() bool {
-		_, epoch, known := first.Leader()
-		return known && uint64(epoch) > term
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeWith(t, withoutTimeouts)
+		first := leaderOf(t, quorums)
+		term := first.raft.Load().CurrentTerm()
+		for _, q := range quorums {
+			ready(t, q)
+		}
+		for _, q := range quorums {
+			go q.transport.campaign(q.id)
+		}
+		testwait.Until(t, "a leader in a later term", func() bool {
+			_, epoch, known := first.Leader()
+			return known && uint64(epoch) > term
+		})
 	})
 }
 
 func TestSilentLeaderIsReplacedWithoutRaftsTimers(t *testing.T) {
 	t.Parallel()
-	var networks [4]cuttable
-	_, quorums := openThreeWith(t, func(o *Options) {
-		n := &networks[o.NodeID]
-		n.Net = o.Env.Net
-		n.conns = map[net.Conn]bool{}
-		o.Env.Net = n
-		o.Listener = gate{o.Listener, n}
-		o.Timeouts.Fetch = time.Second
-		o.configureRaft = func(c *raft.Config) {
-			c.HeartbeatTimeout = time.Hour
-			c.ElectionTimeout = time.Hour
-			c.LeaderLeaseTimeout = time.Hour
+	bubble.Test(t, func(t *testing.T) {
+		var networks [4]cuttable
+		_, quorums := openThreeWith(t, func(o *Options) {
+			n := &networks[o.NodeID]
+			n.Net = o.Env.Net
+			n.conns = map[net.Conn]bool{}
+			o.Env.Net = n
+			o.Listener = gate{o.Listener, n}
+			o.Timeouts.Fetch = time.Second
+			o.configureRaft = func(c *raft.Config) {
+				c.HeartbeatTimeout = time.Hour
+				c.ElectionTimeout = time.Hour
+				c.LeaderLeaseTimeout = time.Hour
+			}
+		})
+		first := leaderOf(t, quorums)
+		for _, q := range quorums {
+			ready(t, q)
 		}
+		networks[first.options.NodeID].set(true)
+		register(t, leaderOf(t, quorumsExcept(quorums, first)), 1)
 	})
-	first := leaderOf(t, quorums)
-	for _, q := range quorums {
-		ready(t, q)
-	}
-	networks[first.options.NodeID].set(true)
-	register(t, leaderOf(t, quorumsExcept(quorums, first)), 1)
 }
 
 func TestLeaseEndsWithTheShortestSessionOfAnyVoter(t *testing.T) {
 	t.Parallel()
-	_, quorums := openThreeWith(t, func(o *Options) {
-		o.DefaultSession = true
-		if o.NodeID == 3 {
-			o.Defaults.SessionTimeout = time.Minute
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeWith(t, func(o *Options) {
+			o.DefaultSession = true
+			if o.NodeID == 3 {
+				o.Defaults.SessionTimeout = time.Minute
+			}
+		})
+		q := ready(t, quorums[0])
+		testwait.Until(t, "links to both voters", func() bool {
+			return q.stream.standby.link(quorums[1].id) != nil && q.stream.standby.link(quorums[2].id) != nil
+		})
+		beat(t, q, register(t, q, 1))
+		if left := time.Until(q.Lease()); left <= oldDefaultSession || left > time.Minute {
+			t.Errorf("the lease lasts %v, but a voter would fence the broker after a minute", left)
+		}
+		q.stream.standby.recordSession(quorums[1].id, hello{})
+		if got := q.stream.standby.leaseDuration(); got != oldDefaultSession {
+			t.Errorf("with a voter of an older release, the lease lasts %v", got)
 		}
 	})
-	q := ready(t, quorums[0])
-	testwait.Until(t, "links to both voters", func() bool {
-		return q.stream.standby.link(quorums[1].id) != nil && q.stream.standby.link(quorums[2].id) != nil
-	})
-	beat(t, q, register(t, q, 1))
-	if left := time.Until(q.Lease()); left <= oldDefaultSession || left > time.Minute {
-		t.Errorf("the lease lasts %v, but a voter would fence the broker after a minute", left)
-	}
-	q.stream.standby.recordSession(quorums[1].id, hello{})
-	if got := q.stream.standby.leaseDuration(); got != oldDefaultSession {
-		t.Errorf("with a voter of an older release, the lease lasts %v", got)
-	}
 }
 
 // slowNet delays everything that a node sends over the connections that it opens by one round trip.
@@ -153,22 +162,24 @@ func TestQuorumWorksAtARoundTripTimeOfOneSecond(t *testing.T) {
 		t.Skip("waits for about 20 round trips")
 	}
 	t.Parallel()
-	var roundTrip atomic.Int64
-	roundTrip.Store(int64(time.Second))
-	_, quorums := openThreeWith(t, func(o *Options) { o.Env.Net = slowNet{o.Env.Net, &roundTrip} })
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	for _, q := range quorums {
-		if err := q.WaitReady(ctx); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		var roundTrip atomic.Int64
+		roundTrip.Store(int64(time.Second))
+		_, quorums := openThreeWith(t, func(o *Options) { o.Env.Net = slowNet{o.Env.Net, &roundTrip} })
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		for _, q := range quorums {
+			if err := q.WaitReady(ctx); err != nil {
+				t.Fatal(err)
+			}
+		}
+		first := leaderOf(t, quorums)
+		rest := quorumsExcept(quorums, first)
+		beat(t, rest[0], register(t, rest[0], 1))
+		crash(first)
+		testwait.Until(t, "a new leader", func() bool { return rest[0].leads() || rest[1].leads() })
+		if err := createTopic(rest[1], ctx, "t"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	first := leaderOf(t, quorums)
-	rest := quorumsExcept(quorums, first)
-	beat(t, rest[0], register(t, rest[0], 1))
-	crash(first)
-	testwait.Until(t, "a new leader", func() bool { return rest[0].leads() || rest[1].leads() })
-	if err := createTopic(rest[1], ctx, "t"); err != nil {
-		t.Fatal(err)
-	}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -60,7 +61,7 @@ func heard(t *testing.T) (*Quorum, *heardLog) {
 // sent writes to a cluster listener and returns when that has hung up.
 func sent(t *testing.T, q *Quorum, data []byte) {
 	t.Helper()
-	c, err := net.Dial("tcp", q.options.Listener.Addr().String())
+	c, err := bubble.Dial(t, q.options.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,154 +89,168 @@ func awaitLine(t *testing.T, log *heardLog, text string, times int) {
 }
 
 func TestWhoeverCallsAtTheWrongDoorIsNamedOnceInAWhile(t *testing.T) {
-	q, log := heard(t)
-	apiVersions := append([]byte{0, 0, 0, 35, 0, 18, 0, 4, 0, 0, 0, 1, 0, 13}, "adminclient-1 and more of it"...)
-	for range 20 {
-		sent(t, q, apiVersions)
-	}
-	sent(t, q, []byte("GET /metrics HTTP/1.1\r\nHost: somewhere.example\r\n\r\n"))
-	sent(t, q, []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 a hello of TLS"))
-	sent(t, q, []byte("SBCL\x07 of a later version, with more behind it"))
-	sent(t, q, bytes.Repeat([]byte{0xfe}, 100))
-	for _, text := range []string{"looks like a Kafka client", "HTTP, which belongs on the admin", "a TLS handshake", "cluster protocol version 7"} {
-		awaitLine(t, log, text, 1)
-		if n := log.count(text); n != 1 {
-			t.Errorf("%q was said %d times", text, n)
+	bubble.Test(t, func(t *testing.T) {
+		q, log := heard(t)
+		apiVersions := append([]byte{0, 0, 0, 35, 0, 18, 0, 4, 0, 0, 0, 1, 0, 13}, "adminclient-1 and more of it"...)
+		for range 20 {
+			sent(t, q, apiVersions)
 		}
-	}
-	awaitLine(t, log, "not a StreamBus node", 5)
-	mustCreateNothing(t, q)
+		sent(t, q, []byte("GET /metrics HTTP/1.1\r\nHost: somewhere.example\r\n\r\n"))
+		sent(t, q, []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03 a hello of TLS"))
+		sent(t, q, []byte("SBCL\x07 of a later version, with more behind it"))
+		sent(t, q, bytes.Repeat([]byte{0xfe}, 100))
+		for _, text := range []string{"looks like a Kafka client", "HTTP, which belongs on the admin", "a TLS handshake", "cluster protocol version 7"} {
+			awaitLine(t, log, text, 1)
+			if n := log.count(text); n != 1 {
+				t.Errorf("%q was said %d times", text, n)
+			}
+		}
+		awaitLine(t, log, "not a StreamBus node", 5)
+		mustCreateNothing(t, q)
+	})
 }
 
 func TestTheSameIsSaidAgainWhenItWasQuietForAWhile(t *testing.T) {
-	clock := env.NewFakeClock(time.Unix(1000, 0))
-	s := &repeatLimiter{now: clock.Now}
-	for range 5 {
-		s.allow("a")
-	}
-	if _, ok := s.allow("b"); !ok {
-		t.Error("another thing was not said")
-	}
-	clock.Advance(repeatPause)
-	if skipped, ok := s.allow("a"); !ok || skipped != 4 {
-		t.Errorf("said %v after %d that were not", ok, skipped)
-	}
-	for i := range 2 * maxRepeats {
-		s.allow(string(rune(i)) + "c")
-	}
-	if len(s.messages) > maxRepeats {
-		t.Errorf("%d things are remembered", len(s.messages))
-	}
+	bubble.Test(t, func(t *testing.T) {
+		clock := env.NewFakeClock(time.Unix(1000, 0))
+		s := &repeatLimiter{now: clock.Now}
+		for range 5 {
+			s.allow("a")
+		}
+		if _, ok := s.allow("b"); !ok {
+			t.Error("another thing was not said")
+		}
+		clock.Advance(repeatPause)
+		if skipped, ok := s.allow("a"); !ok || skipped != 4 {
+			t.Errorf("said %v after %d that were not", ok, skipped)
+		}
+		for i := range 2 * maxRepeats {
+			s.allow(string(rune(i)) + "c")
+		}
+		if len(s.messages) > maxRepeats {
+			t.Errorf("%d things are remembered", len(s.messages))
+		}
+	})
 }
 
 func TestAFrameThatIsTooLargeEndsTheConnection(t *testing.T) {
-	q, log := heard(t)
-	var caller bytes.Buffer
-	if err := (hello{Purpose: purposeAsk, NodeID: 7}).write(&caller); err != nil {
-		t.Fatal(err)
-	}
-	for _, size := range []uint32{maxFrame + 1, 1<<32 - 1, 0, 8} {
-		sent(t, q, append(binary.BigEndian.AppendUint32(bytes.Clone(caller.Bytes()), size), make([]byte, 9)...))
-	}
-	awaitLine(t, log, "quorum member connection closed", 4)
-	mustCreateNothing(t, q)
+	bubble.Test(t, func(t *testing.T) {
+		q, log := heard(t)
+		var caller bytes.Buffer
+		if err := (hello{Purpose: purposeAsk, NodeID: 7}).write(&caller); err != nil {
+			t.Fatal(err)
+		}
+		for _, size := range []uint32{maxFrame + 1, 1<<32 - 1, 0, 8} {
+			sent(t, q, append(binary.BigEndian.AppendUint32(bytes.Clone(caller.Bytes()), size), make([]byte, 9)...))
+		}
+		awaitLine(t, log, "quorum member connection closed", 4)
+		mustCreateNothing(t, q)
+	})
 }
 
 // What is asked by frames that are whole but hold nothing is refused, and the connection goes on.
 func TestRequestsThatCantBeReadAreRefused(t *testing.T) {
-	q, _ := heard(t)
-	c, _, err := q.stream.call(q.options.Listener.Addr().String(), "", purposeAsk, dialTimeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := newLink(c)
-	defer l.close()
-	for _, ask := range []struct {
-		kind byte
-		body []byte
-	}{{askCommand, nil}, {askCommand, []byte{0, 0, 0, 1, 0xff, 0xff}}, {askJoin, nil}, {askJoin, []byte{1, 200, 'x'}}, {askJoin, []byte("\x01\x03abc")}, {99, nil}} {
-		f, err := l.ask(testContext(t), ask.kind, ask.body, nil)
-		if err != nil || f.kind != answerFailure {
-			t.Errorf("%d %q: %+v, %v", ask.kind, ask.body, f, err)
+	bubble.Test(t, func(t *testing.T) {
+		q, _ := heard(t)
+		c, _, err := q.stream.call(q.options.Listener.Addr().String(), "", purposeAsk, dialTimeout)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	mustCreateNothing(t, q)
+		l := newLink(c)
+		defer l.close()
+		for _, ask := range []struct {
+			kind byte
+			body []byte
+		}{{askCommand, nil}, {askCommand, []byte{0, 0, 0, 1, 0xff, 0xff}}, {askJoin, nil}, {askJoin, []byte{1, 200, 'x'}}, {askJoin, []byte("\x01\x03abc")}, {99, nil}} {
+			f, err := l.ask(testContext(t), ask.kind, ask.body, nil)
+			if err != nil || f.kind != answerFailure {
+				t.Errorf("%d %q: %+v, %v", ask.kind, ask.body, f, err)
+			}
+		}
+		mustCreateNothing(t, q)
+	})
 }
 
 func TestAVoterOfAnotherClusterIsNoFounder(t *testing.T) {
-	first := ready(t, newTestNode(t, env.NewMem()).open())
-	n := newTestNode(t, env.NewMem())
-	n.id = 2
-	l := listen(t)
-	n.voters = []Voter{{1, first.options.Advertise}, {2, l.Addr().String()}}
-	n.change = func(o *Options) { o.ClusterID = "AQIDAAAAAAAAAAAAAAAAAA" }
-	_, err := Open(context.Background(), n.options(l))
-	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), first.Image().ClusterID()) || !strings.Contains(err.Error(), "AQIDAAAAAAAAAAAAAAAAAA") {
-		t.Errorf("%v", err)
-	}
-	awaitMembers(t, first, 1, 0)
+	bubble.Test(t, func(t *testing.T) {
+		first := ready(t, newTestNode(t, env.NewMem()).open())
+		n := newTestNode(t, env.NewMem())
+		n.id = 2
+		l := bubble.Listen(t)
+		n.voters = []Voter{{1, first.options.Advertise}, {2, l.Addr().String()}}
+		n.change = func(o *Options) { o.ClusterID = "AQIDAAAAAAAAAAAAAAAAAA" }
+		_, err := Open(context.Background(), n.options(l))
+		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), first.Image().ClusterID()) || !strings.Contains(err.Error(), "AQIDAAAAAAAAAAAAAAAAAA") {
+			t.Errorf("%v", err)
+		}
+		awaitMembers(t, first, 1, 0)
+	})
 }
 
 // A member stays in its own cluster, and so must not be started as one of another.
 func TestAMemberThatIsToldToJoinAnotherClusterDoesNotStart(t *testing.T) {
-	first := ready(t, newTestNode(t, env.NewMem()).open())
-	n := newTestNode(t, env.NewMem())
-	n.id = 2
-	q := ready(t, n.open())
-	own := q.Image().ClusterID()
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
-	}
-	n.change = func(o *Options) { o.ClusterID, o.Join = own, []string{first.options.Advertise} }
-	l := listen(t)
-	_, err := Open(context.Background(), n.options(l))
-	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "this node belongs to cluster "+own) {
-		t.Errorf("%v", err)
-	}
-	n.change = nil
-	if back := ready(t, n.open()); back.Image().ClusterID() != own {
-		t.Errorf("it belongs to cluster %s now", back.Image().ClusterID())
-	}
+	bubble.Test(t, func(t *testing.T) {
+		first := ready(t, newTestNode(t, env.NewMem()).open())
+		n := newTestNode(t, env.NewMem())
+		n.id = 2
+		q := ready(t, n.open())
+		own := q.Image().ClusterID()
+		if err := q.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n.change = func(o *Options) { o.ClusterID, o.Join = own, []string{first.options.Advertise} }
+		l := bubble.Listen(t)
+		_, err := Open(context.Background(), n.options(l))
+		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "this node belongs to cluster "+own) {
+			t.Errorf("%v", err)
+		}
+		n.change = nil
+		if back := ready(t, n.open()); back.Image().ClusterID() != own {
+			t.Errorf("it belongs to cluster %s now", back.Image().ClusterID())
+		}
+	})
 }
 
 // At the address of another voter somebody of another cluster answers: there is no majority, and the reason is told.
 func TestWhoRefusedIsToldWhenNoQuorumIsFound(t *testing.T) {
-	nodes, quorums := openThreeNodes(t)
-	for _, q := range quorums {
-		ready(t, q)
-	}
-	addresses := [2]string{quorums[1].options.Advertise, quorums[2].options.Advertise}
-	for _, q := range quorums {
-		if err := q.Close(); err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := openThreeNodes(t)
+		for _, q := range quorums {
+			ready(t, q)
 		}
-	}
-	for i, address := range addresses {
-		n := newTestNode(t, env.NewMem())
-		n.id = int32(20 + i)
-		q, err := Open(context.Background(), n.options(listenAt(t, address)))
+		addresses := [2]string{quorums[1].options.Advertise, quorums[2].options.Advertise}
+		for _, q := range quorums {
+			if err := q.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i, address := range addresses {
+			n := newTestNode(t, env.NewMem())
+			n.id = int32(20 + i)
+			q, err := Open(context.Background(), n.options(listenAt(t, address)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = q.Close() })
+			ready(t, q)
+		}
+		back, err := Open(context.Background(), nodes[0].options(listenAt(t, quorums[0].options.Advertise)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = q.Close() })
-		ready(t, q)
-	}
-	back, err := Open(context.Background(), nodes[0].options(listenAt(t, quorums[0].options.Advertise)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = back.Close() })
-	for ctx := testContext(t); back.stream.refused.Load() == nil; time.Sleep(time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatal("no connection was rejected")
+		t.Cleanup(func() { _ = back.Close() })
+		for ctx := testContext(t); back.stream.refused.Load() == nil; time.Sleep(time.Millisecond) {
+			if ctx.Err() != nil {
+				t.Fatal("no connection was rejected")
+			}
 		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	err = back.WaitReady(ctx)
-	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "responded: this is 2") {
-		t.Errorf("%v", err)
-	}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err = back.WaitReady(ctx)
+		if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "2@"+addresses[0]) || !strings.Contains(err.Error(), "responded: this is 2") {
+			t.Errorf("%v", err)
+		}
+	})
 }
 
 // askDirectly sends a command to a node as another member does, without looking who leads.
@@ -259,30 +274,33 @@ func askDirectly(t *testing.T, to *Quorum, c controller.Command) frame {
 }
 
 func TestADeposedControllerDecidesNothingAndGivesNoLease(t *testing.T) {
-	_, quorums := openThreeNodes(t)
-	old := leaderOf(t, quorums)
-	epoch := register(t, old, 1)
-	if err := old.raft.Load().LeadershipTransfer().Error(); err != nil {
-		t.Fatal(err)
-	}
-	awaitDeposed(t, old)
-	lease := old.Lease()
-	heartbeat := controller.BrokerHeartbeat{ID: old.options.NodeID, Epoch: epoch}
-	for _, c := range []controller.Command{heartbeat, controller.UnregisterBroker{ID: 9}} {
-		if f := askDirectly(t, old, c); f.kind != answerNotHere {
-			t.Errorf("%T: answered %+v", c, f)
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeNodes(t)
+		old := leaderOf(t, quorums)
+		epoch := register(t, old, 1)
+		if err := old.raft.Load().LeadershipTransfer().Error(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if o := old.decideHere(testContext(t), newCall(heartbeat)); o.err != errRetry {
-		t.Errorf("its own broker: %+v", o)
-	}
-	if !old.Lease().Equal(lease) {
-		t.Error("the lease moved")
-	}
-	beat(t, old, epoch) // which the new one answers
-	if !old.Lease().After(lease) {
-		t.Error("the new controller's answer is no lease")
-	}
+		awaitDeposed(t, old)
+		lease := old.Lease()
+		time.Sleep(time.Millisecond) // so that a renewed lease ends later
+		heartbeat := controller.BrokerHeartbeat{ID: old.options.NodeID, Epoch: epoch}
+		for _, c := range []controller.Command{heartbeat, controller.UnregisterBroker{ID: 9}} {
+			if f := askDirectly(t, old, c); f.kind != answerNotHere {
+				t.Errorf("%T: answered %+v", c, f)
+			}
+		}
+		if o := old.decideHere(testContext(t), newCall(heartbeat)); o.err != errRetry {
+			t.Errorf("its own broker: %+v", o)
+		}
+		if !old.Lease().Equal(lease) {
+			t.Error("the lease moved")
+		}
+		beat(t, old, epoch) // which the new one answers
+		if !old.Lease().After(lease) {
+			t.Error("the new controller's answer is no lease")
+		}
+	})
 }
 
 func awaitDeposed(t *testing.T, q *Quorum) {
@@ -296,27 +314,29 @@ func awaitDeposed(t *testing.T, q *Quorum) {
 }
 
 func TestAnOldRegistrationIsHeardNoMore(t *testing.T) {
-	_, quorums := openThreeNodes(t)
-	for _, q := range quorums {
-		old := register(t, q, 1)
-		now := register(t, q, 2)
-		for _, c := range []controller.Command{
-			controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: old},
-			controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: old, WantShutdown: true},
-			controller.UnfenceBroker{ID: q.options.NodeID, Epoch: old},
-			controller.FenceBroker{ID: q.options.NodeID, Epoch: old},
-			controller.AlterPartition{BrokerID: q.options.NodeID, BrokerEpoch: old},
-			controller.AllocateProducerIDs{BrokerID: q.options.NodeID, BrokerEpoch: old},
-		} {
-			lease := q.Lease()
-			if v, err := q.Submit(testContext(t), c); !errors.Is(err, kafkaproto.ErrStaleBrokerEpoch) || !q.Lease().Equal(lease) {
-				t.Errorf("%T: %v, %v", c, v, err)
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeNodes(t)
+		for _, q := range quorums {
+			old := register(t, q, 1)
+			now := register(t, q, 2)
+			for _, c := range []controller.Command{
+				controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: old},
+				controller.BrokerHeartbeat{ID: q.options.NodeID, Epoch: old, WantShutdown: true},
+				controller.UnfenceBroker{ID: q.options.NodeID, Epoch: old},
+				controller.FenceBroker{ID: q.options.NodeID, Epoch: old},
+				controller.AlterPartition{BrokerID: q.options.NodeID, BrokerEpoch: old},
+				controller.AllocateProducerIDs{BrokerID: q.options.NodeID, BrokerEpoch: old},
+			} {
+				lease := q.Lease()
+				if v, err := q.Submit(testContext(t), c); !errors.Is(err, kafkaproto.ErrStaleBrokerEpoch) || !q.Lease().Equal(lease) {
+					t.Errorf("%T: %v, %v", c, v, err)
+				}
+			}
+			if b, _ := q.Image().Broker(q.options.NodeID); b.Epoch != now || b.Fenced || b.ShuttingDown {
+				t.Errorf("%+v", b)
 			}
 		}
-		if b, _ := q.Image().Broker(q.options.NodeID); b.Epoch != now || b.Fenced || b.ShuttingDown {
-			t.Errorf("%+v", b)
-		}
-	}
+	})
 }
 
 // wrongClock is ahead, or behind, for as long as it runs.
@@ -329,53 +349,55 @@ func (c wrongClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
 
 // A node whose clock is a day off leads and follows as any other: nothing in the quorum compares times of two nodes.
 func TestAClockThatIsADayOffHarmsNobody(t *testing.T) {
-	nodes, quorums := openThreeWith(t, func(o *Options) {
-		o.Env.Clock = wrongClock{o.Env.Clock, time.Duration(o.NodeID-2) * 24 * time.Hour}
-		o.Defaults.SessionTimeout = time.Minute
-	})
-	epochs := map[*Quorum]int64{}
-	for i := range quorums { // each leads in turn
-		leader := leaderOf(t, quorums)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := openThreeWith(t, func(o *Options) {
+			o.Env.Clock = wrongClock{o.Env.Clock, time.Duration(o.NodeID-2) * 24 * time.Hour}
+			o.Defaults.SessionTimeout = time.Minute
+		})
+		epochs := map[*Quorum]int64{}
+		for i := range quorums { // each leads in turn
+			leader := leaderOf(t, quorums)
+			for _, q := range quorums {
+				if i == 0 {
+					epochs[q] = register(t, q, 1)
+				}
+				if a := beat(t, q, epochs[q]); a.Fenced {
+					t.Errorf("node %d is fenced", q.options.NodeID)
+				}
+				left := q.Lease().Sub(q.options.Env.Clock.Now())
+				if left <= 0 || left > time.Minute {
+					t.Errorf("node %d has a lease for %v", q.options.NodeID, left)
+				}
+			}
+			mustCreate(t, leader, "t"+string(rune('0'+i)))
+			if err := leader.raft.Load().Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+			if err := leader.raft.Load().LeadershipTransfer().Error(); err != nil {
+				t.Fatal(err)
+			}
+			awaitDeposed(t, leader)
+		}
 		for _, q := range quorums {
-			if i == 0 {
-				epochs[q] = register(t, q, 1)
-			}
-			if a := beat(t, q, epochs[q]); a.Fenced {
-				t.Errorf("node %d is fenced", q.options.NodeID)
-			}
-			left := q.Lease().Sub(q.options.Env.Clock.Now())
-			if left <= 0 || left > time.Minute {
-				t.Errorf("node %d has a lease for %v", q.options.NodeID, left)
-			}
+			awaitTopic(t, q, "t2")
 		}
-		mustCreate(t, leader, "t"+string(rune('0'+i)))
-		if err := leader.raft.Load().Snapshot().Error(); err != nil {
+		last := quorums[2]
+		if err := last.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if err := leader.raft.Load().LeadershipTransfer().Error(); err != nil {
+		back, err := Open(context.Background(), nodes[2].options(listenAt(t, last.options.Advertise)))
+		if err != nil {
 			t.Fatal(err)
 		}
-		awaitDeposed(t, leader)
-	}
-	for _, q := range quorums {
-		awaitTopic(t, q, "t2")
-	}
-	last := quorums[2]
-	if err := last.Close(); err != nil {
-		t.Fatal(err)
-	}
-	back, err := Open(context.Background(), nodes[2].options(listenAt(t, last.options.Advertise)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = back.Close() })
-	ready(t, back)
-	if n := back.Image().NumTopics(); n != 3 {
-		t.Errorf("%d topics after a restart", n)
-	}
-	for b := range back.Image().Brokers() {
-		if b.Fenced && b.ID != 3 {
-			t.Errorf("broker %d is fenced", b.ID)
+		t.Cleanup(func() { _ = back.Close() })
+		ready(t, back)
+		if n := back.Image().NumTopics(); n != 3 {
+			t.Errorf("%d topics after a restart", n)
 		}
-	}
+		for b := range back.Image().Brokers() {
+			if b.Fenced && b.ID != 3 {
+				t.Errorf("broker %d is fenced", b.ID)
+			}
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -27,7 +28,7 @@ type listed struct {
 func newListed(t *testing.T, id int32) *listed {
 	n := newTestNode(t, env.NewMem())
 	n.id = id
-	return &listed{testNode: n, l: listen(t), opened: make(chan error, 1), log: &heardLog{}}
+	return &listed{testNode: n, l: bubble.Listen(t), opened: make(chan error, 1), log: &heardLog{}}
 }
 
 func (n *listed) address() string { return n.l.Addr().String() }
@@ -94,40 +95,44 @@ func sameCluster(t *testing.T, nodes ...*listed) {
 }
 
 func TestNodesThatNameOneAnotherFoundOneCluster(t *testing.T) {
-	nodes, list := newListedThree(t)
-	for i, n := range nodes {
-		mine := slices.Clone(list)
-		slices.Reverse(mine[i:]) // the order does not matter
-		n.start(t.Context(), mine...)
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	sameCluster(t, nodes...)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		for i, n := range nodes {
+			mine := slices.Clone(list)
+			slices.Reverse(mine[i:]) // the order does not matter
+			n.start(t.Context(), mine...)
+		}
+		for _, n := range nodes {
+			n.up()
+		}
+		sameCluster(t, nodes...)
+	})
 }
 
 func TestNobodyFoundsAClusterBeforeTheLastNamedNodeIsThere(t *testing.T) {
-	nodes, list := newListedThree(t)
-	for _, n := range nodes[:2] {
-		n.start(t.Context(), list...)
-	}
-	_ = nodes[2].l.Close()
-	awaitLine(t, nodes[0].log, "no response from "+list[2], 1)
-	awaitLine(t, nodes[1].log, "controller.quorum.voters", 1)
-	nodes[2].l = listenAt(t, list[2])
-	dropProbes(t, nodes[2].l, 3, nodes[0].id, nodes[1].id)
-	for _, n := range nodes[:2] {
-		select {
-		case err := <-n.opened:
-			t.Fatalf("node %d founded a cluster without node 3: %v", n.id, err)
-		default:
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		for _, n := range nodes[:2] {
+			n.start(t.Context(), list...)
 		}
-	}
-	nodes[2].start(t.Context(), list...)
-	for _, n := range nodes {
-		n.up()
-	}
-	sameCluster(t, nodes...)
+		_ = nodes[2].l.Close()
+		awaitLine(t, nodes[0].log, "no response from "+list[2], 1)
+		awaitLine(t, nodes[1].log, "controller.quorum.voters", 1)
+		nodes[2].l = listenAt(t, list[2])
+		dropProbes(t, nodes[2].l, 3, nodes[0].id, nodes[1].id)
+		for _, n := range nodes[:2] {
+			select {
+			case err := <-n.opened:
+				t.Fatalf("node %d founded a cluster without node 3: %v", n.id, err)
+			default:
+			}
+		}
+		nodes[2].start(t.Context(), list...)
+		for _, n := range nodes {
+			n.up()
+		}
+		sameCluster(t, nodes...)
+	})
 }
 
 // dropProbes closes connections to l without a response, until each of the nodes has probed it in that many rounds.
@@ -149,166 +154,180 @@ func dropProbes(t *testing.T, l net.Listener, rounds int, nodes ...int32) {
 }
 
 func TestAFounderStopsWaitingWhenItIsToldTo(t *testing.T) {
-	nodes, list := newListedThree(t)
-	ctx, cancel := context.WithCancelCause(t.Context())
-	_, _ = nodes[1].l.Close(), nodes[2].l.Close()
-	nodes[0].start(ctx, list...)
-	awaitLine(t, nodes[0].log, "waiting for all initial voters", 1)
-	cancel(os.ErrProcessDone)
-	if err := <-nodes[0].opened; !errors.Is(err, os.ErrProcessDone) || !strings.Contains(err.Error(), "no response from") {
-		t.Error(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		_, _ = nodes[1].l.Close(), nodes[2].l.Close()
+		nodes[0].start(ctx, list...)
+		awaitLine(t, nodes[0].log, "waiting for all initial voters", 1)
+		cancel(os.ErrProcessDone)
+		if err := <-nodes[0].opened; !errors.Is(err, os.ErrProcessDone) || !strings.Contains(err.Error(), "no response from") {
+			t.Error(err)
+		}
+	})
 }
 
 func TestNodesWithDifferentListsFoundNothing(t *testing.T) {
-	nodes, list := newListedThree(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	nodes[0].start(ctx, list...)
-	nodes[1].start(ctx, list...)
-	nodes[2].start(ctx, list[1:]...)
-	awaitLine(t, nodes[0].log, "node 3 at "+list[2]+" has a different node list", 1)
-	awaitLine(t, nodes[2].log, "node 2 at "+list[1]+" has a different node list", 1)
-	cancel()
-	for _, n := range nodes {
-		if err := <-n.opened; err == nil {
-			t.Errorf("node %d founded a cluster", n.id)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		nodes[0].start(ctx, list...)
+		nodes[1].start(ctx, list...)
+		nodes[2].start(ctx, list[1:]...)
+		awaitLine(t, nodes[0].log, "node 3 at "+list[2]+" has a different node list", 1)
+		awaitLine(t, nodes[2].log, "node 2 at "+list[1]+" has a different node list", 1)
+		cancel()
+		for _, n := range nodes {
+			if err := <-n.opened; err == nil {
+				t.Errorf("node %d founded a cluster", n.id)
+			}
 		}
-	}
+	})
 }
 
 func TestTwoNamesOfOneNodeAreNotTwoFounders(t *testing.T) {
-	n := newListed(t, 1)
-	_, port, _ := net.SplitHostPort(n.address())
-	n.start(t.Context(), n.address(), "localhost:"+port)
-	if err := <-n.opened; err == nil || !strings.Contains(err.Error(), "list each node once") {
-		t.Error(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		n := newListed(t, 1)
+		_, port, _ := net.SplitHostPort(n.address())
+		n.start(t.Context(), n.address(), "localhost:"+port)
+		if err := <-n.opened; err == nil || !strings.Contains(err.Error(), "list each node once") {
+			t.Error(err)
+		}
+	})
 }
 
 func TestANodeUnderAnotherNameThanItsOwnFindsItselfInTheList(t *testing.T) {
-	nodes, list := newListedThree(t)
-	for i, n := range nodes {
-		o := n.options(n.l)
-		n.configure(&o, list)
-		o.Join, o.Advertise = list, []string{"a", "b", "c"}[i]+".example.com:9093"
-		go func() {
-			q, err := Open(t.Context(), o)
-			n.q = q
-			if err == nil {
-				t.Cleanup(func() { _ = q.Close() })
-			}
-			n.opened <- err
-		}()
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	sameCluster(t, nodes...)
-	for _, s := range nodes[0].q.raft.Load().GetConfiguration().Configuration().Servers {
-		if !slices.Contains(list, string(s.Address)) {
-			t.Errorf("%s is known at %s, not as the list has it", s.ID, s.Address)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		for i, n := range nodes {
+			o := n.options(n.l)
+			n.configure(&o, list)
+			o.Join, o.Advertise = list, []string{"a", "b", "c"}[i]+".example.com:9093"
+			go func() {
+				q, err := Open(t.Context(), o)
+				n.q = q
+				if err == nil {
+					t.Cleanup(func() { _ = q.Close() })
+				}
+				n.opened <- err
+			}()
 		}
-	}
+		for _, n := range nodes {
+			n.up()
+		}
+		sameCluster(t, nodes...)
+		for _, s := range nodes[0].q.raft.Load().GetConfiguration().Configuration().Servers {
+			if !slices.Contains(list, string(s.Address)) {
+				t.Errorf("%s is known at %s, not as the list has it", s.ID, s.Address)
+			}
+		}
+	})
 }
 
 func TestANodeThatIsNotInTheListJoinsAndFoundsNothing(t *testing.T) {
-	nodes, list := newListedThree(t)
-	stranger := newListed(t, 4)
-	stranger.start(t.Context(), list...)
-	if err := <-stranger.opened; err != nil { // it waits for a cluster in WaitReady
-		t.Fatal(err)
-	}
-	if stranger.q.member() {
-		t.Error("it founded a cluster alone")
-	}
-	for _, n := range nodes {
-		n.start(t.Context(), list...)
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	if id := ready(t, stranger.q).Image().ClusterID(); id != nodes[0].q.Image().ClusterID() {
-		t.Errorf("it is of cluster %s", id)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		stranger := newListed(t, 4)
+		stranger.start(t.Context(), list...)
+		if err := <-stranger.opened; err != nil { // it waits for a cluster in WaitReady
+			t.Fatal(err)
+		}
+		if stranger.q.member() {
+			t.Error("it founded a cluster alone")
+		}
+		for _, n := range nodes {
+			n.start(t.Context(), list...)
+		}
+		for _, n := range nodes {
+			n.up()
+		}
+		if id := ready(t, stranger.q).Image().ClusterID(); id != nodes[0].q.Image().ClusterID() {
+			t.Errorf("it is of cluster %s", id)
+		}
+	})
 }
 
 // Two of three restart, and are in no cluster that they could name yet, when the third comes with an empty disk.
 func TestAnEmptyDiskIsNoFounderWhereOthersAreMembers(t *testing.T) {
-	nodes, list := newListedThree(t)
-	for _, n := range nodes {
-		n.start(t.Context(), list...)
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	id := nodes[0].q.Image().ClusterID()
-	for _, n := range nodes {
-		if err := n.q.Close(); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		for _, n := range nodes {
+			n.start(t.Context(), list...)
+		}
+		for _, n := range nodes {
+			n.up()
+		}
+		id := nodes[0].q.Image().ClusterID()
+		for _, n := range nodes {
+			if err := n.q.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		nodes[0].l = listenAt(t, list[0])
+		nodes[0].start(t.Context(), list...)
+		if err := <-nodes[0].opened; err != nil { // alone it leads nothing
 			t.Fatal(err)
 		}
-	}
-	nodes[0].l = listenAt(t, list[0])
-	nodes[0].start(t.Context(), list...)
-	if err := <-nodes[0].opened; err != nil { // alone it leads nothing
-		t.Fatal(err)
-	}
-	replaced := newListed(t, 3)
-	_ = replaced.l.Close()
-	replaced.l = listenAt(t, list[2])
-	replaced.change = func(o *Options) { o.DirectoryID = [16]byte{33} }
-	replaced.start(t.Context(), list...)
-	if err := <-replaced.opened; err != nil {
-		t.Fatal(err)
-	}
-	if replaced.q.member() {
-		t.Error("it founded a cluster with members of another")
-	}
-	nodes[1].l = listenAt(t, list[1])
-	nodes[1].start(t.Context(), list...)
-	for _, q := range []*Quorum{nodes[1].up(), ready(t, replaced.q)} {
-		if q.Image().ClusterID() != id {
-			t.Errorf("node %d is of cluster %s, not %s", q.options.NodeID, q.Image().ClusterID(), id)
+		replaced := newListed(t, 3)
+		_ = replaced.l.Close()
+		replaced.l = listenAt(t, list[2])
+		replaced.change = func(o *Options) { o.DirectoryID = [16]byte{33} }
+		replaced.start(t.Context(), list...)
+		if err := <-replaced.opened; err != nil {
+			t.Fatal(err)
 		}
-	}
+		if replaced.q.member() {
+			t.Error("it founded a cluster with members of another")
+		}
+		nodes[1].l = listenAt(t, list[1])
+		nodes[1].start(t.Context(), list...)
+		for _, q := range []*Quorum{nodes[1].up(), ready(t, replaced.q)} {
+			if q.Image().ClusterID() != id {
+				t.Errorf("node %d is of cluster %s, not %s", q.options.NodeID, q.Image().ClusterID(), id)
+			}
+		}
+	})
 }
 
 // One founder has written the first configuration, the others crashed before they had.
 func TestFormingGoesOnAfterACrash(t *testing.T) {
-	nodes, list := newListedThree(t)
-	for _, n := range nodes {
-		n.start(t.Context(), list...)
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	for _, n := range nodes {
-		if err := n.q.Close(); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		for _, n := range nodes {
+			n.start(t.Context(), list...)
+		}
+		for _, n := range nodes {
+			n.up()
+		}
+		for _, n := range nodes {
+			if err := n.q.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// Node 1 keeps the first configuration alone; 2 and 3 have nothing, under the same directory ids.
+		first := newTestNode(t, env.NewMem())
+		members := nodes[0].q
+		s, err := openStore("data/raft/store", newFullFS(first.fs.VFS(), nil), newFatal(nil, members.options.Logger))
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	// Node 1 keeps the first configuration alone; 2 and 3 have nothing, under the same directory ids.
-	first := newTestNode(t, env.NewMem())
-	members := nodes[0].q
-	s, err := openStore("data/raft/store", newFullFS(first.fs.VFS(), nil), newFatal(nil, members.options.Logger))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.bootstrap(firstConfiguration(nodes, list))
-	if err := s.close(); err != nil {
-		t.Fatal(err)
-	}
-	for i, n := range nodes {
-		n.fs = env.NewMem()
-		if i == 0 {
-			n.fs = first.fs
+		s.bootstrap(firstConfiguration(nodes, list))
+		if err := s.close(); err != nil {
+			t.Fatal(err)
 		}
-		n.l = listenAt(t, list[i])
-		n.start(t.Context(), list...)
-	}
-	for _, n := range nodes {
-		n.up()
-	}
-	sameCluster(t, nodes...)
+		for i, n := range nodes {
+			n.fs = env.NewMem()
+			if i == 0 {
+				n.fs = first.fs
+			}
+			n.l = listenAt(t, list[i])
+			n.start(t.Context(), list...)
+		}
+		for _, n := range nodes {
+			n.up()
+		}
+		sameCluster(t, nodes...)
+	})
 }
 
 func firstConfiguration(nodes []*listed, list []string) (c raft.Configuration) {
@@ -319,30 +338,34 @@ func firstConfiguration(nodes []*listed, list []string) (c raft.Configuration) {
 }
 
 func TestFoundersWithDifferentClusterIDsAreToldSo(t *testing.T) {
-	nodes, list := newListedThree(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	for i, n := range nodes {
-		n.change = func(o *Options) { o.ClusterID = []string{"one id", "one id", "another"}[i] }
-		n.start(ctx, list...)
-	}
-	for _, n := range nodes {
-		awaitLine(t, n.log, "CLUSTER_ID", 1)
-	}
-	awaitLine(t, nodes[2].log, "has cluster id one id, but this node has cluster id another", 1)
-	cancel()
-	for _, n := range nodes {
-		if err := <-n.opened; err == nil {
-			t.Errorf("node %d founded a cluster", n.id)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, list := newListedThree(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		for i, n := range nodes {
+			n.change = func(o *Options) { o.ClusterID = []string{"one id", "one id", "another"}[i] }
+			n.start(ctx, list...)
 		}
-	}
+		for _, n := range nodes {
+			awaitLine(t, n.log, "CLUSTER_ID", 1)
+		}
+		awaitLine(t, nodes[2].log, "has cluster id one id, but this node has cluster id another", 1)
+		cancel()
+		for _, n := range nodes {
+			if err := <-n.opened; err == nil {
+				t.Errorf("node %d founded a cluster", n.id)
+			}
+		}
+	})
 }
 
 func TestAClusterIDThatIsGivenIsKept(t *testing.T) {
-	for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text = fine"} {
-		n := newTestNode(t, env.NewMem())
-		n.change = func(o *Options) { o.ClusterID = id }
-		if got := ready(t, n.open()).Image().ClusterID(); got != id {
-			t.Errorf("%q became %q", id, got)
+	bubble.Test(t, func(t *testing.T) {
+		for _, id := range []string{"MkU3OEVBNTcwNTJENDM2Qg", "any text = fine"} {
+			n := newTestNode(t, env.NewMem())
+			n.change = func(o *Options) { o.ClusterID = id }
+			if got := ready(t, n.open()).Image().ClusterID(); got != id {
+				t.Errorf("%q became %q", id, got)
+			}
 		}
-	}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 )
 
@@ -19,7 +20,7 @@ func stoppedQuorum(t *testing.T, size int) (all []*testNode, addresses []string)
 	for i := range size {
 		n := newTestNode(t, env.NewMem())
 		n.id = int32(i + 1)
-		q := reopen(t, n, listen(t), addresses[:min(i, 1)]...)
+		q := reopen(t, n, bubble.Listen(t), addresses[:min(i, 1)]...)
 		all = append(all, n)
 		running = append(running, ready(t, q))
 		addresses = append(addresses, q.options.Advertise)
@@ -57,10 +58,9 @@ func awaitStoredVoters(t *testing.T, all []*Quorum) {
 	}
 }
 
-// Not parallel: another test could take the ports that are swapped.
 func TestAllAddressesChange(t *testing.T) {
 	for _, change := range []string{"new", "swapped"} {
-		t.Run(change, func(t *testing.T) {
+		bubble.Run(t, change, func(t *testing.T) {
 			all, old := stoppedQuorum(t, 3)
 			var running []*Quorum
 			var join []string
@@ -69,10 +69,7 @@ func TestAllAddressesChange(t *testing.T) {
 				if change == "swapped" {
 					address = old[(i+1)%3]
 				}
-				l, err := net.Listen("tcp", address)
-				if err != nil {
-					t.Skipf("another process has taken the port: %v", err)
-				}
+				l := listenAt(t, address)
 				running = append(running, reopen(t, n, l, join...))
 				join = []string{running[0].options.Advertise}
 			}
@@ -83,125 +80,132 @@ func TestAllAddressesChange(t *testing.T) {
 
 func TestRecoveryKeepsAndFencesVoters(t *testing.T) {
 	t.Parallel()
-	all, _ := stoppedQuorum(t, 5)
-	if err := Recover(all[1].options(nil), []int32{9}, nil); err == nil {
-		t.Error("an unknown node was kept")
-	}
-	err := Recover(all[1].options(nil), []int32{3}, func(plan Recovery) error {
-		if !slices.Equal(plan.Fenced, []int32{1, 4, 5}) || !slices.Equal(plan.Observers, []int32{3}) {
-			t.Errorf("plan: %+v", plan)
+	bubble.Test(t, func(t *testing.T) {
+		all, _ := stoppedQuorum(t, 5)
+		if err := Recover(all[1].options(nil), []int32{9}, nil); err == nil {
+			t.Error("an unknown node was kept")
 		}
-		return nil
+		err := Recover(all[1].options(nil), []int32{3}, func(plan Recovery) error {
+			if !slices.Equal(plan.Fenced, []int32{1, 4, 5}) || !slices.Equal(plan.Observers, []int32{3}) {
+				t.Errorf("plan: %+v", plan)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		survivor := ready(t, all[1].open())
+		kept := ready(t, reopen(t, all[2], bubble.Listen(t), survivor.options.Advertise))
+		submit[controller.RegisterBrokerAnswer](t, kept, controller.RegisterBroker{ID: 3, Incarnation: [16]byte{1}})
+		if id := kept.Image().RecoveryID(); id == "" || id != survivor.Image().RecoveryID() {
+			t.Errorf("the kept voter has recovery id %q", id)
+		}
+		o := all[0].options(bubble.Listen(t))
+		o.Join = []string{kept.options.Advertise}
+		old, err := Open(t.Context(), o)
+		if err == nil {
+			defer old.Close()
+			err = old.WaitReady(testContext(t))
+		}
+		if err == nil || !strings.Contains(err.Error(), "this voter is fenced") {
+			t.Errorf("an old voter: %v", err)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	survivor := ready(t, all[1].open())
-	kept := ready(t, reopen(t, all[2], listen(t), survivor.options.Advertise))
-	submit[controller.RegisterBrokerAnswer](t, kept, controller.RegisterBroker{ID: 3, Incarnation: [16]byte{1}})
-	if id := kept.Image().RecoveryID(); id == "" || id != survivor.Image().RecoveryID() {
-		t.Errorf("the kept voter has recovery id %q", id)
-	}
-	o := all[0].options(listen(t))
-	o.Join = []string{kept.options.Advertise}
-	old, err := Open(t.Context(), o)
-	if err == nil {
-		defer old.Close()
-		err = old.WaitReady(testContext(t))
-	}
-	if err == nil || !strings.Contains(err.Error(), "this voter is fenced") {
-		t.Errorf("an old voter: %v", err)
-	}
 }
 
 func TestRecoveryExceedsATermJumpThatTheSurvivorMissed(t *testing.T) {
 	t.Parallel()
-	nodes, quorums := rollBackVoter(t, false)
-	jumped := ready(t, quorums[0]).raft.Load().CurrentTerm()
-	_ = quorums[0].Close()
-	_ = quorums[2].Close()
-	if err := Recover(nodes[1].options(nil), nil, func(Recovery) error { return nil }); err != nil {
-		t.Fatal(err)
-	}
-	if term := ready(t, nodes[1].reopen(quorums[1])).raft.Load().CurrentTerm(); term <= jumped {
-		t.Errorf("the recovered quorum has term %d, the old one had %d", term, jumped)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := rollBackVoter(t, false)
+		jumped := ready(t, quorums[0]).raft.Load().CurrentTerm()
+		_ = quorums[0].Close()
+		_ = quorums[2].Close()
+		if err := Recover(nodes[1].options(nil), nil, func(Recovery) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if term := ready(t, nodes[1].reopen(quorums[1])).raft.Load().CurrentTerm(); term <= jumped {
+			t.Errorf("the recovered quorum has term %d, the old one had %d", term, jumped)
+		}
+	})
 }
 
 func TestUnauthenticatedClaimStopsOnlyANewCluster(t *testing.T) {
 	t.Parallel()
-	for _, established := range []bool{false, true} {
-		n := newTestNode(t, env.NewMem())
-		n.change = func(o *Options) { o.FixedAddress = true }
-		q := ready(t, n.open())
-		epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
-		submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
-		submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
-		if established {
-			_ = q.Close()
-			q = ready(t, n.open())
+	bubble.Test(t, func(t *testing.T) {
+		for _, established := range []bool{false, true} {
+			n := newTestNode(t, env.NewMem())
+			n.change = func(o *Options) { o.FixedAddress = true }
+			q := ready(t, n.open())
+			epoch := submit[controller.RegisterBrokerAnswer](t, q, controller.RegisterBroker{ID: 1, Incarnation: [16]byte{1}}).Epoch
+			submit[controller.BrokerHeartbeatAnswer](t, q, controller.BrokerHeartbeat{ID: 1, Epoch: epoch})
+			submit[[]controller.CreateTopicAnswer](t, q, controller.CreateTopics{Topics: []controller.CreateTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 1}}})
+			if established {
+				_ = q.Close()
+				q = ready(t, n.open())
+			}
+			caller := stream{net: bubble.Net(t), self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
+			if _, response, _ := caller.call(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Refusal == "" {
+				t.Fatal("the call was not rejected")
+			}
+			if err := q.stream.fence.err(); (err == nil) != established {
+				t.Errorf("established %v: %v", established, err)
+			}
 		}
-		caller := stream{net: env.System().Net, self: func(string) hello { return hello{NodeID: 2, ClusterID: "other"} }}
-		if _, response, _ := caller.call(q.options.Advertise, serverID(1, [16]byte{9}), purposeRaft, time.Minute); response.Refusal == "" {
-			t.Fatal("the call was not rejected")
-		}
-		if err := q.stream.fence.err(); (err == nil) != established {
-			t.Errorf("established %v: %v", established, err)
-		}
-	}
+	})
 }
 
 // Not parallel: another test could take the ports that are reused.
 func TestMembersStopAWipedNodeThatStartedFirst(t *testing.T) {
-	all, addresses := stoppedQuorum(t, 3)
-	all[0] = newTestNode(t, env.NewMem())
-	all[0].change = func(o *Options) {
-		o.FixedAddress = true
-		o.DirectoryID = [16]byte{9}
-	}
-	var running []*Quorum
-	for i, n := range all {
-		l, err := net.Listen("tcp", addresses[i])
-		if err != nil {
-			t.Skipf("another process has taken the port: %v", err)
+	bubble.Test(t, func(t *testing.T) {
+		all, addresses := stoppedQuorum(t, 3)
+		all[0] = newTestNode(t, env.NewMem())
+		all[0].change = func(o *Options) {
+			o.FixedAddress = true
+			o.DirectoryID = [16]byte{9}
 		}
-		if i == 0 {
-			running = append(running, ready(t, reopen(t, n, l)))
-			continue
+		var running []*Quorum
+		for i, n := range all {
+			l := listenAt(t, addresses[i])
+			if i == 0 {
+				running = append(running, ready(t, reopen(t, n, l)))
+				continue
+			}
+			// A node passes the cluster id of its data directory.
+			var cluster string
+			_ = Recover(n.options(nil), nil, func(plan Recovery) error {
+				cluster = plan.ClusterID
+				return context.Canceled
+			})
+			if cluster == "" {
+				t.Fatal("no stored cluster id")
+			}
+			n.change = func(o *Options) { o.ClusterID = cluster }
+			running = append(running, reopen(t, n, l, addresses[0]))
 		}
-		// A node passes the cluster id of its data directory.
-		var cluster string
-		_ = Recover(n.options(nil), nil, func(plan Recovery) error {
-			cluster = plan.ClusterID
-			return context.Canceled
-		})
-		if cluster == "" {
-			t.Fatal("no stored cluster id")
+		ready(t, running[1])
+		ready(t, running[2])
+		if running[0].stream.fence.err() == nil {
+			t.Error("the wiped node keeps running as a second cluster")
 		}
-		n.change = func(o *Options) { o.ClusterID = cluster }
-		running = append(running, reopen(t, n, l, addresses[0]))
-	}
-	ready(t, running[1])
-	ready(t, running[2])
-	if running[0].stream.fence.err() == nil {
-		t.Error("the wiped node keeps running as a second cluster")
-	}
+	})
 }
 
 func TestSeparateRecoveriesDoNotMerge(t *testing.T) {
 	t.Parallel()
-	all, _ := stoppedQuorum(t, 3)
-	for _, n := range all[:2] {
-		if err := Recover(n.options(nil), []int32{1, 2}, func(Recovery) error { return nil }); err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		all, _ := stoppedQuorum(t, 3)
+		for _, n := range all[:2] {
+			if err := Recover(n.options(nil), []int32{1, 2}, func(Recovery) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	first := ready(t, all[0].open())
-	second := ready(t, all[1].open())
-	if conn, _, err := second.stream.call(first.options.Advertise, "", purposeRaft, time.Minute); err == nil {
-		_ = conn.Close()
-	}
-	if err := second.stream.fence.err(); err == nil || !strings.Contains(err.Error(), "recovered twice") {
-		t.Errorf("the second recovered node: %v", err)
-	}
+		first := ready(t, all[0].open())
+		second := ready(t, all[1].open())
+		if conn, _, err := second.stream.call(first.options.Advertise, "", purposeRaft, time.Minute); err == nil {
+			_ = conn.Close()
+		}
+		if err := second.stream.fence.err(); err == nil || !strings.Contains(err.Error(), "recovered twice") {
+			t.Errorf("the second recovered node: %v", err)
+		}
+	})
 }

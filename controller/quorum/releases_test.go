@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/pebbledb"
 )
@@ -199,27 +200,29 @@ func (a *answering) Write(p []byte) (int, error) {
 
 // The release before opens only stores of the formats that it knows.
 func TestTheStoreHasTheFormatOfTheReleaseBefore(t *testing.T) {
-	fs := env.NewMem()
-	if *rewrite {
-		q := ready(t, newTestNode(t, fs).open())
-		if err := q.Close(); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		if *rewrite {
+			q := ready(t, newTestNode(t, fs).open())
+			if err := q.Close(); err != nil {
+				t.Fatal(err)
+			}
+			copyStore(t, fs, "data/raft/store", env.System().FS, storeDir)
+		}
+		copyStore(t, env.System().FS, storeDir, fs, "old")
+		s, err := openStore("old", newFullFS(fs.VFS(), nil), newFatal(nil, newTestNode(t, fs).options(nil).Logger))
+		if err != nil {
 			t.Fatal(err)
 		}
-		copyStore(t, fs, "data/raft/store", env.System().FS, storeDir)
-	}
-	copyStore(t, env.System().FS, storeDir, fs, "old")
-	s, err := openStore("old", newFullFS(fs.VFS(), nil), newFatal(nil, newTestNode(t, fs).options(nil).Logger))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
-	var first raft.Log
-	if err := s.GetLog(1, &first); err != nil || first.Type != raft.LogConfiguration {
-		t.Errorf("%+v, %v", first, err)
-	}
-	if got := pebbledb.DB(s.db).FormatMajorVersion(); got != 20 {
-		t.Errorf("the store has Pebble's format %d now, and the release before knows 20 at most", got)
-	}
+		defer s.close()
+		var first raft.Log
+		if err := s.GetLog(1, &first); err != nil || first.Type != raft.LogConfiguration {
+			t.Errorf("%+v, %v", first, err)
+		}
+		if got := pebbledb.DB(s.db).FormatMajorVersion(); got != 20 {
+			t.Errorf("the store has Pebble's format %d now, and the release before knows 20 at most", got)
+		}
+	})
 }
 
 func copyStore(t *testing.T, from env.FS, dir string, to env.FS, at string) {

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
@@ -55,65 +56,73 @@ func TestRoleOfNewMember(t *testing.T) {
 
 // The leader has removed the lost directory of an observer, and restarts before it adds the new one.
 func TestInterruptedReplacementOfAnObserverGivesNoVote(t *testing.T) {
-	n := newTestNode(t, env.NewMem())
-	leader := ready(t, n.open())
-	submit[any](t, leader, controller.SetPendingRole{ID: 2, Role: controller.ObserverRole})
-	if err := leader.Close(); err != nil {
-		t.Fatal(err)
-	}
-	leader = ready(t, n.open())
-	ready(t, joiner(t, 2, leader, nil))
-	awaitRoles(t, leader, map[int32]bool{1: true, 2: false})
+	bubble.Test(t, func(t *testing.T) {
+		n := newTestNode(t, env.NewMem())
+		leader := ready(t, n.open())
+		submit[any](t, leader, controller.SetPendingRole{ID: 2, Role: controller.ObserverRole})
+		if err := leader.Close(); err != nil {
+			t.Fatal(err)
+		}
+		leader = ready(t, n.open())
+		ready(t, joiner(t, 2, leader, nil))
+		awaitRoles(t, leader, map[int32]bool{1: true, 2: false})
+	})
 }
 
 func TestDemotionDeletesTheRecordOfThePromotion(t *testing.T) {
-	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	second := ready(t, joiner(t, 2, leader, nil))
-	awaitRoles(t, leader, map[int32]bool{1: true, 2: true})
-	testwait.Until(t, "the voter is demoted while its record exists", func() bool {
-		c, err := membership{leaderOf(t, []*Quorum{leader, second})}.beginChange(testContext(t))
-		if err != nil {
-			return false
-		}
-		defer c.end()
-		if Members(c.q)[2] && c.setPending(2, controller.VoterRole) != nil {
-			return false
-		}
-		return c.removeVoter(second.id) == nil || !Members(c.q)[2]
+	bubble.Test(t, func(t *testing.T) {
+		leader := ready(t, newTestNode(t, env.NewMem()).open())
+		second := ready(t, joiner(t, 2, leader, nil))
+		awaitRoles(t, leader, map[int32]bool{1: true, 2: true})
+		testwait.Until(t, "the voter is demoted while its record exists", func() bool {
+			c, err := membership{leaderOf(t, []*Quorum{leader, second})}.beginChange(testContext(t))
+			if err != nil {
+				return false
+			}
+			defer c.end()
+			if Members(c.q)[2] && c.setPending(2, controller.VoterRole) != nil {
+				return false
+			}
+			return c.removeVoter(second.id) == nil || !Members(c.q)[2]
+		})
+		mustCreateNothing(t, leader)
+		awaitRoles(t, leader, map[int32]bool{1: true, 2: false})
 	})
-	mustCreateNothing(t, leader)
-	awaitRoles(t, leader, map[int32]bool{1: true, 2: false})
 }
 
 func TestPendingVoterThatDoesNotRunGetsNoVote(t *testing.T) {
-	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	l := listen(t)
-	defer l.Close()
-	if err := leader.addMember(testContext(t), raft.ServerID(serverID(2, [16]byte{2})), raft.ServerAddress(l.Addr().String()), true, false); err != nil {
-		t.Fatal(err)
-	}
-	if done, err := (membership{leader}).applyPendingRoles(0); done || err != nil || Members(leader)[2] {
-		t.Fatalf("done %v, error %v, votes %v", done, err, Members(leader))
-	}
-	ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
-	testwait.Until(t, "node 3 votes", func() bool { return Members(leader)[3] })
-	if err := (membership{leader}).alter(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
-		t.Fatal(err)
-	}
-	if role := (membership{leader}).pendingRoles()[2]; role != controller.NoRole {
-		t.Errorf("node 2 still has the pending role %q after its removal as a voter", role)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		leader := ready(t, newTestNode(t, env.NewMem()).open())
+		l := bubble.Listen(t)
+		defer l.Close()
+		if err := leader.addMember(testContext(t), raft.ServerID(serverID(2, [16]byte{2})), raft.ServerAddress(l.Addr().String()), true, false); err != nil {
+			t.Fatal(err)
+		}
+		if done, err := (membership{leader}).applyPendingRoles(0); done || err != nil || Members(leader)[2] {
+			t.Fatalf("done %v, error %v, votes %v", done, err, Members(leader))
+		}
+		ready(t, joiner(t, 3, leader, nil)) // the pending promotion blocks no other
+		testwait.Until(t, "node 3 votes", func() bool { return Members(leader)[3] })
+		if err := (membership{leader}).alter(testContext(t), controller.AlterQuorum{Change: controller.RemoveVoter, ID: 2, Directory: [16]byte{2}}); err != nil {
+			t.Fatal(err)
+		}
+		if role := (membership{leader}).pendingRoles()[2]; role != controller.NoRole {
+			t.Errorf("node 2 still has the pending role %q after its removal as a voter", role)
+		}
+	})
 }
 
 func TestChangeEndsWithItsTerm(t *testing.T) {
-	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	c, err := membership{leader}.beginChange(testContext(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.end()
-	c.term-- // as if this node had lost the leadership and won it back
-	if c.setPending(2, controller.VoterRole) == nil || c.configure(raft.AddNonvoter, raft.Server{ID: "2.x", Address: "127.0.0.1:1"}) == nil {
-		t.Error("a change of an earlier term was applied")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		leader := ready(t, newTestNode(t, env.NewMem()).open())
+		c, err := membership{leader}.beginChange(testContext(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.end()
+		c.term-- // as if this node had lost the leadership and won it back
+		if c.setPending(2, controller.VoterRole) == nil || c.configure(raft.AddNonvoter, raft.Server{ID: "2.x", Address: "127.0.0.1:1"}) == nil {
+			t.Error("a change of an earlier term was applied")
+		}
+	})
 }

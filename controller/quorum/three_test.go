@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/kafkaproto"
 )
@@ -35,7 +36,7 @@ func openThreeWith(t *testing.T, change func(*Options)) ([]*testNode, []*Quorum)
 	var voters []Voter
 	var listeners []net.Listener
 	for i := range 3 {
-		l := listen(t)
+		l := bubble.Listen(t)
 		listeners = append(listeners, l)
 		voters = append(voters, Voter{NodeID: int32(i + 1), Address: l.Addr().String()})
 	}
@@ -65,52 +66,48 @@ func openThreeWith(t *testing.T, change func(*Options)) ([]*testNode, []*Quorum)
 
 // TestNodeThatMissedTheLogGetsASnapshot: one of three is away while the log that it lacks is cut off.
 func TestNodeThatMissedTheLogGetsASnapshot(t *testing.T) {
-	nodes, quorums := openThreeNodes(t)
-	leader := leaderOf(t, quorums)
-	register(t, leader, 1)
-	away := (int(leader.options.NodeID) % 3)
-	if err := quorums[away].Close(); err != nil {
-		t.Fatal(err)
-	}
-	for i := range trailingLogs + 50 {
-		mustCreate(t, leader, fmt.Sprintf("t%d", i))
-	}
-	for i, q := range quorums {
-		if i != away { // whichever leads when the node comes back has cut its log
-			if err := q.raft.Load().Snapshot().Error(); err != nil {
-				t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		nodes, quorums := openThreeNodes(t)
+		leader := leaderOf(t, quorums)
+		register(t, leader, 1)
+		away := (int(leader.options.NodeID) % 3)
+		if err := quorums[away].Close(); err != nil {
+			t.Fatal(err)
+		}
+		for i := range trailingLogs + 50 {
+			mustCreate(t, leader, fmt.Sprintf("t%d", i))
+		}
+		for i, q := range quorums {
+			if i != away { // whichever leads when the node comes back has cut its log
+				if err := q.raft.Load().Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	mustCreate(t, leader, "last")
-	back, err := Open(context.Background(), nodes[away].options(listenAt(t, quorums[away].options.Advertise)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = back.Close() })
-	awaitTopic(t, back, "last")
-	if n := back.Image().NumTopics(); n != trailingLogs+51 {
-		t.Errorf("%d topics", n)
-	}
-	if any, err := back.snapshots.any(); err != nil || !any {
-		t.Errorf("no snapshot was sent: %v", err)
-	}
+		mustCreate(t, leader, "last")
+		back, err := Open(context.Background(), nodes[away].options(listenAt(t, quorums[away].options.Advertise)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = back.Close() })
+		awaitTopic(t, back, "last")
+		if n := back.Image().NumTopics(); n != trailingLogs+51 {
+			t.Errorf("%d topics", n)
+		}
+		if any, err := back.snapshots.any(); err != nil || !any {
+			t.Errorf("no snapshot was sent: %v", err)
+		}
+	})
 }
 
 // listenAt binds an address that was bound a moment ago.
 func listenAt(t *testing.T, address string) net.Listener {
 	t.Helper()
-	ctx := testContext(t)
-	for {
-		l, err := net.Listen("tcp", address)
-		if err == nil || ctx.Err() != nil {
-			if err != nil {
-				t.Fatal(err)
-			}
-			return l
-		}
-		time.Sleep(10 * time.Millisecond) // somebody else may have it for a moment
+	l, err := bubble.Net(t).Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return l
 }
 
 // leaderOf waits until one of them takes commands.
@@ -154,145 +151,155 @@ func awaitTopic(t *testing.T, q *Quorum, name string) *controller.Topic {
 }
 
 func TestThreeNodesShareOneImageAndSurviveTheirLeader(t *testing.T) {
-	quorums := openThree(t)
-	first := leaderOf(t, quorums)
-	for _, q := range quorums {
-		ready(t, q)
-		if q.Image().ClusterID() != first.Image().ClusterID() {
-			t.Errorf("node %d is of cluster %s", q.options.NodeID, q.Image().ClusterID())
+	bubble.Test(t, func(t *testing.T) {
+		quorums := openThree(t)
+		first := leaderOf(t, quorums)
+		for _, q := range quorums {
+			ready(t, q)
+			if q.Image().ClusterID() != first.Image().ClusterID() {
+				t.Errorf("node %d is of cluster %s", q.options.NodeID, q.Image().ClusterID())
+			}
 		}
-	}
-	register(t, first, 1)
-	mustCreate(t, first, "a")
-	made, _ := first.Image().Topic("a")
-	var rest []*Quorum
-	for _, q := range quorums {
-		if q == first {
-			continue
+		register(t, first, 1)
+		mustCreate(t, first, "a")
+		made, _ := first.Image().Topic("a")
+		var rest []*Quorum
+		for _, q := range quorums {
+			if q == first {
+				continue
+			}
+			rest = append(rest, q)
+			if got := awaitTopic(t, q, "a"); got.ID != made.ID {
+				t.Errorf("node %d has topic id %s, not %s", q.options.NodeID, got.ID, made.ID)
+			}
 		}
-		rest = append(rest, q)
-		if got := awaitTopic(t, q, "a"); got.ID != made.ID {
-			t.Errorf("node %d has topic id %s, not %s", q.options.NodeID, got.ID, made.ID)
+		_, epoch, _ := first.Leader()
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	_, epoch, _ := first.Leader()
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	second := leaderOf(t, rest)
-	if _, now, _ := second.Leader(); now <= epoch {
-		t.Errorf("epoch %d after %d", now, epoch)
-	}
-	register(t, second, 2)
-	mustCreate(t, second, "after-failover")
-	for _, q := range rest {
-		awaitTopic(t, q, "after-failover")
-	}
+		second := leaderOf(t, rest)
+		if _, now, _ := second.Leader(); now <= epoch {
+			t.Errorf("epoch %d after %d", now, epoch)
+		}
+		register(t, second, 2)
+		mustCreate(t, second, "after-failover")
+		for _, q := range rest {
+			awaitTopic(t, q, "after-failover")
+		}
+	})
 }
 
 // A batch that a deposed controller decided may be committed by raft all the same. No node may apply it.
 func TestBatchOfADeposedControllerIsIgnoredByAll(t *testing.T) {
-	n := newTestNode(t, env.NewMem())
-	q := ready(t, n.open())
-	register(t, q, 1)
-	mustCreate(t, q, "a")
-	_, epoch, _ := q.Leader()
-	id := kafkaproto.TopicID{1}
-	events := []controller.Event{
-		&controller.TopicCreated{ID: id, Name: "ghost"},
-		&controller.PartitionChanged{Topic: id, Partition: controller.Partition{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}},
-	}
-	base := q.Image().LastIndex()
-	for name, b := range map[string]controller.Batch{
-		"earlier epoch": {Epoch: uint64(epoch) - 1, Base: base, Events: events},
-		"later epoch":   {Epoch: uint64(epoch) + 1, Base: base, Events: events},
-		"earlier base":  {Epoch: uint64(epoch), Base: base - 1, Events: events},
-	} {
-		f := q.raft.Load().Apply(b.Encode(nil), time.Second)
-		if err := f.Error(); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		n := newTestNode(t, env.NewMem())
+		q := ready(t, n.open())
+		register(t, q, 1)
+		mustCreate(t, q, "a")
+		_, epoch, _ := q.Leader()
+		id := kafkaproto.TopicID{1}
+		events := []controller.Event{
+			&controller.TopicCreated{ID: id, Name: "ghost"},
+			&controller.PartitionChanged{Topic: id, Partition: controller.Partition{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}},
+		}
+		base := q.Image().LastIndex()
+		for name, b := range map[string]controller.Batch{
+			"earlier epoch": {Epoch: uint64(epoch) - 1, Base: base, Events: events},
+			"later epoch":   {Epoch: uint64(epoch) + 1, Base: base, Events: events},
+			"earlier base":  {Epoch: uint64(epoch), Base: base - 1, Events: events},
+		} {
+			f := q.raft.Load().Apply(b.Encode(nil), time.Second)
+			if err := f.Error(); err != nil {
+				t.Fatal(err)
+			}
+			if err, _ := f.Response().(error); !errors.Is(err, controller.ErrStale) {
+				t.Errorf("%s: %v", name, f.Response())
+			}
+		}
+		if q.Image().LastIndex() != base {
+			t.Errorf("index %d, was %d", q.Image().LastIndex(), base)
+		}
+		mustCreate(t, q, "b") // the machine goes on
+		if _, ok := q.Image().Topic("ghost"); ok {
+			t.Error("the ghost is there")
+		}
+		if err := q.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if err, _ := f.Response().(error); !errors.Is(err, controller.ErrStale) {
-			t.Errorf("%s: %v", name, f.Response())
+		if _, ok := ready(t, n.open()).Image().Topic("ghost"); ok {
+			t.Error("the ghost is there after a restart")
 		}
-	}
-	if q.Image().LastIndex() != base {
-		t.Errorf("index %d, was %d", q.Image().LastIndex(), base)
-	}
-	mustCreate(t, q, "b") // the machine goes on
-	if _, ok := q.Image().Topic("ghost"); ok {
-		t.Error("the ghost is there")
-	}
-	if err := q.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := ready(t, n.open()).Image().Topic("ghost"); ok {
-		t.Error("the ghost is there after a restart")
-	}
+	})
 }
 
 // When a batch of somebody else gets in between, the commands that were decided on the old image are decided again.
 func TestCommandWhoseBatchTurnedOutStaleIsDecidedAgain(t *testing.T) {
-	n := newTestNode(t, env.NewMem())
-	q := ready(t, n.open())
-	register(t, q, 1)
-	_, epoch, _ := q.Leader()
-	intruder := controller.Batch{Epoch: uint64(epoch), Base: q.Image().LastIndex(), Events: []controller.Event{
-		&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.GroupConfig, Name: "g"}, Key: "k"},
-	}}
-	if err := q.raft.Load().Apply(intruder.Encode(nil), time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	mustCreate(t, q, "a")
-	if _, ok := q.Image().Topic("a"); !ok {
-		t.Error("not made")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		n := newTestNode(t, env.NewMem())
+		q := ready(t, n.open())
+		register(t, q, 1)
+		_, epoch, _ := q.Leader()
+		intruder := controller.Batch{Epoch: uint64(epoch), Base: q.Image().LastIndex(), Events: []controller.Event{
+			&controller.ConfigChanged{Resource: controller.ConfigResource{Kind: controller.GroupConfig, Name: "g"}, Key: "k"},
+		}}
+		if err := q.raft.Load().Apply(intruder.Encode(nil), time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		mustCreate(t, q, "a")
+		if _, ok := q.Image().Topic("a"); !ok {
+			t.Error("not made")
+		}
+	})
 }
 
 func TestCallersThatMeanAnotherNodeAreRefused(t *testing.T) {
-	fs := env.NewMem()
-	q := ready(t, newTestNode(t, fs).open())
-	stranger := hello{Purpose: purposeRaft, ClusterID: "another", NodeID: 9}
-	twin := hello{Purpose: purposeRaft, NodeID: 1, DirectoryID: [16]byte{99}}
-	lost := hello{Purpose: purposeRaft, NodeID: 2, Wanted: "3.x"}
-	for name, caller := range map[string]hello{"other cluster": stranger, "same node id": twin, "other node meant": lost} {
-		c, err := net.Dial("tcp", q.options.Listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		fs := env.NewMem()
+		q := ready(t, newTestNode(t, fs).open())
+		stranger := hello{Purpose: purposeRaft, ClusterID: "another", NodeID: 9}
+		twin := hello{Purpose: purposeRaft, NodeID: 1, DirectoryID: [16]byte{99}}
+		lost := hello{Purpose: purposeRaft, NodeID: 2, Wanted: "3.x"}
+		for name, caller := range map[string]hello{"other cluster": stranger, "same node id": twin, "other node meant": lost} {
+			c, err := bubble.Dial(t, q.options.Listener.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := caller.write(c); err != nil {
+				t.Fatal(err)
+			}
+			answer, err := readHello(c)
+			if err != nil || answer.Refusal == "" {
+				t.Errorf("%s: refusal %q, %v", name, answer.Refusal, err)
+			}
+			_ = c.Close()
 		}
-		if err := caller.write(c); err != nil {
-			t.Fatal(err)
-		}
-		answer, err := readHello(c)
-		if err != nil || answer.Refusal == "" {
-			t.Errorf("%s: refusal %q, %v", name, answer.Refusal, err)
+		c, answer, err := q.stream.call(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Minute)
+		if err != nil || answer.ClusterID != q.Image().ClusterID() || answer.NodeID != 1 {
+			t.Errorf("probe: %+v, %v", answer, err)
 		}
 		_ = c.Close()
-	}
-	c, answer, err := q.stream.call(q.options.Listener.Addr().String(), string(q.id), purposeProbe, time.Minute)
-	if err != nil || answer.ClusterID != q.Image().ClusterID() || answer.NodeID != 1 {
-		t.Errorf("probe: %+v, %v", answer, err)
-	}
-	_ = c.Close()
+	})
 }
 
 func TestGarbageOnTheClusterListenerIsHungUpOn(t *testing.T) {
-	q := ready(t, newTestNode(t, env.NewMem()).open())
-	for _, garbage := range []string{"GET / HTTP/1.1\r\nHost: somewhere.example\r\n\r\n", helloMagic + "\x01\x00\x00\x00\x05" + string(make([]byte, 16)) + "\xff\xff"} {
-		c, err := net.Dial("tcp", q.options.Listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		q := ready(t, newTestNode(t, env.NewMem()).open())
+		for _, garbage := range []string{"GET / HTTP/1.1\r\nHost: somewhere.example\r\n\r\n", helloMagic + "\x01\x00\x00\x00\x05" + string(make([]byte, 16)) + "\xff\xff"} {
+			c, err := bubble.Dial(t, q.options.Listener.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+			if _, err := c.Write([]byte(garbage)); err != nil {
+				t.Fatal(err)
+			}
+			if n, err := c.Read(make([]byte, 1)); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("got %d bytes, %v", n, err)
+			}
+			_ = c.Close()
 		}
-		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
-		if _, err := c.Write([]byte(garbage)); err != nil {
-			t.Fatal(err)
-		}
-		if n, err := c.Read(make([]byte, 1)); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("got %d bytes, %v", n, err)
-		}
-		_ = c.Close()
-	}
-	mustCreateNothing(t, q)
+		mustCreateNothing(t, q)
+	})
 }
 
 func mustCreateNothing(t *testing.T, q *Quorum) {
@@ -304,26 +311,28 @@ func mustCreateNothing(t *testing.T, q *Quorum) {
 
 // TestFollowersHearAtOnceOfWhatIsCommitted, even if all that comes next changes nothing and so goes through no log.
 func TestFollowersHearAtOnceOfWhatIsCommitted(t *testing.T) {
-	_, quorums := openThreeWith(t, func(o *Options) {
-		o.configureRaft = func(c *raft.Config) { c.CommitTimeout = time.Hour } // raft does not announce commits by itself
-	})
-	leader := leaderOf(t, quorums)
-	beat := controller.BrokerHeartbeat{ID: leader.options.NodeID, Epoch: register(t, leader, 1)}
-	follower := quorums[int(leader.options.NodeID)%3]
-	over, cancel := context.WithCancel(testContext(t))
-	var beating sync.WaitGroup
-	for range 8 {
-		beating.Go(func() {
-			for over.Err() == nil {
-				_, _ = leader.Submit(over, beat)
-			}
+	bubble.Test(t, func(t *testing.T) {
+		_, quorums := openThreeWith(t, func(o *Options) {
+			o.configureRaft = func(c *raft.Config) { c.CommitTimeout = time.Hour } // raft does not announce commits by itself
 		})
-	}
-	defer beating.Wait()
-	defer cancel()
-	for i := range 21 {
-		name := fmt.Sprintf("t%d", i)
-		mustCreate(t, leader, name)
-		awaitTopic(t, follower, name)
-	}
+		leader := leaderOf(t, quorums)
+		beat := controller.BrokerHeartbeat{ID: leader.options.NodeID, Epoch: register(t, leader, 1)}
+		follower := quorums[int(leader.options.NodeID)%3]
+		over, cancel := context.WithCancel(testContext(t))
+		var beating sync.WaitGroup
+		for range 8 {
+			beating.Go(func() {
+				for over.Err() == nil {
+					_, _ = leader.Submit(over, beat)
+				}
+			})
+		}
+		defer beating.Wait()
+		defer cancel()
+		for i := range 21 {
+			name := fmt.Sprintf("t%d", i)
+			mustCreate(t, leader, name)
+			awaitTopic(t, follower, name)
+		}
+	})
 }

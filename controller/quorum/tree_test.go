@@ -15,40 +15,43 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/streambus/streambus/controller"
+	"github.com/streambus/streambus/internal/bubble"
 	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/internal/testwait"
 )
 
 func TestEachSourceHasAtMost32Followers(t *testing.T) {
-	var members []raft.Server
-	var followers []*controller.Broker
-	for id := range int32(1000) {
-		if b := (&controller.Broker{ID: id}); id%120 == 0 {
-			members = append(members, serverOf(b))
-		} else {
-			followers = append(followers, b)
-		}
-	}
-	busiest := func(down raft.Server) (most int) {
-		served := map[raft.Server]int{}
-		for _, b := range followers {
-			source := slices.DeleteFunc(sourcesOf(b.ID, members, followers), func(s raft.Server) bool { return s == down })[0]
-			if id, _ := nodeOf(source.ID); id >= b.ID && !slices.Contains(members, source) {
-				t.Fatalf("%d follows %d, which may follow it", b.ID, id)
+	bubble.Test(t, func(t *testing.T) {
+		var members []raft.Server
+		var followers []*controller.Broker
+		for id := range int32(1000) {
+			if b := (&controller.Broker{ID: id}); id%120 == 0 {
+				members = append(members, serverOf(b))
+			} else {
+				followers = append(followers, b)
 			}
-			served[source]++
-			most = max(most, served[source])
 		}
-		return most
-	}
-	if n := busiest(raft.Server{}); n != treeDegree {
-		t.Errorf("a source has %d followers", n)
-	}
-	for _, down := range []raft.Server{members[3], serverOf(followers[0])} {
-		if n := busiest(down); n > treeDegree+4 {
-			t.Errorf("without %s a source has %d followers", down.ID, n)
+		busiest := func(down raft.Server) (most int) {
+			served := map[raft.Server]int{}
+			for _, b := range followers {
+				source := slices.DeleteFunc(sourcesOf(b.ID, members, followers), func(s raft.Server) bool { return s == down })[0]
+				if id, _ := nodeOf(source.ID); id >= b.ID && !slices.Contains(members, source) {
+					t.Fatalf("%d follows %d, which may follow it", b.ID, id)
+				}
+				served[source]++
+				most = max(most, served[source])
+			}
+			return most
 		}
-	}
+		if n := busiest(raft.Server{}); n != treeDegree {
+			t.Errorf("a source has %d followers", n)
+		}
+		for _, down := range []raft.Server{members[3], serverOf(followers[0])} {
+			if n := busiest(down); n > treeDegree+4 {
+				t.Errorf("without %s a source has %d followers", down.ID, n)
+			}
+		}
+	})
 }
 
 func TestRecentBatchesHaveNoGap(t *testing.T) {
@@ -119,58 +122,64 @@ func awaitSameImage(t *testing.T, a, b *Quorum) {
 }
 
 func TestAFollowerWorksLikeAMember(t *testing.T) {
-	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	members := append(addStandbys(t, leader), leader)
-	mustCreate(t, leader, "before")
-	for _, q := range members {
-		awaitSameImage(t, q, leader)
-		q.fsm.recent.restart(q.Image().LastIndex()) // so followers begin with a snapshot
-	}
-	n, first := addBroker(t, 20, leader)
-	_, second := addBroker(t, 21, first)
-	if first.member() || second.member() || len(membership{leader}.servers()) != len(members) {
-		t.Fatal("the quorum has taken more members")
-	}
-	mustCreate(t, second, "own")
-	if second.Image().NumTopics() != 2 {
-		t.Error("a follower is answered before it has seen its change")
-	}
-	b, _ := second.Image().Broker(21)
-	submit[any](t, second, controller.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch})
-	s := awaitMembers(t, first, 1, maxStandbys+2)
-	if o := s.Observers[maxStandbys+1]; o.ID != 21 || o.LogEndOffset != s.HighWatermark || o.LastCaughtUp.IsZero() {
-		t.Errorf("%+v at %d", o, s.HighWatermark)
-	}
-	for _, id := range []int32{10, 20} {
-		c, err := second.CallBroker(id, "alice", 20*time.Second)
-		if err != nil {
-			t.Fatal(err)
+	bubble.Test(t, func(t *testing.T) {
+		leader := ready(t, newTestNode(t, env.NewMem()).open())
+		members := append(addStandbys(t, leader), leader)
+		mustCreate(t, leader, "before")
+		for _, q := range members {
+			awaitSameImage(t, q, leader)
+			q.fsm.recent.restart(q.Image().LastIndex()) // so followers begin with a snapshot
 		}
-		if text, err := io.ReadAll(c); errors.Join(err, c.Close()) != nil || string(text) != "alice" {
-			t.Errorf("node %d says %q, %v", id, text, err)
+		n, first := addBroker(t, 20, leader)
+		_, second := addBroker(t, 21, first)
+		if first.member() || second.member() || len(membership{leader}.servers()) != len(members) {
+			t.Fatal("the quorum has taken more members")
 		}
-	}
+		mustCreate(t, second, "own")
+		if second.Image().NumTopics() != 2 {
+			t.Error("a follower is answered before it has seen its change")
+		}
+		b, _ := second.Image().Broker(21)
+		submit[any](t, second, controller.BrokerHeartbeat{ID: b.ID, Epoch: b.Epoch})
+		s := awaitMembers(t, first, 1, maxStandbys+2)
+		if o := s.Observers[maxStandbys+1]; o.ID != 21 || o.LogEndOffset != s.HighWatermark || o.LastCaughtUp.IsZero() {
+			t.Errorf("%+v at %d", o, s.HighWatermark)
+		}
+		for _, id := range []int32{10, 20} {
+			c, err := second.CallBroker(id, "alice", 20*time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if text, err := io.ReadAll(c); errors.Join(err, c.Close()) != nil || string(text) != "alice" {
+				t.Errorf("node %d says %q, %v", id, text, err)
+			}
+		}
 
-	_ = first.Close()
-	n.change = func(o *Options) { o.MayFollow, o.Observer, o.MustExist = true, true, true } // nobody to join: it must not found a cluster
-	awaitSameImage(t, ready(t, n.open()), leader)
+		_ = first.Close()
+		n.change = func(o *Options) { o.MayFollow, o.Observer, o.MustExist = true, true, true } // nobody to join: it must not found a cluster
+		awaitSameImage(t, ready(t, n.open()), leader)
 
-	_ = second.Close()
-	testwait.Until(t, "a follower that is dead is fenced", func() bool { return !leader.Image().Active(21) })
+		_ = second.Close()
+		testwait.Until(t, "a follower that is dead is fenced", func() bool { return !leader.Image().Active(21) })
+	})
 }
 
 func TestAFollowerLearnsOfANewLeader(t *testing.T) {
-	voters := openThree(t)
-	addStandbys(t, ready(t, voters[0]))
-	_, follower := addBroker(t, 20, voters[0])
-	_ = leaderOf(t, voters).Close()
-	registerAs(t, follower, 30, 1)
-	if !follower.Image().Active(30) || follower.member() {
-		t.Error("it lacks its change, or is a member")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		voters := openThree(t)
+		addStandbys(t, ready(t, voters[0]))
+		_, follower := addBroker(t, 20, voters[0])
+		_ = leaderOf(t, voters).Close()
+		registerAs(t, follower, 30, 1)
+		if !follower.Image().Active(30) || follower.member() {
+			t.Error("it lacks its change, or is a member")
+		}
+	})
 }
 
+// Not in a bubble: it makes a node hang on a mutex.
 func TestTheTreeRepairsItself(t *testing.T) {
+	t.Parallel()
 	leader := ready(t, newTestNode(t, env.NewMem()).open())
 	members := append(addStandbys(t, leader), leader)
 	n, parent := addBroker(t, 20, leader)
@@ -203,39 +212,43 @@ func TestTheTreeRepairsItself(t *testing.T) {
 }
 
 func TestAFollowerGetsAVoteWhileItRuns(t *testing.T) {
-	leader := ready(t, newTestNode(t, env.NewMem()).open())
-	addStandbys(t, leader)
-	_, follower := addBroker(t, 20, leader)
-	var last uint64
-	follower.Watch(func(img *controller.Image, _ controller.Changes) {
-		if img.LastIndex() < last {
-			t.Errorf("the image goes back from %d to %d", last, img.LastIndex())
+	bubble.Test(t, func(t *testing.T) {
+		leader := ready(t, newTestNode(t, env.NewMem()).open())
+		addStandbys(t, leader)
+		_, follower := addBroker(t, 20, leader)
+		var last uint64
+		follower.Watch(func(img *controller.Image, _ controller.Changes) {
+			if img.LastIndex() < last {
+				t.Errorf("the image goes back from %d to %d", last, img.LastIndex())
+			}
+			last = img.LastIndex()
+		})
+		for i := range trailingLogs {
+			mustCreate(t, leader, fmt.Sprint("t", i))
 		}
-		last = img.LastIndex()
+		if err := leader.raft.Load().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		mustCreate(t, follower, "after-the-snapshot")
+		testwait.Until(t, "it votes", func() bool {
+			_, _ = follower.Submit(testContext(t), controller.AlterQuorum{Change: controller.AddVoter, ID: 20, Directory: follower.options.DirectoryID})
+			return len(votersOf(membership{leader}.servers())) == 2
+		})
+		testwait.Until(t, "it leads", func() bool {
+			leader.StepDown()
+			return follower.leads() && follower.follower.view.Load() == nil
+		})
+		registerAs(t, follower, 30, 1)
+		awaitSameImage(t, follower, leader)
 	})
-	for i := range trailingLogs {
-		mustCreate(t, leader, fmt.Sprint("t", i))
-	}
-	if err := leader.raft.Load().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	mustCreate(t, follower, "after-the-snapshot")
-	testwait.Until(t, "it votes", func() bool {
-		_, _ = follower.Submit(testContext(t), controller.AlterQuorum{Change: controller.AddVoter, ID: 20, Directory: follower.options.DirectoryID})
-		return len(votersOf(membership{leader}.servers())) == 2
-	})
-	testwait.Until(t, "it leads", func() bool {
-		leader.StepDown()
-		return follower.leads() && follower.follower.view.Load() == nil
-	})
-	registerAs(t, follower, 30, 1)
-	awaitSameImage(t, follower, leader)
 }
 
 func TestNobodyFollowsWhileOlderReleasesMayRun(t *testing.T) {
-	if mustFollow(controller.NewImage(), slices.Repeat([]raft.Server{{Suffrage: raft.Nonvoter}}, 20), "7.x", false) {
-		t.Error("a node is told to follow")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		if mustFollow(controller.NewImage(), slices.Repeat([]raft.Server{{Suffrage: raft.Nonvoter}}, 20), "7.x", false) {
+			t.Error("a node is told to follow")
+		}
+	})
 }
 
 // Whatever a source sends, a follower neither panics nor hangs.

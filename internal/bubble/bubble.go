@@ -8,12 +8,16 @@
 //   - It waits for a sync.Mutex whose holder waits for time to pass. Use a channel as the lock.
 //   - It loops without waiting. Requests take no time, so a loop that produces load needs a time.Sleep.
 //   - It waits on a real socket. Use Net, or keep the test outside a bubble.
+//
+// A channel that is made in a bubble must not be used outside it: that ends the process. Tests therefore stay outside if they reach
+// process-wide state that makes channels on demand: the pools of zstd codecs, and the slots for parsing schemas.
 package bubble
 
 import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -26,26 +30,42 @@ import (
 // afterwards is a leak, and fails the test.
 const drainTime = 5 * time.Minute
 
-// networks has the *env.MemNet of each running bubble. The key is the test's context, which a harness that embeds the test shares.
+// network is the network of one bubble.
+type network struct {
+	*env.MemNet
+	client *http.Client
+}
+
+// networks has the *network of each running bubble. The key is the test's context, which a harness that embeds the test shares.
 var networks sync.Map
 
-// Test runs f in a new bubble. f cannot call t.Run or t.Parallel: call those first.
+// Test runs f in a new bubble, whose clock starts at the real time. f cannot call t.Run or t.Parallel: call those first.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
+	start := time.Now()
 	synctest.Test(t, func(t *testing.T) {
-		networks.Store(t.Context(), env.NewMemNet())
+		time.Sleep(time.Until(start)) // Raft terms, for one, are derived from the date, and synctest starts in 2000
+		n := &network{MemNet: env.NewMemNet()}
+		networks.Store(t.Context(), n)
 		t.Cleanup(func() {
 			time.Sleep(drainTime) // the clock stops when the last cleanup returns
 			networks.Delete(t.Context())
 		})
+		n.client = &http.Client{Transport: Transport(t)}
 		f(t)
 	})
+}
+
+// Run runs f as a subtest in a new bubble.
+func Run(t *testing.T, name string, f func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { Test(t, f) })
 }
 
 // Net returns the network of the test's bubble, or the real one if the test has none.
 func Net(t testing.TB) env.Net {
 	if n, ok := networks.Load(t.Context()); ok {
-		return n.(env.Net)
+		return n.(*network).MemNet
 	}
 	return env.System().Net
 }
@@ -82,4 +102,20 @@ func Transport(t testing.TB) *http.Transport {
 	transport := &http.Transport{DialContext: Dialer(t)}
 	t.Cleanup(transport.CloseIdleConnections)
 	return transport
+}
+
+// HTTPClient is http.DefaultClient for the test's network.
+func HTTPClient(t testing.TB) *http.Client {
+	if n, ok := networks.Load(t.Context()); ok {
+		return n.(*network).client
+	}
+	return http.DefaultClient
+}
+
+// HTTPServer is httptest.NewUnstartedServer for the test's network. It is closed with the test.
+func HTTPServer(t testing.TB, handler http.Handler) *httptest.Server {
+	t.Helper()
+	server := &httptest.Server{Listener: Listen(t), Config: &http.Server{Handler: handler}}
+	t.Cleanup(server.Close)
+	return server
 }
