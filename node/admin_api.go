@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,6 +11,7 @@ import (
 	v1 "github.com/streambus/streambus/admin/api/streambus/v1"
 	"github.com/streambus/streambus/admin/rpc"
 	"github.com/streambus/streambus/broker"
+	"github.com/streambus/streambus/internal/env"
 	"github.com/streambus/streambus/security"
 	"github.com/streambus/streambus/security/audit"
 	"github.com/streambus/streambus/telemetry/history"
@@ -22,6 +25,9 @@ func newAdminAPI(n *Node, access *httpAccess) *rpc.Server {
 		Nodes: dialer.activeBrokers, DialNode: dialer.dialNode, HistoryNames: n.metrics.History().Names,
 		History: func(metric, of string, from time.Time, distance time.Duration, points int) []float32 {
 			return n.metrics.History().Read(history.Key{Metric: metric, Of: of}, from, distance, points)
+		},
+		DialListener: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return env.DialTCP(ctx, n.o.Env.Net, address, callTimeout)
 		},
 		InactiveNodes: func() []int32 { return inactiveBrokers(n.quorum.Image()) },
 		Diagnose:      diagnose(n),

@@ -23,7 +23,7 @@ func (c clusterService) CheckListeners(ctx context.Context, _ *v1.CheckListeners
 	}
 	cluster, listeners := c.s.o.Listeners()
 	slices.SortStableFunc(listeners, func(a, b doctor.Listener) int { return cmp.Compare(a.Broker, b.Broker) })
-	checked, err := doctor.CheckListeners(ctx, doctor.Options{Timeout: checkTime}, cluster, listeners)
+	checked, err := doctor.CheckListeners(ctx, doctor.Options{Timeout: checkTime, Dial: c.s.o.DialListener}, cluster, listeners)
 	if err != nil {
 		return nil, err
 	}

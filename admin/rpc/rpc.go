@@ -34,6 +34,8 @@ type Options struct {
 	Address   func(id int32) (host string, port int32, ok bool)
 	Listeners func() (cluster string, list []doctor.Listener)
 	NodeID    int32
+	// DialListener connects to an advertised address, to check it. Nil selects net.Dialer.
+	DialListener func(ctx context.Context, network, address string) (net.Conn, error)
 	// Metrics returns all metrics in Prometheus' text format.
 	Metrics func() []byte
 	// History returns figures of the last day of this node (history.Store.Read), and HistoryNames what a metric is kept of.
